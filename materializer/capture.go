@@ -64,13 +64,14 @@ type captureFeature struct {
 // Plan implements apply.Feature.
 func (f *captureFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	if isClusterTable(t) {
-		f.step.noteMarker(m.Key)
+		f.noteMarker(m.Key)
 	}
 	return nil, nil
 }
 
 // noteMarker ends the step after this entry if a capture is expected at the marker with key.
-func (s *step) noteMarker(key []byte) {
+func (f *captureFeature) noteMarker(key []byte) {
+	s := f.step
 	s.m.captures.mu.Lock()
 	defer s.m.captures.mu.Unlock()
 	if s.m.captures.expected[string(key)] != nil {

@@ -1,8 +1,6 @@
 package materializer
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -328,8 +326,6 @@ func (l *ledger) patch(t *catalog.Table, id int64, columnName string, to expr.No
 	m.Set = []mutation.Assignment{{Column: c, Expr: to}}
 	return m
 }
-
-func newBufio(raw []byte) *bufio.Reader { return bufio.NewReader(bytes.NewReader(raw)) }
 
 func (*ledger) Removed(*catalog.Table, log.PartitionID) (func(log.Offset) bool, error) {
 	return func(log.Offset) bool { return false }, nil

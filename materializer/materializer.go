@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/idempotency"
+	"kalamlog.dev/kalam/materializer/internal/backpressure"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -89,7 +90,7 @@ type Materializer struct {
 	outdated map[log.TableID]bool
 
 	locks lock.Manager // shared by its Writers
-	pacer pacer
+	pacer backpressure.Pacer
 	kafka kafkastate.Reader
 
 	readiness *readiness.Tracker

@@ -176,7 +176,7 @@ func TestSnapshotStops(t *testing.T) {
 	}
 }
 
-// nowhere is a restoreTarget that keeps nothing.
+// nowhere is a statestream.Target that keeps nothing.
 type nowhere struct{ storage.Batch }
 
 func (nowhere) CreatePartition(storage.PartitionName) error     { return nil }
@@ -197,8 +197,7 @@ func FuzzRestore(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		r := &snapshotReader{r: newBufio(raw), into: nowhere{}}
-		if err := r.run(); err == nil && !bytes.HasPrefix(raw, []byte(snapshotMagic)) {
+		if err := readSnapshot(bytes.NewReader(raw), nowhere{}, nil); err == nil && !bytes.HasPrefix(raw, []byte("kalamst2")) {
 			t.Fatal("restored what is no snapshot")
 		}
 	})

@@ -178,7 +178,7 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	if err != nil {
 		return nil, explainUnknown(err)
 	}
-	s.m.all.pacer.charge(s.reader.Caller, s.applier.Meter().Worked()-ordinarySteps*int64(len(s.applied)+ordinaryRows), meta.Timestamp)
+	s.m.all.pacer.Charge(s.reader.Caller, s.applier.Meter().Worked(), len(s.applied), meta.Timestamp)
 	if by := s.large.Blocker(); by != 0 {
 		return outcome.FencedBy(by), nil
 	}

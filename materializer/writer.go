@@ -47,7 +47,7 @@ type Writer struct {
 	steps             int64                   // of the budget of batches; 0: the default
 	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
 	locking           *Materializer           // nil: it waits for no locks
-	pacer             *pacer
+	pacer             *backpressure.Pacer
 	throttle          *backpressure.Throttle // nil during a restore, when nothing maintains views
 	revisions         *revision.Gate
 	progress          Progress   // nil during a restore, whose batches have no revisions
@@ -170,8 +170,8 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 
 // admit waits until the caller may propose b, and returns its group.
 func (w *Writer) admit(ctx context.Context, b *mutation.Batch) (log.GroupID, error) {
-	if w.pacer != nil && w.pacer.isActive() && w.statementLimit(ctx) > 0 {
-		if err := w.pacer.wait(ctx, b.Caller); err != nil {
+	if w.pacer != nil && w.pacer.IsActive() && w.statementLimit(ctx) > 0 {
+		if err := w.pacer.Wait(ctx, b.Caller); err != nil {
 			return 0, err
 		}
 	}

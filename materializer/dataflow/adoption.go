@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -51,21 +53,21 @@ type adoption struct {
 
 func (a adoption) copyEntry(r *Run, e storage.Entry) {
 	switch part, _, _ := splitKey(e.Key); a.next.Op {
-	case Group:
+	case flowplan.Group:
 		a.copyGroupEntry(r, e)
 		return
-	case Window, AsOf:
+	case flowplan.Window, flowplan.AsOf:
 		a.markEnd(r, e.Key)
 		e.Value = a.sequenceEntry(e, slices.Concat(a.next.statePrefix(), r.cursor))
-	case InnerJoin, LeftJoin, MarkJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin:
 		e.Value = padAfterNumber(e.Value, a.Inputs[part%hiddenParts])
-	case Top:
+	case flowplan.Top:
 		e.Value = a.topEntry(part, e.Value)
-	case Temporal, Tick:
-		if e.Value[0] != 0 || a.next.Op == Tick { // a closedRow has no values
+	case flowplan.Temporal, flowplan.Tick:
+		if e.Value[0] != 0 || a.next.Op == flowplan.Tick { // a closedRow has no values
 			e.Value = padEncoded(nil, e.Value, a.Inputs[0])
 		}
-	case Admit, Source, Unit, Filter, Project, Union, Collect, Expand, Freeze: // timers have no values
+	case flowplan.Admit, flowplan.Source, flowplan.Unit, flowplan.Filter, flowplan.Project, flowplan.Union, flowplan.Collect, flowplan.Expand, flowplan.Freeze: // timers have no values
 	}
 	r.set(e.Key, false, e.Value)
 }
@@ -73,9 +75,9 @@ func (a adoption) copyEntry(r *Run, e storage.Entry) {
 // padEncoded appends the padded form of an encoded row to dst.
 func padEncoded(dst, raw []byte, places []int) []byte {
 	in := codec.Decoder{Src: raw}
-	values := readValues(&in)
+	values := delta.ReadValues(&in)
 	intact(!in.Bad)
-	return appendValues(dst, padded(values, places))
+	return delta.AppendValues(dst, padded(values, places))
 }
 
 // padAfterNumber pads an entry that has a varint and a row.

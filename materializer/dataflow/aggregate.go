@@ -8,6 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/aggregate"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -20,7 +22,7 @@ var WideSum = datum.Type{Kind: datum.Decimal, Precision: 38}
 
 // aggregator is a compiled Aggregate.
 type aggregator struct {
-	spec     Aggregate
+	spec     flowplan.Aggregate
 	op       *operator
 	part     int  // of the entries for its distinct or ordered values
 	arg      int  // -1 for count(*)
@@ -70,7 +72,7 @@ func (c *compiler) aggregate(op *operator, i int, in []datum.Field) aggregator {
 }
 
 // aggregator compiles an aggregate. Without an operator, it can have neither an order nor DISTINCT.
-func (c *compiler) aggregator(spec Aggregate, in []datum.Field) aggregator {
+func (c *compiler) aggregator(spec flowplan.Aggregate, in []datum.Field) aggregator {
 	a := aggregator{spec: spec, arg: -1, collects: spec.Collects(), order: c.ordering(in, spec.Order)}
 	a.ordered = a.collects || spec.Func == first
 	var arg datum.Field
@@ -99,7 +101,7 @@ func (c *compiler) aggregator(spec Aggregate, in []datum.Field) aggregator {
 	return a
 }
 
-func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *Delta, sortKey []byte) {
+func (a *aggregator) add(r *Run, group []byte, acc *accumulator, d *delta.Delta, sortKey []byte) {
 	var v datum.Value
 	if a.arg >= 0 {
 		v = d.Values[a.arg]
@@ -136,7 +138,7 @@ func (a *aggregator) recount(r *Run, key []byte, weight int64) int64 {
 	return before
 }
 
-func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *Delta, key []byte) {
+func (a *aggregator) addOrdered(r *Run, group []byte, acc *accumulator, d *delta.Delta, key []byte) {
 	if a.spec.When == "" && slices.ContainsFunc(a.order, func(by sortColumn) bool { return d.Values[by.place].IsNull() }) {
 		return
 	}
@@ -159,7 +161,7 @@ func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 	*acc = accumulator{gaps: acc.gaps}
 	for _, e := range r.scan(from, storage.After(prefix), 1) {
 		in := codec.Decoder{Src: e.Value}
-		acc.first, acc.key = readValue(&in), e.Key[len(prefix):]
+		acc.first, acc.key = delta.ReadValue(&in), e.Key[len(prefix):]
 		intact(!in.Bad)
 	}
 }
@@ -209,7 +211,7 @@ func (a *aggregator) decode(in *codec.Decoder, acc *accumulator) {
 	case a.collects:
 		acc.size, acc.changed = in.Varint(), in.Varint()
 	case a.ordered:
-		acc.key, acc.first = in.Bytes(), readValue(in)
+		acc.key, acc.first = in.Bytes(), delta.ReadValue(in)
 	case a.function.Kind == aggregate.Count:
 		acc.Count = in.Varint()
 	case a.variance:

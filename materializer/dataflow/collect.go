@@ -7,25 +7,17 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
-)
-
-// The aggregates whose result has all their arguments. A Group only stores the elements, and returns
-// the number of the transaction that has last changed them. The Collect above it builds the results.
-const (
-	List      = "list"
-	StringAgg = "string_agg"
 )
 
 // maxListBytes limits the elements of one result.
 const maxListBytes = 4 << 20
 
-// Collects reports whether the Group of a must be the input of a Collect.
-func (a Aggregate) Collects() bool { return a.Func == List || a.Func == StringAgg }
-
 // addElement stores or deletes the argument of a row with a sort key.
-func (a *aggregator) addElement(r *Run, group []byte, acc *accumulator, d *Delta, key []byte) {
+func (a *aggregator) addElement(r *Run, group []byte, acc *accumulator, d *delta.Delta, key []byte) {
 	value, before := datum.AppendValue(nil, d.Values[a.arg]), max(0, -d.Weight)
 	if a.spec.Distinct { // equal values become neighbors, even if they are written differently
 		key = slices.Concat(key[:len(key)-len(d.ID)], groupKey(nil, d.Values, a.arg), shorten(value))
@@ -37,7 +29,7 @@ func (a *aggregator) addElement(r *Run, group []byte, acc *accumulator, d *Delta
 	}
 	r.set(a.op.key(a.part, group, key), before > 0, raw)
 	if before == 0 || raw == nil {
-		acc.size += d.Weight * int64(SizeOf(d.Values[a.arg:][:1])+len(a.spec.Separator))
+		acc.size += d.Weight * int64(delta.SizeOf(d.Values[a.arg:][:1])+len(a.spec.Separator))
 		acc.changed = r.started
 	}
 }
@@ -73,12 +65,12 @@ func (l *collector) outputKey(id []byte) []byte {
 	return l.group.key(len(l.group.Aggregates)+1, id, nil)
 }
 
-func (l *collector) absorb(r *Run, p *pending, d *Delta) {
+func (l *collector) absorb(r *Run, p *pending, d *delta.Delta) {
 	if p.retractsOutput(d.ID, d) {
 		in := codec.Decoder{Src: r.get(l.outputKey(d.ID))}
-		values := readValues(&in)
+		values := delta.ReadValues(&in)
 		intact(!in.Bad)
-		r.emit(l.operator, Delta{ID: d.ID, Values: values, Weight: -1})
+		r.emit(l.operator, delta.Delta{ID: d.ID, Values: values, Weight: -1})
 		r.set(l.outputKey(d.ID), true, nil)
 	}
 	p.set(d.ID, d)
@@ -95,11 +87,11 @@ func (l *collector) build(r *Run, p *pending) bool {
 			values := slices.Clone(d.Values)
 			for i, a := range l.group.Aggregates {
 				if v := &values[len(l.group.Keys)+i]; a.Collects() && !v.IsNull() && !isUnknown(*v) {
-					*v = a.combine(r.elementsOf(l.group.key(i+1, d.ID, nil)))
+					*v = combineElements(a, r.elementsOf(l.group.key(i+1, d.ID, nil)))
 				}
 			}
-			r.set(l.outputKey(d.ID), false, appendValues(nil, values))
-			r.emit(l.operator, Delta{ID: d.ID, Values: values, Weight: 1})
+			r.set(l.outputKey(d.ID), false, delta.AppendValues(nil, values))
+			r.emit(l.operator, delta.Delta{ID: d.ID, Values: values, Weight: 1})
 		}
 		if r.budget <= 0 {
 			break
@@ -116,7 +108,7 @@ func (r *Run) elementsOf(prefix []byte) (all []datum.Value) {
 		for _, e := range page {
 			in := codec.Decoder{Src: e.Value}
 			in.Varint()
-			all = append(all, readValue(&in))
+			all = append(all, delta.ReadValue(&in))
 			intact(!in.Bad)
 		}
 		if len(page) < limit {
@@ -126,13 +118,13 @@ func (r *Run) elementsOf(prefix []byte) (all []datum.Value) {
 	}
 }
 
-func (a Aggregate) combine(elements []datum.Value) datum.Value {
+func combineElements(a flowplan.Aggregate, elements []datum.Value) datum.Value {
 	if a.Distinct {
 		elements = slices.CompactFunc(elements, func(x, y datum.Value) bool {
-			return SameValues([]datum.Value{datum.Canonical(x)}, []datum.Value{datum.Canonical(y)})
+			return delta.SameValues([]datum.Value{datum.Canonical(x)}, []datum.Value{datum.Canonical(y)})
 		})
 	}
-	if a.Func == List {
+	if a.Func == flowplan.List {
 		return datum.ListOf(elements)
 	}
 	texts := make([]string, len(elements))

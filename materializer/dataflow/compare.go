@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // This file answers the questions that decide how one plan can replace or read another.
@@ -24,8 +25,8 @@ func SameSchedule(one, other *catalog.Generation) (bool, error) {
 		}
 		for _, op := range a.operators {
 			for _, b := range op.Bounds {
-				if op.Op == Temporal && !b.Leaves {
-					entries[i].rows = append(entries[i].rows, termOf(b.Offset, b.Clock.term(), a.input(op).columns[b.Column]))
+				if op.Op == flowplan.Temporal && !b.Leaves {
+					entries[i].rows = append(entries[i].rows, termOf(b.Offset, clockTerm(b.Clock), a.input(op).columns[b.Column]))
 				}
 			}
 		}
@@ -42,7 +43,7 @@ func IsStateless(plan []byte) bool {
 // IsStateless reports whether p has operators, and none of them has state.
 func (p *Program) IsStateless() bool {
 	return len(p.operators) > 0 && !slices.ContainsFunc(p.operators, func(op *operator) bool {
-		return !slices.Contains([]Op{Source, Unit, Filter, Project, Union, Expand}, op.Op)
+		return !slices.Contains([]flowplan.Op{flowplan.Source, flowplan.Unit, flowplan.Filter, flowplan.Project, flowplan.Union, flowplan.Expand}, op.Op)
 	})
 }
 
@@ -60,7 +61,7 @@ func SameEvents(old, next *catalog.Generation, key []int) bool {
 	}
 	from, _ := analyze(old)
 	to, _ := analyze(next)
-	keepsIDs := to.AppendOnly() || to.firstOf(Union) == nil && to.firstOf(Expand) == nil
+	keepsIDs := to.AppendOnly() || to.firstOf(flowplan.Union) == nil && to.firstOf(flowplan.Expand) == nil
 	return keepsIDs && from.result().rowSet().equals(to.result().rowSet()) &&
 		!slices.ContainsFunc(key, func(i int) bool { return !from.results()[i].equals(to.results()[i]) })
 }
@@ -77,7 +78,7 @@ func Diverges(plan []byte, progress *Progress) string {
 // Freezes reports whether a stored plan joins a table under a lateness. It Diverges even after a rebuild.
 func Freezes(plan []byte) bool {
 	p, err := Compile(plan)
-	return err == nil && p.firstOf(Freeze) != nil
+	return err == nil && p.firstOf(flowplan.Freeze) != nil
 }
 
 // WithLatenessOf returns the stored plan old with the Lateness of next, or nil unless both have the

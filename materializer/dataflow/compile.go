@@ -10,6 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // Program is a compiled Plan. It is immutable. The zero Program has no operators, and only publishes
@@ -40,7 +42,7 @@ type Program struct {
 
 // operator is a compiled Node. It has either push or drain, unless it is a source.
 type operator struct {
-	*Node
+	*flowplan.Node
 	number     int       // from 1; its queue has the same number
 	label      int       // identifies it in the state; it is the number, unless an Extension keeps an earlier one
 	ancestor   *Ancestor // nil without an Extension
@@ -63,11 +65,11 @@ type operator struct {
 	// convert computes the output of a filter or a projection for a row, and reports whether there is any.
 	convert func(r *Run, values []datum.Value) ([]datum.Value, bool, error)
 	// push handles a delta immediately, in constant time.
-	push func(r *Run, d Delta)
+	push func(r *Run, d delta.Delta)
 	// drain handles the deltas in the operator's queue, and reports whether it has finished.
 	drain func(r *Run) bool
 	// setTimer is called for each output if the state of parent expires. free is expiry.free.
-	setTimer func(r *Run, d Delta)
+	setTimer func(r *Run, d delta.Delta)
 	free     func(r *Run, subject []byte) bool
 }
 
@@ -79,7 +81,7 @@ func Compile(raw []byte) (*Program, error) {
 	if err := d.Decode(&plan); err != nil {
 		return nil, fmt.Errorf("decode plan: %w", err)
 	}
-	if plan.Version < FirstVersion || plan.Version > Version {
+	if plan.Version < flowplan.FirstVersion || plan.Version > flowplan.Version {
 		return nil, fmt.Errorf("unknown plan version %d", plan.Version)
 	}
 	c := &compiler{Program: Program{Version: plan.Version, sources: map[int]*operator{}}}
@@ -102,10 +104,10 @@ func Upgrade(raw []byte) ([]byte, error) {
 	if err := json.Unmarshal(raw, &plan); err != nil {
 		return nil, fmt.Errorf("decode plan: %w", err)
 	}
-	if plan.Version == Version {
+	if plan.Version == flowplan.Version {
 		return raw, nil
 	}
-	plan.Version = Version
+	plan.Version = flowplan.Version
 	return json.Marshal(plan)
 }
 
@@ -121,8 +123,8 @@ type compiler struct {
 	err error
 }
 
-func (c *compiler) node(n *Node) *operator {
-	op := &operator{Node: n, fields: n.Fields, appendOnly: n.Op != Source || n.AppendOnly, origin: n.Source}
+func (c *compiler) node(n *flowplan.Node) *operator {
+	op := &operator{Node: n, fields: n.Fields, appendOnly: n.Op != flowplan.Source || n.AppendOnly, origin: n.Source}
 	var inputs []*operator
 	for port, node := range n.Inputs {
 		in := c.node(node)
@@ -136,37 +138,37 @@ func (c *compiler) node(n *Node) *operator {
 	op.inputs = inputs
 	c.register(op)
 	switch n.Op {
-	case Source:
+	case flowplan.Source:
 		c.sources[n.Source] = op
-	case Unit:
+	case flowplan.Unit:
 		op.origin = -1
-	case Filter:
+	case flowplan.Filter:
 		c.filter(op)
-	case Project:
+	case flowplan.Project:
 		c.project(op)
-	case Union:
+	case flowplan.Union:
 		c.union(op)
-	case InnerJoin, LeftJoin, MarkJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin:
 		c.join(op, inputs[1].fields)
-	case Group:
+	case flowplan.Group:
 		c.group(op)
-	case Top:
+	case flowplan.Top:
 		c.top(op)
-	case Collect:
+	case flowplan.Collect:
 		c.collect(op, inputs[0])
-	case Window:
+	case flowplan.Window:
 		c.window(op)
-	case AsOf:
+	case flowplan.AsOf:
 		c.asOf(op, inputs[1].fields)
-	case Expand:
+	case flowplan.Expand:
 		c.expand(op)
-	case Temporal:
+	case flowplan.Temporal:
 		c.temporal(op)
-	case Tick:
+	case flowplan.Tick:
 		c.tick(op)
-	case Admit:
+	case flowplan.Admit:
 		c.admit(op)
-	case Freeze:
+	case flowplan.Freeze:
 		c.freeze(op)
 	default:
 		c.err = fmt.Errorf("unknown operator %q", n.Op)
@@ -194,7 +196,7 @@ func (c *compiler) expression(raw []byte, fields []datum.Field) (p *expr.Program
 		return nil
 	}
 	n, err := expr.Decode(raw)
-	if err == nil && c.Version > FirstVersion {
+	if err == nil && c.Version > flowplan.FirstVersion {
 		p, err = expr.CompileStoredInView(n, fields)
 	} else if err == nil {
 		p, err = expr.CompileStored(n, fields)
@@ -222,7 +224,7 @@ func (c *compiler) columns(fields []datum.Field, names []string) (places []int, 
 	return places, found
 }
 
-func (c *compiler) ordering(fields []datum.Field, order []Order) (o ordering) {
+func (c *compiler) ordering(fields []datum.Field, order []flowplan.Order) (o ordering) {
 	for _, by := range order {
 		i, f := c.column(fields, by.Column)
 		o = append(o, sortColumn{by, i, f.Type})

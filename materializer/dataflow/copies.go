@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // CopiesOf returns the positions of the result columns that copy a column of a source. Every result
@@ -32,7 +33,7 @@ func (op *operator) copiedTo(i int) int {
 		return slices.IndexFunc(op.fields, func(f datum.Field) bool { return f.Name == name })
 	}
 	switch parent := op.parent; parent.Op {
-	case Project:
+	case flowplan.Project:
 		if parent.Columns[i].Expr == nil {
 			return named(parent.Columns[i].Name)
 		}
@@ -41,28 +42,28 @@ func (op *operator) copiedTo(i int) int {
 			return named(c.Name)
 		}
 		return -1
-	case Group:
+	case flowplan.Group:
 		if i >= len(parent.Keys) {
 			return -1
 		}
 		return named(parent.Keys[i])
-	case Window:
-		mixes := slices.ContainsFunc(parent.Calls, func(c Call) bool { return c.Arg != "" })
+	case flowplan.Window:
+		mixes := slices.ContainsFunc(parent.Calls, func(c flowplan.Call) bool { return c.Arg != "" })
 		if mixes && !slices.Contains(parent.Keys, parent.fields[i].Name) {
 			return -1
 		}
-	case InnerJoin, LeftJoin, AsOf:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.AsOf:
 		if op.port == right && parent.Only != "" { // it is a constant
 			return -1
 		}
 		if op.port == right {
 			return max(-1, i-len(parent.fields)+len(op.fields))
 		}
-	case MarkJoin:
+	case flowplan.MarkJoin:
 		if op.port == right {
 			return -1
 		}
-	case Source, Unit, Filter, Union, Top, Collect, Expand, Temporal, Tick, Admit, Freeze:
+	case flowplan.Source, flowplan.Unit, flowplan.Filter, flowplan.Union, flowplan.Top, flowplan.Collect, flowplan.Expand, flowplan.Temporal, flowplan.Tick, flowplan.Admit, flowplan.Freeze:
 	}
 	if i >= len(op.fields) {
 		return -1

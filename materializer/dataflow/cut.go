@@ -6,6 +6,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 )
 
 // CutAt changes g so that it leaves the rows before a cut as they are. If it has a ttl, they are
@@ -21,7 +23,7 @@ func CutAt(g *catalog.Generation, cut catalog.Cut, leaves int64) error {
 
 // precedesCut reports whether a result row belongs to an earlier generation.
 func (p *Program) precedesCut(values []datum.Value) bool {
-	return p.cut != nil && instantOf(values[p.cut.Column]) < unixEpoch.plus(p.cut.Before)
+	return p.cut != nil && eventtime.Of(values[p.cut.Column]) < eventtime.UnixEpoch.Plus(p.cut.Before)
 }
 
 // retains reports whether the first publication keeps a row of the table, and counts it.
@@ -42,7 +44,7 @@ func StartAt(w *Watermark, old, next *catalog.Generation) error {
 		if err != nil {
 			return err
 		}
-		for _, op := range a.allOf(Admit) {
+		for _, op := range a.allOf(flowplan.Admit) {
 			times[i].rows = append(times[i].rows, a.input(op).columns[op.Bounds[0].Column])
 		}
 	}

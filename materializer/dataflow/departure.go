@@ -6,6 +6,9 @@ import (
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 )
 
 // Departure is a Bound at which rows leave, for closed windows of which only the result row is left.
@@ -17,12 +20,12 @@ type Departure struct {
 // departures returns Inheritance.Departures, if rows only leave, and at times that the table shows.
 func (s *succession) departures() (all []Departure, ok bool) {
 	enters := func(op *operator) bool {
-		return slices.ContainsFunc(op.Bounds, func(b Bound) bool { return !b.Leaves || b.Clock != nil })
+		return slices.ContainsFunc(op.Bounds, func(b flowplan.Bound) bool { return !b.Leaves || b.Clock != nil })
 	}
-	if slices.ContainsFunc(append(s.old.allOf(Temporal), s.next.allOf(Temporal)...), enters) {
+	if slices.ContainsFunc(append(s.old.allOf(flowplan.Temporal), s.next.allOf(flowplan.Temporal)...), enters) {
 		return nil, false
 	}
-	for _, op := range s.next.allOf(Temporal) {
+	for _, op := range s.next.allOf(flowplan.Temporal) {
 		for _, b := range op.Bounds {
 			n, ok := s.fromRow(op, b.Column)
 			if !ok {
@@ -42,7 +45,7 @@ func (s *succession) fromRow(op *operator, name string) (_ expr.Node, ok bool) {
 	if op == s.next.group {
 		return nil, false
 	}
-	i := slices.IndexFunc(op.Columns, func(c Column) bool { return c.Name == name && c.Expr != nil })
+	i := slices.IndexFunc(op.Columns, func(c flowplan.Column) bool { return c.Name == name && c.Expr != nil })
 	if i < 0 {
 		return s.fromRow(op.inputs[0], name)
 	}
@@ -77,17 +80,17 @@ func (c *compiler) departure(all []Departure) func(r *Run, key []byte) bool {
 	for _, d := range all {
 		times = append(times, c.expression(d.Expr, fields))
 	}
-	t := timed{c.firstOf(Temporal)}
+	t := timed{c.firstOf(flowplan.Temporal)}
 	return func(r *Run, key []byte) bool {
 		values, until := r.sink.Values(key), int64(math.MaxInt64)
-		r.budget -= 1 + int64(SizeOf(values))/bytesPerUnit
+		r.budget -= 1 + int64(delta.SizeOf(values))/delta.BytesPerUnit
 		for i, p := range times {
 			if v, err := r.eval(p, values); err == nil {
-				until = min(until, int64(instantOf(v).plus(all[i].Offset)-unixEpoch))
+				until = min(until, int64(eventtime.Of(v).Plus(all[i].Offset)-eventtime.UnixEpoch))
 			}
 		}
 		if until > r.Now {
-			t.schedule(r, until, Delta{ID: append([]byte{closedRow}, key...), Weight: 1})
+			t.schedule(r, until, delta.Delta{ID: append([]byte{closedRow}, key...), Weight: 1})
 		}
 		return until > r.Now
 	}
@@ -96,5 +99,5 @@ func (c *compiler) departure(all []Departure) func(r *Run, key []byte) bool {
 // deleteClosed deletes the row for which departure has stored an entry with an ID.
 func (r *Run) deleteClosed(id []byte) {
 	r.Rows--
-	r.stageSorted(id[1:], Delta{Weight: lapsed})
+	r.stageSorted(id[1:], delta.Delta{Weight: lapsed})
 }

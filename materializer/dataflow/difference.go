@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -28,7 +29,7 @@ func (t *tableInput) entryKey(kind int, group, id []byte) []byte {
 
 // announce records that the tables include the deltas. They wait for catchUp in the queues of their
 // sources, because converting them needs budget.
-func (r *Run) announce(deltas []Delta) {
+func (r *Run) announce(deltas []delta.Delta) {
 	for i := 0; r.tables != nil && i < len(deltas); i++ {
 		if source := r.program.sources[deltas[i].Port]; r.tableOf(source.lookup) != nil && IsLookedUp(deltas[i].ID) {
 			r.enqueue(source.number, deltas[i])
@@ -52,27 +53,27 @@ func (t *tableInput) catchUp() bool {
 }
 
 // consume adds a delta that the join has handled to the difference.
-func (t *tableInput) consume(group []byte, d *Delta) {
+func (t *tableInput) consume(group []byte, d *delta.Delta) {
 	t.add(group, d, d.Weight)
 	delete(t.groups, string(group))
 }
 
 // add adds a row with a weight to the difference, where it cancels its opposite.
-func (t *tableInput) add(group []byte, d *Delta, weight int64) {
+func (t *tableInput) add(group []byte, d *delta.Delta, weight int64) {
 	kind, opposite := extraRow, hiddenRow
 	if weight < 0 {
 		kind, opposite = opposite, kind
 	}
 	r, key := t.run, t.entryKey(opposite, group, d.ID)
 	switch values, ok := t.recent[opposite].Get(string(key)); {
-	case ok && SameValues(values, d.Values):
+	case ok && delta.SameValues(values, d.Values):
 		t.recent[opposite].Delete(string(key))
 	case t.stored[opposite] > 0 && bytes.Equal(r.get(key), joinEntry(0, d.Values)):
 		r.set(key, true, nil)
 		t.stored[opposite]--
 	default:
 		t.recent[kind].Set(string(t.entryKey(kind, group, d.ID)), d.Values)
-		r.budget -= d.units() - 1
+		r.budget -= d.Units() - 1
 	}
 }
 
@@ -83,13 +84,13 @@ func (t *tableInput) isHidden(group, id []byte) bool {
 }
 
 // extraRows returns at least the first extra rows of a group from the cursor on, in no order.
-func (t *tableInput) extraRows(group []byte, limit int) (rows []Delta) {
+func (t *tableInput) extraRows(group []byte, limit int) (rows []delta.Delta) {
 	r, prefix := t.run, t.entryKey(extraRow, group, nil)
 	from := append(slices.Clip(prefix), r.cursor...)
 	t.recent[extraRow].Ascend(string(from), func(key string, values []datum.Value) bool {
 		id, ok := strings.CutPrefix(key, string(prefix))
 		if ok {
-			rows = append(rows, Delta{ID: []byte(id), Values: values, Weight: 1})
+			rows = append(rows, delta.Delta{ID: []byte(id), Values: values, Weight: 1})
 		}
 		return ok && len(rows) < limit
 	})

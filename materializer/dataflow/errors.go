@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -26,7 +27,7 @@ type RowError struct {
 }
 
 // reject lists a row for which op has failed. Its retraction fails too, which clears the entry.
-func (r *Run) reject(op *operator, d *Delta, cause error) {
+func (r *Run) reject(op *operator, d *delta.Delta, cause error) {
 	key := append(binary.AppendUvarint([]byte{keyError}, uint64(op.label)), d.ID...)
 	r.Errors += d.Weight
 	r.budget--

@@ -1,27 +1,17 @@
 package dataflow
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
-	"kalamlog.dev/kalam/internal/sql/calendar"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/numeric"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
-
-// Limits of the rows into which one row is expanded, so that it cannot occupy a view indefinitely.
-const (
-	maxElements         = 10_000_000
-	maxElementsVersion1 = 10_000
-)
-
-// Element is the only column that Node.Next reads.
-const Element = "element"
 
 // expansion is the operator Expand.
 type expansion struct {
@@ -37,7 +27,7 @@ func (c *compiler) expand(op *operator) {
 	if element.Elem != nil {
 		element = *element.Elem
 	}
-	e.successor = c.expression(op.Next, withField(nil, Element, element))
+	e.successor = c.expression(op.Next, withField(nil, flowplan.Element, element))
 	op.fields, op.origin = withField(op.fields, op.Name, element), -1
 	op.drain = func(r *Run) bool {
 		for r.budget > 0 {
@@ -52,11 +42,11 @@ func (c *compiler) expand(op *operator) {
 }
 
 // expand emits the rows for d, and reports whether it has finished. Run.matches counts them.
-func (e *expansion) expand(r *Run, d *Delta) bool {
+func (e *expansion) expand(r *Run, d *delta.Delta) bool {
 	first, last := d.Values[e.first], d.Values[e.last]
 	if rest, _ := r.sortersOf(e.number); rest.size() > 0 {
 		for rows := range rest.take(r) {
-			e.emit(r, d, rows[0].delta(r).Values[0])
+			e.emit(r, d, r.deltaOf(&rows[0]).Values[0])
 		}
 		return rest.size() == 0
 	}
@@ -74,7 +64,7 @@ func (e *expansion) expand(r *Run, d *Delta) bool {
 
 // list is expand for a list. If it is interrupted, it leaves the remaining elements in a sorter, from
 // which each turn reads only those that it emits.
-func (e *expansion) list(r *Run, d *Delta, elements []datum.Value) bool {
+func (e *expansion) list(r *Run, d *delta.Delta, elements []datum.Value) bool {
 	if e.DropsList { // each Run stores d again
 		d.Values = slices.Clone(d.Values)
 		d.Values[e.first] = datum.Value{}
@@ -82,7 +72,7 @@ func (e *expansion) list(r *Run, d *Delta, elements []datum.Value) bool {
 	rest, _ := r.sortersOf(e.number)
 	for i, v := range elements {
 		if !e.emit(r, d, v) {
-			rest.add(sortedRow{key: binary.BigEndian.AppendUint32(nil, uint32(i)), values: elements[i : i+1], weight: 1})
+			rest.add(delta.Sorted{Key: binary.BigEndian.AppendUint32(nil, uint32(i)), Values: elements[i : i+1], Weight: 1})
 		}
 	}
 	return rest.size() == 0
@@ -102,12 +92,12 @@ func (e *expansion) elements(list []datum.Value) (distinct []datum.Value) {
 }
 
 // series is expand for a series. Run.cursor has the element at which it was interrupted.
-func (e *expansion) series(r *Run, d *Delta, at, last datum.Value) bool {
+func (e *expansion) series(r *Run, d *delta.Delta, at, last datum.Value) bool {
 	if len(r.cursor) > 0 {
 		i, _ := binary.Varint(r.cursor)
 		at = datum.IntOf(at.Kind(), i)
 	}
-	for ok := true; ok && !e.isBeyond(at, last); at, ok = e.next(r, at) {
+	for ok := true; ok && !e.IsBeyond(at, last); at, ok = e.next(r, at) {
 		if !e.emit(r, d, at) {
 			r.cursor = binary.AppendVarint(nil, at.Int())
 			return false
@@ -130,14 +120,14 @@ func (e *expansion) next(r *Run, at datum.Value) (datum.Value, bool) {
 }
 
 // emit returns false instead of emitting a row if the budget is spent. Version 1 is never interrupted.
-func (e *expansion) emit(r *Run, d *Delta, element datum.Value) bool {
+func (e *expansion) emit(r *Run, d *delta.Delta, element datum.Value) bool {
 	if r.extended {
 		if r.budget <= 0 {
 			return false
 		}
 		r.budget-- // a row that a filter drops has no other cost
 	}
-	r.emit(e.operator, Delta{ID: elementID(d.ID, r.matches), Values: withValue(d.Values, element), Weight: d.Weight})
+	r.emit(e.operator, delta.Delta{ID: elementID(d.ID, r.matches), Values: delta.WithValue(d.Values, element), Weight: d.Weight})
 	r.matches++
 	return true
 }
@@ -149,36 +139,4 @@ func elementID(id []byte, n int64) []byte {
 		return childID(id, nil, int(n))
 	}
 	return childID(id, binary.BigEndian.AppendUint32([]byte{0xff, 0xff}, uint32(n)), math.MaxUint16)
-}
-
-// isBeyond reports whether a series ends before the value at.
-func (n *Node) isBeyond(at, last datum.Value) bool {
-	return cmp.Compare(at.Int(), last.Int()) == cmp.Compare(cmp.Or(n.Step, int64(n.Months)), 0)
-}
-
-// CheckExpansion returns an error if an Expand has too many rows for the values of its first and last key.
-func (n *Node) CheckExpansion(version int, first, last datum.Value) error {
-	limit, exceeded := maxElements, false
-	if version == FirstVersion {
-		limit = maxElementsVersion1
-	}
-	switch {
-	case first.IsNull() || last.IsNull():
-	case first.Kind() == datum.List:
-		exceeded = len(first.List()) > limit
-	case n.isBeyond(first, last):
-	case version > FirstVersion && (isEndless(first) || isEndless(last)):
-		exceeded = true
-	case n.Months == 0: // the range of timestamps has fewer months than the limit
-		distance := uint64(max(first.Int(), last.Int()) - min(first.Int(), last.Int()))
-		exceeded = distance/uint64(max(n.Step, -n.Step)) >= uint64(limit)
-	}
-	if exceeded {
-		return problem.New(problem.OutOfRange, "the row expands to more than %d rows", limit)
-	}
-	return nil
-}
-
-func isEndless(v datum.Value) bool {
-	return !v.Kind().IsInteger() && !calendar.FiniteTimestamp(v.Int())
 }

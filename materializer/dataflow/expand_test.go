@@ -7,20 +7,22 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
-func countingTo(last int64) *Node {
+func countingTo(last int64) *flowplan.Node {
 	end := expr.Encode(expr.Literal{Value: datum.IntOf(datum.BigInt, last)})
-	ends := &Node{Op: Project, Inputs: []*Node{numberSource(0)}, Columns: []Column{{Name: "n0"}, {Name: "last", Expr: end}}}
-	return &Node{Op: Expand, Inputs: []*Node{ends}, Keys: []string{"n0", "last"}, Step: 1, Name: "i"}
+	ends := &flowplan.Node{Op: flowplan.Project, Inputs: []*flowplan.Node{numberSource(0)}, Columns: []flowplan.Column{{Name: "n0"}, {Name: "last", Expr: end}}}
+	return &flowplan.Node{Op: flowplan.Expand, Inputs: []*flowplan.Node{ends}, Keys: []string{"n0", "last"}, Step: 1, Name: "i"}
 }
 
 func TestLongSeriesIsInterrupted(t *testing.T) {
 	const length = 66_000
 	sparse := expr.Binary{Op: "%", L: expr.Column{Name: "i"}, R: expr.Literal{Value: datum.IntOf(datum.BigInt, 256)}}
 	where := expr.Encode(expr.Binary{Op: "=", L: sparse, R: expr.Column{Name: "n0"}})
-	s := newScheduled(t, &Node{Op: Filter, Inputs: []*Node{countingTo(length)}, Where: where})
-	s.run(together(numberRows(0, 0, 1, 0, 1), numberRows(0, 1, 2, -maxElements, 1)))
+	s := newScheduled(t, &flowplan.Node{Op: flowplan.Filter, Inputs: []*flowplan.Node{countingTo(length)}, Where: where})
+	s.run(together(numberRows(0, 0, 1, 0, 1), numberRows(0, 1, 2, -flowplan.MaxElements, 1)))
 	if len(s.rows) != length/256+1 || s.runs < length/200 || s.progress.Errors != 1 {
 		t.Fatalf("%d rows and %d errors after %d runs", len(s.rows), s.progress.Errors, s.runs)
 	}
@@ -39,9 +41,9 @@ func TestLongListIsReadOnce(t *testing.T) {
 	for i := range list {
 		list[i] = datum.IntOf(datum.BigInt, int64(i/2))
 	}
-	source := &Node{Op: Source, Fields: []datum.Field{{Name: "list", Type: datum.ListType(datum.Type{Kind: datum.BigInt})}}}
-	s := newScheduled(t, &Node{Op: Expand, Inputs: []*Node{source}, Keys: []string{"list"}, Name: "i", Distinct: true, DropsList: true})
-	row := []Delta{{ID: []byte{1}, Values: []datum.Value{datum.ListOf(list)}, Weight: 1}}
+	source := &flowplan.Node{Op: flowplan.Source, Fields: []datum.Field{{Name: "list", Type: datum.ListType(datum.Type{Kind: datum.BigInt})}}}
+	s := newScheduled(t, &flowplan.Node{Op: flowplan.Expand, Inputs: []*flowplan.Node{source}, Keys: []string{"list"}, Name: "i", Distinct: true, DropsList: true})
+	row := []delta.Delta{{ID: []byte{1}, Values: []datum.Value{datum.ListOf(list)}, Weight: 1}}
 	s.run(together(row))
 	if len(s.rows) != distinct || s.runs < distinct/100 || s.queued != 1 {
 		t.Fatalf("%d rows after %d runs, between which %d units were queued", len(s.rows), s.runs, s.queued)
@@ -62,9 +64,9 @@ func TestVersion1KeepsItsLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cast := &Node{Op: Project, Inputs: []*Node{numberSource(0)}, Columns: []Column{{Name: "t", Expr: expr.Encode(p.ToStore(zoned))}}}
-	for _, root := range []*Node{cast, sumOf(countingTo(maxElementsVersion1), "i")} {
-		for version, want := range map[int]int64{FirstVersion: 1, Version: 0} {
+	cast := &flowplan.Node{Op: flowplan.Project, Inputs: []*flowplan.Node{numberSource(0)}, Columns: []flowplan.Column{{Name: "t", Expr: expr.Encode(p.ToStore(zoned))}}}
+	for _, root := range []*flowplan.Node{cast, sumOf(countingTo(flowplan.MaxElementsVersion1), "i")} {
+		for version, want := range map[int]int64{flowplan.FirstVersion: 1, flowplan.Version: 0} {
 			s := newScheduledPlan(t, Plan{Version: version, Root: root})
 			s.run(together(numberRows(0, 0, 1, 0, 1)))
 			if s.progress.Errors != want {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -16,16 +18,16 @@ func (c *compiler) groupExpiry(op *operator, keys []int) expiry {
 	if op.Session != "" {
 		return c.sessionExpiry(op, keys)
 	}
-	return expiry{subject: func(d *Delta) []byte { return groupKey(nil, d.Values, keys...) }, free: op.freeGroup, shared: true}
+	return expiry{subject: func(d *delta.Delta) []byte { return groupKey(nil, d.Values, keys...) }, free: op.freeGroup, shared: true}
 }
 
 // sessionExpiry frees a session when a row of the next one is final. One entry for each value of the
 // other keys has the session of the last final row.
 func (c *compiler) sessionExpiry(op *operator, keys []int) expiry {
-	order := c.ordering(op.inputs[0].fields, []Order{{Column: op.Session, NullsFirst: true}})
+	order := c.ordering(op.inputs[0].fields, []flowplan.Order{{Column: op.Session, NullsFirst: true}})
 	others := slices.DeleteFunc(slices.Clone(keys), func(i int) bool { return i == order[0].place })
-	subject := func(d *Delta) []byte {
-		rank, _ := order.key(nil, &Delta{Values: d.Values}) // an integer or a time, so of fixed length unless NULL
+	subject := func(d *delta.Delta) []byte {
+		rank, _ := order.key(nil, &delta.Delta{Values: d.Values}) // an integer or a time, so of fixed length unless NULL
 		partition, group := groupKey(nil, d.Values, others...), groupKey(nil, d.Values, keys...)
 		return append(codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(nil, rank), partition), group), d.ID...)
 	}
@@ -61,8 +63,8 @@ func (c *compiler) sequenceExpiry(s *sequence) expiry {
 	case s.freesPartitions():
 		return c.groupExpiry(s.operator, s.keys[left])
 	case s.Reverse != s.Order[0].Desc:
-		return s.forgetting(expiry{subject: func(d *Delta) []byte { return inverted(s.storedKey(d)) }, free: s.freeLast})
-	case slices.ContainsFunc(s.Calls, func(c Call) bool { return c.Moving }):
+		return s.forgetting(expiry{subject: func(d *delta.Delta) []byte { return inverted(s.storedKey(d)) }, free: s.freeLast})
+	case slices.ContainsFunc(s.Calls, func(c flowplan.Call) bool { return c.Moving }):
 		return expiry{subject: s.storedKey, free: s.freeEvicted}
 	}
 	return s.forgetting(expiry{subject: s.storedKey, free: s.freeFirst})
@@ -74,12 +76,12 @@ func (s *sequence) freesFirst() bool {
 }
 
 func (s *sequence) freesPartitions() bool {
-	return s.Op == Window && slices.Contains(s.Keys, s.Expires[0].Column)
+	return s.Op == flowplan.Window && slices.Contains(s.Keys, s.Expires[0].Column)
 }
 
 // marksEnd reports whether a partition has an end marker even if its carry is empty. Otherwise a
 // function that an Extension adds could not tell that it has had rows.
-func (s *sequence) marksEnd() bool { return s.Op == Window && s.freesFirst() && !s.Forgets }
+func (s *sequence) marksEnd() bool { return s.Op == flowplan.Window && s.freesFirst() && !s.Forgets }
 
 func inverted(key []byte) []byte {
 	key = bytes.Clone(key)
@@ -88,8 +90,8 @@ func inverted(key []byte) []byte {
 }
 
 // storedKey returns the key of a row, or nil if the sequence does not store it.
-func (s *sequence) storedKey(d *Delta) []byte {
-	if s.Op == AsOf && slices.ContainsFunc(s.keys[d.Port], func(i int) bool { return d.Values[i].IsNull() }) {
+func (s *sequence) storedKey(d *delta.Delta) []byte {
+	if s.Op == flowplan.AsOf && slices.ContainsFunc(s.keys[d.Port], func(i int) bool { return d.Values[i].IsNull() }) {
 		return nil
 	}
 	key, err := s.peersKey(s.key(0, groupKey(nil, d.Values, s.keys[d.Port]...), nil), s.order[d.Port], d.Values)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // Extension tells how a plan that only adds columns takes over all state of the plan before it. It has
@@ -103,8 +104,8 @@ func (e Extension) findAdded(from, to *shape) {
 // retractsOtherValues reports whether op could emit a stored row with an unknown value, and later retract
 // it with the value that its input knows. Other operators retract what they have stored.
 func (e Extension) retractsOtherValues(op *operator) bool {
-	enters := op.Op == Temporal && slices.ContainsFunc(op.Bounds, func(b Bound) bool { return !b.Leaves || b.Clock != nil })
-	if !enters && !slices.Contains([]Op{Tick, InnerJoin, LeftJoin, MarkJoin}, op.Op) {
+	enters := op.Op == flowplan.Temporal && slices.ContainsFunc(op.Bounds, func(b flowplan.Bound) bool { return !b.Leaves || b.Clock != nil })
+	if !enters && !slices.Contains([]flowplan.Op{flowplan.Tick, flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin}, op.Op) {
 		return false
 	}
 	for port, in := range op.inputs {
@@ -120,11 +121,11 @@ func (e Extension) retractsOtherValues(op *operator) bool {
 // lacks reports whether field i is unknown whenever op retracts a row of the earlier plan.
 func (e Extension) lacks(op *operator, i int) bool {
 	switch {
-	case op.Op == Project:
+	case op.Op == flowplan.Project:
 		return slices.ContainsFunc(op.reads(i), func(read int) bool { return e.lacks(op.inputs[0], read) })
-	case op.Op == Filter || op.Op == Freeze || op.Op == Temporal || op.Op == Collect:
+	case op.Op == flowplan.Filter || op.Op == flowplan.Freeze || op.Op == flowplan.Temporal || op.Op == flowplan.Collect:
 		return e.lacks(op.inputs[0], i)
-	case op.Op == Window || op.Op == Top || op.Op == Group && len(op.Keys) > 0:
+	case op.Op == flowplan.Window || op.Op == flowplan.Top || op.Op == flowplan.Group && len(op.Keys) > 0:
 		return e[op.number-1].Outputs[i] < 0
 	}
 	return false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // moveFrame removes the rows from a carry that precede the frame of the row with a key, and reports
@@ -58,7 +59,7 @@ func (p *pass) evict(f *windowFunction, c *carry, end []byte, limit int) bool {
 
 // pickAgain searches a frame that has lost its chosen row, and reports whether it has finished.
 func (p *pass) pickAgain(f *windowFunction, c *carry, end []byte) bool {
-	firstWins := f.Func == FirstValue || f.isMovingExtreme() && c.sorted >= c.rows
+	firstWins := f.Func == flowplan.FirstValue || f.isMovingExtreme() && c.sorted >= c.rows
 	for len(c.unseen) > 0 {
 		if bytes.Compare(c.unseen, c.tail) < 0 {
 			c.unseen = c.tail

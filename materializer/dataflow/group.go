@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -49,7 +51,7 @@ func (c *compiler) group(op *operator) {
 // emitEmptyGroups emits the row that each aggregation without keys has for no input, and that of Unit.
 func (r *Run) emitEmptyGroups() {
 	for _, op := range r.program.operators {
-		if op.Op != Group && op.Op != Unit || len(op.Keys) > 0 {
+		if op.Op != flowplan.Group && op.Op != flowplan.Unit || len(op.Keys) > 0 {
 			continue
 		}
 		values := make([]datum.Value, len(op.Aggregates))
@@ -58,7 +60,7 @@ func (r *Run) emitEmptyGroups() {
 				values[i] = datum.IntOf(datum.BigInt, 0)
 			}
 		}
-		r.emit(op, Delta{Values: values, Weight: 1})
+		r.emit(op, delta.Delta{Values: values, Weight: 1})
 	}
 }
 
@@ -99,7 +101,7 @@ func (g *grouping) drainGroups(r *Run) bool {
 }
 
 // sortKeys computes all that can fail for a row, before any aggregate counts it.
-func (g *grouping) sortKeys(d *Delta, keys [][]byte) (err error) {
+func (g *grouping) sortKeys(d *delta.Delta, keys [][]byte) (err error) {
 	for i := range g.aggregates {
 		if a := &g.aggregates[i]; a.ordered && err == nil && !a.misses(d) {
 			keys[i], err = a.order.key(keys[i][:0], d)
@@ -116,7 +118,7 @@ func (g *grouping) recycle(one *group) {
 	g.spareGroups.Put(one)
 }
 
-func (g *grouping) load(r *Run, id []byte, d *Delta) *group {
+func (g *grouping) load(r *Run, id []byte, d *delta.Delta) *group {
 	one := g.decode(id, r.get(r.briefKey(g.operator, 0, id, nil)))
 	if g.withholds(r, id) {
 		return one
@@ -185,7 +187,7 @@ func (g *grouping) save(r *Run, one *group) {
 		return
 	}
 	after, err := g.result(r, one)
-	if after == nil || one.before == nil || !SameValues(one.before, after) {
+	if after == nil || one.before == nil || !delta.SameValues(one.before, after) {
 		g.emitResult(r, one, one.before, one.failedBefore, -1)
 		g.emitResult(r, one, after, err, 1)
 	}
@@ -193,8 +195,8 @@ func (g *grouping) save(r *Run, one *group) {
 
 func (g *grouping) emitResult(r *Run, one *group, values []datum.Value, failed error, weight int64) {
 	if failed != nil {
-		r.reject(g.operator, &Delta{ID: one.id, Values: one.keys, Weight: weight}, failed)
+		r.reject(g.operator, &delta.Delta{ID: one.id, Values: one.keys, Weight: weight}, failed)
 	} else if values != nil {
-		r.emit(g.operator, Delta{ID: one.id, Values: values, Weight: weight})
+		r.emit(g.operator, delta.Delta{ID: one.id, Values: values, Weight: weight})
 	}
 }

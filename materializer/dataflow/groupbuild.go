@@ -3,6 +3,7 @@ package dataflow
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -48,7 +49,7 @@ func (g *grouping) emitBuilt(r *Run) bool {
 
 func (g *grouping) emitStored(r *Run, id, raw []byte) {
 	one, in := g.decode(id, raw), codec.Decoder{Src: id}
-	one.keys = fillValues(slices.Grow(one.keys, len(g.keys))[:len(g.keys)], &in)
+	one.keys = delta.FillValues(slices.Grow(one.keys, len(g.keys))[:len(g.keys)], &in)
 	intact(!in.Bad)
 	values, err := g.result(r, one)
 	g.emitResult(r, one, values, err, 1)

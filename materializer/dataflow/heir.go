@@ -7,6 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -64,10 +66,10 @@ func (c *compiler) inherit(spec *Inheritance) {
 	}
 	if spec.Leaders != nil {
 		c.inheritsLeaders = true
-		c.firstOf(Top).top.inherit(spec.Leaders)
+		c.firstOf(flowplan.Top).top.inherit(spec.Leaders)
 		return
 	}
-	op := c.firstOf(Group)
+	op := c.firstOf(flowplan.Group)
 	unknown := spec.Timed != nil || slices.ContainsFunc(spec.Aggregates, func(a Inherited) bool { return a.Unknown })
 	h := &heir{spec, op.grouping, unknown}
 	drain := op.drain
@@ -100,7 +102,7 @@ func (h *heir) takeOver(r *Run) bool {
 	if r.inheriting < firstPass {
 		return true
 	}
-	t := &takeover{heir: h, Predecessor: r.Predecessor, old: r.Predecessor.Program.firstOf(Group).grouping}
+	t := &takeover{heir: h, Predecessor: r.Predecessor, old: r.Predecessor.Program.firstOf(flowplan.Group).grouping}
 	if !r.continuePasses(t.passes(r)...) {
 		return false
 	}
@@ -153,8 +155,8 @@ func (t *takeover) passes(r *Run) []statePass {
 		}
 	}
 	for i, fields := range t.Timed {
-		to := r.program.allOf(Temporal)[i]
-		all = append(all, statePass{t.Store, t.Program.allOf(Temporal)[i].statePrefix(), func(r *Run, e storage.Entry) { t.adoptClosed(r, e, to, fields) }})
+		to := r.program.allOf(flowplan.Temporal)[i]
+		all = append(all, statePass{t.Store, t.Program.allOf(flowplan.Temporal)[i].statePrefix(), func(r *Run, e storage.Entry) { t.adoptClosed(r, e, to, fields) }})
 	}
 	return all
 }
@@ -188,7 +190,7 @@ func (t *takeover) adoptGroup(r *Run, e storage.Entry) {
 	values, err := g.result(r, own)
 	g.emitResult(r, own, values, err, 1)
 	if in := g.inputs[0]; in.setTimer != nil { // as a row of the group would
-		event := Delta{Values: make([]datum.Value, len(in.fields)), Weight: 1}
+		event := delta.Delta{Values: make([]datum.Value, len(in.fields)), Weight: 1}
 		for i, place := range g.keys {
 			event.Values[place] = keys[i]
 		}
@@ -204,7 +206,7 @@ func (t *takeover) sameRows(old, own *group) bool {
 		}
 		before, _ := t.old.aggregates[a.From].value(&old.accumulators[a.From]) // NULL after an overflow
 		after, _ := t.group.aggregates[i].value(&own.accumulators[i])
-		if !SameValues([]datum.Value{before}, []datum.Value{after}) {
+		if !delta.SameValues([]datum.Value{before}, []datum.Value{after}) {
 			return false
 		}
 	}
@@ -229,7 +231,7 @@ func (h *heir) claim(r *Run, id []byte) []datum.Value {
 	}
 	in, keys := codec.Decoder{Src: id}, make([]datum.Value, len(h.group.keys))
 	for i := range keys {
-		keys[i] = readValue(&in)
+		keys[i] = delta.ReadValue(&in)
 	}
 	intact(!in.Bad)
 	if key, err := r.sink.Key(id, rearranged(keys, h.Keys)); err == nil {
@@ -262,7 +264,7 @@ func (t *takeover) discardOwn(r *Run, e storage.Entry) {
 func (t *takeover) adoptClosed(r *Run, e storage.Entry, to *operator, fields []int) {
 	_, _, rest := splitKey(e.Key)
 	id, in := rest[8:], codec.Decoder{Src: e.Value}
-	values := readValues(&in)
+	values := delta.ReadValues(&in)
 	intact(!in.Bad)
 	if len(values) == 0 || t.hadGroup(id) { // a closedRow is scheduled again by retains
 		return
@@ -273,12 +275,12 @@ func (t *takeover) adoptClosed(r *Run, e storage.Entry, to *operator, fields []i
 	}
 	t.claim(r, id)
 	r.store.Set(keptKey(id), marks)
-	r.enqueue(to.number, Delta{ID: id, Values: rearranged(values, fields), Weight: 1})
+	r.enqueue(to.number, delta.Delta{ID: id, Values: rearranged(values, fields), Weight: 1})
 }
 
 // mask sets the unknown values of a kept group to NULL when it leaves the Group, so that no expression
 // fails for them, and again in the result. It reports whether the row is passed on.
-func (h *heir) mask(r *Run, op *operator, d *Delta) bool {
+func (h *heir) mask(r *Run, op *operator, d *delta.Delta) bool {
 	isGroup := op == h.group.operator
 	if isGroup && r.inheriting == recomputing {
 		return false

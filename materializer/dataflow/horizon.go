@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 )
 
 // Horizon is the earliest event time that a future change of a view can have. The watermark of a plan
 // that reads the view never passes it, so none of these changes is late. The numbers are stored.
-type Horizon instant
+type Horizon eventtime.Instant
 
 // The horizons that are not times.
 const (
@@ -27,11 +28,11 @@ func (p *Program) Horizon(progress *Progress, lag int64) Horizon {
 	if slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Forgets }) {
 		for _, name := range [][]byte{progress.Watermark.firstTimer, *p.oldestSession(progress)} {
 			if len(name) > 0 {
-				at = min(at, readInstant(name))
+				at = min(at, eventtime.Read(name))
 			}
 		}
 	}
-	return max(AllOpen, Horizon(at.plus(-lag)))
+	return max(AllOpen, Horizon(at.Plus(-lag)))
 }
 
 // Trails reports whether a source has a later horizon than in the last transaction that has started.
@@ -45,12 +46,12 @@ func (p *Program) Trails(progress *Progress, horizons []Horizon) bool {
 func (r *Run) follows(admit *operator) bool { return Horizon(*r.horizon(admit)) >= AllOpen }
 
 // withinHorizons limits the time that the lanes have reached, however long a view has been idle.
-func (r *Run) withinHorizons(reached instant) instant {
+func (r *Run) withinHorizons(reached eventtime.Instant) eventtime.Instant {
 	if !slices.ContainsFunc(r.program.lanes, func(admit *operator) bool { return !r.follows(admit) }) {
-		reached = lastInstant
+		reached = eventtime.Last
 	}
 	for _, admit := range r.program.lanes {
-		if h := instant(*r.horizon(admit)); r.follows(admit) && h < reached {
+		if h := eventtime.Instant(*r.horizon(admit)); r.follows(admit) && h < reached {
 			reached, r.Watermark.silent = h, 0 // the clock cannot advance it
 		}
 	}
@@ -59,7 +60,7 @@ func (r *Run) withinHorizons(reached instant) instant {
 
 // IsPast reports whether a date or timestamp plus an offset is not after now.
 func IsPast(v datum.Value, offset, now int64) bool {
-	return instantOf(v).plus(offset) <= unixEpoch.plus(now)
+	return eventtime.Of(v).Plus(offset) <= eventtime.UnixEpoch.Plus(now)
 }
 
 // expired returns where a Source counts the rows that the ttl of its view has removed.
@@ -107,14 +108,14 @@ func (r *Run) hasHeardInterleaved() bool {
 
 // afterGrace returns the time that the sources had reached at least a grace period ago, or 0, while
 // events are interleaved. The slot of the first Admit has the next such time, and is due at the end.
-func (r *Run) afterGrace(reached instant, interleaved bool) (believed instant) {
+func (r *Run) afterGrace(reached eventtime.Instant, interleaved bool) (believed eventtime.Instant) {
 	s, limits := &r.slots[r.program.timers.number], r.program.lateness
 	switch {
 	case interleaved && r.Now >= s.due-limits.grace():
 		if s.due != 0 {
-			believed = readInstant(s.cursor)
+			believed = eventtime.Read(s.cursor)
 		}
-		s.due, s.cursor = r.Now+2*limits.grace(), reached.append(nil)
+		s.due, s.cursor = r.Now+2*limits.grace(), reached.Append(nil)
 	case s.due == 0:
 		believed = reached
 	case r.Now >= s.due:

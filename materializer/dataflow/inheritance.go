@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // Inheritance tells how the only Group of a plan continues that of the plan before it, whose sources
@@ -63,12 +64,12 @@ func rollupOf(g *catalog.Generation) (*rollup, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rollup{analysis: a, group: a.firstOf(Group)}
+	r := &rollup{analysis: a, group: a.firstOf(flowplan.Group)}
 	if r.group == nil || a.extension != nil || a.input(r.group).opaque {
 		return nil, errNoRollup
 	}
 	for op := r.group.parent; op != nil; op = op.parent {
-		if op.Op != Filter && op.Op != Project && op.Op != Temporal {
+		if op.Op != flowplan.Filter && op.Op != flowplan.Project && op.Op != flowplan.Temporal {
 			return nil, errNoRollup
 		}
 		r.above = append(r.above, op)
@@ -77,11 +78,11 @@ func rollupOf(g *catalog.Generation) (*rollup, error) {
 }
 
 // allOf returns the operators of a kind, inputs first.
-func (p *Program) allOf(kind Op) []*operator {
+func (p *Program) allOf(kind flowplan.Op) []*operator {
 	return slices.DeleteFunc(slices.Clone(p.operators), func(op *operator) bool { return op.Op != kind })
 }
 
-func (p *Program) firstOf(kind Op) *operator { return cmp.Or(p.allOf(kind)...) }
+func (p *Program) firstOf(kind flowplan.Op) *operator { return cmp.Or(p.allOf(kind)...) }
 
 func (r *rollup) keys() []term       { return r.outputs(r.group)[:len(r.group.Keys)] }
 func (r *rollup) aggregates() []term { return r.outputs(r.group)[len(r.group.Keys):] }
@@ -218,7 +219,7 @@ func (s *succession) matchClosed() error {
 	if !s.old.closing().equals(s.next.closing()) {
 		return errors.New("the option lateness must stay, so that closed windows remain closed")
 	}
-	old, next := s.old.allOf(Temporal), s.next.allOf(Temporal)
+	old, next := s.old.allOf(flowplan.Temporal), s.next.allOf(flowplan.Temporal)
 	if len(old)+len(next) == 0 {
 		return nil
 	}
@@ -231,7 +232,7 @@ func (s *succession) matchClosed() error {
 		for to, from := range s.Timed[i] { // a sum has the same term if it is Wide
 			same = same && (from < 0 || old[i].fields[from].Type.Kind == next[i].fields[to].Type.Kind)
 		}
-		if slices.ContainsFunc(old[i].Bounds, func(b Bound) bool { return b.Leaves }) {
+		if slices.ContainsFunc(old[i].Bounds, func(b flowplan.Bound) bool { return b.Leaves }) {
 			break // it also stores the rows that it has passed on
 		}
 	}

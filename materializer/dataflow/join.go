@@ -6,6 +6,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -25,8 +28,8 @@ type join struct {
 	where *expr.Program
 	nulls []datum.Value // the right half of a row without a match
 
-	lookups [2]*lookup              // nil for an input that is always stored
-	times   [2]func(*Delta) instant // of Interval
+	lookups [2]*lookup                              // nil for an input that is always stored
+	times   [2]func(*delta.Delta) eventtime.Instant // of Interval
 }
 
 func (c *compiler) join(op *operator, others []datum.Field) {
@@ -34,12 +37,12 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 	j := &join{operator: op, where: c.expression(op.Where, both), nulls: make([]datum.Value, len(others))}
 	j.keys[left], _ = c.columns(op.fields, op.Keys)
 	j.keys[right], _ = c.columns(others, op.RightKeys)
-	if op.Op == MarkJoin {
+	if op.Op == flowplan.MarkJoin {
 		both = withField(op.fields, op.Name, datum.Type{Kind: datum.Bool})
 	}
-	op.fields, op.origin, op.appendOnly = both, -1, op.appendOnly && op.Op == InnerJoin
+	op.fields, op.origin, op.appendOnly = both, -1, op.appendOnly && op.Op == flowplan.InnerJoin
 	for side, b := range op.Interval {
-		j.times[side] = c.instantIn(op.inputs[side].fields, Bound{Column: b.Column})
+		j.times[side] = c.instantIn(op.inputs[side].fields, flowplan.Bound{Column: b.Column})
 	}
 	c.withTimers(op, expiry{subject: j.storedKey, free: freeEntry})
 	c.findLookups(j)
@@ -56,7 +59,7 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 
 // change handles a delta, and reports whether it has finished. Otherwise the Progress records where
 // it continues.
-func (j *join) change(r *Run, d *Delta) bool {
+func (j *join) change(r *Run, d *delta.Delta) bool {
 	if j.canMatch(d) {
 		group := groupKey(r.scratch.group, d.Values, j.keys[d.Port]...)
 		r.scratch.group = group
@@ -73,7 +76,7 @@ func (j *join) change(r *Run, d *Delta) bool {
 }
 
 // remember makes d visible to the later deltas of the other input.
-func (j *join) remember(r *Run, d *Delta, group []byte) {
+func (j *join) remember(r *Run, d *delta.Delta, group []byte) {
 	if t := r.tableOf(j.lookups[d.Port]); t != nil {
 		t.consume(group, d)
 		return
@@ -85,20 +88,20 @@ func (j *join) remember(r *Run, d *Delta, group []byte) {
 
 func joinEntry(matches int64, values []datum.Value) []byte {
 	var space [256]byte
-	return slices.Clone(appendValues(binary.AppendVarint(space[:0], matches), values))
+	return slices.Clone(delta.AppendValues(binary.AppendVarint(space[:0], matches), values))
 }
 
 // joinedRow decodes an entry whose key is a prefix followed by an ID.
-func (r *Run) joinedRow(e storage.Entry, prefix []byte) (d Delta, matches int64) {
+func (r *Run) joinedRow(e storage.Entry, prefix []byte) (d delta.Delta, matches int64) {
 	in := codec.Decoder{Src: e.Value}
 	matches = in.Varint()
-	d = Delta{ID: e.Key[len(prefix):], Values: r.readValues(&in), Weight: 1}
+	d = delta.Delta{ID: e.Key[len(prefix):], Values: r.readValues(&in), Weight: 1}
 	intact(!in.Bad)
 	return d, matches
 }
 
 // probe pairs d with the rows of the other input in a group, and reports whether it has seen all.
-func (j *join) probe(r *Run, d *Delta, group []byte) bool {
+func (j *join) probe(r *Run, d *delta.Delta, group []byte) bool {
 	if t := r.tableOf(j.lookups[1-d.Port]); t != nil {
 		return t.probe(d, group)
 	}
@@ -109,7 +112,7 @@ func (j *join) probe(r *Run, d *Delta, group []byte) bool {
 		for _, e := range page {
 			partner, matches := r.joinedRow(e, prefix)
 			if j.Interval != nil {
-				partner.ID = partner.ID[instantBytes:]
+				partner.ID = partner.ID[eventtime.Size:]
 			}
 			j.pair(r, d, &partner, e.Key, matches)
 		}
@@ -140,19 +143,19 @@ func (r *Run) partnersOf(prefix []byte, limit int) []storage.Entry {
 }
 
 // pair joins d with a row of the other input. If that is stored, it has a key and a number of matches.
-func (j *join) pair(r *Run, d, partner *Delta, key []byte, matches int64) {
+func (j *join) pair(r *Run, d, partner *delta.Delta, key []byte, matches int64) {
 	a, b := d, partner
 	if d.Port == right {
 		a, b = b, a
 	}
 	r.scratch.pair = append(append(r.scratch.pair[:0], a.Values...), b.Values...)
-	pair := Delta{ID: j.id(a.ID, b.ID), Values: r.scratch.pair, Weight: d.Weight}
+	pair := delta.Delta{ID: j.id(a.ID, b.ID), Values: r.scratch.pair, Weight: d.Weight}
 	if !r.match(j.operator, j.where, &pair) {
 		return
 	}
 	flips := false // whether the left row gains its first match or loses its last
 	switch {
-	case j.Op == InnerJoin:
+	case j.Op == flowplan.InnerJoin:
 	case d.Port == left:
 		r.matches++
 	case j.lookups[left] != nil: // d is the only match
@@ -165,8 +168,8 @@ func (j *join) pair(r *Run, d, partner *Delta, key []byte, matches int64) {
 	if flips {
 		j.emitLeft(r, a, matches, -1)
 	}
-	if j.Op != MarkJoin {
-		if j.parent == nil || j.parent.Op != Project { // a projection makes its own copy
+	if j.Op != flowplan.MarkJoin {
+		if j.parent == nil || j.parent.Op != flowplan.Project { // a projection makes its own copy
 			pair.Values = r.values.Clone(pair.Values)
 		}
 		r.emit(j.operator, pair)
@@ -177,11 +180,11 @@ func (j *join) pair(r *Run, d, partner *Delta, key []byte, matches int64) {
 }
 
 // emitLeft emits the output that depends on whether a left row has matches.
-func (j *join) emitLeft(r *Run, d *Delta, matches, weight int64) {
-	if j.Op == MarkJoin {
-		r.emit(j.operator, Delta{ID: d.ID, Values: withValue(d.Values, datum.BoolOf(matches > 0)), Weight: weight})
-	} else if j.Op == LeftJoin && matches == 0 {
-		r.emit(j.operator, Delta{ID: j.id(d.ID, nil), Values: slices.Concat(d.Values, j.nulls), Weight: weight})
+func (j *join) emitLeft(r *Run, d *delta.Delta, matches, weight int64) {
+	if j.Op == flowplan.MarkJoin {
+		r.emit(j.operator, delta.Delta{ID: d.ID, Values: delta.WithValue(d.Values, datum.BoolOf(matches > 0)), Weight: weight})
+	} else if j.Op == flowplan.LeftJoin && matches == 0 {
+		r.emit(j.operator, delta.Delta{ID: j.id(d.ID, nil), Values: slices.Concat(d.Values, j.nulls), Weight: weight})
 	}
 }
 
@@ -197,7 +200,7 @@ func (j *join) id(a, b []byte) []byte {
 }
 
 // canMatch reports whether the key of d has NULL only where that matches NULL.
-func (j *join) canMatch(d *Delta) bool {
+func (j *join) canMatch(d *delta.Delta) bool {
 	for i, place := range j.keys[d.Port] {
 		if d.Values[place].IsNull() && !slices.Contains(j.NullSafe, i) {
 			return false

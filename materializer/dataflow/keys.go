@@ -7,6 +7,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -70,7 +72,7 @@ func groupKey(buf []byte, values []datum.Value, places ...int) []byte {
 type ordering []sortColumn
 
 type sortColumn struct {
-	Order
+	flowplan.Order
 	place int
 	typ   datum.Type
 }
@@ -83,7 +85,7 @@ func errLongSortKey() error {
 }
 
 // key appends bytes that sort like the row to dst, which must be empty. They end in the row's ID.
-func (o ordering) key(dst []byte, d *Delta) (_ []byte, err error) {
+func (o ordering) key(dst []byte, d *delta.Delta) (_ []byte, err error) {
 	for _, by := range o {
 		v := by.typ.Ranked(d.Values[by.place])
 		switch {

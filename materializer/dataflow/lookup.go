@@ -8,6 +8,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // Table has the rows of a source after all deltas that were submitted for it.
@@ -18,7 +20,7 @@ type Table interface {
 	// them. They are in the order of their IDs, starting at from. It may include rows with other keys,
 	// and deltas without a weight, which only mark a position. If it is not ready, it has done a part
 	// of the work, and the caller must ask again.
-	Rows(key []datum.Value, from []byte, limit int) (rows []Delta, units int64, ready bool)
+	Rows(key []datum.Value, from []byte, limit int) (rows []delta.Delta, units int64, ready bool)
 	// Finish ends the search for a key, directly after Rows has returned fewer than limit rows. Until
 	// then, the caller asks for no other key.
 	Finish(limit int)
@@ -53,11 +55,11 @@ type lookupProgress struct {
 // findLookups sets j.lookups. A table has no place for the number of matches of a row, so the left input
 // of an outer join qualifies only if that is at most one, even in the middle of a transaction.
 func (c *compiler) findLookups(j *join) {
-	if c.Version == FirstVersion || c.err != nil || len(j.Keys) == 0 || len(j.NullSafe) > 0 || j.Interval != nil {
+	if c.Version == flowplan.FirstVersion || c.err != nil || len(j.Keys) == 0 || len(j.NullSafe) > 0 || j.Interval != nil {
 		return
 	}
 	j.lookups[right] = j.lookupOf(right)
-	if j.Op == InnerJoin || j.Identity-1 == left && (j.Op == LeftJoin || j.lookups[right] != nil) {
+	if j.Op == flowplan.InnerJoin || j.Identity-1 == left && (j.Op == flowplan.LeftJoin || j.lookups[right] != nil) {
 		j.lookups[left] = j.lookupOf(left)
 	}
 }
@@ -72,7 +74,7 @@ func (j *join) lookupOf(side int) *lookup {
 			}
 		}
 	}
-	if in.Op != Source || in.AppendOnly {
+	if in.Op != flowplan.Source || in.AppendOnly {
 		return nil
 	}
 	in.lookup = &lookup{join: j, side: side, source: in, key: key}
@@ -111,7 +113,7 @@ func (p *Program) JoinPartner(source int) (partner int, ok bool) {
 // InnerLookups returns the sources that have a JoinKey of an inner join, from left to right.
 func (p *Program) InnerLookups() (sources []int) {
 	for _, op := range p.operators {
-		if op.lookup != nil && op.lookup.join.Op == InnerJoin {
+		if op.lookup != nil && op.lookup.join.Op == flowplan.InnerJoin {
 			sources = append(sources, op.Source)
 		}
 	}
@@ -142,7 +144,7 @@ type tableInput struct {
 	run    *Run
 	table  Table
 	recent [2]btree.Map[string, []datum.Value] // the entries of the difference that this Run has added, by kind
-	groups map[string][]Delta                  // caches all rows that have a join key
+	groups map[string][]delta.Delta            // caches all rows that have a join key
 	group  []byte                              // the last result of convert
 }
 
@@ -156,7 +158,7 @@ func (r *Run) tableOf(l *lookup) *tableInput {
 
 // convert turns a row of the source into one of the join's input, and returns its group. It returns
 // nil if the row cannot match. An error is listed when the row's delta passes the failing operator.
-func (t *tableInput) convert(d *Delta) (group []byte) {
+func (t *tableInput) convert(d *delta.Delta) (group []byte) {
 	ok := d.Weight != 0
 	for op := t.source.parent; ok && op != t.join.operator; op = op.parent {
 		d.Values, ok, _ = op.convert(t.run, d.Values)
@@ -170,7 +172,7 @@ func (t *tableInput) convert(d *Delta) (group []byte) {
 }
 
 // probe is join.probe for the rows of the table.
-func (t *tableInput) probe(d *Delta, group []byte) bool {
+func (t *tableInput) probe(d *delta.Delta, group []byte) bool {
 	r, j := t.run, t.join
 	if t.mode == copying || !t.table.Indexed() {
 		return t.copyRows() && j.probe(r, d, group)
@@ -189,7 +191,7 @@ func (t *tableInput) probe(d *Delta, group []byte) bool {
 }
 
 // page returns the partners of d from the cursor on, and the next cursor if there may be more.
-func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
+func (t *tableInput) page(d *delta.Delta, group []byte) (rows []delta.Delta, next []byte) {
 	r, limit := t.run, t.run.pageSize()
 	if rows, ok := t.groups[string(group)]; ok && len(r.cursor) == 0 {
 		return rows, nil
@@ -200,18 +202,18 @@ func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
 	}
 	if more := t.extraRows(group, limit); more != nil { // an extra row replaces the hidden one with its ID
 		rows = append(more, rows...)
-		slices.SortStableFunc(rows, func(a, b Delta) int { return bytes.Compare(a.ID, b.ID) })
-		rows = slices.CompactFunc(rows, func(a, b Delta) bool { return bytes.Equal(a.ID, b.ID) })
+		slices.SortStableFunc(rows, func(a, b delta.Delta) int { return bytes.Compare(a.ID, b.ID) })
+		rows = slices.CompactFunc(rows, func(a, b delta.Delta) bool { return bytes.Equal(a.ID, b.ID) })
 	}
 	if len(rows) >= limit {
 		rows, next = rows[:limit], successor(rows[limit-1].ID)
 	} else {
 		t.table.Finish(limit)
 	}
-	rows = slices.DeleteFunc(rows, func(d Delta) bool { return d.Weight == 0 })
+	rows = slices.DeleteFunc(rows, func(d delta.Delta) bool { return d.Weight == 0 })
 	if len(r.cursor) == 0 && next == nil {
 		if t.groups == nil || len(t.groups) == maxPartners {
-			t.groups = map[string][]Delta{}
+			t.groups = map[string][]delta.Delta{}
 		}
 		t.groups[string(group)] = rows
 	}
@@ -219,7 +221,7 @@ func (t *tableInput) page(d *Delta, group []byte) (rows []Delta, next []byte) {
 }
 
 // visibleRows reads the table from the cursor on. Rows that are not partners of d have no weight.
-func (t *tableInput) visibleRows(d *Delta, group []byte, limit int) (_ []Delta, ready bool) {
+func (t *tableInput) visibleRows(d *delta.Delta, group []byte, limit int) (_ []delta.Delta, ready bool) {
 	key := t.run.values.Make(len(t.key))
 	for i, place := range t.join.keys[d.Port] {
 		key[i] = d.Values[place]

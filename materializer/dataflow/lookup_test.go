@@ -12,13 +12,15 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
 // memoryTable has rows with a join key and a text. Rows ignores the key, as the contract allows.
 type memoryTable struct {
 	port            int
-	rows            map[string]Delta
+	rows            map[string]delta.Delta
 	unique, dropped bool
 	calls           int
 }
@@ -27,7 +29,7 @@ func (m *memoryTable) Indexed() bool { return !m.dropped }
 
 func (*memoryTable) Finish(int) {}
 
-func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []Delta, units int64, ready bool) {
+func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []delta.Delta, units int64, ready bool) {
 	if key != nil && m.dropped {
 		panic("the index is dropped")
 	}
@@ -44,7 +46,7 @@ func (m *memoryTable) Rows(key []datum.Value, from []byte, limit int) (rows []De
 }
 
 // write inserts, updates or deletes a row.
-func (m *memoryTable) write(rng *rand.Rand) (deltas []Delta) {
+func (m *memoryTable) write(rng *rand.Rand) (deltas []delta.Delta) {
 	n, key := rng.Int64N(8), datum.Value{}
 	id := strings.Repeat("3", int(n/6)*maxID) + strconv.FormatInt(n, 10)
 	if old, ok := m.rows[id]; ok {
@@ -58,19 +60,19 @@ func (m *memoryTable) write(rng *rand.Rand) (deltas []Delta) {
 		key = datum.IntOf(datum.BigInt, 4+rng.Int64N(3))
 	}
 	if i := rng.IntN(6); i < 5 {
-		m.rows[id] = Delta{ID: []byte(id), Values: []datum.Value{key, datum.TextOf("0123x"[i : i+1])}, Weight: 1, Port: m.port}
+		m.rows[id] = delta.Delta{ID: []byte(id), Values: []datum.Value{key, datum.TextOf("0123x"[i : i+1])}, Weight: 1, Port: m.port}
 		deltas = append(deltas, m.rows[id])
 	}
 	return deltas
 }
 
 // filteredSource omits the text 0, and fails for x.
-func filteredSource(port int) *Node {
+func filteredSource(port int) *flowplan.Node {
 	source, text := numberSource(port), fmt.Sprint("s", port)
 	source.Fields = withField(source.Fields, text, datum.Type{Kind: datum.Text})
 	number := expr.Cast{X: expr.Column{Name: text}, Type: datum.Type{Kind: datum.BigInt}}
 	where := expr.Binary{Op: ">", L: number, R: expr.Literal{Value: datum.IntOf(datum.BigInt, 0)}}
-	return &Node{Op: Filter, Inputs: []*Node{source}, Where: expr.Encode(where)}
+	return &flowplan.Node{Op: flowplan.Filter, Inputs: []*flowplan.Node{source}, Where: expr.Encode(where)}
 }
 
 // result describes the rows without their IDs.
@@ -108,15 +110,15 @@ func (s *scheduled) workOn(tables []*memoryTable, budget int64, all ...Transacti
 func TestLookupsEqualCopies(t *testing.T) {
 	rng := seed.Rand(t)
 	for round := range seed.Count(t, 48) {
-		join := Node{
-			Op: []Op{InnerJoin, LeftJoin, MarkJoin}[round%3], Inputs: []*Node{filteredSource(0), filteredSource(1)}, Name: "mark",
+		join := flowplan.Node{
+			Op: []flowplan.Op{flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin}[round%3], Inputs: []*flowplan.Node{filteredSource(0), filteredSource(1)}, Name: "mark",
 			Keys: []string{"n0"}, RightKeys: []string{"n1"}, Where: expr.Encode(expr.Binary{Op: "<=", L: expr.Column{Name: "s0"}, R: expr.Column{Name: "s1"}}),
 		}
 		copies := newScheduled(t, &join)
 		join.Identity = round % 2
 		s := newScheduled(t, &join)
 		s.merges = rng.IntN(2) == 0
-		s.follow(copies, rng, []*memoryTable{{rows: map[string]Delta{}}, {port: 1, rows: map[string]Delta{}, unique: join.Identity == 1}})
+		s.follow(copies, rng, []*memoryTable{{rows: map[string]delta.Delta{}}, {port: 1, rows: map[string]delta.Delta{}, unique: join.Identity == 1}})
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // meaning describes the output of an operator in a way that does not depend on the names in its plan, so
@@ -38,8 +39,8 @@ func termOf(operation any, operands ...term) (t term) {
 	return t
 }
 
-// term identifies c, which may be nil.
-func (c *Clock) term() term {
+// clockTerm identifies c, which may be nil.
+func clockTerm(c *flowplan.Clock) term {
 	raw, _ := json.Marshal(c)
 	return termOf(string(raw))
 }
@@ -81,7 +82,7 @@ func (m *meaning) expression(raw []byte) term {
 type analysis struct {
 	*Program
 	generation *catalog.Generation
-	meanings   map[*Node]*meaning
+	meanings   map[*flowplan.Node]*meaning
 }
 
 func analyze(g *catalog.Generation) (*analysis, error) {
@@ -89,7 +90,7 @@ func analyze(g *catalog.Generation) (*analysis, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &analysis{p, g, map[*Node]*meaning{}}
+	a := &analysis{p, g, map[*flowplan.Node]*meaning{}}
 	for _, op := range p.operators {
 		a.describe(op)
 	}
@@ -123,30 +124,30 @@ func (a *analysis) describe(op *operator) {
 		m.rows, m.events, m.opaque = append(m.rows, in.rows...), m.events || in.events, m.opaque || in.opaque
 	}
 	switch op.Op {
-	case Source:
+	case flowplan.Source:
 		a.describeSource(op, m)
-	case Filter: // two plans can divide the same conditions among their filters differently
+	case flowplan.Filter: // two plans can divide the same conditions among their filters differently
 		where, _ := expr.Decode(op.Where)
 		for _, n := range expr.Conjuncts(where) {
 			m.rows = append(m.rows, m.expression(expr.Encode(n)))
 		}
-	case Project:
+	case flowplan.Project:
 		for _, c := range op.Columns {
 			if c.Expr != nil {
 				m.columns[c.Name] = a.input(op).expression(c.Expr)
 			}
 		}
-	case Expand:
+	case flowplan.Expand:
 		m.columns[op.Name] = termOf(fmt.Sprint(op.Months, op.Step, string(op.Next), op.Distinct), m.terms(op.Keys...)...)
 		m.rows = append(m.rows, m.columns[op.Name])
-	case Union:
+	case flowplan.Union:
 		a.describeUnion(op, m)
-	case InnerJoin, LeftJoin, MarkJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin:
 		a.describeLookup(op, m)
-	case Group:
+	case flowplan.Group:
 		m.describeGroup(op)
-	case Admit, Freeze:
-	case Top, Temporal, Tick, Collect, Window, AsOf, Unit:
+	case flowplan.Admit, flowplan.Freeze:
+	case flowplan.Top, flowplan.Temporal, flowplan.Tick, flowplan.Collect, flowplan.Window, flowplan.AsOf, flowplan.Unit:
 		m.opaque = true
 	}
 }
@@ -161,9 +162,9 @@ func (a *analysis) describeSource(op *operator, m *meaning) {
 
 func (a *analysis) describeUnion(op *operator, m *meaning) {
 	one, other := a.meanings[op.Inputs[left]], a.meanings[op.Inputs[right]]
-	m.rows = []term{termOf(Union, one.rowSet(), other.rowSet())}
+	m.rows = []term{termOf(flowplan.Union, one.rowSet(), other.rowSet())}
 	for _, f := range op.fields {
-		m.columns[f.Name] = termOf(Union, one.columns[f.Name], other.columns[f.Name])
+		m.columns[f.Name] = termOf(flowplan.Union, one.columns[f.Name], other.columns[f.Name])
 	}
 }
 
@@ -171,7 +172,7 @@ func (a *analysis) describeUnion(op *operator, m *meaning) {
 func (a *analysis) describeLookup(op *operator, m *meaning) {
 	side, keys := max(left, op.Identity-1), [...][]string{op.Keys, op.RightKeys}
 	own, table := a.meanings[op.Inputs[side]], a.meanings[op.Inputs[1-side]]
-	if table.events || op.Identity == 0 && op.Op != MarkJoin {
+	if table.events || op.Identity == 0 && op.Op != flowplan.MarkJoin {
 		m.opaque = true
 		return
 	}
@@ -181,7 +182,7 @@ func (a *analysis) describeLookup(op *operator, m *meaning) {
 	for name, t := range table.columns { // a table can be joined more than once
 		m.columns[name] = termOf("joined", link, t)
 	}
-	if op.Op == MarkJoin {
+	if op.Op == flowplan.MarkJoin {
 		m.columns[op.Name] = match
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -27,7 +28,7 @@ type Sink interface {
 // stagedKey is the net change of one key since the last publication, in version 1 and in a refresh.
 // While a transaction is in progress, several rows can have the same key.
 type stagedKey struct {
-	rows   []Delta
+	rows   []delta.Delta
 	stored bool
 }
 
@@ -36,7 +37,7 @@ func (r *Run) stagedPrefix() []byte {
 	return binary.BigEndian.AppendUint64([]byte{keyStaged}, uint64(r.Published))
 }
 
-func (r *Run) output(root *operator, d Delta) {
+func (r *Run) output(root *operator, d delta.Delta) {
 	if r.program.extension != nil {
 		d.Values = unknownAsNull(d.Values)
 	}
@@ -58,24 +59,24 @@ func (r *Run) output(root *operator, d Delta) {
 		s = new(stagedKey)
 		if r.Staged > 0 && !root.appendOnly {
 			raw := r.get(append(r.stagedPrefix(), key...))
-			rows, ok := DecodeDeltas(raw)
+			rows, ok := delta.DecodeAll(raw)
 			s.rows, s.stored = rows, raw != nil
 			intact(ok)
 		}
 		r.staged[string(key)] = s
 	}
-	opposite := func(o Delta) bool { return o.Weight != d.Weight && SameValues(o.Values, d.Values) }
+	opposite := func(o delta.Delta) bool { return o.Weight != d.Weight && delta.SameValues(o.Values, d.Values) }
 	if i := slices.IndexFunc(s.rows, opposite); i >= 0 {
 		s.rows = slices.Delete(s.rows, i, i+1)
 	} else {
-		s.rows = append(s.rows, Delta{Values: d.Values, Weight: d.Weight})
+		s.rows = append(s.rows, delta.Delta{Values: d.Values, Weight: d.Weight})
 	}
 }
 
 // Stage adds a row that was computed elsewhere to the next publication, or a deletion if the weight
 // is negative. d.ID is its key, which must not be staged yet.
-func (r *Run) Stage(d Delta) {
-	r.staged[string(d.ID)] = &stagedKey{rows: []Delta{{Values: d.Values, Weight: d.Weight}}}
+func (r *Run) Stage(d delta.Delta) {
+	r.staged[string(d.ID)] = &stagedKey{rows: []delta.Delta{{Values: d.Values, Weight: d.Weight}}}
 }
 
 // saveStaged moves the staged keys from memory to the store.
@@ -142,7 +143,7 @@ func (r *Run) publishStored() {
 	prefix := r.stagedPrefix()
 	page := r.scan(slices.Concat(prefix, r.cursor), storage.After(prefix), r.pageSize())
 	for _, e := range page {
-		rows, ok := DecodeDeltas(e.Value)
+		rows, ok := delta.DecodeAll(e.Value)
 		intact(ok)
 		r.publish(e.Key[len(prefix):], rows)
 		r.store.Set(e.Key, nil)
@@ -155,9 +156,9 @@ func (r *Run) publishStored() {
 	}
 }
 
-func (r *Run) publish(key []byte, rows []Delta) {
+func (r *Run) publish(key []byte, rows []delta.Delta) {
 	r.budget -= 2
-	if i := slices.IndexFunc(rows, func(d Delta) bool { return d.Weight > 0 }); i >= 0 {
+	if i := slices.IndexFunc(rows, func(d delta.Delta) bool { return d.Weight > 0 }); i >= 0 {
 		r.sink.Put(key, rows[i].Values, len(rows) == 1)
 	} else if len(rows) > 0 {
 		r.sink.Delete(key, false)

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -88,7 +89,7 @@ func (p *pass) stored() *storage.Entry {
 }
 
 // step handles the next change or the next stored row, and reports whether the pass has ended.
-func (p *pass) step(changes *pending, key []byte, d *Delta) bool {
+func (p *pass) step(changes *pending, key []byte, d *delta.Delta) bool {
 	switch old := p.stored(); {
 	case bytes.HasPrefix(key, p.partition) && (old == nil || bytes.Compare(key, old.Key) <= 0):
 		if p.change(key, *d, old != nil && bytes.Equal(key, old.Key)) {
@@ -110,7 +111,7 @@ func (p *pass) step(changes *pending, key []byte, d *Delta) bool {
 }
 
 // change inserts or deletes a row, and reports whether it has finished.
-func (p *pass) change(key []byte, d Delta, replaces bool) bool {
+func (p *pass) change(key []byte, d delta.Delta, replaces bool) bool {
 	var raw []byte
 	if d.Weight > 0 {
 		if !p.compute(key, &d) {
@@ -133,21 +134,21 @@ func (p *pass) revise(old *storage.Entry) {
 	if !p.compute(old.Key, &after) {
 		return
 	}
-	if after.Error != before.Error || !SameValues(after.Values, before.Values) {
+	if after.Error != before.Error || !delta.SameValues(after.Values, before.Values) {
 		p.emitRow(p.run, before, -1)
 		p.emitRow(p.run, after, 1)
 	}
 	p.write(old.Key, true, p.entry(&after))
 }
 
-func (p *pass) entry(d *Delta) []byte {
-	return d.Append(codec.AppendBytes(make([]byte, 0, len(p.incoming)+d.sizeHint()), p.incoming))
+func (p *pass) entry(d *delta.Delta) []byte {
+	return d.Append(codec.AppendBytes(make([]byte, 0, len(p.incoming)+d.SizeHint()), p.incoming))
 }
 
 // write stores or deletes an entry, and moves past it.
 func (p *pass) write(key []byte, existed bool, raw []byte) {
 	p.run.set(key, existed, raw)
-	p.run.budget -= int64(len(p.incoming)) / bytesPerUnit
+	p.run.budget -= int64(len(p.incoming)) / delta.BytesPerUnit
 	if existed {
 		p.page = p.page[1:]
 	}
@@ -175,7 +176,7 @@ func (p *pass) exhausted() int {
 }
 
 // compute adds a row to the carries and sets its results. It returns false if it must be repeated.
-func (p *pass) compute(key []byte, d *Delta) bool {
+func (p *pass) compute(key []byte, d *delta.Delta) bool {
 	before := d.Values
 	if d.Port == left {
 		d.Values, d.Error = slices.Clip(d.Values[:p.width]), ""
@@ -197,7 +198,7 @@ func (p *pass) compute(key []byte, d *Delta) bool {
 }
 
 // addResults appends the results to d. One that was unknown before stays so, because the row may be final.
-func (p *pass) addResults(key []byte, d *Delta, before []datum.Value) {
+func (p *pass) addResults(key []byte, d *delta.Delta, before []datum.Value) {
 	d.Values = append(make([]datum.Value, 0, len(p.fields)), d.Values...)
 	for i := range p.functions {
 		v, err := p.functions[i].next(&p.carries[i], key, d.Values)

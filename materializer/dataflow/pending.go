@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -15,7 +16,7 @@ import (
 type pending struct {
 	run    *Run
 	prefix []byte // differs between publications, so that no scan meets the deleted keys of another
-	memory btree.Map[string, *Delta]
+	memory btree.Map[string, *delta.Delta]
 	stored bool
 	page   []storage.Entry // the first stored deltas
 	from   []byte          // no stored key is less
@@ -23,14 +24,14 @@ type pending struct {
 	// A build has no output to retract, and so never looks up a key. It adds up its deltas in a sorter,
 	// which stores many of them in one entry.
 	build *sorter
-	first Delta // of build
+	first delta.Delta // of build
 
 	position []byte // where the operator has stopped
 }
 
 // deferChanges sets the drain of an operator that applies its changes in key order, once its input is
 // complete. In their own order, each piece of a large change could revise the whole output.
-func deferChanges(op *operator, absorb func(*Run, *pending, *Delta), apply func(*Run, *pending) bool) {
+func deferChanges(op *operator, absorb func(*Run, *pending, *delta.Delta), apply func(*Run, *pending) bool) {
 	op.drain = func(r *Run) bool {
 		if r.matches == 0 && r.drained(op) {
 			return true
@@ -77,23 +78,23 @@ func (r *Run) pendingOf(op *operator) *pending {
 	return p
 }
 
-func (p *pending) set(key []byte, d *Delta) {
-	p.run.budget -= d.units()
+func (p *pending) set(key []byte, d *delta.Delta) {
+	p.run.budget -= d.Units()
 	if p.build == nil {
 		p.memory.Set(string(key), new(*d))
 		return
 	}
-	unweighted := Delta{ID: d.ID, Values: d.Values, Port: d.Port}
-	p.build.add(sortedRow{key: key, raw: unweighted.Append(make([]byte, 0, d.sizeHint())), weight: d.Weight})
+	unweighted := delta.Delta{ID: d.ID, Values: d.Values, Port: d.Port}
+	p.build.add(delta.Sorted{Key: key, Raw: unweighted.Append(make([]byte, 0, d.SizeHint())), Weight: d.Weight})
 }
 
 // retractsOutput reports whether d retracts a row that the operator has applied.
-func (p *pending) retractsOutput(key []byte, d *Delta) bool {
+func (p *pending) retractsOutput(key []byte, d *delta.Delta) bool {
 	return d.Weight < 0 && p.build == nil && p.get(key) == nil
 }
 
 // get returns the delta of a key, or nil.
-func (p *pending) get(key []byte) *Delta {
+func (p *pending) get(key []byte) *delta.Delta {
 	if d, ok := p.memory.Get(string(key)); ok || !p.stored {
 		return d
 	}
@@ -109,12 +110,12 @@ func (p *pending) ready() bool {
 }
 
 // peek returns the least key and its delta, or nil. The delta is valid until the next call.
-func (p *pending) peek() ([]byte, *Delta) {
+func (p *pending) peek() ([]byte, *delta.Delta) {
 	if p.build != nil && p.build.size() > 0 {
 		row := &p.build.rows[0]
-		p.first = decodeDelta(row.raw)
-		p.first.Weight = row.weight
-		return row.key, &p.first
+		p.first = decodeDelta(row.Raw)
+		p.first.Weight = row.Weight
+		return row.Key, &p.first
 	}
 	if p.stored && len(p.page) == 0 {
 		p.page = p.run.scan(slices.Concat(p.prefix, p.from), storage.After(p.prefix), max(1, p.run.pageSize()/4))

@@ -1,6 +1,10 @@
 package dataflow
 
-import "math"
+import (
+	"math"
+
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+)
 
 // This file publishes the results of plans of version 2. Their changes wait in the sorters of slot 0:
 // the first has those of the operators, and the second their net effect.
@@ -14,12 +18,12 @@ const (
 	updated  = 2
 )
 
-func (r *Run) stageSorted(key []byte, d Delta) {
+func (r *Run) stageSorted(key []byte, d delta.Delta) {
 	if r.lapsing {
 		d.Weight = lapsed
 	}
 	changes, _ := r.sortersOf(resultSlot)
-	changes.add(sortedRow{key: key, values: d.Values, weight: d.Weight})
+	changes.add(delta.Sorted{Key: key, Values: d.Values, Weight: d.Weight})
 	if d.Weight < 0 {
 		r.retracted = 1
 	}
@@ -50,9 +54,9 @@ func (r *Run) listOldKeys(atomic int64) {
 		return
 	}
 	for _, key := range keys {
-		r.budget -= 1 + int64(len(key))/bytesPerUnit
+		r.budget -= 1 + int64(len(key))/delta.BytesPerUnit
 		if !r.retains(key) {
-			r.stageSorted(key, Delta{Weight: r.program.ttl.removalOf(r, key)})
+			r.stageSorted(key, delta.Delta{Weight: r.program.ttl.removalOf(r, key)})
 		}
 	}
 	r.cursor = successor(keys[len(keys)-1])
@@ -84,16 +88,16 @@ func (r *Run) mergeResult(atomic int64) {
 }
 
 // netChange combines the retraction and the insertion of one key, either of which may be missing.
-func netChange(rows []sortedRow) sortedRow {
+func netChange(rows []delta.Sorted) delta.Sorted {
 	for _, row := range rows {
-		if row.weight > 0 {
+		if row.Weight > 0 {
 			if len(rows) > 1 {
-				row.weight = updated
+				row.Weight = updated
 			}
 			return row
 		}
 	}
-	return sortedRow{key: rows[0].key, weight: rows[0].weight}
+	return delta.Sorted{Key: rows[0].Key, Weight: rows[0].Weight}
 }
 
 // publishSorted writes changes to the sink, and reports whether it has written all.
@@ -102,10 +106,10 @@ func (r *Run) publishSorted() bool {
 	for _, from := range [...]*sorter{net, changes} {
 		for rows := range from.take(r) {
 			r.budget -= 3
-			if row := netChange(rows); row.weight < 0 {
-				r.sink.Delete(row.key, r.Followed && row.weight == deleted)
+			if row := netChange(rows); row.Weight < 0 {
+				r.sink.Delete(row.Key, r.Followed && row.Weight == deleted)
 			} else {
-				r.sink.Put(row.key, row.delta(r).Values, row.weight == inserted || r.Published == 0)
+				r.sink.Put(row.Key, r.deltaOf(&row).Values, row.Weight == inserted || r.Published == 0)
 			}
 		}
 	}

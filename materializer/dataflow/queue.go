@@ -3,14 +3,18 @@ package dataflow
 import (
 	"encoding/binary"
 	"iter"
+
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/slab"
 )
 
 // queue holds the deltas that wait for an operator: front, then the stored chunks, then back. Only
 // what remains at the end of a Run is stored, so a view that keeps up never writes a queue.
 type queue struct {
-	front, back []Delta
-	buffer      buffer[Delta] // of back, except in the inbox
-	excess      int64         // rows that the operator has emitted in this Run, less maxFanOut for each input
+	front, back []delta.Delta
+	buffer      slab.Buffer[delta.Delta] // of back, except in the inbox
+	excess      int64                    // rows that the operator has emitted in this Run, less maxFanOut for each input
 }
 
 // inbox is the number of the queue that holds submitted transactions.
@@ -23,21 +27,21 @@ func chunkKey(queue int, n int64) []byte {
 	return binary.BigEndian.AppendUint64(binary.AppendUvarint([]byte{keyQueue}, uint64(queue)), uint64(n))
 }
 
-func (r *Run) enqueue(n int, d Delta) {
+func (r *Run) enqueue(n int, d delta.Delta) {
 	q := &r.queues[n]
-	q.back = q.buffer.push(q.back, d, &deltaArrays)
+	q.back = q.buffer.Push(q.back, d, &deltaArrays)
 }
 
 // peek returns the first delta of a queue, or nil if it is empty. It is valid until the next enqueue.
-func (r *Run) peek(n int) *Delta {
+func (r *Run) peek(n int) *delta.Delta {
 	q, s := &r.queues[n], &r.slots[n]
 	if len(q.front) == 0 && s.head < s.tail {
 		var ok bool
 		key := chunkKey(n, s.head)
-		q.front, ok = DecodeDeltas(r.store.Get(key))
+		q.front, ok = delta.DecodeAll(r.store.Get(key))
 		intact(ok && len(q.front) > 0)
 		for i := range q.front {
-			r.Backlog -= q.front[i].units()
+			r.Backlog -= q.front[i].Units()
 		}
 		r.store.Set(key, nil)
 		s.head++
@@ -64,8 +68,8 @@ func (r *Run) pop(n int) {
 }
 
 // input removes and yields the deltas of an operator's queue while there is budget.
-func (r *Run) input(op *operator) iter.Seq[*Delta] {
-	return func(yield func(*Delta) bool) {
+func (r *Run) input(op *operator) iter.Seq[*delta.Delta] {
+	return func(yield func(*delta.Delta) bool) {
 		for r.budget > 0 {
 			d := r.peek(op.number)
 			if d == nil {
@@ -95,18 +99,25 @@ func (r *Run) saveQueues() {
 		for ; len(q.back) > 0; s.tail++ {
 			q.back = r.saveChunk(chunkKey(n, s.tail), q.back)
 		}
-		q.buffer.release(&deltaArrays)
+		q.buffer.Release(&deltaArrays)
 		r.queues[n] = queue{}
 	}
 }
 
 // saveChunk stores the first deltas, and returns the others.
-func (r *Run) saveChunk(key []byte, deltas []Delta) []Delta {
+func (r *Run) saveChunk(key []byte, deltas []delta.Delta) []delta.Delta {
 	var chunk []byte
 	for ; len(deltas) > 0 && len(chunk) < chunkBytes; deltas = deltas[1:] {
 		chunk = deltas[0].Append(chunk)
-		r.Backlog += deltas[0].units()
+		r.Backlog += deltas[0].Units()
 	}
 	r.store.Set(key, chunk)
 	return deltas
+}
+
+func decodeDelta(raw []byte) delta.Delta {
+	in := codec.Decoder{Src: raw}
+	d := delta.Read(&in)
+	intact(!in.Bad && len(in.Src) == 0)
+	return d
 }

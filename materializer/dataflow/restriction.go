@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // Restriction is a range of a source column. A row with another value or with NULL has no effect on
@@ -37,12 +38,12 @@ func (p *Program) FoundByPartners(source int) bool {
 		}
 	}
 	// One input must be read. If both are selective, that is the one whose key the other refers to.
-	return j.Op == InnerJoin && j.inputs[1-side].isSelective() && (!j.inputs[side].isSelective() || j.Identity-1 == side)
+	return j.Op == flowplan.InnerJoin && j.inputs[1-side].isSelective() && (!j.inputs[side].isSelective() || j.Identity-1 == side)
 }
 
 // onlyCompares reports whether op is a filter that compares columns with constants, and cannot fail.
 func (op *operator) onlyCompares() bool {
-	if op.Op != Filter {
+	if op.Op != flowplan.Filter {
 		return false
 	}
 	where, _ := expr.Decode(op.Where)
@@ -62,7 +63,7 @@ func (op *operator) onlyWidens() bool {
 			return false
 		}
 	}
-	return op.Op == Project
+	return op.Op == flowplan.Project
 }
 
 // isSelective reports whether the rows of op must have one value in a column that is not a boolean.
@@ -71,7 +72,7 @@ func (op *operator) isSelective() bool {
 		return !r.Low.IsNull() && !r.High.IsNull() && r.Low.Kind() != datum.Bool && datum.CompareSame(r.Low, r.High) == 0
 	}
 	return slices.ContainsFunc(op.restrictions, fixes) ||
-		(op.convert != nil || op.Op == InnerJoin) && slices.ContainsFunc(op.inputs, (*operator).isSelective)
+		(op.convert != nil || op.Op == flowplan.InnerJoin) && slices.ContainsFunc(op.inputs, (*operator).isSelective)
 }
 
 // excludes reports whether a row violates a restriction of the filter.
@@ -85,7 +86,7 @@ func (op *operator) excludes(values []datum.Value) bool {
 // findRestrictions collects the comparisons with constants in the filter of a keyed source. They decide
 // what log entries do, so other rules need another plan version.
 func (c *compiler) findRestrictions(op *operator) {
-	if c.Version == FirstVersion || c.err != nil || op.inputs[0].Op != Source || op.appendOnly {
+	if c.Version == flowplan.FirstVersion || c.err != nil || op.inputs[0].Op != flowplan.Source || op.appendOnly {
 		return
 	}
 	where, _ := expr.Decode(op.Where) // the filter has decoded it before

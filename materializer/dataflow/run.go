@@ -6,12 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -19,9 +23,9 @@ import (
 
 // Transaction is a set of source changes whose effects are published together.
 type Transaction struct {
-	Deltas []Delta // one without a weight stands for a row that has expired, and still counts
-	Time   int64   // microseconds
-	Index  int64   // for Progress.Index
+	Deltas []delta.Delta // one without a weight stands for a row that has expired, and still counts
+	Time   int64         // microseconds
+	Index  int64         // for Progress.Index
 
 	// Partial defers the publication until a transaction follows that is not partial.
 	Partial bool
@@ -78,7 +82,7 @@ type Run struct {
 // Begin starts a Run, which updates progress and store.
 func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Run {
 	if len(progress.slots) == 0 {
-		progress.slots, progress.extended = make([]slot, len(p.operators)+1), p.Version > FirstVersion
+		progress.slots, progress.extended = make([]slot, len(p.operators)+1), p.Version > flowplan.FirstVersion
 	}
 	return &Run{
 		Progress: progress, program: p, store: store, sink: sink, staged: map[string]*stagedKey{},
@@ -110,7 +114,7 @@ func (r *Run) Submit(t Transaction) {
 		header = append(header, datum.IntOf(datum.BigInt, int64(h)))
 	}
 	q := &r.queues[inbox]
-	q.back = append(q.back, Delta{Weight: int64(len(t.Deltas)), Values: header})
+	q.back = append(q.back, delta.Delta{Weight: int64(len(t.Deltas)), Values: header})
 	if r.extended && r.Received == r.started+1 && r.remaining == 0 { // the inbox was empty, so no copy is needed
 		q.front, q.back = q.back, slices.Clip(t.Deltas)
 	} else {
@@ -226,7 +230,7 @@ func (r *Run) compute() bool {
 }
 
 // emit passes an output of op to its consumer, now or when op has finished.
-func (r *Run) emit(op *operator, d Delta) {
+func (r *Run) emit(op *operator, d delta.Delta) {
 	r.queues[op.number].excess++
 	if h := r.program.heir; h != nil && !h.mask(r, op, &d) {
 		return
@@ -235,20 +239,20 @@ func (r *Run) emit(op *operator, d Delta) {
 		r.forward(op, d)
 		return
 	}
-	r.budget -= d.units()
+	r.budget -= d.Units()
 	held, _ := r.sortersOf(op.number)
-	held.add(sortedRow{key: d.ID, values: d.Values, weight: d.Weight})
+	held.add(delta.Sorted{Key: d.ID, Values: d.Values, Weight: d.Weight})
 }
 
-func (r *Run) forward(op *operator, d Delta) {
+func (r *Run) forward(op *operator, d delta.Delta) {
 	switch d.Port = op.port; {
 	case op.parent == nil:
-		r.budget -= d.units()
+		r.budget -= d.Units()
 		r.output(op, d)
 	case op.parent.push != nil:
 		op.parent.push(r, d)
 	default:
-		r.budget -= d.units()
+		r.budget -= d.Units()
 		r.enqueue(op.parent.number, d)
 		if op.setTimer != nil {
 			op.setTimer(r, d)
@@ -277,7 +281,7 @@ func Constant(p *expr.Program) (datum.Value, error) { return new(Run).eval(p, ni
 // get reads from the store, and charges for it.
 func (r *Run) get(key []byte) []byte {
 	value := r.store.Get(key)
-	r.budget -= 1 + int64(len(value))/bytesPerUnit
+	r.budget -= 1 + int64(len(value))/delta.BytesPerUnit
 	return value
 }
 
@@ -289,7 +293,7 @@ func (r *Run) scan(from, to []byte, limit int) []storage.Entry {
 func (r *Run) charge(found []storage.Entry) []storage.Entry {
 	r.budget--
 	for _, e := range found {
-		r.budget -= 1 + int64(len(e.Value))/bytesPerUnit
+		r.budget -= 1 + int64(len(e.Value))/delta.BytesPerUnit
 	}
 	return found
 }
@@ -320,3 +324,11 @@ func (r *Run) track(key []byte, weight int64, value []byte) {
 
 // successor returns the key that immediately follows key.
 func successor(key []byte) []byte { return append(slices.Clip(key), 0) }
+
+// The large arrays that Runs pass on to each other.
+var deltaArrays, sortedArrays, valueChunks sync.Pool
+
+// readValues allocates less often than delta.ReadValues.
+func (r *Run) readValues(d *codec.Decoder) []datum.Value {
+	return delta.FillValues(r.values.Make(d.Count(1)), d)
+}

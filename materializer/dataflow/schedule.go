@@ -1,6 +1,10 @@
 package dataflow
 
-import "slices"
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+)
 
 // The stages of an operator within a transaction.
 const (
@@ -23,8 +27,8 @@ func (c *compiler) schedule() {
 		if op.drain != nil {
 			c.turns++
 		}
-		if to := op.parent; to != nil && c.Version > FirstVersion {
-			op.amplified = to.amplified || to.drain != nil && !to.revises && to.Op != Temporal && to.Op != Tick
+		if to := op.parent; to != nil && c.Version > flowplan.FirstVersion {
+			op.amplified = to.amplified || to.drain != nil && !to.revises && to.Op != flowplan.Temporal && to.Op != flowplan.Tick
 		}
 	}
 }
@@ -143,7 +147,7 @@ func (r *Run) resume(op *operator) {
 	}
 	if s.stage == waiting && r.final {
 		s.stage = finished
-		if r.holds(op) && (r.complete() || op.Op == Source) { // a source may not hold in the next transaction
+		if r.holds(op) && (r.complete() || op.Op == flowplan.Source) { // a source may not hold in the next transaction
 			s.stage = releasing
 		}
 	}
@@ -158,7 +162,7 @@ func (r *Run) complete() bool { return r.final && r.more == 0 }
 
 // holds reports whether the output of op waits in a sorter, where its revisions cancel.
 func (r *Run) holds(op *operator) bool {
-	return op.amplified && (op.revises || op.Op == Source && !op.appendOnly && r.merged != 0)
+	return op.amplified && (op.revises || op.Op == flowplan.Source && !op.appendOnly && r.merged != 0)
 }
 
 // release emits the net change of what op has held back. Retractions come first, so that no two rows
@@ -167,8 +171,8 @@ func (r *Run) release(op *operator) {
 	held, insertions := r.sortersOf(op.number)
 	for rows := range held.take(r) {
 		for i := range rows {
-			if r.budget--; rows[i].weight < 0 {
-				r.forward(op, rows[i].delta(r))
+			if r.budget--; rows[i].Weight < 0 {
+				r.forward(op, r.deltaOf(&rows[i]))
 			} else {
 				insertions.add(rows[i])
 			}
@@ -176,7 +180,7 @@ func (r *Run) release(op *operator) {
 	}
 	for rows := range insertions.take(r) { // there is budget only if held is empty
 		r.budget--
-		r.forward(op, rows[0].delta(r))
+		r.forward(op, r.deltaOf(&rows[0]))
 	}
 	if held.size()+insertions.size() == 0 {
 		r.slots[op.number].stage = finished

@@ -9,6 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -26,8 +28,8 @@ type scheduled struct {
 	queued              int64 // the largest backlog
 }
 
-func newScheduled(t *testing.T, root *Node) *scheduled {
-	return newScheduledPlan(t, Plan{Version: Version, Root: root})
+func newScheduled(t *testing.T, root *flowplan.Node) *scheduled {
+	return newScheduledPlan(t, Plan{Version: flowplan.Version, Root: root})
 }
 
 func newScheduledPlan(t *testing.T, plan Plan) *scheduled {
@@ -91,25 +93,29 @@ func (s *scheduled) expect(rows int, last int64) {
 	}
 }
 
-func numberSource(port int) *Node {
-	return &Node{Op: Source, Source: port, Fields: []datum.Field{{Name: fmt.Sprint("n", port), Type: datum.Type{Kind: datum.BigInt}}}}
+func numberSource(port int) *flowplan.Node {
+	return &flowplan.Node{Op: flowplan.Source, Source: port, Fields: []datum.Field{{Name: fmt.Sprint("n", port), Type: datum.Type{Kind: datum.BigInt}}}}
 }
 
-func crossOf(a, b *Node) *Node { return &Node{Op: InnerJoin, Inputs: []*Node{a, b}} }
+func crossOf(a, b *flowplan.Node) *flowplan.Node {
+	return &flowplan.Node{Op: flowplan.InnerJoin, Inputs: []*flowplan.Node{a, b}}
+}
 
-func sumOf(in *Node, column string) *Node {
-	return &Node{Op: Group, Inputs: []*Node{in}, Aggregates: []Aggregate{{Name: "sum", Func: "sum", Arg: column}}}
+func sumOf(in *flowplan.Node, column string) *flowplan.Node {
+	return &flowplan.Node{Op: flowplan.Group, Inputs: []*flowplan.Node{in}, Aggregates: []flowplan.Aggregate{{Name: "sum", Func: "sum", Arg: column}}}
 }
 
 // numberRows returns a delta with the same value for each ID in a range.
-func numberRows(port, from, to int, value, weight int64) (all []Delta) {
+func numberRows(port, from, to int, value, weight int64) (all []delta.Delta) {
 	for id := from; id < to; id++ {
-		all = append(all, Delta{ID: binary.BigEndian.AppendUint32(nil, uint32(id)), Values: []datum.Value{datum.IntOf(datum.BigInt, value)}, Weight: weight, Port: port})
+		all = append(all, delta.Delta{ID: binary.BigEndian.AppendUint32(nil, uint32(id)), Values: []datum.Value{datum.IntOf(datum.BigInt, value)}, Weight: weight, Port: port})
 	}
 	return all
 }
 
-func together(deltas ...[]Delta) Transaction { return Transaction{Deltas: slices.Concat(deltas...)} }
+func together(deltas ...[]delta.Delta) Transaction {
+	return Transaction{Deltas: slices.Concat(deltas...)}
+}
 
 func TestQueuesAreBounded(t *testing.T) {
 	s := newScheduled(t, sumOf(crossOf(crossOf(numberSource(0), numberSource(1)), numberSource(2)), "n0"))
@@ -177,9 +183,9 @@ func TestPendingTransactionsAreMerged(t *testing.T) {
 }
 
 func TestBuildEmitsEachGroupOnce(t *testing.T) {
-	s := newScheduled(t, &Node{Op: Group, Inputs: []*Node{numberSource(0)}, Keys: []string{"n0"}, Aggregates: []Aggregate{{Name: "n", Func: "count"}}})
+	s := newScheduled(t, &flowplan.Node{Op: flowplan.Group, Inputs: []*flowplan.Node{numberSource(0)}, Keys: []string{"n0"}, Aggregates: []flowplan.Aggregate{{Name: "n", Func: "count"}}})
 	const groups = 300
-	piece := func(n int, weight int64) (all []Delta) {
+	piece := func(n int, weight int64) (all []delta.Delta) {
 		for g := range groups {
 			all = append(all, numberRows(0, n*groups+g, n*groups+g+1, int64(g), weight)...)
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -53,11 +55,11 @@ func (c *compiler) window(op *operator) {
 	for _, call := range op.Calls {
 		f := c.windowFunction(s, call)
 		s.functions, op.fields = append(s.functions, f), withField(op.fields, call.Name, f.result)
-		s.hasRanks = s.hasRanks || f.Func == Rank || f.Func == DenseRank
+		s.hasRanks = s.hasRanks || f.Func == flowplan.Rank || f.Func == flowplan.DenseRank
 	}
 	s.noCarry = s.encode(make([]carry, len(s.functions)))
 	// A join may rely on unique row numbers, but a pass gives one to a row before it takes it from the next.
-	op.revises = len(op.Calls) == 1 && op.Calls[0].Func == RowNumber
+	op.revises = len(op.Calls) == 1 && op.Calls[0].Func == flowplan.RowNumber
 	deferChanges(op, s.absorb, s.merge)
 	c.withTimers(op, c.sequenceExpiry(s))
 }
@@ -68,7 +70,7 @@ func (c *compiler) asOf(op *operator, others []datum.Field) {
 	s.order[right], s.ties = order[:1], order[1:]
 	for i, field := range others {
 		if op.Only == "" || op.Only == field.Name {
-			s.functions = append(s.functions, windowFunction{Call: Call{Func: nearest}, arg: i, added: op.isAdded(len(op.fields))})
+			s.functions = append(s.functions, windowFunction{Call: flowplan.Call{Func: flowplan.Nearest}, arg: i, added: op.isAdded(len(op.fields))})
 			op.fields = append(slices.Clip(op.fields), field)
 		}
 	}
@@ -79,17 +81,17 @@ func (c *compiler) asOf(op *operator, others []datum.Field) {
 }
 
 // absorbJoined is absorb for AsOf, where NULL matches nothing.
-func (s *sequence) absorbJoined(r *Run, p *pending, d *Delta) {
+func (s *sequence) absorbJoined(r *Run, p *pending, d *delta.Delta) {
 	isNull := func(i int) bool { return d.Values[i].IsNull() }
 	if !slices.ContainsFunc(s.keys[d.Port], isNull) && !isNull(s.order[d.Port][0].place) {
 		s.absorb(r, p, d)
 	} else if d.Port == left {
-		r.emit(s.operator, Delta{ID: d.ID, Values: slices.Concat(d.Values, make([]datum.Value, len(s.functions))), Weight: d.Weight})
+		r.emit(s.operator, delta.Delta{ID: d.ID, Values: slices.Concat(d.Values, make([]datum.Value, len(s.functions))), Weight: d.Weight})
 	}
 }
 
 // absorb records a change. It retracts an output at once, because the row may return at a lower key.
-func (s *sequence) absorb(r *Run, p *pending, d *Delta) {
+func (s *sequence) absorb(r *Run, p *pending, d *delta.Delta) {
 	var key []byte
 	peers, err := s.peersKey(s.key(0, groupKey(nil, d.Values, s.keys[d.Port]...), nil), s.order[d.Port], d.Values)
 	if err == nil {
@@ -110,14 +112,14 @@ func (s *sequence) absorb(r *Run, p *pending, d *Delta) {
 
 // peersKey returns the common prefix of the keys of the rows that sort equal to some values.
 func (s *sequence) peersKey(partition []byte, order ordering, values []datum.Value) ([]byte, error) {
-	key, err := order.key(make([]byte, 0, 32), &Delta{Values: values})
+	key, err := order.key(make([]byte, 0, 32), &delta.Delta{Values: values})
 	if s.Reverse {
 		invert(key)
 	}
 	return slices.Concat(partition, []byte{sequenceRow}, key), err
 }
 
-func (s *sequence) rowKey(peers []byte, d *Delta) (_ []byte, err error) {
+func (s *sequence) rowKey(peers []byte, d *delta.Delta) (_ []byte, err error) {
 	place, rest := byte(amongPeers), d.ID
 	if d.Port == right {
 		place = beforePeers
@@ -158,11 +160,11 @@ func countPeers(r *Run, p *pending, key []byte, weight int64) {
 			weight += decodeSequenceRow(raw).Weight
 		}
 	}
-	p.set(key, &Delta{Port: right, Weight: weight})
+	p.set(key, &delta.Delta{Port: right, Weight: weight})
 }
 
 // emitRow emits or retracts the output of a stored left row. A row beyond a Limit has none.
-func (s *sequence) emitRow(r *Run, d Delta, weight int64) {
+func (s *sequence) emitRow(r *Run, d delta.Delta, weight int64) {
 	d.Weight = weight
 	if d.Error != "" {
 		r.reject(s.operator, &d, errors.New(d.Error))
@@ -172,7 +174,7 @@ func (s *sequence) emitRow(r *Run, d Delta, weight int64) {
 }
 
 // decodeSequenceRow returns the row of an entry, whose values end in its results.
-func decodeSequenceRow(raw []byte) Delta {
+func decodeSequenceRow(raw []byte) delta.Delta {
 	in := codec.Decoder{Src: raw}
 	in.Bytes()
 	return decodeDelta(in.Src)

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
-func windowOf(reverse bool, calls ...Call) *Node {
-	return &Node{Op: Window, Inputs: []*Node{numberSource(0)}, Order: []Order{{Column: "n0"}}, Reverse: reverse, Calls: calls}
+func windowOf(reverse bool, calls ...flowplan.Call) *flowplan.Node {
+	return &flowplan.Node{Op: flowplan.Window, Inputs: []*flowplan.Node{numberSource(0)}, Order: []flowplan.Order{{Column: "n0"}}, Reverse: reverse, Calls: calls}
 }
 
 const partitionRows = 4000
@@ -33,23 +35,23 @@ func (s *scheduled) fillPartition() {
 
 func TestWindowWorkFollowsChangedRows(t *testing.T) {
 	const end = partitionRows + 1
-	asOf := &Node{Op: AsOf, Inputs: []*Node{numberSource(0), numberSource(1)}, Order: []Order{{Column: "n0"}}, RightOrder: []Order{{Column: "n1"}}}
+	asOf := &flowplan.Node{Op: flowplan.AsOf, Inputs: []*flowplan.Node{numberSource(0), numberSource(1)}, Order: []flowplan.Order{{Column: "n0"}}, RightOrder: []flowplan.Order{{Column: "n1"}}}
 	for name, c := range map[string]struct {
-		root    *Node
+		root    *flowplan.Node
 		value   int64
 		changed int
 	}{
-		"sum at the end":   {windowOf(false, Call{Func: "sum", Arg: "n0"}), end, 1},
-		"sum at the start": {windowOf(false, Call{Func: "sum", Arg: "n0"}), -1, end},
-		"max at the start": {windowOf(false, Call{Func: Max, Arg: "n0", Other: "n0"}), -1, 1},
-		"moving sum":       {windowOf(false, Call{Func: "sum", Arg: "n0", Moving: true, Rows: 3}), -1, 4},
-		"long moving sum":  {windowOf(false, Call{Func: "sum", Arg: "n0", Moving: true, Rows: 2000}), end, 1},
-		"long moving min":  {windowOf(false, Call{Func: Min, Arg: "n0", Other: "n0", Moving: true, Rows: 1000}), end, 1},
-		"early moving min": {windowOf(false, Call{Func: Min, Arg: "n0", Other: "n0", Moving: true, Rows: 3}), -1, 4},
-		"lag":              {windowOf(false, Call{Func: Lag, Arg: "n0", Rows: 1}), -1, 2},
-		"lead":             {windowOf(true, Call{Func: Lag, Arg: "n0", Rows: 1}), end, 2},
-		"limited rank":     {windowOf(false, Call{Func: Rank, Limit: 3}), -1, 3},
-		"rank among peers": {&Node{Op: Window, Inputs: []*Node{numberSource(0)}, Calls: []Call{{Func: Rank}}}, -1, 1},
+		"sum at the end":   {windowOf(false, flowplan.Call{Func: "sum", Arg: "n0"}), end, 1},
+		"sum at the start": {windowOf(false, flowplan.Call{Func: "sum", Arg: "n0"}), -1, end},
+		"max at the start": {windowOf(false, flowplan.Call{Func: flowplan.Max, Arg: "n0", Other: "n0"}), -1, 1},
+		"moving sum":       {windowOf(false, flowplan.Call{Func: "sum", Arg: "n0", Moving: true, Rows: 3}), -1, 4},
+		"long moving sum":  {windowOf(false, flowplan.Call{Func: "sum", Arg: "n0", Moving: true, Rows: 2000}), end, 1},
+		"long moving min":  {windowOf(false, flowplan.Call{Func: flowplan.Min, Arg: "n0", Other: "n0", Moving: true, Rows: 1000}), end, 1},
+		"early moving min": {windowOf(false, flowplan.Call{Func: flowplan.Min, Arg: "n0", Other: "n0", Moving: true, Rows: 3}), -1, 4},
+		"lag":              {windowOf(false, flowplan.Call{Func: flowplan.Lag, Arg: "n0", Rows: 1}), -1, 2},
+		"lead":             {windowOf(true, flowplan.Call{Func: flowplan.Lag, Arg: "n0", Rows: 1}), end, 2},
+		"limited rank":     {windowOf(false, flowplan.Call{Func: flowplan.Rank, Limit: 3}), -1, 3},
+		"rank among peers": {&flowplan.Node{Op: flowplan.Window, Inputs: []*flowplan.Node{numberSource(0)}, Calls: []flowplan.Call{{Func: flowplan.Rank}}}, -1, 1},
 		"asof":             {asOf, end - 3, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -65,8 +67,8 @@ func TestWindowWorkFollowsChangedRows(t *testing.T) {
 
 func TestWindowBuildAddsUpChanges(t *testing.T) {
 	const rows = 3000
-	s := newScheduled(t, windowOf(false, Call{Name: "rank", Func: Rank}, Call{Name: "sum", Func: "sum", Arg: "n0"}))
-	for _, deltas := range [][]Delta{
+	s := newScheduled(t, windowOf(false, flowplan.Call{Name: "rank", Func: flowplan.Rank}, flowplan.Call{Name: "sum", Func: "sum", Arg: "n0"}))
+	for _, deltas := range [][]delta.Delta{
 		numberRows(0, 0, rows, 1, 1), numberRows(0, rows, 2*rows, 2, 1), numberRows(0, 0, rows, 1, -1), numberRows(0, 0, 1, 3, 1),
 	} {
 		s.run(Transaction{Deltas: deltas, Partial: true, More: true})
@@ -83,8 +85,8 @@ func TestWindowBuildAddsUpChanges(t *testing.T) {
 }
 
 func TestListIsBuiltOnceInABackfill(t *testing.T) {
-	group := &Node{Op: Group, Inputs: []*Node{numberSource(0)}, Aggregates: []Aggregate{{Name: "all", Func: List, Arg: "n0"}}}
-	s := newScheduled(t, &Node{Op: Collect, Inputs: []*Node{group}, Fields: []datum.Field{{Name: "all", Type: datum.ListType(datum.Type{Kind: datum.BigInt})}}})
+	group := &flowplan.Node{Op: flowplan.Group, Inputs: []*flowplan.Node{numberSource(0)}, Aggregates: []flowplan.Aggregate{{Name: "all", Func: flowplan.List, Arg: "n0"}}}
+	s := newScheduled(t, &flowplan.Node{Op: flowplan.Collect, Inputs: []*flowplan.Node{group}, Fields: []datum.Field{{Name: "all", Type: datum.ListType(datum.Type{Kind: datum.BigInt})}}})
 	s.fillPartition()
 	if all := s.rows[""][0].List(); s.outputs != 1 || len(all) != partitionRows || !slices.IsSortedFunc(all, datum.Compare) {
 		t.Errorf("the last transaction has emitted %d lists, and the result has %d elements", s.outputs, len(all))
@@ -93,7 +95,7 @@ func TestListIsBuiltOnceInABackfill(t *testing.T) {
 
 // TestWindowCopiesOnlyItsPartition guards PURGE, because lag shows the values of a row in another one.
 func TestWindowCopiesOnlyItsPartition(t *testing.T) {
-	w := windowOf(false, Call{Name: "previous", Func: Lag, Arg: "n0", Rows: 1})
+	w := windowOf(false, flowplan.Call{Name: "previous", Func: flowplan.Lag, Arg: "n0", Rows: 1})
 	for _, w.Keys = range [][]string{nil, {"n0"}} {
 		if got := newScheduled(t, w).program.CopiesOf(0, 0); len(got) != len(w.Keys) {
 			t.Errorf("with the partition %v, the copies are %v", w.Keys, got)

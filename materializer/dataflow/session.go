@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -13,7 +15,7 @@ const openSessionPart = 1
 
 // gapExpiry frees a session when the timers of all its rows have fired, each a gap after its event.
 func (g *grouping) gapExpiry() expiry {
-	subject := func(d *Delta) []byte {
+	subject := func(d *delta.Delta) []byte {
 		if g.sortKeys(d, make([][]byte, len(g.aggregates))) != nil { // the group does not count the row
 			return nil
 		}
@@ -27,14 +29,14 @@ func (g *grouping) countTimer(r *Run, subject []byte) bool {
 	in := codec.Decoder{Src: subject}
 	id := in.Bytes()
 	counter := g.key(len(g.Aggregates)+2, id, nil)
-	stored, since, fired := r.get(counter), readInstant(r.Watermark.firstTimer), int64(0)
+	stored, since, fired := r.get(counter), eventtime.Read(r.Watermark.firstTimer), int64(0)
 	if stored != nil {
-		since = readInstant(stored)
-		fired, _ = binary.Varint(stored[instantBytes:])
+		since = eventtime.Read(stored)
+		fired, _ = binary.Varint(stored[eventtime.Size:])
 	}
-	name := codec.AppendBytes(binary.AppendUvarint(since.append(nil), uint64(g.label)), id)
+	name := codec.AppendBytes(binary.AppendUvarint(since.Append(nil), uint64(g.label)), id)
 	if rows, _ := binary.Varint(r.get(g.key(0, id, nil))); fired+1 < rows {
-		r.set(counter, stored != nil, binary.AppendVarint(since.append(nil), fired+1))
+		r.set(counter, stored != nil, binary.AppendVarint(since.Append(nil), fired+1))
 		if stored == nil {
 			r.listSession(name)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // shape is an analysis in which two terms are equal only if they are computed between the same stages.
@@ -19,7 +20,7 @@ type shape struct {
 // shapeOf returns nil unless g has a plan of version 2 or later.
 func shapeOf(g *catalog.Generation) *shape {
 	a, err := analyze(g)
-	if err != nil || a.Version == FirstVersion {
+	if err != nil || a.Version == flowplan.FirstVersion {
 		return nil
 	}
 	s := &shape{analysis: a}
@@ -36,7 +37,7 @@ func shapeOf(g *catalog.Generation) *shape {
 
 func (s *shape) describeStage(op *operator) {
 	m := &meaning{columns: map[string]term{}}
-	if op.Op == Source {
+	if op.Op == flowplan.Source {
 		s.describeSource(op, m)
 	}
 	for port, in := range op.inputs {
@@ -66,7 +67,7 @@ func (m *meaning) describeFunctions(op *operator) {
 	}
 }
 
-func (m *meaning) order(order []Order) (t term) {
+func (m *meaning) order(order []flowplan.Order) (t term) {
 	for _, by := range order {
 		t = termOf(fmt.Sprint(by.Desc, by.NullsFirst), t, m.columns[by.Column])
 	}
@@ -77,9 +78,9 @@ func (m *meaning) order(order []Order) (t term) {
 func (m *meaning) settings(op *operator) term {
 	all := m.terms(slices.Concat(op.Keys, op.RightKeys, []string{op.Session, op.Only})...)
 	all = append(all, m.expression(op.Where), m.order(op.Order), m.order(op.RightOrder))
-	for kind, bounds := range [][]Bound{op.Bounds, op.Interval, op.Expires} {
+	for kind, bounds := range [][]flowplan.Bound{op.Bounds, op.Interval, op.Expires} {
 		for _, b := range bounds {
-			all = append(all, termOf(fmt.Sprint(kind, b.Offset, b.Leaves), m.columns[b.Column], b.Clock.term()))
+			all = append(all, termOf(fmt.Sprint(kind, b.Offset, b.Leaves), m.columns[b.Column], clockTerm(b.Clock)))
 		}
 	}
 	for _, c := range op.Calls {
@@ -96,7 +97,7 @@ func (m *meaning) settings(op *operator) term {
 
 // computed returns the terms that a filter or a projection evaluates.
 func (s *shape) computed(op *operator) (all []term) {
-	if op.Op == Filter {
+	if op.Op == flowplan.Filter {
 		return []term{s.meanings[op.Node].rowSet()}
 	}
 	for _, c := range op.Columns {

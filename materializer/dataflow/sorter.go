@@ -6,7 +6,9 @@ import (
 	"iter"
 	"sort"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -16,8 +18,8 @@ import (
 // other chunks, and writes the rest as chunks that span fewer keys.
 type sorter struct {
 	*spill
-	rows   []sortedRow // in memory
-	buffer buffer[sortedRow]
+	rows   []delta.Sorted // in memory
+	buffer slab.Buffer[delta.Sorted]
 	ready  int   // this many of them are sorted and precede all others
 	debt   int64 // the work of the last merge, which is charged once its rows are taken
 }
@@ -57,19 +59,19 @@ func (r *Run) saveSorters() {
 	for _, pair := range r.sorters {
 		for i := 0; pair != nil && i < len(pair); i++ {
 			pair[i].save(r)
-			pair[i].buffer.release(&sortedArrays)
+			pair[i].buffer.Release(&sortedArrays)
 		}
 	}
 }
 
 // add adds a row. Once take has been called, it must first have returned all rows.
-func (s *sorter) add(row sortedRow) { s.rows = s.buffer.push(s.rows, row, &sortedArrays) }
+func (s *sorter) add(row delta.Sorted) { s.rows = s.buffer.Push(s.rows, row, &sortedArrays) }
 
 func (s *sorter) size() int64 { return s.stored + int64(len(s.rows)) }
 
 // take removes and yields the rows of one key after another while there is budget.
-func (s *sorter) take(r *Run) iter.Seq[[]sortedRow] {
-	return func(yield func([]sortedRow) bool) {
+func (s *sorter) take(r *Run) iter.Seq[[]delta.Sorted] {
+	return func(yield func([]delta.Sorted) bool) {
 		for s.prepare(r) {
 			if !yield(s.pop()) {
 				return
@@ -94,8 +96,8 @@ func (s *sorter) prepare(r *Run) bool {
 }
 
 // pop removes and returns the rows of the first key, which must be ready.
-func (s *sorter) pop() []sortedRow {
-	rows := firstKey(s.rows)
+func (s *sorter) pop() []delta.Sorted {
+	rows := delta.FirstKey(s.rows)
 	s.rows, s.ready = s.rows[len(rows):], s.ready-len(rows)
 	return rows
 }
@@ -107,8 +109,8 @@ func (s *sorter) merge(r *Run) {
 		s.save(r)
 		bound = s.load(r)
 	}
-	s.rows = consolidate(s.rows)
-	s.ready = sort.Search(len(s.rows), func(i int) bool { return s.stored > 0 && bytes.Compare(s.rows[i].key, bound) >= 0 })
+	s.rows = delta.Consolidate(s.rows)
+	s.ready = sort.Search(len(s.rows), func(i int) bool { return s.stored > 0 && bytes.Compare(s.rows[i].Key, bound) >= 0 })
 }
 
 // load moves the first chunks to memory, and returns the first key that remains stored, if any does.
@@ -139,36 +141,36 @@ func (s *sorter) load(r *Run) (bound []byte) {
 			break
 		}
 	}
-	s.debt = 1 + int64(len(s.rows)/rowsPerUnit+size/bytesPerUnit)
+	s.debt = 1 + int64(len(s.rows)/rowsPerUnit+size/delta.BytesPerUnit)
 	return bound
 }
 
 // loadChunk returns the last key of the chunk.
 func (s *sorter) loadChunk(r *Run, e storage.Entry) []byte {
 	for in := (codec.Decoder{Src: e.Value}); len(in.Src) > 0; intact(!in.Bad) {
-		s.add(sortedRow{key: in.Bytes(), weight: in.Varint(), raw: in.Bytes()})
+		s.add(delta.Sorted{Key: in.Bytes(), Weight: in.Varint(), Raw: in.Bytes()})
 		s.stored--
 		r.Staged--
 	}
 	r.store.Set(e.Key, nil)
-	return s.rows[len(s.rows)-1].key
+	return s.rows[len(s.rows)-1].Key
 }
 
 // save moves the rows from memory to the store. The rows of one key share a chunk.
 func (s *sorter) save(r *Run) {
-	rows := consolidate(s.rows)
+	rows := delta.Consolidate(s.rows)
 	s.rows, s.ready = nil, 0
 	s.stored += int64(len(rows))
 	r.Staged += int64(len(rows))
 	var chunk, buf []byte
 	for len(rows) > 0 {
-		same, before := firstKey(rows), len(chunk)
+		same, before := delta.FirstKey(rows), len(chunk)
 		for _, row := range same {
-			if row.raw == nil {
-				buf = appendValues(buf[:0], row.values)
-				row.raw = buf
+			if row.Raw == nil {
+				buf = delta.AppendValues(buf[:0], row.Values)
+				row.Raw = buf
 			}
-			chunk = codec.AppendBytes(binary.AppendVarint(codec.AppendBytes(chunk, row.key), row.weight), row.raw)
+			chunk = codec.AppendBytes(binary.AppendVarint(codec.AppendBytes(chunk, row.Key), row.Weight), row.Raw)
 		}
 		if len(chunk) > sortedChunkBytes && before > 0 {
 			s.saveChunk(r, bytes.Clone(chunk[:before]))
@@ -205,4 +207,14 @@ func appendDelimited(dst, key []byte) []byte {
 			return dst
 		}
 	}
+}
+
+// deltaOf decodes a row that leaves a sorter.
+func (r *Run) deltaOf(row *delta.Sorted) delta.Delta {
+	if row.Values == nil && row.Raw != nil {
+		in := codec.Decoder{Src: row.Raw}
+		row.Values = r.readValues(&in)
+		intact(!in.Bad)
+	}
+	return delta.Delta{ID: row.Key, Values: row.Values, Weight: row.Weight}
 }

@@ -10,6 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // awkwardKey returns keys that repeat, are prefixes of each other, or differ only in trailing zeros.
@@ -27,7 +29,7 @@ func TestSorter(t *testing.T) {
 	var progress Progress
 	var store apply.Ordered
 	use := func(f func(*Run, *sorter)) {
-		r := (&Program{Version: Version}).Begin(&progress, &store, nil)
+		r := (&Program{Version: flowplan.Version}).Begin(&progress, &store, nil)
 		s, _ := r.sortersOf(0)
 		r.budget = 1 + rng.Int64N(200)
 		f(r, s)
@@ -37,7 +39,7 @@ func TestSorter(t *testing.T) {
 		use(func(_ *Run, s *sorter) {
 			for range rng.IntN(300) {
 				key, value, weight := awkwardKey(rng), rng.Int64N(2), 2*rng.Int64N(2)-1
-				s.add(sortedRow{key: key, values: []datum.Value{datum.IntOf(datum.BigInt, value)}, weight: weight})
+				s.add(delta.Sorted{Key: key, Values: []datum.Value{datum.IntOf(datum.BigInt, value)}, Weight: weight})
 				sums[fmt.Sprintf("%x %d", key, value)] += weight
 			}
 		})
@@ -48,8 +50,8 @@ func TestSorter(t *testing.T) {
 		use(func(r *Run, s *sorter) {
 			for rows := range s.take(r) {
 				for _, row := range rows {
-					if got := fmt.Sprintf("%x %d", row.key, row.delta(r).Values[0].Int()); got != want[0] || row.weight != sums[got] {
-						t.Fatalf("got %s with weight %d, want %s with %d", got, row.weight, want[0], sums[want[0]])
+					if got := fmt.Sprintf("%x %d", row.Key, r.deltaOf(&row).Values[0].Int()); got != want[0] || row.Weight != sums[got] {
+						t.Fatalf("got %s with weight %d, want %s with %d", got, row.Weight, want[0], sums[want[0]])
 					}
 					want, r.budget = want[1:], r.budget-1
 				}
@@ -66,10 +68,10 @@ func TestSmallBudgetRewritesOneChunk(t *testing.T) {
 	var progress Progress
 	var store apply.Ordered
 	for run := 0; run == 0 || progress.Staged > 0; run++ {
-		r := (&Program{Version: Version}).Begin(&progress, &store, nil)
+		r := (&Program{Version: flowplan.Version}).Begin(&progress, &store, nil)
 		s, _ := r.sortersOf(0)
 		for i := 0; run == 0 && i < rows; i++ {
-			s.add(sortedRow{key: fmt.Appendf(nil, "%20d", i), weight: 1})
+			s.add(delta.Sorted{Key: fmt.Appendf(nil, "%20d", i), Weight: 1})
 		}
 		r.budget = 1
 		for range s.take(r) {

@@ -3,10 +3,11 @@ package dataflow
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 )
 
 // pushConverted is the push of an operator that has convert.
-func (op *operator) pushConverted(r *Run, d Delta) {
+func (op *operator) pushConverted(r *Run, d delta.Delta) {
 	if values, ok, err := op.convert(r, d.Values); err != nil {
 		r.reject(op, &d, err)
 	} else if ok {
@@ -38,7 +39,7 @@ func (r *Run) satisfies(where *expr.Program, values []datum.Value) (bool, error)
 }
 
 // match reports whether d satisfies a condition of op, and lists an error.
-func (r *Run) match(op *operator, where *expr.Program, d *Delta) bool {
+func (r *Run) match(op *operator, where *expr.Program, d *delta.Delta) bool {
 	ok, err := r.satisfies(where, d.Values)
 	if err != nil {
 		r.reject(op, d, err)
@@ -79,7 +80,7 @@ func (c *compiler) project(op *operator) {
 
 func (*compiler) union(op *operator) {
 	op.origin = -1
-	op.push = func(r *Run, d Delta) {
+	op.push = func(r *Run, d delta.Delta) {
 		d.ID = childID(d.ID, nil, d.Port)
 		r.emit(op, d)
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -23,7 +25,7 @@ func (c *compiler) temporal(op *operator) {
 		c.timeToLive(op)
 		return
 	}
-	t := &temporal{timed: &timed{operator: op}, endless: c.Version > FirstVersion}
+	t := &temporal{timed: &timed{operator: op}, endless: c.Version > flowplan.FirstVersion}
 	for _, b := range op.Bounds {
 		i, _ := c.column(op.fields, b.Column)
 		t.places = append(t.places, i)
@@ -31,7 +33,7 @@ func (c *compiler) temporal(op *operator) {
 			c.err = cmp.Or(c.err, b.Clock.Load())
 		}
 	}
-	t.handle(func(r *Run, d Delta) { t.change(r, d, false) }, func(r *Run, d Delta, due int64) {
+	t.handle(func(r *Run, d delta.Delta) { t.change(r, d, false) }, func(r *Run, d delta.Delta, due int64) {
 		if len(d.Values) == 0 {
 			r.deleteClosed(d.ID)
 			return
@@ -42,11 +44,11 @@ func (c *compiler) temporal(op *operator) {
 }
 
 // next reports whether a bound with the value x admits a row at the time now, and until when that holds.
-func (t *temporal) next(b Bound, x, now int64) (admits bool, until int64) {
-	if t.endless && b.Leaves && x >= far {
+func (t *temporal) next(b flowplan.Bound, x, now int64) (admits bool, until int64) {
+	if t.endless && b.Leaves && x >= flowplan.Far {
 		return true, math.MaxInt64
 	}
-	crossings := []int64{min(max(x, -far), far) + b.Offset}
+	crossings := []int64{min(max(x, -flowplan.Far), flowplan.Far) + b.Offset}
 	if b.Clock != nil {
 		crossings = b.Clock.Crossings(crossings[0])
 		if b.Clock.Once && b.Leaves {
@@ -92,12 +94,12 @@ func (t *temporal) period(values []datum.Value, now int64) (passes bool, until i
 }
 
 // change stores or removes a row, and emits the difference. shown tells that the output has the row.
-func (t *temporal) change(r *Run, d Delta, shown bool) {
+func (t *temporal) change(r *Run, d delta.Delta, shown bool) {
 	passes, next := t.period(d.Values, r.Now)
 	if passes && !shown {
 		r.emit(t.operator, d)
 	} else if shown && !passes {
-		r.emit(t.operator, Delta{ID: d.ID, Values: d.Values, Weight: -1})
+		r.emit(t.operator, delta.Delta{ID: d.ID, Values: d.Values, Weight: -1})
 	}
 	t.schedule(r, next, d)
 }
@@ -106,7 +108,7 @@ func (t *temporal) change(r *Run, d Delta, shown bool) {
 type timed struct{ *operator }
 
 // handle sets the drain. change gets each input, and revise each stored row that is due.
-func (t *timed) handle(change func(*Run, Delta), revise func(r *Run, d Delta, due int64)) {
+func (t *timed) handle(change func(*Run, delta.Delta), revise func(r *Run, d delta.Delta, due int64)) {
 	t.appendOnly = false
 	t.drain = func(r *Run) bool {
 		if !t.advance(r, t.clock(r), revise) {
@@ -132,15 +134,15 @@ func (t *timed) keyAt(time int64, id []byte) []byte {
 }
 
 // schedule adds or removes a row that is due at the time next.
-func (t *timed) schedule(r *Run, next int64, d Delta) {
+func (t *timed) schedule(r *Run, next int64, d delta.Delta) {
 	if next < math.MaxInt64 {
-		r.track(t.keyAt(next, d.ID), d.Weight, appendValues(nil, d.Values))
+		r.track(t.keyAt(next, d.ID), d.Weight, delta.AppendValues(nil, d.Values))
 		r.slots[t.number].due = earliest(r.slots[t.number].due, next)
 	}
 }
 
 // advance handles the rows whose time has come, and reports whether it has finished.
-func (t *timed) advance(r *Run, now int64, revise func(r *Run, d Delta, due int64)) bool {
+func (t *timed) advance(r *Run, now int64, revise func(r *Run, d delta.Delta, due int64)) bool {
 	due, prefix := &r.slots[t.number].due, t.key(0, nil, nil)
 	for *due != 0 && *due <= now {
 		if r.budget <= 0 {
@@ -156,7 +158,7 @@ func (t *timed) advance(r *Run, now int64, revise func(r *Run, d Delta, due int6
 		}
 		for _, e := range page {
 			in := codec.Decoder{Src: e.Value}
-			d := Delta{ID: e.Key[len(prefix)+8:], Values: readValues(&in), Weight: 1}
+			d := delta.Delta{ID: e.Key[len(prefix)+8:], Values: delta.ReadValues(&in), Weight: 1}
 			intact(!in.Bad)
 			*due, r.cursor = int64(binary.BigEndian.Uint64(e.Key[len(prefix):])), d.ID
 			r.set(e.Key, true, nil)
@@ -170,5 +172,7 @@ func (t *timed) advance(r *Run, now int64, revise func(r *Run, d Delta, due int6
 // backward.
 func UsesTime(plan []byte) bool {
 	p, err := Compile(plan)
-	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Temporal || op.Op == Tick || op.Op == Admit })
+	return err == nil && slices.ContainsFunc(p.operators, func(op *operator) bool {
+		return op.Op == flowplan.Temporal || op.Op == flowplan.Tick || op.Op == flowplan.Admit
+	})
 }

@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -13,7 +16,7 @@ import (
 // once the watermark has passed its time. No result may depend on how soon that happens.
 type expiry struct {
 	// subject returns what a row's timer frees, or nil. Timers of one time fire in this order.
-	subject func(d *Delta) []byte
+	subject func(d *delta.Delta) []byte
 	// free deletes the state of a subject, and reports whether it has finished.
 	free func(r *Run, subject []byte) bool
 	// shared tells that many rows have the same timer, so a retraction does not cancel it.
@@ -31,10 +34,10 @@ func (c *compiler) withTimers(op *operator, e expiry) {
 			continue
 		}
 		timeOf := c.instantIn(op.inputs[port].fields, b)
-		op.inputs[port].setTimer = func(r *Run, d Delta) {
+		op.inputs[port].setTimer = func(r *Run, d delta.Delta) {
 			if subject := e.subject(&d); subject != nil {
 				at := max(timeOf(&d), r.Watermark.at) // so that it does not fire before op has stored the row
-				name := append(binary.AppendUvarint(at.append(make([]byte, 0, 2*instantBytes+len(subject))), uint64(op.label)), subject...)
+				name := append(binary.AppendUvarint(at.Append(make([]byte, 0, 2*eventtime.Size+len(subject))), uint64(op.label)), subject...)
 				r.setTimer(name, d.Weight, e.shared)
 			}
 		}
@@ -66,7 +69,7 @@ func (r *Run) hasTimer(name []byte) bool {
 }
 
 func (w *Watermark) hasDueTimer() bool {
-	return len(w.firstTimer) > 0 && readInstant(w.firstTimer) < w.at
+	return len(w.firstTimer) > 0 && eventtime.Read(w.firstTimer) < w.at
 }
 
 // expire ends a Run. It has a budget of its own, so that it neither delays a result nor starves.
@@ -89,7 +92,7 @@ func (r *Run) fireTimers() bool {
 	w.firstTimer = nil
 	for _, e := range page {
 		w.firstTimer = e.Key[len(prefix):]
-		in := codec.Decoder{Src: w.firstTimer[instantBytes:]}
+		in := codec.Decoder{Src: w.firstTimer[eventtime.Size:]}
 		op := r.program.labeled[in.Uvarint()]
 		if r.budget <= 0 || !w.hasDueTimer() || !op.free(r, in.Src) {
 			return false
@@ -138,7 +141,7 @@ func (op *operator) freeGroup(r *Run, group []byte) bool {
 // groupParts returns the parts in which a group can have entries.
 func (op *operator) groupParts() []int {
 	parts, retracts := []int{0}, !op.inputs[0].appendOnly
-	if op.Op == Top && retracts {
+	if op.Op == flowplan.Top && retracts {
 		return append(parts, topOthers)
 	}
 	for i, a := range op.Aggregates {
@@ -146,7 +149,7 @@ func (op *operator) groupParts() []int {
 			parts = append(parts, i+1)
 		}
 	}
-	if slices.ContainsFunc(op.Aggregates, Aggregate.Collects) {
+	if slices.ContainsFunc(op.Aggregates, flowplan.Aggregate.Collects) {
 		parts = append(parts, len(op.Aggregates)+1)
 	}
 	return parts

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -97,12 +98,12 @@ func rankOf(entries []storage.Entry, key []byte) (int, bool) {
 	return slices.BinarySearchFunc(entries, key, func(e storage.Entry, key []byte) int { return bytes.Compare(e.Key, key) })
 }
 
-func (t *top) insert(r *Run, g *ranking, key []byte, d *Delta) {
+func (t *top) insert(r *Run, g *ranking, key []byte, d *delta.Delta) {
 	rank, _ := rankOf(g.leaders, key)
 	if rank == t.Limit && !t.retracts {
 		return
 	}
-	value := appendValues(binary.AppendUvarint(nil, uint64(len(d.ID))), d.Values)
+	value := delta.AppendValues(binary.AppendUvarint(nil, uint64(len(d.ID))), d.Values)
 	if g.leaders = slices.Insert(g.leaders, rank, storage.Entry{Key: key, Value: value}); len(g.leaders) <= t.Limit {
 		return
 	}
@@ -166,9 +167,9 @@ func (t *top) emitMissing(r *Run, g *ranking, rows, others []storage.Entry, weig
 }
 
 // rankedRow decodes an entry of a ranking.
-func rankedRow(r *Run, e storage.Entry) Delta {
+func rankedRow(r *Run, e storage.Entry) delta.Delta {
 	in := codec.Decoder{Src: e.Value}
-	d := Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):]}
+	d := delta.Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):]}
 	d.Values = r.readValues(&in)
 	intact(!in.Bad)
 	return d

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -19,12 +20,12 @@ func rankedOf(g *catalog.Generation) *ranked {
 	if err != nil || a.lateness != nil || a.extension != nil {
 		return nil
 	}
-	op := a.firstOf(Top)
-	if op == nil || op.top.retracts || a.input(op).opaque || a.firstOf(Expand) != nil {
+	op := a.firstOf(flowplan.Top)
+	if op == nil || op.top.retracts || a.input(op).opaque || a.firstOf(flowplan.Expand) != nil {
 		return nil
 	}
 	for above := op.parent; above != nil; above = above.parent {
-		if above.Op != Filter && above.Op != Project {
+		if above.Op != flowplan.Filter && above.Op != flowplan.Project {
 			return nil
 		}
 	}
@@ -70,7 +71,7 @@ func (t *top) inherit(fields []int) {
 	drain, adopt := t.drain, func(r *Run, e storage.Entry) { t.adopt(r, e, fields) }
 	t.drain = func(r *Run) bool {
 		old := r.Predecessor
-		return (r.inheriting < firstPass || r.continuePasses(statePass{old.Store, old.Program.firstOf(Top).statePrefix(), adopt})) && drain(r)
+		return (r.inheriting < firstPass || r.continuePasses(statePass{old.Store, old.Program.firstOf(flowplan.Top).statePrefix(), adopt})) && drain(r)
 	}
 }
 

@@ -1,6 +1,12 @@
 package dataflow
 
-import "math"
+import (
+	"math"
+
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
+)
 
 // ttl is the Temporal that removes old rows. If the view is Followed, it keeps each row until that is
 // final and published, however long ago its time has passed.
@@ -19,21 +25,21 @@ func (c *compiler) timeToLive(op *operator) {
 // so the rows behind it are published. A rebuild uses that of the view. Any other build has none, and
 // must not bring expired rows back.
 func (t *ttl) limit(r *Run) int64 {
-	at := max(r.Watermark.at, instant(r.program.lateness.Start))
+	at := max(r.Watermark.at, eventtime.Instant(r.program.lateness.Start))
 	if !r.Followed || r.Published == 0 && at == 0 {
 		return math.MaxInt64
 	}
-	return int64(at-unixEpoch) - *t.Final - 1 + t.Bounds[0].Offset
+	return int64(at-eventtime.UnixEpoch) - *t.Final - 1 + t.Bounds[0].Offset
 }
 
-func (t *ttl) change(r *Run, d Delta) {
+func (t *ttl) change(r *Run, d delta.Delta) {
 	v := d.Values[t.place]
 	if v.IsNull() {
 		return
 	}
-	due := max(1, min(max(v.Int(), -far), far)+t.Bounds[0].Offset) // stored times are positive
+	due := max(1, min(max(v.Int(), -flowplan.Far), flowplan.Far)+t.Bounds[0].Offset) // stored times are positive
 	switch {
-	case v.Int() >= far:
+	case v.Int() >= flowplan.Far:
 		due = math.MaxInt64
 	case d.Weight > 0 && due <= t.clock(r), d.Weight < 0 && due <= r.Now && r.get(t.keyAt(due, d.ID)) == nil:
 		return
@@ -43,7 +49,7 @@ func (t *ttl) change(r *Run, d Delta) {
 	t.schedule(r, due, d)
 }
 
-func (t *ttl) remove(r *Run, d Delta, _ int64) {
+func (t *ttl) remove(r *Run, d delta.Delta, _ int64) {
 	if len(d.Values) == 0 {
 		r.deleteClosed(d.ID)
 		return

@@ -5,6 +5,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // unknownValue stands for a value that depends on what an earlier plan has not stored. NULL would not do,
@@ -91,14 +93,14 @@ func (r *Run) evalAdded(p *expr.Program, values []datum.Value, reads []int) datu
 }
 
 // misses reports whether a is added and cannot count a row. Like evalAdded, it must not reject it.
-func (a *aggregator) misses(d *Delta) bool {
+func (a *aggregator) misses(d *delta.Delta) bool {
 	if !a.added {
 		return false
 	}
 	if anyUnknown(d.Values, a.arg, a.when) || a.order.anyUnknown(d.Values) {
 		return true
 	}
-	_, err := a.order.key(nil, &Delta{Values: d.Values})
+	_, err := a.order.key(nil, &delta.Delta{Values: d.Values})
 	return err != nil
 }
 
@@ -109,7 +111,7 @@ func (f *windowFunction) misses(values []datum.Value) bool {
 
 // unknownCarry returns the carry of f after rows that it has not seen.
 func (f *windowFunction) unknownCarry() carry {
-	if f.Func == Lag || f.Func == Preceding || f.Func == nearest {
+	if f.Func == flowplan.Lag || f.Func == flowplan.Preceding || f.Func == flowplan.Nearest {
 		return carry{values: slices.Repeat([]datum.Value{unknownValue}, int(max(1, f.Rows)))}
 	}
 	return carry{gaps: gaps{earlier: 1}}

@@ -6,6 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/internal/sql/calendar"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -22,7 +27,7 @@ type Lateness struct {
 type Watermark struct {
 	Late int64 // changes that were dropped
 
-	at      instant // earlier events are late
+	at      eventtime.Instant // earlier events are late
 	lanes   []lane
 	checked int64 // Progress.Now at the last advance
 	heard   int64 // Progress.Now at the last advance with events
@@ -35,7 +40,7 @@ type Watermark struct {
 
 // lane is a source, or a partition of it, whose events arrive roughly in order.
 type lane struct {
-	newest, previous instant
+	newest, previous eventtime.Instant
 	quiet            int64 // time in which only other lanes had events, or justHeard
 }
 
@@ -45,14 +50,14 @@ const justHeard = -1
 // The limits beyond which an event time is implausible.
 const (
 	maxClockSkew = int64(time.Minute / time.Microsecond)
-	maxLeap      = microsPerDay
+	maxLeap      = calendar.MicrosPerDay
 )
 
 // pausesPerTimeout keeps a single pause, such as an outage, from counting as a whole timeout.
 const pausesPerTimeout = 4
 
 // Time returns the watermark in microseconds, if there is one yet.
-func (w *Watermark) Time() (int64, bool) { return int64(w.at - unixEpoch), w.at > 0 }
+func (w *Watermark) Time() (int64, bool) { return int64(w.at - eventtime.UnixEpoch), w.at > 0 }
 
 func (c *compiler) admit(op *operator) {
 	timeOf, first := c.instantIn(op.fields, op.Bounds[0]), len(c.lanes)
@@ -60,20 +65,20 @@ func (c *compiler) admit(op *operator) {
 	if op.Identity == 0 {
 		op.origin = -1
 	}
-	op.push = func(r *Run, d Delta) {
+	op.push = func(r *Run, d delta.Delta) {
 		at, partition := timeOf(&d), 0
 		if op.Lanes > 1 { // the ID of a stream's row begins with its partition
 			partition = int(binary.BigEndian.Uint16(d.ID)) % op.Lanes
 		}
 		if l := &r.lanes()[first+partition]; d.Weight > 0 {
-			l.observe(at, unixEpoch.plus(r.Now))
+			l.observe(at, eventtime.UnixEpoch.Plus(r.Now))
 		}
 		if at == 0 || at < r.Watermark.at {
 			r.Watermark.Late++
 			return
 		}
 		if op.Identity == 0 { // the retraction of an earlier version may have been late
-			d.ID = childID(d.ID, at.append(nil), 0)
+			d.ID = childID(d.ID, at.Append(nil), 0)
 		}
 		r.emit(op, d)
 	}
@@ -81,7 +86,7 @@ func (c *compiler) admit(op *operator) {
 
 func (c *compiler) freeze(op *operator) {
 	timeOf := c.instantIn(op.fields, op.Bounds[0])
-	op.push = func(r *Run, d Delta) {
+	op.push = func(r *Run, d delta.Delta) {
 		if timeOf(&d) >= r.Watermark.at {
 			r.emit(op, d)
 		}
@@ -96,12 +101,12 @@ func (r *Run) lanes() []lane {
 }
 
 // observe records an event. It ignores times in the future, and believes a leap only the second time.
-func (l *lane) observe(at, now instant) {
-	if at == 0 || at > now.plus(maxClockSkew) {
+func (l *lane) observe(at, now eventtime.Instant) {
+	if at == 0 || at > now.Plus(maxClockSkew) {
 		return
 	}
 	believed := at
-	if l.newest > 0 && at > l.newest.plus(maxLeap) {
+	if l.newest > 0 && at > l.newest.Plus(maxLeap) {
 		believed = min(at, l.previous)
 	}
 	l.newest, l.previous, l.quiet = max(l.newest, believed), at, justHeard
@@ -110,7 +115,7 @@ func (l *lane) observe(at, now instant) {
 // advanceWatermark follows the computation of a transaction, unless that is partial. The rows of a
 // backfill or of one feed can therefore arrive in any order.
 func (r *Run) advanceWatermark() {
-	w, limits, now := &r.Watermark, r.program.lateness, unixEpoch.plus(r.Now)
+	w, limits, now := &r.Watermark, r.program.lateness, eventtime.UnixEpoch.Plus(r.Now)
 	if limits == nil {
 		return
 	}
@@ -118,7 +123,7 @@ func (r *Run) advanceWatermark() {
 		r.extendGrace()
 		return
 	}
-	var reached instant
+	var reached eventtime.Instant
 	interleaved := r.hasHeardInterleaved()
 	if slices.ContainsFunc(r.lanes(), func(l lane) bool { return l.quiet == justHeard }) {
 		reached = r.slowestLane(r.Now-cmp.Or(w.heard, r.Now), limits.Idle)
@@ -127,12 +132,12 @@ func (r *Run) advanceWatermark() {
 		reached = w.extrapolate(r.Now-cmp.Or(w.checked, r.Now), limits.Silent, now)
 	}
 	reached = r.withinHorizons(r.afterGrace(reached, interleaved))
-	w.at, w.checked = max(w.at, instant(limits.Start), min(reached, now).plus(-limits.Bound)), r.Now
+	w.at, w.checked = max(w.at, eventtime.Instant(limits.Start), min(reached, now).Plus(-limits.Bound)), r.Now
 }
 
 // slowestLane returns the time that all lanes have reached, except for idle ones.
-func (r *Run) slowestLane(elapsed, timeout int64) instant {
-	reached := lastInstant
+func (r *Run) slowestLane(elapsed, timeout int64) eventtime.Instant {
+	reached := eventtime.Last
 	for i, admit := range r.program.lanes {
 		l := &r.Watermark.lanes[i]
 		if l.quiet == justHeard {
@@ -148,7 +153,7 @@ func (r *Run) slowestLane(elapsed, timeout int64) instant {
 }
 
 // extrapolate returns the time that silent sources are assumed to have reached.
-func (w *Watermark) extrapolate(elapsed, timeout int64, now instant) instant {
+func (w *Watermark) extrapolate(elapsed, timeout int64, now eventtime.Instant) eventtime.Instant {
 	if w.silent < timeout {
 		elapsed = min(elapsed, timeout/pausesPerTimeout)
 	}
@@ -156,14 +161,14 @@ func (w *Watermark) extrapolate(elapsed, timeout int64, now instant) instant {
 	if w.silent < timeout {
 		return 0
 	}
-	var newest instant
+	var newest eventtime.Instant
 	for _, l := range w.lanes {
 		newest = max(newest, l.newest)
 	}
 	if newest == 0 { // all events were in the future
-		return now.plus(-timeout)
+		return now.Plus(-timeout)
 	}
-	return newest.plus(w.silent - timeout)
+	return newest.Plus(w.silent - timeout)
 }
 
 // nextWake returns the time at which state can be freed or the silence must be measured, or 0.
@@ -177,7 +182,7 @@ func (w *Watermark) nextWake(limits *Lateness, now int64) int64 {
 		pause := limits.Silent / pausesPerTimeout
 		return (now/pause + 1) * pause
 	}
-	return now + int64(readInstant(w.firstTimer)-w.at) + 1
+	return now + int64(eventtime.Read(w.firstTimer)-w.at) + 1
 }
 
 // Diverges returns the reason why the result may differ from that of the query, or "".
@@ -185,9 +190,9 @@ func (p *Program) Diverges(progress *Progress) string {
 	switch w := &progress.Watermark; {
 	case w.Late > 0:
 		return "it has dropped late events"
-	case len(w.lanes) > 0 && slices.ContainsFunc(p.allOf(Source), func(op *operator) bool { return *progress.expired(op) > 0 }):
+	case len(w.lanes) > 0 && slices.ContainsFunc(p.allOf(flowplan.Source), func(op *operator) bool { return *progress.expired(op) > 0 }):
 		return "it includes rows that have expired from a source"
-	case w.at > 0 && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == Freeze }):
+	case w.at > 0 && slices.ContainsFunc(p.operators, func(op *operator) bool { return op.Op == flowplan.Freeze }):
 		return "its older events are joined with earlier versions of a table"
 	case p.ttl.isOverdue(progress):
 		return "it keeps rows beyond their ttl until they are final"
@@ -220,4 +225,10 @@ func (w *Watermark) decode(d *codec.Decoder) {
 	}
 	readNumbers(d, w.numbers())
 	w.firstTimer, w.freeing = d.Bytes(), d.Bytes()
+}
+
+// instantIn returns a function that computes the time of a Bound for a row.
+func (c *compiler) instantIn(fields []datum.Field, b flowplan.Bound) func(*delta.Delta) eventtime.Instant {
+	place, _ := c.column(fields, b.Column)
+	return func(d *delta.Delta) eventtime.Instant { return eventtime.Of(d.Values[place]).Plus(b.Offset) }
 }

@@ -6,48 +6,14 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/internal/codec"
-)
-
-// Call is a function of a Window. It sees only the current row and those before it, including the
-// results of earlier calls. A second Window with Reverse supplies what depends on later rows.
-type Call struct {
-	Name  string `json:"name"`
-	Func  string `json:"func"` // one of the constants below, or an Aggregate.Func without an order
-	Arg   string `json:"arg,omitempty"`
-	Other string `json:"other,omitempty"` // the default of Lag, or the column that Min and Max compare
-	Rows  int64  `json:"rows,omitempty"`
-	Limit int64  `json:"limit,omitempty"` // rows with a greater number or rank are omitted
-	Wide  bool   `json:"wide,omitempty"`  // as in Aggregate
-
-	// A frame starts with the partition. With Moving, it starts at the first row that does not sort
-	// before the columns Start, or else Rows before the current one.
-	Moving bool     `json:"moving,omitempty"`
-	Start  []string `json:"start,omitempty"`
-	// Ahead extends the frame. It is the result of Preceding for Arg in the reverse order.
-	Ahead string `json:"ahead,omitempty"`
-	// SkipsNulls makes FirstValue or LastValue ignore the rows in which Arg is NULL.
-	SkipsNulls bool `json:"skips_nulls,omitempty"`
-}
-
-// The functions of a Call. The last four have a frame.
-const (
-	RowNumber  = "row_number"
-	Rank       = "rank"
-	DenseRank  = "dense_rank"
-	Lag        = "lag"        // Arg, Rows before the current row
-	Preceding  = "preceding"  // the list of Arg in the previous Rows
-	FirstPeer  = "first_peer" // Arg in the first row that sorts equal
-	nearest    = "nearest"    // a column of the previous right row of AsOf
-	FirstValue = "first_value"
-	LastValue  = "last_value"
-	Min        = "min"
-	Max        = "max"
 )
 
 // windowFunction is a compiled Call. The position of a missing column is -1.
 type windowFunction struct {
-	Call
+	flowplan.Call
 	arg, other, ahead int
 	order, start      ordering
 	compare           func(a, b datum.Value) int // for other
@@ -73,7 +39,7 @@ type carry struct {
 	last   datum.Value
 }
 
-func (c *compiler) windowFunction(s *sequence, call Call) windowFunction {
+func (c *compiler) windowFunction(s *sequence, call flowplan.Call) windowFunction {
 	optional := func(name string) (int, datum.Type) {
 		if name == "" {
 			return -1, datum.Type{Kind: datum.BigInt}
@@ -91,24 +57,24 @@ func (c *compiler) windowFunction(s *sequence, call Call) windowFunction {
 		f.start[i].place, _ = c.column(s.fields[:s.width], name)
 	}
 	switch call.Func {
-	case RowNumber, Rank, DenseRank, Lag, FirstPeer, FirstValue, LastValue, Min, Max:
-	case Preceding:
+	case flowplan.RowNumber, flowplan.Rank, flowplan.DenseRank, flowplan.Lag, flowplan.FirstPeer, flowplan.FirstValue, flowplan.LastValue, flowplan.Min, flowplan.Max:
+	case flowplan.Preceding:
 		f.result = datum.ListType(f.result)
 	default:
-		f.tally = new(c.aggregator(Aggregate{Func: call.Func, Arg: call.Arg, Wide: call.Wide}, s.fields))
+		f.tally = new(c.aggregator(flowplan.Aggregate{Func: call.Func, Arg: call.Arg, Wide: call.Wide}, s.fields))
 		f.result = f.tally.result
 	}
 	return f
 }
 
 // observe adds a right row to c.
-func (f *windowFunction) observe(c *carry, d *Delta) {
+func (f *windowFunction) observe(c *carry, d *delta.Delta) {
 	switch f.Func {
-	case Rank:
+	case flowplan.Rank:
 		c.rows += d.Weight
-	case DenseRank:
+	case flowplan.DenseRank:
 		c.rows++
-	case nearest:
+	case flowplan.Nearest:
 		c.values = d.Values[f.arg:][:1]
 	}
 }
@@ -116,22 +82,22 @@ func (f *windowFunction) observe(c *carry, d *Delta) {
 // next adds a left row to c, and returns its result.
 func (f *windowFunction) next(c *carry, key []byte, values []datum.Value) (datum.Value, error) {
 	switch f.Func {
-	case RowNumber:
+	case flowplan.RowNumber:
 		c.rows++
 		return datum.IntOf(datum.BigInt, c.rows), nil
-	case Rank, DenseRank:
+	case flowplan.Rank, flowplan.DenseRank:
 		return datum.IntOf(datum.BigInt, c.rows+1), nil
-	case Lag, Preceding:
+	case flowplan.Lag, flowplan.Preceding:
 		return f.shift(c, values), nil
-	case FirstPeer:
-		peers, err := f.order.key(nil, &Delta{Values: values})
+	case flowplan.FirstPeer:
+		peers, err := f.order.key(nil, &delta.Delta{Values: values})
 		if c.gaps.exist() { // it has not seen whether the previous row is a peer
 			*c = carry{key: peers, values: []datum.Value{unknownValue}}
 		} else if len(c.values) == 0 || !bytes.Equal(peers, c.key) {
 			c.key, c.values = peers, values[f.arg:][:1]
 		}
 		return c.chosen(), err
-	case nearest:
+	case flowplan.Nearest:
 		return c.chosen(), nil
 	}
 	if f.Moving {
@@ -157,7 +123,7 @@ func (f *windowFunction) countSorted(c *carry, values []datum.Value) {
 		return
 	}
 	if !c.last.IsNull() {
-		if order := f.compare(v, c.last); order != 0 && order > 0 == (f.Func == Max) {
+		if order := f.compare(v, c.last); order != 0 && order > 0 == (f.Func == flowplan.Max) {
 			c.sorted = 1
 		}
 	}
@@ -174,9 +140,9 @@ func (c *carry) chosen() datum.Value {
 func (f *windowFunction) shift(c *carry, values []datum.Value) (v datum.Value) {
 	full := int64(len(c.values)) == f.Rows
 	switch {
-	case f.Func == Preceding && f.added && slices.ContainsFunc(c.values, isUnknown):
+	case f.Func == flowplan.Preceding && f.added && slices.ContainsFunc(c.values, isUnknown):
 		v = unknownValue
-	case f.Func == Preceding:
+	case f.Func == flowplan.Preceding:
 		v = datum.ListOf(slices.Clip(c.values))
 	case full:
 		v = c.values[0]
@@ -195,7 +161,7 @@ func (f *windowFunction) add(c *carry, key []byte, values []datum.Value, weight 
 	if f.misses(values) {
 		c.gaps.rows += weight
 	} else if f.tally != nil {
-		f.tally.add(nil, nil, &c.total, &Delta{Values: values, Weight: weight}, nil)
+		f.tally.add(nil, nil, &c.total, &delta.Delta{Values: values, Weight: weight}, nil)
 	} else if weight > 0 {
 		f.pick(c, key, values)
 	}
@@ -244,7 +210,7 @@ func (f *windowFunction) prefers(c *carry, values []datum.Value) bool {
 	case f.misses(values), f.SkipsNulls && values[f.arg].IsNull():
 		return false
 	case f.other < 0:
-		return len(c.values) == 0 || f.Func == LastValue
+		return len(c.values) == 0 || f.Func == flowplan.LastValue
 	case values[f.arg].IsNull() || values[f.other].IsNull():
 		return false
 	case len(c.values) == 0:
@@ -254,7 +220,7 @@ func (f *windowFunction) prefers(c *carry, values []datum.Value) bool {
 	if order == 0 {
 		return f.Moving && f.other == f.arg // the later of equal values stays in the frame for longer
 	}
-	return order > 0 == (f.Func == Max)
+	return order > 0 == (f.Func == flowplan.Max)
 }
 
 func (f *windowFunction) encode(dst []byte, c *carry) []byte {
@@ -271,7 +237,7 @@ func (f *windowFunction) encode(dst []byte, c *carry) []byte {
 	if f.tally != nil {
 		return f.tally.encode(dst, &c.total)
 	}
-	return appendValues(codec.AppendBytes(dst, c.key), c.values)
+	return delta.AppendValues(codec.AppendBytes(dst, c.key), c.values)
 }
 
 func (f *windowFunction) decode(in *codec.Decoder, c *carry) {
@@ -283,11 +249,11 @@ func (f *windowFunction) decode(in *codec.Decoder, c *carry) {
 		c.tail, c.unseen = in.Bytes(), in.Bytes()
 	}
 	if f.isMovingExtreme() {
-		c.sorted, c.last = in.Varint(), readValue(in)
+		c.sorted, c.last = in.Varint(), delta.ReadValue(in)
 	}
 	if f.tally != nil {
 		f.tally.decode(in, &c.total)
 	} else {
-		c.key, c.values = in.Bytes(), readValues(in)
+		c.key, c.values = in.Bytes(), delta.ReadValues(in)
 	}
 }

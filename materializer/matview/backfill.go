@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -65,7 +65,7 @@ func (g *generation) backfillOrder() (order []int) {
 			order = append(order, i)
 		}
 	}
-	if g.program.Version > dataflow.FirstVersion {
+	if g.program.Version > flowplan.FirstVersion {
 		slices.Reverse(order)
 	}
 	return append(order, last...)

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -77,8 +77,8 @@ func (in *Input) byOffset() bool {
 }
 
 // Delta returns the insertion of r. It shares the memory of r and of the key.
-func (in *Input) Delta(at Origin, r datum.Row) dataflow.Delta {
-	d := dataflow.Delta{ID: at.Key, Values: in.memory.values.Make(len(in.places)), Weight: 1, Port: in.port}
+func (in *Input) Delta(at Origin, r datum.Row) delta.Delta {
+	d := delta.Delta{ID: at.Key, Values: in.memory.values.Make(len(in.places)), Weight: 1, Port: in.port}
 	if in.byOffset() {
 		d.ID = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(in.memory.ids.Make(10)[:0], uint16(at.Partition)), uint64(at.Offset))
 	}
@@ -99,7 +99,7 @@ func (in *Input) Delta(at Origin, r datum.Row) dataflow.Delta {
 
 // AppendChange appends the deltas of a change. There are none if the backfill has yet to read the
 // row, or if no column of the source has changed.
-func (in *Input) AppendChange(dst []dataflow.Delta, c *row.Change, cursor *Cursor) ([]dataflow.Delta, error) {
+func (in *Input) AppendChange(dst []delta.Delta, c *row.Change, cursor *Cursor) ([]delta.Delta, error) {
 	if in.Table.Kind != catalog.Stream && !cursor.covers(c.Partition.ID, c.Key) {
 		return dst, nil
 	}
@@ -119,11 +119,11 @@ func (in *Input) AppendChange(dst []dataflow.Delta, c *row.Change, cursor *Curso
 		d := in.Delta(Origin{c.Partition.ID, side.offset, c.Timestamp, c.Key}, &in.memory.row)
 		d.Weight = side.weight
 		if len(c.New) == 0 && !c.Retracted && in.hasExpired(&in.memory.row, c.Timestamp) {
-			d = dataflow.Delta{Port: in.port}
+			d = delta.Delta{Port: in.port}
 		}
 		dst = append(dst, d)
 	}
-	if len(dst) == start+2 && dataflow.SameValues(dst[start].Values, dst[start+1].Values) {
+	if len(dst) == start+2 && delta.SameValues(dst[start].Values, dst[start+1].Values) {
 		return dst[:start], nil
 	}
 	return dst, nil

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -46,7 +47,7 @@ const maxRowBytes = 4 << 20
 
 // Key implements dataflow.Sink.
 func (o Output) Key(id []byte, values []datum.Value) ([]byte, error) {
-	if dataflow.SizeOf(values) > maxRowBytes {
+	if delta.SizeOf(values) > maxRowBytes {
 		return nil, problem.New(problem.OutOfRange, "the result row has more than %d MiB", maxRowBytes>>20)
 	}
 	if o.appends() {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -44,7 +45,7 @@ func (u *update) attachTables(run *dataflow.Run, failed *error) {
 func (t *table) Indexed() bool { return t.path != nil }
 
 // Rows implements dataflow.Table.
-func (t *table) Rows(key []datum.Value, from []byte, limit int) (_ []dataflow.Delta, units int64, ready bool) {
+func (t *table) Rows(key []datum.Value, from []byte, limit int) (_ []delta.Delta, units int64, ready bool) {
 	if c := t.cursor; !c.Done && c.Partition == 0 && len(c.Key) == 0 {
 		return nil, 0, true
 	}
@@ -63,7 +64,7 @@ func (t *table) Rows(key []datum.Value, from []byte, limit int) (_ []dataflow.De
 		found, ready = t.locate(p, values, from, limit), true
 	}
 	found = inKeyOrder(found, from)
-	rows := make([]dataflow.Delta, min(len(found), limit))
+	rows := make([]delta.Delta, min(len(found), limit))
 	for i := range rows {
 		var err error
 		rows[i], err = t.read(found[i])
@@ -131,7 +132,7 @@ func (t *table) scan(entries *apply.Ordered, start, prefix []byte, limit int) []
 }
 
 // read returns the insertion of a row, or only its ID if the join must not see it.
-func (t *table) read(l located) (d dataflow.Delta, _ error) {
+func (t *table) read(l located) (d delta.Delta, _ error) {
 	d.ID = l.key
 	t.units++
 	if !dataflow.IsLookedUp(l.key) || !t.cursor.covers(l.partition, l.key) {

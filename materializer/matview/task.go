@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -42,14 +42,14 @@ type Task struct {
 	Sequence int64
 	More     bool // another task completes this one
 
-	Deltas   []byte // encoded by dataflow.Delta.Append
+	Deltas   []byte // encoded by delta.Delta.Append
 	Cursors  []Cursor
 	Position string // at which the sources were read
 	Rows     int64
 	Message  string
 
 	table  log.TableID
-	deltas []dataflow.Delta
+	deltas []delta.Delta
 }
 
 // Mutation returns the mutation that applies the task to t. A batch may have only one.
@@ -69,7 +69,7 @@ func decodeTask(m *mutation.Raw) (*Task, error) {
 		Cursors: readCursors(&d), Position: string(d.Bytes()), Message: string(d.Bytes()),
 	}
 	var ok bool
-	if k.deltas, ok = dataflow.DecodeDeltas(d.Src); !ok || d.Bad || k.Kind > Follow {
+	if k.deltas, ok = delta.DecodeAll(d.Src); !ok || d.Bad || k.Kind > Follow {
 		return nil, fmt.Errorf("task of a materialized view: %w", mutation.ErrBatch)
 	}
 	return k, nil

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/slab"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
@@ -33,7 +34,7 @@ type update struct {
 	generation *generation
 	store      *apply.Ordered
 	status     Status
-	deltas     []dataflow.Delta
+	deltas     []delta.Delta
 	trails     bool // a new horizon needs a transaction
 }
 
@@ -89,7 +90,7 @@ func (u *update) advance(task *Task, out log.Appender) error {
 // Reused memory is in the processor's cache, which new memory is not.
 var (
 	valueChunks sync.Pool
-	deltaLists  slab.Lists[dataflow.Delta]
+	deltaLists  slab.Lists[delta.Delta]
 	changeLists slab.Lists[row.Change]
 )
 

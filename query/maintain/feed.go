@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -176,7 +177,7 @@ func (f *feeder) record(ctx context.Context, in *matview.Input, c *matview.Curso
 	if err != nil {
 		return err
 	}
-	var space [2]dataflow.Delta
+	var space [2]delta.Delta
 	deltas, err := in.AppendChange(space[:0], &change, c)
 	if err != nil {
 		return err
@@ -202,14 +203,14 @@ func (f *feeder) backfill(ctx context.Context, i int) error {
 }
 
 // add adds the deltas of one row to the task. The cursors must already be past the row.
-func (f *feeder) add(ctx context.Context, in *matview.Input, deltas ...dataflow.Delta) error {
+func (f *feeder) add(ctx context.Context, in *matview.Input, deltas ...delta.Delta) error {
 	for _, d := range deltas {
 		if in.Table.Topic != nil {
 			if err := f.decode(ctx, &d); err != nil {
 				return err
 			}
 		}
-		if dataflow.SizeOf(d.Values) > deltaBytes {
+		if delta.SizeOf(d.Values) > deltaBytes {
 			d.Values, d.Error = nil, "the row is too large"
 		}
 		f.deltas = d.Append(f.deltas)

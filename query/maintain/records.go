@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/result"
@@ -63,7 +63,7 @@ func (f *feeder) readFiles(ctx context.Context, in *matview.Input, p log.Partiti
 }
 
 // decode replaces a key or value in the format of the schema registry by its JSON text.
-func (f *feeder) decode(ctx context.Context, d *dataflow.Delta) error {
+func (f *feeder) decode(ctx context.Context, d *delta.Delta) error {
 	const header = 5 // a zero byte and the ID of the schema
 	for i, v := range d.Values {
 		column := f.generation.Sources[d.Port].Columns[i]

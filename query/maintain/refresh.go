@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/row"
@@ -102,7 +102,7 @@ func (f *refresher) row(ctx context.Context, values []datum.Value) (err error) {
 	if user := f.generation.UserColumn; user > 0 {
 		values = slices.Concat(values[user:user+1], values[:user], values[user+1:])
 	}
-	d := dataflow.Delta{Weight: 1}
+	d := delta.Delta{Weight: 1}
 	if d.Values, err = assign(f.columns, values); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (f *refresher) row(ctx context.Context, values []datum.Value) (err error) {
 	return f.add(ctx, d)
 }
 
-func (f *refresher) add(ctx context.Context, d dataflow.Delta) error {
+func (f *refresher) add(ctx context.Context, d delta.Delta) error {
 	f.task.Deltas = d.Append(f.task.Deltas)
 	if f.count++; len(f.task.Deltas) < taskBytes && f.count < f.generation.Budget {
 		return nil
@@ -146,7 +146,7 @@ func (f *refresher) finish(ctx context.Context) error {
 	for p := log.PartitionID(0); f.diffs && int(p) < f.table.Partitions; p++ {
 		for stored, err := range f.view.Scan(f.table, p, storage.Range{}) {
 			if key := matview.JoinKey(p, stored.Key); err == nil && !f.keys[digestOf(key)] {
-				err = f.add(ctx, dataflow.Delta{ID: key, Weight: -1})
+				err = f.add(ctx, delta.Delta{ID: key, Weight: -1})
 			}
 			if err != nil {
 				return err

@@ -5,18 +5,18 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // withAlternatives gives a key to a join that has none, but a condition such as u.id IN (m.sender,
 // m.receiver) or u.id = ANY (g.members). It repeats the rows of one input for each distinct alternative.
 func (l lowerer) withAlternatives(r *relation) *relation {
-	if key, _ := l.keys.equalities(r); key != nil || l.keys.identity(r) != 0 || l.keys.queue || l.symbols.version == dataflow.FirstVersion {
+	if key, _ := l.keys.equalities(r); key != nil || l.keys.identity(r) != 0 || l.keys.queue || l.symbols.version == flowplan.FirstVersion {
 		return r
 	}
 	for i, n := range r.conditions {
 		for side, in := range r.inputs {
-			if side == 0 && r.Op != dataflow.InnerJoin { // each copy without a match would be a result
+			if side == 0 && r.Op != flowplan.InnerJoin { // each copy without a match would be a result
 				continue
 			}
 			if value, list := l.alternatives(n, r.inputs[1-side], in); list != nil {

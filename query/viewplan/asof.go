@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -91,7 +91,7 @@ func (q *nearest) followsOrder() bool {
 // has a row. If not, the columns of q.rows may still show one that is too distant.
 func (tr *translator) asOf(left *relation, q *nearest) (r *relation, found expr.Node) {
 	tr.symbols.requireVersion2("an ASOF join")
-	right, n := tr.where(tr.build(q.rows), q.local), dataflow.Node{Op: dataflow.AsOf, Strict: len(q.bounds[0].Op) == 1}
+	right, n := tr.where(tr.build(q.rows), q.local), flowplan.Node{Op: flowplan.AsOf, Strict: len(q.bounds[0].Op) == 1}
 	for _, op := range q.sorted {
 		right, tr.columns[op.Column] = tr.symbols.extend(tr.resolve(right, op.Value.Node))
 	}
@@ -107,7 +107,7 @@ func (tr *translator) asOf(left *relation, q *nearest) (r *relation, found expr.
 		n.Keys, n.RightKeys = append(n.Keys, outer), append(n.RightKeys, inner)
 	}
 	for _, by := range tr.order(right, q.order) { // the operator takes the last row
-		n.RightOrder = append(n.RightOrder, dataflow.Order{Column: by.Column, Desc: !by.Desc, NullsFirst: !by.NullsFirst})
+		n.RightOrder = append(n.RightOrder, flowplan.Order{Column: by.Column, Desc: !by.Desc, NullsFirst: !by.NullsFirst})
 	}
 	n.Order = slices.Clone(n.RightOrder[:1])
 	n.Order[0].Column, n.RightOrder[0].Column = compared(q.bounds[0])
@@ -148,5 +148,5 @@ func (tr *translator) joinedAsOf(n *plan.Node, op *plan.Join, q *nearest) *relat
 
 // overAsOf reports whether r is an AsOf, possibly below row-wise operators.
 func (r *relation) overAsOf() bool {
-	return r.Op == dataflow.AsOf || r.rowwise() && r.inputs[0].overAsOf()
+	return r.Op == flowplan.AsOf || r.rowwise() && r.inputs[0].overAsOf()
 }

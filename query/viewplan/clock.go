@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // sampleTime is a time in 2030, at which time zones have their latest rules.
@@ -18,8 +18,8 @@ func refuseClock() {
 
 // clockOf translates a function of the current time. It compares the two throughout a year, which
 // excludes irregular truncations, such as to hours in a zone whose offset changes by 30 minutes.
-func clockOf(f expr.Node) *dataflow.Clock {
-	c := &dataflow.Clock{Steps: stepsOf(f)}
+func clockOf(f expr.Node) *flowplan.Clock {
+	c := &flowplan.Clock{Steps: stepsOf(f)}
 	check(c.Load())
 	const step, steps = 4*microsPerDay + 1_234_567_891, 100
 	for i := range int64(steps) {
@@ -35,7 +35,7 @@ func timeAt(f expr.Node, now int64) int64 {
 }
 
 // tryStepsOf is stepsOf without a refusal.
-func tryStepsOf(f expr.Node) (steps []dataflow.ClockStep, ok bool) {
+func tryStepsOf(f expr.Node) (steps []flowplan.ClockStep, ok bool) {
 	defer func() {
 		switch cause := recover().(type) {
 		case nil, refusal:
@@ -47,7 +47,7 @@ func tryStepsOf(f expr.Node) (steps []dataflow.ClockStep, ok bool) {
 }
 
 // stepsOf returns the operations that f applies to the current time, the innermost first.
-func stepsOf(f expr.Node) (steps []dataflow.ClockStep) {
+func stepsOf(f expr.Node) (steps []flowplan.ClockStep) {
 	v := valueAt(f, sampleTime)
 	if !isInstant(datum.TypeOf(v)) || max(v.Int(), -v.Int()) > 100*sampleTime { // a step could overflow
 		refuseClock()
@@ -64,12 +64,12 @@ func stepsOf(f expr.Node) (steps []dataflow.ClockStep) {
 		steps = stepsOfCall(c)
 	}
 	if v.Kind() == datum.Date {
-		steps = append(steps, dataflow.ClockStep{Op: dataflow.Truncate, Micros: microsPerDay})
+		steps = append(steps, flowplan.ClockStep{Op: flowplan.Truncate, Micros: microsPerDay})
 	}
 	return steps
 }
 
-func stepsOfSum(sum expr.Binary) []dataflow.ClockStep {
+func stepsOfSum(sum expr.Binary) []flowplan.ClockStep {
 	if sum.Op == "+" && usesClock(sum.R) {
 		sum.L, sum.R = sum.R, sum.L
 	}
@@ -87,7 +87,7 @@ func stepsOfSum(sum expr.Binary) []dataflow.ClockStep {
 	return slices.Concat(stepsOf(sum.L), date, clock)
 }
 
-func stepsOfCall(c expr.Call) []dataflow.ClockStep {
+func stepsOfCall(c expr.Call) []flowplan.ClockStep {
 	name, zoned := strings.CutSuffix(c.Name, "_in_zone")
 	args, zone := c.Args, ""
 	if zoned {
@@ -115,34 +115,34 @@ func stepsOfCall(c expr.Call) []dataflow.ClockStep {
 	return nil
 }
 
-func shiftBy(months, micros int64) []dataflow.ClockStep {
+func shiftBy(months, micros int64) []flowplan.ClockStep {
 	if months == 0 && micros == 0 {
 		return nil
 	}
-	return []dataflow.ClockStep{{Op: dataflow.Shift, Months: months, Micros: micros}}
+	return []flowplan.ClockStep{{Op: flowplan.Shift, Months: months, Micros: micros}}
 }
 
 // truncateTo returns the last step of f, whose results are width apart.
-func truncateTo(width, f expr.Node) dataflow.ClockStep {
+func truncateTo(width, f expr.Node) flowplan.ClockStep {
 	months, days, micros := partsOf(width)
-	return dataflow.ClockStep{Op: dataflow.Truncate, Months: months, Micros: days + micros, Origin: timeAt(f, sampleTime)}
+	return flowplan.ClockStep{Op: flowplan.Truncate, Months: months, Micros: days + micros, Origin: timeAt(f, sampleTime)}
 }
 
 // conversion returns the step of AT TIME ZONE.
-func conversion(c expr.Call, zone expr.Node) dataflow.ClockStep {
-	s := dataflow.ClockStep{Op: dataflow.ToLocal, Zone: constantOf(zone).Str(), Postgres: c.Name != "timezone"}
+func conversion(c expr.Call, zone expr.Node) flowplan.ClockStep {
+	s := flowplan.ClockStep{Op: flowplan.ToLocal, Zone: constantOf(zone).Str(), Postgres: c.Name != "timezone"}
 	if valueAt(c, sampleTime).Kind() == datum.TimestampTZ {
-		s.Op = dataflow.FromLocal
+		s.Op = flowplan.FromLocal
 	}
 	return s
 }
 
 // inZone applies steps to the local time of a session. An empty zone is UTC.
-func inZone(zone string, steps ...dataflow.ClockStep) []dataflow.ClockStep {
+func inZone(zone string, steps ...flowplan.ClockStep) []flowplan.ClockStep {
 	if zone == "" || len(steps) == 0 {
 		return steps
 	}
-	ends := []dataflow.ClockStep{{Op: dataflow.ToLocal, Zone: zone, Postgres: true}, {Op: dataflow.FromLocal, Zone: zone, Postgres: true}}
+	ends := []flowplan.ClockStep{{Op: flowplan.ToLocal, Zone: zone, Postgres: true}, {Op: flowplan.FromLocal, Zone: zone, Postgres: true}}
 	return slices.Insert(ends, 1, steps...)
 }
 

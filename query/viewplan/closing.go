@@ -3,7 +3,7 @@ package viewplan
 import (
 	"slices"
 
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // Closing describes a query whose open rows depend only on recent events. Durations are microseconds.
@@ -31,35 +31,35 @@ func (e expirer) closing(r *relation, f frontier, outputs []string) *Closing {
 }
 
 // delay returns how long after the time of its event a row of r can reach a bound.
-func (e expirer) delay(r *relation, b dataflow.Bound) int64 {
+func (e expirer) delay(r *relation, b flowplan.Bound) int64 {
 	return max(0, b.Offset+e.times.timeOf(r, ref(b.Column)).most)
 }
 
 // reach returns for how long the operators in r remember an event, if they all forget it.
 func (e expirer) reach(r *relation) (longest int64, _ bool) {
-	if r.Op == dataflow.Admit {
+	if r.Op == flowplan.Admit {
 		return 0, true
 	}
 	for side, in := range r.inputs {
-		if !in.contains(dataflow.Admit) && in.readsOnlyTables() {
+		if !in.contains(flowplan.Admit) && in.readsOnlyTables() {
 			continue
 		}
 		below, ok := e.reach(in)
 		switch expires := r.Expires != nil && r.Expires[side].Column != ""; {
 		case ok && r.rowwise() && !r.followsClock():
-		case ok && expires && r.Op != dataflow.AsOf && (r.isJoin() || r.Session == "" && slices.Contains(r.Keys, r.Expires[side].Column)):
+		case ok && expires && r.Op != flowplan.AsOf && (r.isJoin() || r.Session == "" && slices.Contains(r.Keys, r.Expires[side].Column)):
 			below += e.delay(in, r.Expires[side])
 		default:
 			return 0, false
 		}
 		longest = max(longest, below)
 	}
-	return longest, r.contains(dataflow.Admit)
+	return longest, r.contains(flowplan.Admit)
 }
 
 // readsOnlyTables reports whether no rows can expire from the sources of r.
 func (r *relation) readsOnlyTables() bool {
-	if r.Op == dataflow.Source {
+	if r.Op == flowplan.Source {
 		return r.isUpdatable()
 	}
 	return !slices.ContainsFunc(r.inputs, func(in *relation) bool { return !in.readsOnlyTables() })

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // decorrelator rewrites a subquery so that it no longer reads outer. Columns of queries that are
@@ -35,7 +35,7 @@ func (d decorrelator) lift(r *relation) lifted {
 	switch {
 	case !r.refersTo(d.outer):
 		return lifted{relation: r}
-	case r.Op == dataflow.Union:
+	case r.Op == flowplan.Union:
 		return d.liftUnion(r)
 	case r.isJoin():
 		return d.liftJoin(r, false)
@@ -44,12 +44,12 @@ func (d decorrelator) lift(r *relation) lifted {
 	}
 	in := d.lift(r.inputs[0])
 	switch {
-	case r.Op == dataflow.Filter:
+	case r.Op == flowplan.Filter:
 		return d.restrict(in, r.conditions)
-	case r.Op == dataflow.Project:
+	case r.Op == flowplan.Project:
 		in = d.supply(in, r.value)
 		return lifted{assign(in.relation, r.Name, d.localize(in, r.value)), in.on}
-	case r.rowwise(), r.Op == dataflow.AsOf: // its right input is not correlated
+	case r.rowwise(), r.Op == flowplan.AsOf: // its right input is not correlated
 		return lifted{r.over(in.relation), in.on}
 	case r.isTotal():
 		totals := d.partition(r, in)
@@ -75,7 +75,7 @@ func (d decorrelator) restrict(in lifted, conditions []expr.Node) lifted {
 func (d decorrelator) liftJoin(r *relation, semi bool) lifted {
 	left, right := d.lift(r.inputs[0]), d.lift(r.inputs[1])
 	right.on = slices.Concat(right.on, r.conditions)
-	if r.Op == dataflow.InnerJoin {
+	if r.Op == flowplan.InnerJoin {
 		return d.innerJoin(left, right)
 	}
 	if semi && !d.determines(left, right.on...) { // an inner join can take the outer values from right
@@ -91,7 +91,7 @@ func (d decorrelator) liftJoin(r *relation, semi bool) lifted {
 }
 
 func (d decorrelator) innerJoin(left, right lifted) lifted {
-	left.relation = d.rewriter.joinLifted(dataflow.InnerJoin, left.relation, lifted{relation: right.relation})
+	left.relation = d.rewriter.joinLifted(flowplan.InnerJoin, left.relation, lifted{relation: right.relation})
 	return d.restrict(left, right.on)
 }
 
@@ -120,9 +120,9 @@ func (d decorrelator) partition(r *relation, in lifted) lifted {
 	out := r.over(keyed.relation)
 	out.Keys = union(keys, r.Keys...)
 	switch {
-	case r.Op == dataflow.Group:
+	case r.Op == flowplan.Group:
 		out.symbols = union(keys, r.symbols...)
-	case r.Op == dataflow.Top && r.Name != "" && d.keys.isUnique(keyed.relation, out.Keys): // a lookup with LIMIT 1
+	case r.Op == flowplan.Top && r.Name != "" && d.keys.isUnique(keyed.relation, out.Keys): // a lookup with LIMIT 1
 		out = assign(keyed.relation, r.Name, expr.Cast{X: integer(1), Type: bigint})
 	}
 	return lifted{out, keyed.on}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // localize replaces the outer columns in n that the conditions of in equate with inner values.
@@ -78,9 +78,9 @@ func (d decorrelator) outerValues(nodes []expr.Node) (values []expr.Node, symbol
 // originOf returns a part of r that has at least the same combinations of values in some columns.
 func (r *relation) originOf(symbols []string) *relation {
 	switch {
-	case (r.overJoin() || r.Op == dataflow.Project) && subset(symbols, r.inputs[0].symbols):
+	case (r.overJoin() || r.Op == flowplan.Project) && subset(symbols, r.inputs[0].symbols):
 		return r.inputs[0].originOf(symbols)
-	case r.Op == dataflow.InnerJoin && subset(symbols, r.inputs[1].symbols):
+	case r.Op == flowplan.InnerJoin && subset(symbols, r.inputs[1].symbols):
 		return r.inputs[1].originOf(symbols)
 	}
 	return r

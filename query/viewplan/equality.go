@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/typing"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 const notDistinct = "IS NOT DISTINCT FROM"
@@ -47,7 +47,7 @@ func (k keyFinder) equalityOf(n expr.Node, left, right *relation) (equality, boo
 	x, y := k.symbols.typeOf(b.L).Plain(), k.symbols.typeOf(b.R).Plain()
 	e := equality{b.Op, [2]expr.Node{b.L, b.R}, comparesExactly(x, y) || b.Op == notDistinct && x.Equal(y)}
 	switch {
-	case b.Op == notDistinct && k.symbols.version == dataflow.FirstVersion:
+	case b.Op == notDistinct && k.symbols.version == flowplan.FirstVersion:
 	case e.exact || isNumber(x) && isNumber(y) || isInstant(x) && isInstant(y):
 		return e, true
 	case b.Op == "=" && x.Kind.IsNumeric() && y.Kind.IsNumeric(): // t holds one side, so a value that overflows has no partner

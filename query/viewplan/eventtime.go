@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // branch is a source with the filters, projections and expansions directly above it.
@@ -21,7 +21,7 @@ func (r *relation) branches() (all []*branch) {
 	for source.rowwise() && !source.followsClock() {
 		source = source.inputs[0]
 	}
-	if source.Op == dataflow.Source {
+	if source.Op == flowplan.Source {
 		return []*branch{{top: r, source: source}}
 	}
 	for _, in := range r.inputs {
@@ -33,11 +33,11 @@ func (r *relation) branches() (all []*branch) {
 // streams returns the streams, topics and event tables in r, except those that it reduces to one row
 // for each key, which makes them tables.
 func (r *relation) streams() (all []*relation) {
-	if r.Op == dataflow.Source && !r.isUpdatable() {
+	if r.Op == flowplan.Source && !r.isUpdatable() {
 		return []*relation{r}
 	}
 	for _, in := range r.inputs {
-		if r.Op != dataflow.Top || r.Limit != 1 {
+		if r.Op != flowplan.Top || r.Limit != 1 {
 			all = append(all, in.streams()...)
 		}
 	}
@@ -87,7 +87,7 @@ func (e expirer) usedTimes(r *relation) (all []expr.Node) {
 	if r.isSequence() && all == nil {
 		all = e.basesOf(r.inputs[0], ref(r.Order[0].Column))
 	}
-	if r.Op == dataflow.AsOf {
+	if r.Op == flowplan.AsOf {
 		all = append(all, e.basesOf(r.inputs[1], ref(r.RightOrder[0].Column))...)
 	}
 	for _, in := range r.inputs {
@@ -102,7 +102,7 @@ func (e expirer) basesOf(r *relation, n expr.Node) []expr.Node {
 		return nil
 	}
 	base := e.times.timeOf(r, n).base
-	if by := r.definitionOf(base); by != nil && by.Op == dataflow.Union {
+	if by := r.definitionOf(base); by != nil && by.Op == flowplan.Union {
 		return append(e.basesOf(by.inputs[0], base), e.basesOf(by.inputs[1], base)...)
 	}
 	return []expr.Node{base}
@@ -175,10 +175,10 @@ func (e expirer) admit(b *branch) {
 		b.source.events = catalog.EventTime{Timed: true, Column: b.source.ids[slices.Index(b.source.symbols, c.Name)]}
 	}
 	at, t := b.top, b.source.table
-	for at.contains(dataflow.Expand) && at.inputs[0].provides(b.times[0]) {
+	for at.contains(flowplan.Expand) && at.inputs[0].provides(b.times[0]) {
 		at = at.inputs[0]
 	}
-	n, below := dataflow.Node{Op: dataflow.Admit, Lanes: 1}, *at
+	n, below := flowplan.Node{Op: flowplan.Admit, Lanes: 1}, *at
 	if t.Kind == catalog.Stream && (t.Topic != nil || t.Derived != nil) { // writes to other tables have one order
 		n.Lanes = t.Partitions
 	}
@@ -186,6 +186,6 @@ func (e expirer) admit(b *branch) {
 	if !b.source.isUpdatable() || subset(symbolsIn(b.times[0]), e.keys.of(b.source)[0]) {
 		n.Identity = 1
 	}
-	n.Bounds = []dataflow.Bound{{Column: column}}
+	n.Bounds = []flowplan.Bound{{Column: column}}
 	*at = *above(in, n)
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // published returns what the readers of a complete query with the frontier f can rely on.
@@ -43,14 +43,14 @@ func (e expirer) leaves(s, window shifted, isWindow bool) *int64 {
 // groupedTime resolves a time that the last Group of r takes from one of its rows, such as max(ts) or the
 // start of a session, and returns its lag.
 func (e expirer) groupedTime(r *relation, s shifted) (_ shifted, lag int64, ok bool) {
-	for r.Op == dataflow.Project || r.Op == dataflow.Filter {
+	for r.Op == flowplan.Project || r.Op == flowplan.Filter {
 		r = r.inputs[0]
 	}
-	if r.Op != dataflow.Group || r.Expires == nil || r.Session != "" && !r.Forgets || !e.times.isTime(s.base) {
+	if r.Op != flowplan.Group || r.Expires == nil || r.Session != "" && !r.Forgets || !e.times.isTime(s.base) {
 		return s, 0, false
 	}
 	column := r.Expires[0].Column
-	if i := slices.IndexFunc(r.Aggregates, func(a dataflow.Aggregate) bool { return a.Func == "first" && same(s.base, ref(a.Name)) }); i >= 0 {
+	if i := slices.IndexFunc(r.Aggregates, func(a flowplan.Aggregate) bool { return a.Func == "first" && same(s.base, ref(a.Name)) }); i >= 0 {
 		column = r.Aggregates[i].Arg
 	} else if !same(s.base, ref(r.Session)) {
 		return s, 0, false
@@ -63,11 +63,11 @@ func (e expirer) groupedTime(r *relation, s shifted) (_ shifted, lag int64, ok b
 // isPrompt reports whether r only filters its events, converts them, and joins them with tables.
 func (r *relation) isPrompt() bool {
 	switch {
-	case !r.contains(dataflow.Admit):
+	case !r.contains(flowplan.Admit):
 		return true
-	case r.Op == dataflow.Freeze:
+	case r.Op == flowplan.Freeze:
 		r = r.inputs[0]
-	case r.followsClock(), !r.rowwise() && r.Op != dataflow.Union:
+	case r.followsClock(), !r.rowwise() && r.Op != flowplan.Union:
 		return false
 	}
 	return !slices.ContainsFunc(r.inputs, func(in *relation) bool { return !in.isPrompt() })

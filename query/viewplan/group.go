@@ -5,13 +5,14 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
 func (tr *translator) group(in *relation, op *plan.Group) *relation {
-	r := &relation{Node: dataflow.Node{Op: dataflow.Group}}
+	r := &relation{Node: flowplan.Node{Op: flowplan.Group}}
 	for _, of := range op.Aggregates {
-		var a dataflow.Aggregate
+		var a flowplan.Aggregate
 		in, a = tr.aggregate(in, of)
 		r.Aggregates = append(r.Aggregates, a)
 	}
@@ -23,7 +24,7 @@ func (tr *translator) group(in *relation, op *plan.Group) *relation {
 	r.Keys = union(r.Keys, tr.symbolsOf(in, op.Keys...)...)
 	for _, c := range (plan.Set{}).With(op.Keys...).Columns() {
 		if key := tr.columns[c]; tr.symbols.hasScales(key) {
-			r.Aggregates = append(r.Aggregates, dataflow.Aggregate{Func: "first", Arg: key, Name: tr.define(c)})
+			r.Aggregates = append(r.Aggregates, flowplan.Aggregate{Func: "first", Arg: key, Name: tr.define(c)})
 		}
 	}
 	r.inputs, r.symbols = []*relation{in}, r.Keys
@@ -60,7 +61,7 @@ func (tr *translator) constantArgument(r *relation, of *plan.Aggregate, i int) (
 	for symbol := tr.symbolOf(r, of.Args[i]); r.Name != symbol && len(r.inputs) > 0; {
 		r = r.inputs[0]
 	}
-	if r.Op == dataflow.Project && symbolsIn(r.value) == nil {
+	if r.Op == flowplan.Project && symbolsIn(r.value) == nil {
 		var err error
 		v, err = tr.symbols.compile(r.value).Eval(datum.Values(nil))
 		check(err)
@@ -83,8 +84,8 @@ func tallyOf(of *plan.Aggregate) string {
 }
 
 // aggregate translates an aggregate, and returns r with a column for its argument.
-func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dataflow.Aggregate) {
-	a := dataflow.Aggregate{Func: cmp.Or(tallyOf(of), "first")}
+func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, flowplan.Aggregate) {
+	a := flowplan.Aggregate{Func: cmp.Or(tallyOf(of), "first")}
 	r, a.Arg = tr.argument(r, of)
 	switch of.Function {
 	case plan.Count, plan.Sum, plan.Average:
@@ -103,10 +104,10 @@ func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dat
 			refuse("it uses the aggregate %s without ORDER BY", of.Name)
 		}
 	case plan.Collect:
-		a.Func, a.Distinct = dataflow.List, of.Distinct
+		a.Func, a.Distinct = flowplan.List, of.Distinct
 		r = tr.sortAggregate(r, of, &a)
 	case plan.Concatenate:
-		a.Func, a.Distinct, a.Separator = dataflow.StringAgg, of.Distinct, []byte(tr.constantArgument(r, of, 1).Str())
+		a.Func, a.Distinct, a.Separator = flowplan.StringAgg, of.Distinct, []byte(tr.constantArgument(r, of, 1).Str())
 		r = tr.sortAggregate(r, of, &a)
 	}
 	a.Name, a.Wide = tr.symbols.add(tr.resultType(of)), tr.isWide(of)
@@ -117,7 +118,7 @@ func (tr *translator) aggregate(r *relation, of *plan.Aggregate) (*relation, dat
 // isWide reports whether a function is a sum of BIGINTs that is only read as a DECIMAL, as in PostgreSQL's
 // sum, avg and stddev.
 func (tr *translator) isWide(of *plan.Aggregate) bool {
-	return tr.symbols.version > dataflow.FirstVersion && of.Name == "sum" && !tr.query.NarrowSums.Has(of.Result) &&
+	return tr.symbols.version > flowplan.FirstVersion && of.Name == "sum" && !tr.query.NarrowSums.Has(of.Result) &&
 		tr.query.Fields[of.Args[0]].Type.Kind == datum.BigInt
 }
 
@@ -129,7 +130,7 @@ func (tr *translator) resultType(of *plan.Aggregate) datum.Type {
 }
 
 // sortAggregate gives a the ORDER BY of its call, in which NULL is a value like any other.
-func (tr *translator) sortAggregate(r *relation, of *plan.Aggregate, a *dataflow.Aggregate) *relation {
+func (tr *translator) sortAggregate(r *relation, of *plan.Aggregate, a *flowplan.Aggregate) *relation {
 	tr.symbols.requireVersion2(of.Name)
 	a.Order, a.When = tr.order(r, of.Order), a.Arg
 	if of.KeepsNulls {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -49,5 +49,5 @@ func (tr *translator) keepTotals(g *relation, op *plan.Group) {
 	for _, symbol := range without(rows.symbols, number) {
 		blank = assign(blank, symbol, expr.Literal{})
 	}
-	g.inputs[0] = &relation{Node: dataflow.Node{Op: dataflow.Union}, inputs: []*relation{rows, blank}, symbols: slices.Clip(rows.symbols)}
+	g.inputs[0] = &relation{Node: flowplan.Node{Op: flowplan.Union}, inputs: []*relation{rows, blank}, symbols: slices.Clip(rows.symbols)}
 }

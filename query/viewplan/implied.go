@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // mayNarrow reports whether r may get filters that the query only implies. They could change the jobs of
 // a queue, a watermark, or the state that a later query inherits.
 func (rw rewriter) mayNarrow(r *relation) bool {
-	return rw.symbols.version > dataflow.FirstVersion && !rw.keys.queue && !r.readsEvents()
+	return rw.symbols.version > flowplan.FirstVersion && !rw.keys.queue && !r.readsEvents()
 }
 
 // shareAllLimits calls shareLimits for inputs first. sinkFilters then does so in the opposite order.
@@ -29,7 +29,7 @@ func (rw rewriter) shareLimits(r *relation) {
 	key, _ := rw.keys.equalities(r)
 	for _, e := range key {
 		r.inputs[1] = rw.withLimits(r.inputs[1], e.sides[1], limitsOf(r.inputs[0], e.sides[0]))
-		if r.Op == dataflow.InnerJoin {
+		if r.Op == flowplan.InnerJoin {
 			r.inputs[0] = rw.withLimits(r.inputs[0], e.sides[0], limitsOf(r.inputs[1], e.sides[1]))
 		}
 	}
@@ -54,15 +54,15 @@ func (rw rewriter) withLimits(r *relation, value expr.Node, limits []expr.Binary
 
 // limitsOf returns comparisons of a value with constants that hold for all rows of r.
 func limitsOf(r *relation, value expr.Node) (all []expr.Binary) {
-	if !r.provides(value) || r.Op == dataflow.Union || same(value, ref(r.Name)) {
+	if !r.provides(value) || r.Op == flowplan.Union || same(value, ref(r.Name)) {
 		return nil
 	}
 	for i, in := range r.inputs {
-		if i == 0 || r.Op == dataflow.InnerJoin {
+		if i == 0 || r.Op == flowplan.InnerJoin {
 			all = append(all, limitsOf(in, value)...)
 		}
 	}
-	if r.Op != dataflow.Filter {
+	if r.Op != flowplan.Filter {
 		return all
 	}
 	for _, n := range r.conditions {
@@ -90,26 +90,26 @@ func comparisonsIn(n expr.Node) []expr.Binary {
 // the rows of the first rank, so that a new maximum does not change all rows.
 func (rw rewriter) keepExtremes(r *relation, n expr.Node) {
 	c, ok := r.partitionAggregate()
-	if !ok || c.Func != dataflow.Min && c.Func != dataflow.Max || c.Other != c.Arg || !rw.mayNarrow(r) {
+	if !ok || c.Func != flowplan.Min && c.Func != flowplan.Max || c.Other != c.Arg || !rw.mayNarrow(r) {
 		return
 	}
 	if t := rw.symbols.typeOf(ref(c.Arg)); !sameCondition(n, binary(ref(c.Arg), "=", ref(r.Calls[0].Name))) || !isNumber(t) && !isInstant(t) {
 		return
 	}
-	r.inputs[0].inputs[0] = above(r.inputs[0].inputs[0], dataflow.Node{
-		Op: dataflow.Window, Keys: r.Keys, Order: []dataflow.Order{{Column: c.Arg, Desc: c.Func == dataflow.Max}},
-		Calls: []dataflow.Call{{Name: rw.symbols.add(bigint), Func: dataflow.Rank, Limit: 1}},
+	r.inputs[0].inputs[0] = above(r.inputs[0].inputs[0], flowplan.Node{
+		Op: flowplan.Window, Keys: r.Keys, Order: []flowplan.Order{{Column: c.Arg, Desc: c.Func == flowplan.Max}},
+		Calls: []flowplan.Call{{Name: rw.symbols.add(bigint), Func: flowplan.Rank, Limit: 1}},
 	})
 }
 
 // partitionAggregate recognizes the two Windows that give one aggregate to all rows of a partition.
-func (r *relation) partitionAggregate() (_ dataflow.Call, ok bool) {
+func (r *relation) partitionAggregate() (_ flowplan.Call, ok bool) {
 	single := func(w *relation) bool {
 		return len(w.Calls) == 1 && len(w.Order) == 0 && !w.Calls[0].Moving && slices.Equal(w.Keys, r.Keys)
 	}
 	if !single(r) || !single(r.inputs[0]) || r.Reverse == r.inputs[0].Reverse {
-		return dataflow.Call{}, false
+		return flowplan.Call{}, false
 	}
 	last, running := r.Calls[0], r.inputs[0].Calls[0]
-	return running, last.Arg == running.Name && (last.Func == dataflow.FirstValue || last.Func == dataflow.FirstPeer)
+	return running, last.Arg == running.Name && (last.Func == flowplan.FirstValue || last.Func == flowplan.FirstPeer)
 }

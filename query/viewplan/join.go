@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -23,7 +23,7 @@ func (tr *translator) joined(n *plan.Node, op *plan.Join) *relation {
 	case len(op.On) == 0 && isTableFunction(n.Inputs[1]): // it needs no state, even if it reads no column
 		return tr.rewriter.lateral(left, right)
 	}
-	return tr.where(tr.rewriter.apply(dataflow.InnerJoin, left, right), op.On)
+	return tr.where(tr.rewriter.apply(flowplan.InnerJoin, left, right), op.On)
 }
 
 // leftJoin joins each subquery of ON with the input that it reads. If it reads both, the join is lateral.
@@ -43,7 +43,7 @@ func (tr *translator) leftJoin(left, right *relation, conditions []*plan.Conditi
 		})
 		on = append(on, n)
 	}
-	return tr.rewriter.apply(dataflow.LeftJoin, left, right, on...)
+	return tr.rewriter.apply(flowplan.LeftJoin, left, right, on...)
 }
 
 // subqueryReads reports whether c is a lazy column that reads r.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // The costs of a join. A view outlives the sizes that its tables have when it is created, so only keys count.
@@ -33,7 +33,7 @@ func (rw rewriter) reorder(r *relation) *relation {
 	for i, in := range r.inputs {
 		r.inputs[i] = rw.reorder(in)
 	}
-	if r.Op != dataflow.InnerJoin {
+	if r.Op != flowplan.InnerJoin {
 		return r
 	}
 	written := rw.keys.treeCost(r)
@@ -60,7 +60,7 @@ func (rw rewriter) nestLookups(r *relation) *relation {
 	for i, in := range r.inputs {
 		r.inputs[i] = rw.nestLookups(in)
 	}
-	looksUp := func(r *relation) bool { return r.Op == dataflow.InnerJoin && rw.keys.identity(r) == 1 }
+	looksUp := func(r *relation) bool { return r.Op == flowplan.InnerJoin && rw.keys.identity(r) == 1 }
 	if rw.keys.queue || !looksUp(r) || !looksUp(r.inputs[0]) {
 		return r
 	}
@@ -87,7 +87,7 @@ func (k keyFinder) joinCost(r *relation) int {
 // treeCost adds the costs of the inner joins that can be reordered with those above r.
 func (k keyFinder) treeCost(r *relation) int {
 	switch {
-	case r.Op == dataflow.InnerJoin:
+	case r.Op == flowplan.InnerJoin:
 		return k.joinCost(r) + k.treeCost(r.inputs[0]) + k.treeCost(r.inputs[1])
 	case r.overJoin():
 		return k.treeCost(r.inputs[0])
@@ -97,7 +97,7 @@ func (k keyFinder) treeCost(r *relation) int {
 
 func (g *joinGraph) add(r *relation) {
 	switch {
-	case r.Op == dataflow.InnerJoin:
+	case r.Op == flowplan.InnerJoin:
 		g.add(r.inputs[0])
 		g.add(r.inputs[1])
 		g.conditions = append(g.conditions, r.conditions...)
@@ -121,7 +121,7 @@ func (g *joinGraph) assemble() *relation {
 		r = op.over(r)
 	}
 	if len(g.conditions) > 0 {
-		r = above(r, dataflow.Node{Op: dataflow.Filter})
+		r = above(r, flowplan.Node{Op: flowplan.Filter})
 		r.conditions = g.conditions
 	}
 	return r
@@ -143,7 +143,7 @@ func (g *joinGraph) cheapestPair() (first, second int) {
 
 func (g *joinGraph) pair(i, j int) *relation {
 	a, b := g.parts[i], g.parts[j]
-	r := &relation{Node: dataflow.Node{Op: dataflow.InnerJoin}, inputs: []*relation{a, b}, symbols: slices.Concat(a.symbols, b.symbols), generated: true}
+	r := &relation{Node: flowplan.Node{Op: flowplan.InnerJoin}, inputs: []*relation{a, b}, symbols: slices.Concat(a.symbols, b.symbols), generated: true}
 	r.conditions = slices.DeleteFunc(slices.Clone(g.conditions), func(n expr.Node) bool { return !r.provides(n) })
 	return r
 }

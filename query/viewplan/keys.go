@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // keyFinder derives the unique keys of relations and the keys of joins. It modifies no relation.
@@ -21,7 +21,7 @@ const maxKeys = 16
 // of returns sets of columns in which no two rows of r are equal, counting NULLs as equal.
 func (k keyFinder) of(r *relation) (all [][]string) {
 	switch r.Op {
-	case dataflow.Source:
+	case flowplan.Source:
 		if r.table.Kind == catalog.Stream {
 			return nil
 		}
@@ -30,11 +30,11 @@ func (k keyFinder) of(r *relation) (all [][]string) {
 			key = append(key, r.symbols[place])
 		}
 		return [][]string{key}
-	case dataflow.Group:
+	case flowplan.Group:
 		return [][]string{r.Keys}
-	case dataflow.Unit:
+	case flowplan.Unit:
 		return [][]string{nil}
-	case dataflow.Top:
+	case flowplan.Top:
 		if k.queue { // a new first row is a new job, also after a join
 			return k.of(r.inputs[0])
 		}
@@ -45,14 +45,14 @@ func (k keyFinder) of(r *relation) (all [][]string) {
 			all = append(all, union(r.Keys, r.Name))
 		}
 		return all
-	case dataflow.InnerJoin, dataflow.LeftJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin:
 		return k.joinKeys(r)
-	case dataflow.Admit:
+	case flowplan.Admit:
 		return k.admittedKeys(r)
-	case dataflow.Filter, dataflow.Freeze, dataflow.Project, dataflow.Temporal, dataflow.Tick,
-		dataflow.MarkJoin, dataflow.Window, dataflow.AsOf, dataflow.Collect:
+	case flowplan.Filter, flowplan.Freeze, flowplan.Project, flowplan.Temporal, flowplan.Tick,
+		flowplan.MarkJoin, flowplan.Window, flowplan.AsOf, flowplan.Collect:
 		return k.of(r.inputs[0])
-	case dataflow.Union, dataflow.Expand:
+	case flowplan.Union, flowplan.Expand:
 	}
 	return nil
 }
@@ -71,10 +71,10 @@ func (k keyFinder) minimal(r *relation) (all [][]string) {
 }
 
 func (k keyFinder) withoutDependent(r *relation, key []string) []string {
-	if r.Op == dataflow.Union || r.Op == dataflow.Admit || r.Op == dataflow.Freeze { // a key can then have several rows
+	if r.Op == flowplan.Union || r.Op == flowplan.Admit || r.Op == flowplan.Freeze { // a key can then have several rows
 		return key
 	}
-	if r.Op == dataflow.Source {
+	if r.Op == flowplan.Source {
 		for _, own := range k.of(r) {
 			if subset(own, key) {
 				key = slices.DeleteFunc(slices.Clone(key), func(s string) bool { return slices.Contains(r.symbols, s) && !slices.Contains(own, s) })
@@ -125,7 +125,7 @@ func (k keyFinder) identity(r *relation) int {
 	switch {
 	case k.matchesOnce(r, 1, k.of(r.inputs[1])):
 		return 1
-	case r.Op == dataflow.InnerJoin && k.matchesOnce(r, 0, k.of(r.inputs[0])):
+	case r.Op == flowplan.InnerJoin && k.matchesOnce(r, 0, k.of(r.inputs[0])):
 		return 2
 	}
 	return 0
@@ -136,7 +136,7 @@ func (r *relation) isUpdatable() bool {
 	if r.table != nil {
 		return r.table.Kind != catalog.Stream && r.table.Kind != catalog.Events
 	}
-	return r.Op == dataflow.Group || r.Op == dataflow.Window || r.Op == dataflow.AsOf || slices.ContainsFunc(r.inputs, (*relation).isUpdatable)
+	return r.Op == flowplan.Group || r.Op == flowplan.Window || r.Op == flowplan.AsOf || slices.ContainsFunc(r.inputs, (*relation).isUpdatable)
 }
 
 func (k keyFinder) joinKeys(r *relation) (all [][]string) {
@@ -144,7 +144,7 @@ func (k keyFinder) joinKeys(r *relation) (all [][]string) {
 	if k.matchesOnce(r, 1, keys[1]) {
 		all = append(all, keys[0]...)
 	}
-	if r.Op == dataflow.InnerJoin && k.matchesOnce(r, 0, keys[0]) {
+	if r.Op == flowplan.InnerJoin && k.matchesOnce(r, 0, keys[0]) {
 		all = append(all, keys[1]...)
 	}
 	for _, left := range keys[0] {
@@ -169,8 +169,8 @@ func (k keyFinder) admittedKeys(r *relation) (all [][]string) {
 
 // hasOneRow reports whether r always has exactly one row.
 func (k keyFinder) hasOneRow(r *relation) bool {
-	if r.Op == dataflow.Project || r.Op == dataflow.MarkJoin || r.Op == dataflow.LeftJoin && k.identity(r) == 1 {
+	if r.Op == flowplan.Project || r.Op == flowplan.MarkJoin || r.Op == flowplan.LeftJoin && k.identity(r) == 1 {
 		return k.hasOneRow(r.inputs[0])
 	}
-	return r.Op == dataflow.Unit || r.isTotal()
+	return r.Op == flowplan.Unit || r.isTotal()
 }

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // expirer adds the watermark to a complete query, and marks the state that it frees.
@@ -91,7 +92,7 @@ func (r *relation) expires() bool {
 // keepsEvents reports whether a join or a window function in r stores events that never expire.
 func (r *relation) keepsEvents() bool {
 	for side, in := range r.inputs {
-		stores := (r.isJoin() || r.isSequence() || r.Op == dataflow.Tick) && (r.Expires == nil || r.Expires[side].Column == "")
+		stores := (r.isJoin() || r.isSequence() || r.Op == flowplan.Tick) && (r.Expires == nil || r.Expires[side].Column == "")
 		if stores && in.passesEvents() || in.keepsEvents() {
 			return true
 		}
@@ -101,8 +102,8 @@ func (r *relation) keepsEvents() bool {
 
 // passesEvents reports whether the rows of r grow with the events.
 func (r *relation) passesEvents() bool {
-	reduces := r.Expires == nil && (r.Op == dataflow.Group || r.Op == dataflow.Top || r.Op == dataflow.Temporal)
-	return r.Op == dataflow.Admit || r.AppendOnly || !reduces && slices.ContainsFunc(r.inputs, (*relation).passesEvents)
+	reduces := r.Expires == nil && (r.Op == flowplan.Group || r.Op == flowplan.Top || r.Op == flowplan.Temporal)
+	return r.Op == flowplan.Admit || r.AppendOnly || !reduces && slices.ContainsFunc(r.inputs, (*relation).passesEvents)
 }
 
 // withTTL removes each row when the ttl has passed since the end of its window.
@@ -111,18 +112,18 @@ func (e expirer) withTTL(r *relation, f frontier) *relation {
 	if !ok {
 		refuseOption("group by a window, or use a condition such as HAVING max(ts) > now() - INTERVAL '1 day'", "ttl needs a window or an event time for each row of the result")
 	}
-	end := dataflow.Bound{Offset: micros(e.options.TTL) - e.times.timeOf(r, ref(window.Column)).least, Leaves: true}
+	end := flowplan.Bound{Offset: micros(e.options.TTL) - e.times.timeOf(r, ref(window.Column)).least, Leaves: true}
 	r, end.Column = e.symbols.extend(r, e.symbols.cast(ref(window.Column), timestampTZ))
-	return above(r, dataflow.Node{Op: dataflow.Temporal, Bounds: []dataflow.Bound{end}, Final: &window.Offset})
+	return above(r, flowplan.Node{Op: flowplan.Temporal, Bounds: []flowplan.Bound{end}, Final: &window.Offset})
 }
 
 // closest returns the column that tells the event time most precisely, and its lag.
-func (e expirer) closest(r *relation, f frontier, columns []string) (best dataflow.Bound, found bool) {
+func (e expirer) closest(r *relation, f frontier, columns []string) (best flowplan.Bound, found bool) {
 	var delay int64
 	for _, column := range columns {
 		s := e.times.timeOf(r, ref(column))
 		if lag, ok := f.lag(s); ok && (!found || lag+s.most < delay) {
-			best, delay, found = dataflow.Bound{Column: column, Offset: lag}, lag+s.most, true
+			best, delay, found = flowplan.Bound{Column: column, Offset: lag}, lag+s.most, true
 		}
 	}
 	return best, found
@@ -136,17 +137,17 @@ func (e expirer) expire(r *relation) frontier {
 	}
 	f := frontier{}
 	switch r.Op {
-	case dataflow.Source, dataflow.Unit, dataflow.Tick, dataflow.Freeze, dataflow.Collect:
-	case dataflow.Admit:
+	case flowplan.Source, flowplan.Unit, flowplan.Tick, flowplan.Freeze, flowplan.Collect:
+	case flowplan.Admit:
 		f.limit(e.times.timeOf(r, ref(r.Bounds[0].Column)), 0)
-	case dataflow.Filter, dataflow.Project, dataflow.Expand:
+	case flowplan.Filter, flowplan.Project, flowplan.Expand:
 		return inputs[0]
-	case dataflow.Temporal: // the clock is never behind the watermark
+	case flowplan.Temporal: // the clock is never behind the watermark
 		f = inputs[0]
 		for _, b := range r.Bounds {
 			f = f.or(e.frontierAt(r, b))
 		}
-	case dataflow.Union:
+	case flowplan.Union:
 		for _, symbol := range r.symbols {
 			a, first := inputs[0].lag(e.times.timeOf(r.inputs[0], ref(symbol)))
 			b, second := inputs[1].lag(e.times.timeOf(r.inputs[1], ref(symbol)))
@@ -154,18 +155,18 @@ func (e expirer) expire(r *relation) frontier {
 				f.limit(e.times.timeOf(r, ref(symbol)), max(a, b))
 			}
 		}
-	case dataflow.AsOf:
+	case flowplan.AsOf:
 		return e.expireAsOf(r, inputs)
-	case dataflow.Group, dataflow.Top, dataflow.Window:
+	case flowplan.Group, flowplan.Top, flowplan.Window:
 		return e.expireGroups(r, inputs[0])
-	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin:
 		return e.expireJoin(r, inputs)
 	}
 	return f
 }
 
 // frontierAt returns the frontier of the rows of r for which a bound is not before the watermark.
-func (e expirer) frontierAt(r *relation, b dataflow.Bound) frontier {
+func (e expirer) frontierAt(r *relation, b flowplan.Bound) frontier {
 	f := frontier{}
 	f.limit(e.times.timeOf(r, ref(b.Column)), b.Offset+b.Clock.Lag())
 	return f
@@ -179,13 +180,13 @@ func (e expirer) expireGroups(r *relation, in frontier) frontier {
 		return e.expireSequence(r, in)
 	}
 	if !ok {
-		if r.Op == dataflow.Group {
+		if r.Op == flowplan.Group {
 			e.expireSessions(r, in)
 		}
 		return nil
 	}
-	r.Expires = []dataflow.Bound{window}
-	if r.Op == dataflow.Group { // it passes on only the keys, which are those of an input delta
+	r.Expires = []flowplan.Bound{window}
+	if r.Op == flowplan.Group { // it passes on only the keys, which are those of an input delta
 		return in
 	}
 	return e.frontierAt(r.inputs[0], window)
@@ -195,7 +196,7 @@ func (e expirer) expireGroups(r *relation, in frontier) frontier {
 func (e expirer) expireJoin(r *relation, inputs []frontier) frontier {
 	f := frontier{}
 	for side := range r.inputs {
-		passed := side == 0 || r.Op == dataflow.InnerJoin // otherwise its columns can be NULL
+		passed := side == 0 || r.Op == flowplan.InnerJoin // otherwise its columns can be NULL
 		if event, ok := e.closest(r.inputs[side], inputs[side], r.inputs[side].symbols); ok && passed && e.joinsTable(r, side) {
 			return e.freeze(r, side, event)
 		}
@@ -223,7 +224,7 @@ func (e expirer) expireSide(r *relation, side int, inputs []frontier) frontier {
 		if !final && in.retracts() {
 			continue
 		}
-		until := dataflow.Bound{Offset: max(own, lag+later.most)}
+		until := flowplan.Bound{Offset: max(own, lag+later.most)}
 		r.inputs[side], until.Column = e.symbols.extend(in, later.base)
 		r.expireInput(side, until)
 	}
@@ -231,9 +232,9 @@ func (e expirer) expireSide(r *relation, side int, inputs []frontier) frontier {
 }
 
 // expireInput sets one of Node.Expires of a join, unless it already has a shorter one.
-func (r *relation) expireInput(side int, until dataflow.Bound) {
+func (r *relation) expireInput(side int, until flowplan.Bound) {
 	if r.Expires == nil {
-		r.Expires = make([]dataflow.Bound, 2)
+		r.Expires = make([]flowplan.Bound, 2)
 	}
 	if b := &r.Expires[side]; b.Column == "" || until.Offset < b.Offset {
 		*b = until
@@ -242,7 +243,7 @@ func (r *relation) expireInput(side int, until dataflow.Bound) {
 
 // retracts reports whether rows can leave r.
 func (r *relation) retracts() bool {
-	keeps := r.AppendOnly || r.rowwise() && !r.followsClock() || r.Op == dataflow.InnerJoin || r.Op == dataflow.Union
+	keeps := r.AppendOnly || r.rowwise() && !r.followsClock() || r.Op == flowplan.InnerJoin || r.Op == flowplan.Union
 	return !keeps || slices.ContainsFunc(r.inputs, (*relation).retracts)
 }
 
@@ -250,13 +251,13 @@ func (r *relation) retracts() bool {
 // identified by the table's key alone, which could then recur.
 func (e expirer) joinsTable(r *relation, side int) bool {
 	other := r.inputs[1-side]
-	return !other.contains(dataflow.Admit) && other.streams() == nil && !e.keys.matchesOnce(r, side, e.keys.of(r.inputs[side]))
+	return !other.contains(flowplan.Admit) && other.streams() == nil && !e.keys.matchesOnce(r, side, e.keys.of(r.inputs[side]))
 }
 
 // freeze frees the events in a join with a table. Changes of the table then no longer affect them.
-func (e expirer) freeze(r *relation, side int, event dataflow.Bound) frontier {
+func (e expirer) freeze(r *relation, side int, event flowplan.Bound) frontier {
 	join := *r
 	join.expireInput(side, event)
-	*r = *above(&join, dataflow.Node{Op: dataflow.Freeze, Bounds: []dataflow.Bound{event}})
+	*r = *above(&join, flowplan.Node{Op: flowplan.Freeze, Bounds: []flowplan.Bound{event}})
 	return e.frontierAt(r, event)
 }

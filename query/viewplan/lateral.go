@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // free returns the symbols of outer queries that r reads.
@@ -27,13 +27,13 @@ func (r *relation) over(in *relation) *relation {
 }
 
 // apply is like join, but right may read the columns of left.
-func (rw rewriter) apply(op dataflow.Op, left, right *relation, on ...expr.Node) *relation {
+func (rw rewriter) apply(op flowplan.Op, left, right *relation, on ...expr.Node) *relation {
 	switch {
 	case !right.refersTo(left):
 		return rw.join(op, left, right, on)
-	case op == dataflow.InnerJoin, op == dataflow.LeftJoin && len(on) == 0 && rw.keys.hasOneRow(right):
+	case op == flowplan.InnerJoin, op == flowplan.LeftJoin && len(on) == 0 && rw.keys.hasOneRow(right):
 		return rw.filterAll(rw.lateral(left, right), on)
-	case op == dataflow.LeftJoin:
+	case op == flowplan.LeftJoin:
 		if r := rw.projectAfterJoin(left, right, on); r != nil {
 			return r
 		}
@@ -42,7 +42,7 @@ func (rw rewriter) apply(op dataflow.Op, left, right *relation, on ...expr.Node)
 }
 
 // joinLifted joins left with a subquery that has been decorrelated from it.
-func (rw rewriter) joinLifted(op dataflow.Op, left *relation, right lifted, on ...expr.Node) *relation {
+func (rw rewriter) joinLifted(op flowplan.Op, left *relation, right lifted, on ...expr.Node) *relation {
 	r := rw.join(op, left, right.relation, nil)
 	r.generated = true
 	return rw.joinOn(r, slices.Concat(right.on, on))
@@ -53,24 +53,24 @@ func (rw rewriter) joinLifted(op dataflow.Op, left *relation, right lifted, on .
 func (rw rewriter) lateral(left, right *relation) *relation {
 	d := rw.decorrelator(left)
 	switch {
-	case right.Op == dataflow.Unit:
+	case right.Op == flowplan.Unit:
 		return left
 	case !right.refersTo(left) && !right.overUnit(), right.isSemiJoin():
-	case right.Op == dataflow.Filter:
+	case right.Op == flowplan.Filter:
 		return rw.filterAll(rw.lateral(left, right.inputs[0]), right.conditions)
-	case right.rowwise(), right.Op == dataflow.AsOf:
+	case right.rowwise(), right.Op == flowplan.AsOf:
 		return right.over(rw.lateral(left, right.inputs[0]))
 	case right.isJoin():
 		return rw.apply(right.Op, rw.lateral(left, right.inputs[0]), right.inputs[1], right.conditions...).markedAs(right)
 	case right.isTotal():
 		return rw.joinTotals(left, d.partition(right, d.lift(right.inputs[0])))
 	}
-	return rw.joinLifted(dataflow.InnerJoin, left, d.lift(right))
+	return rw.joinLifted(flowplan.InnerJoin, left, d.lift(right))
 }
 
 // markedAs gives a mark join the column of the one that it replaces.
 func (r *relation) markedAs(old *relation) *relation {
-	if old.Op == dataflow.MarkJoin {
+	if old.Op == flowplan.MarkJoin {
 		r.Name, r.symbols = old.Name, union(r.inputs[0].symbols, old.Name)
 	}
 	return r
@@ -79,14 +79,14 @@ func (r *relation) markedAs(old *relation) *relation {
 // projectAfterJoin is apply for a left join. It returns nil unless the select list of right reads left.
 func (rw rewriter) projectAfterJoin(left, right *relation, on []expr.Node) *relation {
 	var items []*relation
-	for ; right.Op == dataflow.Project && !slices.Contains(symbolsIn(on...), right.Name); right = right.inputs[0] {
+	for ; right.Op == flowplan.Project && !slices.Contains(symbolsIn(on...), right.Name); right = right.inputs[0] {
 		items = append(items, right)
 	}
 	if !slices.ContainsFunc(items, func(item *relation) bool { return left.contributes(item.value) }) {
 		return nil
 	}
 	right, found := rw.symbols.extend(right, boolean(true))
-	r := rw.apply(dataflow.LeftJoin, left, right, on...)
+	r := rw.apply(flowplan.LeftJoin, left, right, on...)
 	for _, item := range slices.Backward(items) {
 		r = assign(r, item.Name, onlyIf(ref(found), item.value))
 	}
@@ -104,7 +104,7 @@ func (rw rewriter) joinTotals(left *relation, totals lifted) *relation {
 			totals.symbols = append(without(totals.symbols, a.Name), totals.Aggregates[i].Name)
 		}
 	}
-	r := rw.joinLifted(dataflow.LeftJoin, left, totals)
+	r := rw.joinLifted(flowplan.LeftJoin, left, totals)
 	for i, a := range written {
 		if a.Func == "count" {
 			r = assign(r, a.Name, call("coalesce", ref(totals.Aggregates[i].Name), integer(0)))
@@ -114,14 +114,14 @@ func (rw rewriter) joinTotals(left *relation, totals lifted) *relation {
 }
 
 // isTotal reports whether r is an aggregation without GROUP BY.
-func (r *relation) isTotal() bool { return r.Op == dataflow.Group && len(r.Keys) == 0 }
+func (r *relation) isTotal() bool { return r.Op == flowplan.Group && len(r.Keys) == 0 }
 
 // overUnit reports whether r computes its rows from expressions alone.
 func (r *relation) overUnit() bool {
-	return r.Op == dataflow.Unit || r.rowwise() && r.inputs[0].overUnit()
+	return r.Op == flowplan.Unit || r.rowwise() && r.inputs[0].overUnit()
 }
 
 // isSemiJoin reports whether r keeps only the rows for which a mark join has found a match.
 func (r *relation) isSemiJoin() bool {
-	return r.Op == dataflow.Filter && r.inputs[0].Op == dataflow.MarkJoin && slices.Contains(r.conditions, ref(r.inputs[0].Name))
+	return r.Op == flowplan.Filter && r.inputs[0].Op == flowplan.MarkJoin && slices.Contains(r.conditions, ref(r.inputs[0].Name))
 }

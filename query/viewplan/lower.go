@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // lowerer turns relations into the nodes of a plan, with only the columns that the result needs.
@@ -21,17 +22,17 @@ type lowerer struct {
 
 // exactly returns a node that has the given columns of r, in that order. Consecutive projections
 // become one, unless they depend on each other.
-func (l lowerer) exactly(r *relation, symbols []string) *dataflow.Node {
+func (l lowerer) exactly(r *relation, symbols []string) *flowplan.Node {
 	values := map[string]expr.Node{}
 	var read []string // by the values
-	for ; r.Op == dataflow.Project && !slices.Contains(read, r.Name); r = r.inputs[0] {
+	for ; r.Op == flowplan.Project && !slices.Contains(read, r.Name); r = r.inputs[0] {
 		if slices.Contains(symbols, r.Name) {
 			values[r.Name], read = r.value, union(read, symbolsIn(r.value)...)
 		}
 	}
-	project := &dataflow.Node{Op: dataflow.Project}
+	project := &flowplan.Node{Op: flowplan.Project}
 	for _, symbol := range symbols {
-		c := dataflow.Column{Name: symbol}
+		c := flowplan.Column{Name: symbol}
 		if value := values[symbol]; value != nil {
 			c.Expr = l.symbols.encode(value)
 		} else {
@@ -43,18 +44,18 @@ func (l lowerer) exactly(r *relation, symbols []string) *dataflow.Node {
 	if slices.Equal(has, symbols) {
 		return in
 	}
-	project.Inputs = []*dataflow.Node{in}
+	project.Inputs = []*flowplan.Node{in}
 	return project
 }
 
 // lower returns a node that has at least the needed columns of r, and all its columns.
-func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
+func (l lowerer) lower(r *relation, need []string) (*flowplan.Node, []string) {
 	if l.keys.queue {
 		checkJobs(r)
 	}
 	n := r.Node
 	switch r.Op {
-	case dataflow.Source:
+	case flowplan.Source:
 		source := &l.tables[n.Source]
 		source.Events = r.events
 		for _, symbol := range need {
@@ -65,31 +66,31 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 			refuse("_timestamp is available only for streams and topics; add a column with DEFAULT now()")
 		}
 		return &n, need
-	case dataflow.Unit:
+	case flowplan.Unit:
 		l.symbols.requireVersion2("a query that reads no table")
 		return &n, nil
-	case dataflow.Project:
+	case flowplan.Project:
 		return l.exactly(r, need), need
-	case dataflow.Filter:
+	case flowplan.Filter:
 		r = l.withThreshold(r, need)
 		in, has := l.lower(r.inputs[0], union(need, symbolsIn(r.conditions...)...))
-		n.Inputs, n.Where = []*dataflow.Node{in}, l.symbols.condition(r.conditions)
+		n.Inputs, n.Where = []*flowplan.Node{in}, l.symbols.condition(r.conditions)
 		return &n, has
-	case dataflow.Union:
-		n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], need), l.exactly(r.inputs[1], need)}
+	case flowplan.Union:
+		n.Inputs = []*flowplan.Node{l.exactly(r.inputs[0], need), l.exactly(r.inputs[1], need)}
 		return &n, need
-	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin:
 		return l.lowerJoin(r, need)
-	case dataflow.Group:
+	case flowplan.Group:
 		for _, key := range r.Keys {
 			check(datum.CheckGroupKey(l.symbols.typeOf(ref(key))))
 		}
 		return l.lowerGroup(r, need)
-	case dataflow.Window:
+	case flowplan.Window:
 		return l.lowerWindow(r, need)
-	case dataflow.AsOf:
+	case flowplan.AsOf:
 		return l.lowerAsOf(r, need)
-	case dataflow.Top:
+	case flowplan.Top:
 		if n.Limit == 0 || n.Limit > dataflow.MaxLimit {
 			return l.lowerWindow(r, need)
 		}
@@ -99,24 +100,24 @@ func (l lowerer) lower(r *relation, need []string) (*dataflow.Node, []string) {
 		if l.keys.queue {
 			n.Identity = 1
 		}
-	case dataflow.Expand:
-		n.DropsList = l.symbols.version > dataflow.FirstVersion && len(n.Keys) == 1 && !slices.Contains(need, n.Keys[0])
-	case dataflow.Collect, dataflow.Temporal, dataflow.Tick, dataflow.Admit, dataflow.Freeze:
+	case flowplan.Expand:
+		n.DropsList = l.symbols.version > flowplan.FirstVersion && len(n.Keys) == 1 && !slices.Contains(need, n.Keys[0])
+	case flowplan.Collect, flowplan.Temporal, flowplan.Tick, flowplan.Admit, flowplan.Freeze:
 	}
 	read := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	read = withBounds(read, n.Bounds)
-	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], read)}
+	n.Inputs = []*flowplan.Node{l.exactly(r.inputs[0], read)}
 	return &n, union(read, n.Name)
 }
 
-func withBounds(symbols []string, bounds []dataflow.Bound) []string {
+func withBounds(symbols []string, bounds []flowplan.Bound) []string {
 	for _, b := range bounds {
 		symbols = union(symbols, b.Column)
 	}
 	return symbols
 }
 
-func (l lowerer) withOrder(symbols []string, order []dataflow.Order) []string {
+func (l lowerer) withOrder(symbols []string, order []flowplan.Order) []string {
 	for _, by := range order {
 		if l.symbols.typeOf(ref(by.Column)).Kind == datum.List {
 			refuse("it sorts lists")
@@ -126,7 +127,7 @@ func (l lowerer) withOrder(symbols []string, order []dataflow.Order) []string {
 	return symbols
 }
 
-func (l lowerer) lowerJoin(r *relation, need []string) (*dataflow.Node, []string) {
+func (l lowerer) lowerJoin(r *relation, need []string) (*flowplan.Node, []string) {
 	if ordered := l.asThreshold(r, need); ordered != nil {
 		return l.lower(ordered, need)
 	}
@@ -149,7 +150,7 @@ func (l lowerer) lowerJoin(r *relation, need []string) (*dataflow.Node, []string
 		has[side] = union(intersect(need, in.symbols), keys[side]...)
 		n.Inputs = append(n.Inputs, l.exactly(in, has[side]))
 	}
-	if n.Keys, n.RightKeys = keys[0], keys[1]; n.Op == dataflow.MarkJoin {
+	if n.Keys, n.RightKeys = keys[0], keys[1]; n.Op == flowplan.MarkJoin {
 		return &n, union(has[0], n.Name)
 	}
 	return &n, slices.Concat(has[0], has[1])
@@ -165,7 +166,7 @@ func (l lowerer) withJoinKeys(in *relation, side int, equalities []equality) (_ 
 	return in, keys
 }
 
-func (l lowerer) lowerGroup(r *relation, need []string) (*dataflow.Node, []string) {
+func (l lowerer) lowerGroup(r *relation, need []string) (*flowplan.Node, []string) {
 	n, read, has := r.Node, withBounds(r.Keys, r.Expires), r.Keys
 	n.Aggregates = nil
 	for _, a := range r.Aggregates {
@@ -174,13 +175,13 @@ func (l lowerer) lowerGroup(r *relation, need []string) (*dataflow.Node, []strin
 			read = l.withOrder(union(read, a.Arg, a.When), a.Order)
 		}
 	}
-	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], read)}
+	n.Inputs = []*flowplan.Node{l.exactly(r.inputs[0], read)}
 	return l.collected(&n), has
 }
 
 // collected returns a lowered Group with the Collect that its aggregates need.
-func (l lowerer) collected(group *dataflow.Node) *dataflow.Node {
-	n := &dataflow.Node{Op: dataflow.Collect, Inputs: []*dataflow.Node{group}}
+func (l lowerer) collected(group *flowplan.Node) *flowplan.Node {
+	n := &flowplan.Node{Op: flowplan.Collect, Inputs: []*flowplan.Node{group}}
 	for _, a := range group.Aggregates {
 		if a.Collects() {
 			n.Fields = append(n.Fields, datum.Field{Name: a.Name, Type: l.symbols.typeOf(ref(a.Name))})
@@ -192,11 +193,11 @@ func (l lowerer) collected(group *dataflow.Node) *dataflow.Node {
 	return n
 }
 
-func (l lowerer) lowerAsOf(r *relation, need []string) (*dataflow.Node, []string) {
+func (l lowerer) lowerAsOf(r *relation, need []string) (*flowplan.Node, []string) {
 	n := r.Node
 	left := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
 	right := l.withOrder(union(intersect(need, r.inputs[1].symbols), n.RightKeys...), n.RightOrder)
-	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], left), l.exactly(r.inputs[1], right)}
+	n.Inputs = []*flowplan.Node{l.exactly(r.inputs[0], left), l.exactly(r.inputs[1], right)}
 	if n.Only != "" {
 		right = []string{n.Only}
 	}
@@ -204,13 +205,13 @@ func (l lowerer) lowerAsOf(r *relation, need []string) (*dataflow.Node, []string
 }
 
 // lowerWindow lowers a Window, or a Top that keeps too many rows for one entry.
-func (l lowerer) lowerWindow(r *relation, need []string) (*dataflow.Node, []string) {
+func (l lowerer) lowerWindow(r *relation, need []string) (*flowplan.Node, []string) {
 	n, calls := r.Node, r.Calls
-	if r.Op == dataflow.Top {
+	if r.Op == flowplan.Top {
 		l.symbols.requireVersion2(fmt.Sprintf("row_number() or LIMIT with more than %d rows", dataflow.MaxLimit))
-		calls = []dataflow.Call{{Name: cmp.Or(n.Name, l.symbols.add(bigint)), Func: dataflow.RowNumber, Limit: int64(n.Limit)}}
+		calls = []flowplan.Call{{Name: cmp.Or(n.Name, l.symbols.add(bigint)), Func: flowplan.RowNumber, Limit: int64(n.Limit)}}
 	}
-	n.Op, n.Calls, n.Name, n.Limit = dataflow.Window, nil, "", 0
+	n.Op, n.Calls, n.Name, n.Limit = flowplan.Window, nil, "", 0
 	var results []string
 	for _, c := range slices.Backward(calls) {
 		if slices.Contains(need, c.Name) || c.Limit > 0 {
@@ -222,13 +223,13 @@ func (l lowerer) lowerWindow(r *relation, need []string) (*dataflow.Node, []stri
 		return l.lower(r.inputs[0], need)
 	}
 	read := l.withOrder(union(intersect(need, r.inputs[0].symbols), n.Keys...), n.Order)
-	n.Inputs = []*dataflow.Node{l.exactly(r.inputs[0], read)}
+	n.Inputs = []*flowplan.Node{l.exactly(r.inputs[0], read)}
 	return &n, union(read, results...)
 }
 
 // checkJobs refuses an operator whose rows have no identity that users could predict.
 func checkJobs(r *relation) {
-	if r.Op == dataflow.Expand && r.isUpdatable() {
+	if r.Op == flowplan.Expand && r.isUpdatable() {
 		refuse("a queue can expand only the rows of streams, topics and event tables")
 	}
 	if t := r.table; t != nil && t.Derived != nil && t.Derived.Salt != nil {

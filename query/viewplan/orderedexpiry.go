@@ -5,27 +5,27 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // isSequence reports whether r stores all rows of its partitions in an order.
 func (r *relation) isSequence() bool {
-	return len(r.Order) > 0 && (r.Op == dataflow.Window || r.Op == dataflow.AsOf || r.Op == dataflow.Top && r.Limit == 0)
+	return len(r.Order) > 0 && (r.Op == flowplan.Window || r.Op == flowplan.AsOf || r.Op == flowplan.Top && r.Limit == 0)
 }
 
 // expireSequence frees the old rows of window functions that are ordered by the event time.
 func (e expirer) expireSequence(r *relation, in frontier) frontier {
 	by, ok := e.closest(r.inputs[0], in, []string{r.Order[0].Column})
 	only := func(functions ...string) bool {
-		return !slices.ContainsFunc(r.Calls, func(c dataflow.Call) bool { return !slices.Contains(functions, c.Func) })
+		return !slices.ContainsFunc(r.Calls, func(c flowplan.Call) bool { return !slices.Contains(functions, c.Func) })
 	}
 	switch {
 	case !ok:
-	case r.Reverse == r.Order[0].Desc, r.Reverse && only(dataflow.FirstPeer): // a row affects no earlier ones
-		r.Expires = []dataflow.Bound{by}
+	case r.Reverse == r.Order[0].Desc, r.Reverse && only(flowplan.FirstPeer): // a row affects no earlier ones
+		r.Expires = []flowplan.Bound{by}
 		return e.frontierAt(r.inputs[0], by)
-	case r.Reverse && only(dataflow.Lag, dataflow.Preceding, dataflow.FirstPeer): // it affects a few, which can be of any age
-		r.Expires = []dataflow.Bound{by}
+	case r.Reverse && only(flowplan.Lag, flowplan.Preceding, flowplan.FirstPeer): // it affects a few, which can be of any age
+		r.Expires = []flowplan.Bound{by}
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func (e expirer) expireAsOf(r *relation, inputs []frontier) frontier {
 	}
 	left.Offset = max(left.Offset, right.Offset)
 	right.Offset = left.Offset
-	r.Expires = []dataflow.Bound{left, right}
+	r.Expires = []flowplan.Bound{left, right}
 	return e.frontierAt(r.inputs[0], left)
 }
 
@@ -53,7 +53,7 @@ func (e expirer) expireSessions(r *relation, f frontier) {
 			continue
 		}
 		if by, ok := e.closest(in, f, []string{over.Order[0].Column}); ok {
-			r.Session, r.Expires = key, []dataflow.Bound{by}
+			r.Session, r.Expires = key, []flowplan.Bound{by}
 			e.endAtGap(r, over, running)
 			return
 		}
@@ -61,25 +61,25 @@ func (e expirer) expireSessions(r *relation, f frontier) {
 }
 
 // risesOver returns the Window in whose ascending order a column never decreases, or nil, and its call.
-func (e expirer) risesOver(r *relation, column string) (*relation, dataflow.Call) {
+func (e expirer) risesOver(r *relation, column string) (*relation, flowplan.Call) {
 	by := r.definitionOf(ref(column))
 	if cast, ok := by.value.(expr.Cast); ok && !cast.Try && cast.Type.Kind.IsInteger() {
 		if c, ok := cast.X.(expr.Column); ok && e.symbols.typeOf(c).Kind.IsInteger() {
 			return e.risesOver(by, c.Name)
 		}
 	}
-	i := slices.IndexFunc(by.Calls, func(c dataflow.Call) bool { return c.Name == column })
+	i := slices.IndexFunc(by.Calls, func(c flowplan.Call) bool { return c.Name == column })
 	if i < 0 || len(by.Order) == 0 {
-		return nil, dataflow.Call{}
+		return nil, flowplan.Call{}
 	}
 	switch c := by.Calls[i]; {
-	case c.Func == dataflow.FirstPeer:
+	case c.Func == flowplan.FirstPeer:
 		return e.risesOver(by, c.Arg)
 	case c.Moving || c.Ahead != "" || by.Reverse || by.Order[0].Desc:
-	case c.Func == "count", c.Func == dataflow.Max && c.Other == c.Arg, c.Func == "sum" && e.isNatural(by, ref(c.Arg)):
+	case c.Func == "count", c.Func == flowplan.Max && c.Other == c.Arg, c.Func == "sum" && e.isNatural(by, ref(c.Arg)):
 		return by, c
 	}
-	return nil, dataflow.Call{}
+	return nil, flowplan.Call{}
 }
 
 // isNatural reports whether n is known never to be negative, like the flag that starts a session.

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -78,7 +79,7 @@ func planned(q *plan.Query, o Options) (result Result) {
 		result.Types = append(result.Types, symbols.typeOf(ref(symbol)).Plain())
 	}
 	result.Keys = keysAmong(keys.of(r), outputs)
-	mayBeStream := len(sources.tables) > 0 && !r.contains(dataflow.LeftJoin) // even if reorder makes it an inner join
+	mayBeStream := len(sources.tables) > 0 && !r.contains(flowplan.LeftJoin) // even if reorder makes it an inner join
 	r = rw.nestLookups(rw.reorder(r))
 	if o.Expiry.Lateness > 0 {
 		r = expirer{o.Expiry, symbols, keys, times}.withExpiry(r, outputs, &result)

@@ -2,7 +2,7 @@ package viewplan
 
 import (
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -49,12 +49,12 @@ func (tr *translator) exceeded(r *relation, x expr.Node, l *plan.Lazy) (*relatio
 			tests = append(tests, binary(x, l.Comparison, tr.extreme(g, tr.columns[l.Value], direction == '<')))
 		}
 	}
-	return tr.rewriter.apply(dataflow.LeftJoin, r, g), chain("OR", tests)
+	return tr.rewriter.apply(flowplan.LeftJoin, r, g), chain("OR", tests)
 }
 
 // extreme adds min or max to a Group.
 func (tr *translator) extreme(g *relation, symbol string, greatest bool) expr.Node {
-	return ref(tr.symbols.addAggregate(g, dataflow.Aggregate{Func: "first", Arg: symbol, Order: []dataflow.Order{{Column: symbol, Desc: greatest}}}))
+	return ref(tr.symbols.addAggregate(g, flowplan.Aggregate{Func: "first", Arg: symbol, Order: []flowplan.Order{{Column: symbol, Desc: greatest}}}))
 }
 
 // comparesNull tests whether x or a value of the subquery is NULL, provided that there is a value.
@@ -64,7 +64,7 @@ func (tr *translator) comparesNull(r *relation, x expr.Node, l *plan.Lazy) (*rel
 	rows, null := tr.symbols.extend(rows, isNull(ref(tr.columns[l.Value])))
 	g := distinctOf(distinctOf(rows, null))
 	hasNull := tr.extreme(g, null, true)
-	return tr.rewriter.apply(dataflow.LeftJoin, r, g), binary(hasNull, "OR", binary(expr.Unary{Op: "NOT", X: hasNull}, "AND", isNull(x)))
+	return tr.rewriter.apply(flowplan.LeftJoin, r, g), binary(hasNull, "OR", binary(expr.Unary{Op: "NOT", X: hasNull}, "AND", isNull(x)))
 }
 
 // comparesNullFields tests whether the comparison of the operands with a row of the subquery is NULL.

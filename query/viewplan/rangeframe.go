@@ -3,18 +3,18 @@ package viewplan
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
 // probed computes an aggregate over a RANGE that ends at a distance from the current row. A Window sees
 // only earlier rows, so each row gets a second copy, the probe, which sorts at the end of its frame. The
 // first copies have the arguments, and only the probes remain.
-func (w *windows) probed(op *plan.Window, c dataflow.Call, t datum.Type) string {
+func (w *windows) probed(op *plan.Window, c flowplan.Call, t datum.Type) string {
 	over := w.over(op)
 	by := over.Order[0]
 	value, end := ref(by.Column), ref(w.translator.symbolOf(w.input, op.End[0]))
-	var ties []dataflow.Order
+	var ties []flowplan.Order
 	if isLocalShift(w.input.definitionOf(end)) {
 		end, ties = w.farthest(over, end), over.Order
 	}
@@ -33,7 +33,7 @@ func (w *windows) probed(op *plan.Window, c dataflow.Call, t datum.Type) string 
 		place, by.NullsFirst = w.symbols.cast(place, common), true
 	}
 	by.Column = w.column(place)
-	over.Order, over.Calls = append([]dataflow.Order{by, {Column: number}}, ties...), []dataflow.Call{c}
+	over.Order, over.Calls = append([]flowplan.Order{by, {Column: number}}, ties...), []flowplan.Call{c}
 	r := above(w.input, over)
 	r.symbols = union(r.symbols, c.Name)
 	w.input = w.translator.rewriter.filter(r, isProbe)
@@ -48,13 +48,13 @@ func isLocalShift(r *relation) bool {
 
 // farthest returns the farthest end of the frames up to the current row. As in PostgreSQL, an end never
 // moves back.
-func (w *windows) farthest(over dataflow.Node, end expr.Node) expr.Node {
+func (w *windows) farthest(over flowplan.Node, end expr.Node) expr.Node {
 	own := w.column(end)
-	c := dataflow.Call{Name: w.symbols.add(w.symbols.typeOf(end)), Func: dataflow.Max, Arg: own, Other: own}
+	c := flowplan.Call{Name: w.symbols.add(w.symbols.typeOf(end)), Func: flowplan.Max, Arg: own, Other: own}
 	if over.Order[0].Desc {
-		c.Func = dataflow.Min
+		c.Func = flowplan.Min
 	}
-	over.Calls = []dataflow.Call{c}
+	over.Calls = []flowplan.Call{c}
 	w.input = above(w.input, over)
 	w.input.symbols = union(w.input.symbols, c.Name)
 	return onlyIf(expr.Unary{Op: "NOT", X: isNull(end)}, ref(c.Name))

@@ -5,12 +5,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // relation is an operator before lowering. A projection adds one column, Name, to those of its input.
 type relation struct {
-	dataflow.Node
+	flowplan.Node
 	inputs     []*relation
 	symbols    []string    // its columns
 	conditions []expr.Node // of a filter or a join
@@ -23,7 +23,7 @@ type relation struct {
 }
 
 // above returns an operator on in, which keeps the columns of in and adds n.Name.
-func above(in *relation, n dataflow.Node) *relation {
+func above(in *relation, n flowplan.Node) *relation {
 	return &relation{Node: n, inputs: []*relation{in}, symbols: union(in.symbols, n.Name)}
 }
 
@@ -41,32 +41,32 @@ func (r *relation) require(n expr.Node) {
 }
 
 func (r *relation) isJoin() bool {
-	return r.Op == dataflow.InnerJoin || r.Op == dataflow.LeftJoin || r.Op == dataflow.MarkJoin
+	return r.Op == flowplan.InnerJoin || r.Op == flowplan.LeftJoin || r.Op == flowplan.MarkJoin
 }
 
 func assign(r *relation, symbol string, n expr.Node) *relation {
-	r = above(r, dataflow.Node{Op: dataflow.Project, Name: symbol})
+	r = above(r, flowplan.Node{Op: flowplan.Project, Name: symbol})
 	r.value = n
 	return r
 }
 
 // rowwise reports whether r handles each row of its only input independently of the others.
 func (r *relation) rowwise() bool {
-	return slices.Contains([]dataflow.Op{dataflow.Filter, dataflow.Project, dataflow.Temporal, dataflow.Tick, dataflow.Expand, dataflow.Admit, dataflow.Freeze}, r.Op)
+	return slices.Contains([]flowplan.Op{flowplan.Filter, flowplan.Project, flowplan.Temporal, flowplan.Tick, flowplan.Expand, flowplan.Admit, flowplan.Freeze}, r.Op)
 }
 
 // followsClock reports whether the output of r changes with the time alone.
-func (r *relation) followsClock() bool { return r.Op == dataflow.Temporal || r.Op == dataflow.Tick }
+func (r *relation) followsClock() bool { return r.Op == flowplan.Temporal || r.Op == flowplan.Tick }
 
 // overJoin reports whether r is a join, possibly below row-wise operators.
 func (r *relation) overJoin() bool { return r.isJoin() || r.rowwise() && r.inputs[0].overJoin() }
 
 // distinctOf returns a Group without aggregates.
 func distinctOf(r *relation, keys ...string) *relation {
-	return &relation{Node: dataflow.Node{Op: dataflow.Group, Keys: keys}, inputs: []*relation{r}, symbols: keys}
+	return &relation{Node: flowplan.Node{Op: flowplan.Group, Keys: keys}, inputs: []*relation{r}, symbols: keys}
 }
 
 // contains reports whether r or an operator below it is of one of the given kinds.
-func (r *relation) contains(ops ...dataflow.Op) bool {
+func (r *relation) contains(ops ...flowplan.Op) bool {
 	return slices.Contains(ops, r.Op) || slices.ContainsFunc(r.inputs, func(in *relation) bool { return in.contains(ops...) })
 }

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // rewriter combines relations. It moves conditions towards the sources, decorrelates subqueries and
@@ -16,9 +16,9 @@ type rewriter struct {
 	sources *sourceList
 }
 
-func (rw rewriter) join(op dataflow.Op, left, right *relation, conditions []expr.Node) *relation {
-	r := &relation{Node: dataflow.Node{Op: op}, inputs: []*relation{left, right}, symbols: union(left.symbols, right.symbols...)}
-	if op == dataflow.MarkJoin {
+func (rw rewriter) join(op flowplan.Op, left, right *relation, conditions []expr.Node) *relation {
+	r := &relation{Node: flowplan.Node{Op: op}, inputs: []*relation{left, right}, symbols: union(left.symbols, right.symbols...)}
+	if op == flowplan.MarkJoin {
 		r.Name = rw.symbols.add(datum.Type{Kind: datum.Bool})
 		r.symbols = union(left.symbols, r.Name)
 	}
@@ -27,7 +27,7 @@ func (rw rewriter) join(op dataflow.Op, left, right *relation, conditions []expr
 
 // joinOn adds conditions to the ON clause of a join.
 func (rw rewriter) joinOn(r *relation, conditions []expr.Node) *relation {
-	if r.Op == dataflow.InnerJoin {
+	if r.Op == flowplan.InnerJoin {
 		return rw.filterAll(r, conditions)
 	}
 	for _, n := range conditions {
@@ -42,7 +42,7 @@ func (rw rewriter) joinOn(r *relation, conditions []expr.Node) *relation {
 
 // exists returns r with a column that tells whether one of rows satisfies the conditions.
 func (rw rewriter) exists(r, rows *relation, on ...expr.Node) (*relation, expr.Node) {
-	r = rw.apply(dataflow.MarkJoin, r, rows, on...)
+	r = rw.apply(flowplan.MarkJoin, r, rows, on...)
 	if rows = r.inputs[1]; !rows.contributes(r.conditions...) { // otherwise each of its changes would read all of r
 		r.inputs[1] = distinctOf(rw.symbols.extend(rows, boolean(true)))
 	}
@@ -61,20 +61,20 @@ func (rw rewriter) filter(r *relation, n expr.Node) *relation {
 	if limitRows(r, n) {
 		return r
 	}
-	if r.Op == dataflow.LeftJoin && rejectsNull(n, r.inputs[1]) {
-		r.Op = dataflow.InnerJoin
+	if r.Op == flowplan.LeftJoin && rejectsNull(n, r.inputs[1]) {
+		r.Op = flowplan.InnerJoin
 	}
 	switch own := intersect(symbolsIn(n), r.symbols); { // the others belong to outer queries
 	case (r.overJoin() || r.overAsOf()) && subset(own, r.inputs[0].symbols):
 		r.inputs[0] = rw.filter(r.inputs[0], n)
-	case r.Op == dataflow.InnerJoin && subset(own, r.inputs[1].symbols):
+	case r.Op == flowplan.InnerJoin && subset(own, r.inputs[1].symbols):
 		r.inputs[1] = rw.filter(r.inputs[1], n)
 	case usesClock(n):
 		return rw.temporal(r, n)
-	case r.Op == dataflow.InnerJoin || r.Op == dataflow.Filter:
+	case r.Op == flowplan.InnerJoin || r.Op == flowplan.Filter:
 		r.conditions = append(r.conditions, n)
 	default:
-		r = above(r, dataflow.Node{Op: dataflow.Filter})
+		r = above(r, flowplan.Node{Op: flowplan.Filter})
 		r.conditions = []expr.Node{n}
 	}
 	return r
@@ -112,7 +112,7 @@ func limitRows(r *relation, n expr.Node) bool {
 		r = r.inputs[0]
 	}
 	limitRank(r, column.Name, bound.Value.Int())
-	if r.Op != dataflow.Top || r.Name != column.Name {
+	if r.Op != flowplan.Top || r.Name != column.Name {
 		return false
 	}
 	limit := max(0, bound.Value.Int())
@@ -148,7 +148,7 @@ func upperBound(n expr.Node) expr.Node {
 // limitRank lets a Window omit the rows in which a column exceeds a limit, if that is one of its ranks.
 func limitRank(r *relation, column string, limit int64) {
 	for i, c := range r.Calls {
-		if c.Name == column && c.Limit == 0 && slices.Contains([]string{dataflow.RowNumber, dataflow.Rank, dataflow.DenseRank}, c.Func) {
+		if c.Name == column && c.Limit == 0 && slices.Contains([]string{flowplan.RowNumber, flowplan.Rank, flowplan.DenseRank}, c.Func) {
 			r.Calls = slices.Clone(r.Calls) // copies of r share them
 			r.Calls[i].Limit = max(1, limit)
 		}
@@ -157,8 +157,8 @@ func limitRank(r *relation, column string, limit int64) {
 
 // limitSortedRank limits a rank in r if a Top above r sorts by it or like it. A row with a rank beyond
 // the limit follows at least that many others, unless a filter has removed them.
-func limitSortedRank(r *relation, top dataflow.Node) {
-	for r.Op == dataflow.Project {
+func limitSortedRank(r *relation, top flowplan.Node) {
+	for r.Op == flowplan.Project {
 		r = r.inputs[0]
 	}
 	if !r.isSequence() || len(top.Order) == 0 {
@@ -172,11 +172,11 @@ func limitSortedRank(r *relation, top dataflow.Node) {
 		return
 	}
 	sameTies := len(r.Order) == len(top.Order)
-	if r.Op == dataflow.Top && sameTies {
+	if r.Op == flowplan.Top && sameTies {
 		limit(r.Name)
 	}
 	for _, c := range r.Calls {
-		if sameTies || c.Func != dataflow.RowNumber {
+		if sameTies || c.Func != flowplan.RowNumber {
 			limit(c.Name)
 		}
 	}

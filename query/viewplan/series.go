@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/numeric"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // series joins each row of r with the results of generate_series.
@@ -22,7 +23,7 @@ func (st *symbolTable) series(r *relation, element datum.Type, args []expr.Node)
 		st.requireVersion2("a series of months or with a negative step")
 	}
 	if element.Kind == datum.TimestampTZ && r.Months < 0 && r.Step < 0 { // hours go before the months, but days after them
-		r.Next = st.successor(element, binary(ref(dataflow.Element), "+", st.cast(args[2], intervalType)))
+		r.Next = st.successor(element, binary(ref(flowplan.Element), "+", st.cast(args[2], intervalType)))
 	}
 	st.checkExpansion(r, first, last)
 	return r
@@ -30,7 +31,7 @@ func (st *symbolTable) series(r *relation, element datum.Type, args []expr.Node)
 
 // successor encodes n as the Next of a series.
 func (st *symbolTable) successor(element datum.Type, n expr.Node) []byte {
-	own := symbolTable{fields: []datum.Field{{Name: dataflow.Element, Type: element}}, version: st.version, exact: st.exact}
+	own := symbolTable{fields: []datum.Field{{Name: flowplan.Element, Type: element}}, version: st.version, exact: st.exact}
 	return own.encode(n)
 }
 
@@ -44,7 +45,7 @@ func (st *symbolTable) unnest(r *relation, element datum.Type, list expr.Node) *
 		return r
 	}
 	r = st.series(r, element, args[1:])
-	r.Next = st.successor(element, call("pg_add_interval_in_zone", args[0], ref(dataflow.Element), args[3]))
+	r.Next = st.successor(element, call("pg_add_interval_in_zone", args[0], ref(flowplan.Element), args[3]))
 	return r
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // gapRule is a running function that may start a session, depending on the time of the previous event.
@@ -19,7 +19,7 @@ type gapRule struct {
 
 // endAtGap makes a Group free each session once no event can extend it, if a constant gap ends them.
 // running is the call of over that identifies the sessions.
-func (e expirer) endAtGap(r, over *relation, running dataflow.Call) {
+func (e expirer) endAtGap(r, over *relation, running flowplan.Call) {
 	stages, lag := stagesToLag(r.inputs[0], over)
 	if !slices.Contains(stages, over) || running.Arg == "" || !subset(r.Keys, union(over.Keys, r.Session)) {
 		return
@@ -31,7 +31,7 @@ func (e expirer) endAtGap(r, over *relation, running dataflow.Call) {
 	}
 	ending := []*relation{r}
 	atFirst, _ := rule.assume(true)
-	if running.Func == dataflow.Max && rule.starts(atFirst) && onlyFindSessions(stages, over) && !r.aggregatesRead(lag.Name) {
+	if running.Func == flowplan.Max && rule.starts(atFirst) && onlyFindSessions(stages, over) && !r.aggregatesRead(lag.Name) {
 		ending = append(ending, stages...) // a key that returns is like a new one
 	}
 	for _, op := range ending {
@@ -42,18 +42,18 @@ func (e expirer) endAtGap(r, over *relation, running dataflow.Call) {
 
 // stagesToLag returns the Windows from r down to the one that finds the previous time in the order of
 // over, and that call. It returns nil unless they all have this order and the same rows.
-func stagesToLag(r, over *relation) (stages []*relation, _ dataflow.Call) {
+func stagesToLag(r, over *relation) (stages []*relation, _ flowplan.Call) {
 	for ; ; r = r.inputs[0] {
-		if r.Op == dataflow.Project {
+		if r.Op == flowplan.Project {
 			continue
 		}
-		limited := slices.ContainsFunc(r.Calls, func(c dataflow.Call) bool { return c.Limit > 0 })
-		if r.Op != dataflow.Window || r.Expires == nil || limited || !slices.Equal(r.Keys, over.Keys) || !slices.Equal(r.Order, over.Order) {
-			return nil, dataflow.Call{}
+		limited := slices.ContainsFunc(r.Calls, func(c flowplan.Call) bool { return c.Limit > 0 })
+		if r.Op != flowplan.Window || r.Expires == nil || limited || !slices.Equal(r.Keys, over.Keys) || !slices.Equal(r.Order, over.Order) {
+			return nil, flowplan.Call{}
 		}
 		stages = append(stages, r)
 		for _, c := range r.Calls {
-			if c.Func == dataflow.Lag && c.Rows == 1 && c.Other == "" && c.Arg == r.Order[0].Column && !r.Reverse {
+			if c.Func == flowplan.Lag && c.Rows == 1 && c.Other == "" && c.Arg == r.Order[0].Column && !r.Reverse {
 				return stages, c
 			}
 		}
@@ -63,7 +63,7 @@ func stagesToLag(r, over *relation) (stages []*relation, _ dataflow.Call) {
 // onlyFindSessions reports whether the result of stagesToLag carries nothing else from row to row.
 func onlyFindSessions(stages []*relation, over *relation) bool {
 	return !slices.ContainsFunc(stages, func(s *relation) bool {
-		return len(s.Calls) > 1 || s != over && s != stages[len(stages)-1] && s.Calls[0].Func != dataflow.FirstPeer
+		return len(s.Calls) > 1 || s != over && s != stages[len(stages)-1] && s.Calls[0].Func != flowplan.FirstPeer
 	})
 }
 
@@ -77,7 +77,7 @@ func (r *relation) aggregatesRead(column string) bool {
 		}
 	}
 	for in := r.inputs[0]; in.provides(ref(column)); in = in.inputs[0] {
-		if in.Op == dataflow.Project && slices.Contains(read, in.Name) {
+		if in.Op == flowplan.Project && slices.Contains(read, in.Name) {
 			read = union(read, symbolsIn(in.value)...)
 		}
 	}
@@ -90,7 +90,7 @@ func (r *relation) spelledOut(n expr.Node, except string) expr.Node {
 	var spell func(expr.Node) expr.Node
 	spell = func(n expr.Node) expr.Node {
 		by := r.definitionOf(n)
-		if by == nil || by.Op != dataflow.Project || by.Name == except || steps == 0 {
+		if by == nil || by.Op != flowplan.Project || by.Name == except || steps == 0 {
 			return n
 		}
 		steps--
@@ -133,7 +133,7 @@ func (g gapRule) distance(b expr.Binary) (int64, bool) {
 // starts reports whether an argument is known to raise the running function.
 func (g gapRule) starts(arg expr.Node) bool {
 	arg = chosenBranch(arg)
-	if g.function == dataflow.Max {
+	if g.function == flowplan.Max {
 		return same(arg, g.time)
 	}
 	v, err := expr.Constant(expr.Cast{X: arg, Type: bigint})

@@ -3,7 +3,7 @@ package viewplan
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -23,7 +23,7 @@ func (tr *translator) operandOf(r *relation, columns []plan.Column) setOperand {
 
 // unite returns UNION ALL, and defines its columns.
 func (tr *translator) unite(columns []plan.Column, a, b setOperand) *relation {
-	r := &relation{Node: dataflow.Node{Op: dataflow.Union}, inputs: []*relation{a.rows, b.rows}}
+	r := &relation{Node: flowplan.Node{Op: flowplan.Union}, inputs: []*relation{a.rows, b.rows}}
 	for i, c := range columns {
 		r.addToUnion(tr.define(c), a.values[i], b.values[i])
 	}
@@ -45,8 +45,8 @@ func (tr *translator) setOperation(n *plan.Node, op *plan.SetOperation, all bool
 	r.addToUnion(isLeft, boolean(true), null)
 	r.addToUnion(isRight, null, boolean(true))
 	r = tr.group(r, &plan.Group{Keys: op.Columns})
-	left := ref(tr.symbols.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isLeft}))
-	right := ref(tr.symbols.addAggregate(r, dataflow.Aggregate{Func: "count", Arg: isRight}))
+	left := ref(tr.symbols.addAggregate(r, flowplan.Aggregate{Func: "count", Arg: isLeft}))
+	right := ref(tr.symbols.addAggregate(r, flowplan.Aggregate{Func: "count", Arg: isRight}))
 	copies := binary(left, "-", right)
 	if op.Kind == plan.Intersect {
 		copies = call("least", left, right)

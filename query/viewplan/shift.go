@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // timeFinder derives how far apart the times in a relation can be. It modifies no relation.
@@ -122,9 +122,9 @@ func (tf timeFinder) timeOf(r *relation, n expr.Node) shifted {
 	s := tf.shiftOf(n)
 	switch by := r.definitionOf(s.base); {
 	case by == nil:
-	case by.Op == dataflow.Project:
+	case by.Op == flowplan.Project:
 		return tf.timeOf(by.inputs[0], by.value).by(s.least, s.most)
-	case by.Op == dataflow.Expand && (by.Step > 0 || by.Months > 0):
+	case by.Op == flowplan.Expand && (by.Step > 0 || by.Months > 0):
 		first, last := tf.timeOf(by.inputs[0], ref(by.Keys[0])), tf.timeOf(by.inputs[0], ref(by.Keys[1]))
 		if first.baseName() == last.baseName() {
 			first.most = last.most
@@ -143,7 +143,7 @@ func (r *relation) definitionOf(n expr.Node) *relation {
 		return nil
 	}
 	for _, in := range r.inputs {
-		if r.Op != dataflow.Union && in.provides(n) {
+		if r.Op != flowplan.Union && in.provides(n) {
 			return in.definitionOf(n)
 		}
 	}
@@ -194,8 +194,8 @@ func (tf timeFinder) withoutDifference(difference, length expr.Node) (_, _ expr.
 }
 
 // interval returns Node.Interval for a join whose conditions limit the distance of two columns.
-func (tf timeFinder) interval(r *relation, conditions []expr.Node) []dataflow.Bound {
-	if tf.symbols.version == dataflow.FirstVersion {
+func (tf timeFinder) interval(r *relation, conditions []expr.Node) []flowplan.Bound {
+	if tf.symbols.version == flowplan.FirstVersion {
 		return nil
 	}
 	ahead := map[[2]string]int64{} // how far the second column can be after the first
@@ -208,8 +208,8 @@ func (tf timeFinder) interval(r *relation, conditions []expr.Node) []dataflow.Bo
 		}
 		reach := later.most - earlier.least
 		if back, ok := ahead[[2]string{other.Name, own.Name}]; ok {
-			both := make([]dataflow.Bound, 2)
-			both[o.side], both[1-o.side] = dataflow.Bound{Column: own.Name, Offset: reach}, dataflow.Bound{Column: other.Name, Offset: back}
+			both := make([]flowplan.Bound, 2)
+			both[o.side], both[1-o.side] = flowplan.Bound{Column: own.Name, Offset: reach}, flowplan.Bound{Column: other.Name, Offset: back}
 			return both
 		}
 		ahead[[2]string{own.Name, other.Name}] = reach

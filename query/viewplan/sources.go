@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 const maxSources = 32
@@ -35,12 +35,12 @@ func (l *sourceList) unit() *relation {
 	if l.units > maxUnits {
 		refuse("it is too large")
 	}
-	return &relation{Node: dataflow.Node{Op: dataflow.Unit}}
+	return &relation{Node: flowplan.Node{Op: flowplan.Unit}}
 }
 
 // copyOf returns a copy of r with sources of its own. It has the same symbols, which the caller must hide.
 func (l *sourceList) copyOf(r *relation) *relation {
-	if r.Op == dataflow.Unit {
+	if r.Op == flowplan.Unit {
 		return l.unit()
 	}
 	c := *r

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -81,7 +81,7 @@ func (tr *translator) subquery(r *relation, c plan.Column) (*relation, expr.Node
 		return tr.scalar(r, l)
 	case plan.List:
 		list := &plan.Aggregate{Name: "list", Function: plan.Collect, Args: []plan.Column{l.Value}, KeepsNulls: true, Result: c}
-		r = tr.rewriter.apply(dataflow.LeftJoin, r, tr.grouped(l.Rows, &plan.Group{Aggregates: []*plan.Aggregate{list}}))
+		r = tr.rewriter.apply(flowplan.LeftJoin, r, tr.grouped(l.Rows, &plan.Group{Aggregates: []*plan.Aggregate{list}}))
 		return r, call("coalesce", ref(tr.columns[c]), expr.Array{})
 	case plan.Record: // pg_to_json takes the names and types of the fields from another argument
 		return r, call("pg_json_build_array", fields...)
@@ -90,7 +90,7 @@ func (tr *translator) subquery(r *relation, c plan.Column) (*relation, expr.Node
 	case plan.Exists:
 	}
 	rows := tr.build(l.Rows)
-	for rows.Op == dataflow.Project {
+	for rows.Op == flowplan.Project {
 		rows = rows.inputs[0]
 	}
 	return tr.rewriter.exists(r, rows)
@@ -102,9 +102,9 @@ func (tr *translator) scalar(r *relation, l *plan.Lazy) (*relation, expr.Node) {
 	inner := tr.build(l.Rows)
 	value := ref(tr.columns[l.Value])
 	if !inner.refersTo(r) && tr.keys.isUnique(inner, nil) {
-		return tr.rewriter.join(dataflow.LeftJoin, r, inner, nil), value
+		return tr.rewriter.join(flowplan.LeftJoin, r, inner, nil), value
 	}
-	if inner.Op == dataflow.Project && inner.Name == tr.columns[l.Value] && symbolsIn(inner.value) != nil {
+	if inner.Op == flowplan.Project && inner.Name == tr.columns[l.Value] && symbolsIn(inner.value) != nil {
 		inner, value = inner.inputs[0], inner.value
 	}
 	if tr.keys.hasOneRow(inner) {
@@ -119,16 +119,16 @@ func (tr *translator) scalar(r *relation, l *plan.Lazy) (*relation, expr.Node) {
 		rows.relation, found = tr.symbols.extend(rows.relation, boolean(true))
 		value = onlyIf(ref(found), value)
 	}
-	return tr.rewriter.joinLifted(dataflow.LeftJoin, r, rows), value
+	return tr.rewriter.joinLifted(flowplan.LeftJoin, r, rows), value
 }
 
 // onlyRow aggregates the rows of each outer row. The returned value fails if there are several.
 func (d decorrelator) onlyRow(rows lifted, value expr.Node) (lifted, expr.Node) {
 	d.symbols.requireVersion2("a scalar subquery that may return several rows")
 	g := distinctOf(rows.relation)
-	count := d.symbols.addAggregate(g, dataflow.Aggregate{Func: "count"})
+	count := d.symbols.addAggregate(g, flowplan.Aggregate{Func: "count"})
 	for _, symbol := range intersect(symbolsIn(value), rows.symbols) {
-		value = expr.Rename(value, symbol, d.symbols.addAggregate(g, dataflow.Aggregate{Func: "first", Arg: symbol}))
+		value = expr.Rename(value, symbol, d.symbols.addAggregate(g, flowplan.Aggregate{Func: "first", Arg: symbol}))
 	}
 	return d.partition(g, rows), onlyIf(call("pg_single_row", call("nullif", ref(count), integer(0))), value)
 }

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // symbolTable has the names and types of all columns of a plan. It checks and encodes the expressions
@@ -24,7 +24,7 @@ type symbolTable struct {
 
 // requireVersion2 refuses a construct that the first version of plans cannot express.
 func (st *symbolTable) requireVersion2(construct string) {
-	if st.version == dataflow.FirstVersion {
+	if st.version == flowplan.FirstVersion {
 		why := refusal(fmt.Sprintf("%s needs feature version %s, which not all nodes support yet", construct, feature.Pipelines))
 		panic(why.problem().WithHint("upgrade every node"))
 	}
@@ -141,7 +141,7 @@ func (st *symbolTable) extend(r *relation, n expr.Node) (*relation, string) {
 }
 
 // addAggregate adds count or first to a Group, and returns its symbol.
-func (st *symbolTable) addAggregate(g *relation, a dataflow.Aggregate) string {
+func (st *symbolTable) addAggregate(g *relation, a flowplan.Aggregate) string {
 	t := bigint
 	if a.Func != "count" {
 		t = st.typeOf(ref(a.Arg))
@@ -174,7 +174,7 @@ func subset(a, b []string) bool { return len(intersect(a, b)) == len(a) }
 
 // expand joins each row of r with the elements of a list, or of a series if step is not 0.
 func (st *symbolTable) expand(r *relation, element datum.Type, step int64, args ...expr.Node) *relation {
-	n := dataflow.Node{Op: dataflow.Expand, Step: step, Keys: make([]string, len(args))}
+	n := flowplan.Node{Op: flowplan.Expand, Step: step, Keys: make([]string, len(args))}
 	for i, arg := range args {
 		if step != 0 {
 			arg = st.cast(arg, element)

@@ -6,14 +6,14 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/typing"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // withThreshold rewrites a filter such as n > (SELECT avg(n) ...) to an AsOf, which keeps the rows in the
 // order of n. A join would read all of them for each new average. It returns other filters unchanged.
 func (l lowerer) withThreshold(filter *relation, need []string) *relation {
 	join, condition := filter.inputs[0], chain("AND", filter.conditions)
-	for ; join.Op == dataflow.Project; join = join.inputs[0] {
+	for ; join.Op == flowplan.Project; join = join.inputs[0] {
 		condition = expr.Replace(condition, func(n expr.Node) expr.Node {
 			if same(n, ref(join.Name)) {
 				return join.value
@@ -32,13 +32,13 @@ func (l lowerer) withThreshold(filter *relation, need []string) *relation {
 		return filter
 	}
 	equalities, _ := l.keys.equalities(join)
-	r := &relation{Node: dataflow.Node{Op: dataflow.AsOf, Strict: len(b.Op) == 1}}
+	r := &relation{Node: flowplan.Node{Op: flowplan.AsOf, Strict: len(b.Op) == 1}}
 	var keys [2][]string
-	var order [2][]dataflow.Order
+	var order [2][]flowplan.Order
 	for side, in := range join.inputs {
 		in, keys[side] = l.withJoinKeys(in, side, equalities)
 		in, column := l.symbols.extend(in, []expr.Node{b.L, b.R}[side])
-		r.inputs, order[side] = append(r.inputs, in), []dataflow.Order{{Column: column, Desc: b.Op[0] == '<'}}
+		r.inputs, order[side] = append(r.inputs, in), []flowplan.Order{{Column: column, Desc: b.Op[0] == '<'}}
 	}
 	r.Keys, r.RightKeys, r.Order, r.RightOrder = keys[0], keys[1], order[0], order[1]
 	r.inputs[1], r.Only = l.symbols.extend(r.inputs[1], boolean(true))
@@ -52,14 +52,14 @@ func (l lowerer) withThreshold(filter *relation, need []string) *relation {
 // for other joins.
 func (l lowerer) asThreshold(r *relation, need []string) *relation {
 	_, others := l.keys.equalities(r)
-	if r.Op != dataflow.InnerJoin || len(others) != 1 {
+	if r.Op != flowplan.InnerJoin || len(others) != 1 {
 		return nil
 	}
 	for side, in := range r.inputs {
 		outer := *r
-		outer.Op, outer.inputs = dataflow.LeftJoin, []*relation{in, r.inputs[1-side]}
+		outer.Op, outer.inputs = flowplan.LeftJoin, []*relation{in, r.inputs[1-side]}
 		outer.conditions = slices.DeleteFunc(slices.Clone(r.conditions), func(n expr.Node) bool { return same(n, others[0]) })
-		filter := above(&outer, dataflow.Node{Op: dataflow.Filter})
+		filter := above(&outer, flowplan.Node{Op: flowplan.Filter})
 		filter.conditions = others
 		if ordered := l.withThreshold(filter, need); ordered != filter {
 			return ordered
@@ -73,12 +73,12 @@ const maxThresholdBytes = 1 << 14
 
 // joinsAggregate reports whether r is a left join with at most one group, which an AsOf can replace.
 func (l lowerer) joinsAggregate(r *relation) bool {
-	if r.Op != dataflow.LeftJoin || l.keys.queue || l.symbols.version == dataflow.FirstVersion || r.readsEvents() {
+	if r.Op != flowplan.LeftJoin || l.keys.queue || l.symbols.version == flowplan.FirstVersion || r.readsEvents() {
 		return false
 	}
 	key, others := l.keys.equalities(r)
 	nullSafe := slices.ContainsFunc(key, func(e equality) bool { return e.op == notDistinct })
-	return others == nil && !nullSafe && l.keys.identity(r) == 1 && r.inputs[1].contains(dataflow.Group)
+	return others == nil && !nullSafe && l.keys.identity(r) == 1 && r.inputs[1].contains(flowplan.Group)
 }
 
 // threshold recognizes an inequality between a number or time of left and one of right, which is NULL

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // ticking returns r with the value of n if that is a function of the current time that changes only from
@@ -27,8 +27,8 @@ func (rw rewriter) ticking(r *relation, n expr.Node) (*relation, expr.Node) {
 			return r, c
 		}
 	}
-	daily := func(s dataflow.ClockStep) bool {
-		return s.Op == dataflow.Truncate && (s.Months > 0 || s.Micros >= microsPerDay)
+	daily := func(s flowplan.ClockStep) bool {
+		return s.Op == flowplan.Truncate && (s.Months > 0 || s.Micros >= microsPerDay)
 	}
 	if steps, _ := tryStepsOf(n); !slices.ContainsFunc(steps, daily) {
 		return r, nil
@@ -39,13 +39,13 @@ func (rw rewriter) ticking(r *relation, n expr.Node) (*relation, expr.Node) {
 }
 
 // withTick returns r with a column for the time of a clock.
-func (rw rewriter) withTick(r *relation, clock *dataflow.Clock) (*relation, string) {
+func (rw rewriter) withTick(r *relation, clock *flowplan.Clock) (*relation, string) {
 	for in := r; in.rowwise(); in = in.inputs[0] {
 		if reflect.DeepEqual(in.Clock, clock) {
 			return r, in.Name
 		}
 	}
-	r = above(r, dataflow.Node{Op: dataflow.Tick, Name: rw.symbols.add(timestampTZ), Clock: clock})
+	r = above(r, flowplan.Node{Op: flowplan.Tick, Name: rw.symbols.add(timestampTZ), Clock: clock})
 	return r, r.Name
 }
 

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 func isClock(n expr.Node) bool {
@@ -46,16 +46,16 @@ func (rw rewriter) temporal(r *relation, n expr.Node) *relation {
 	return during(r, bound)
 }
 
-func during(r *relation, bounds ...dataflow.Bound) *relation {
-	if r.Op != dataflow.Temporal {
-		r = above(r, dataflow.Node{Op: dataflow.Temporal})
+func during(r *relation, bounds ...flowplan.Bound) *relation {
+	if r.Op != flowplan.Temporal {
+		r = above(r, flowplan.Node{Op: flowplan.Temporal})
 	}
 	r.Bounds = append(r.Bounds, bounds...)
 	return r
 }
 
 // waived returns a bound that does not restrict the rows which satisfy a condition.
-func (rw rewriter) waived(r *relation, b dataflow.Bound, condition expr.Node) (*relation, dataflow.Bound) {
+func (rw rewriter) waived(r *relation, b flowplan.Bound, condition expr.Node) (*relation, flowplan.Bound) {
 	open := expr.Cast{X: text("-infinity"), Type: timestampTZ}
 	if b.Leaves {
 		open.X = text("infinity")
@@ -149,7 +149,7 @@ func (rw rewriter) withoutDefault(n expr.Node) expr.Node {
 }
 
 // versioned returns r with the two versions of each row, and whether the bound admits the current time.
-func (rw rewriter) versioned(r *relation, b dataflow.Bound) (*relation, expr.Node) {
+func (rw rewriter) versioned(r *relation, b flowplan.Bound) (*relation, expr.Node) {
 	r = rw.symbols.repeated(r, integer(2))
 	holds, unknown := binary(ref(r.Name), "=", integer(1)), isNull(ref(b.Column))
 	r, first := rw.waived(r, b, binary(expr.Unary{Op: "NOT", X: holds}, "OR", unknown))

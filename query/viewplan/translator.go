@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -100,7 +100,7 @@ func (tr *translator) symbolOf(r *relation, c plan.Column) string {
 
 func (tr *translator) source(s *plan.Scan) *relation {
 	t := s.Table
-	r := &relation{Node: dataflow.Node{Op: dataflow.Source, Source: tr.sources.add(t), AppendOnly: t.Kind == catalog.Stream}, table: t}
+	r := &relation{Node: flowplan.Node{Op: flowplan.Source, Source: tr.sources.add(t), AppendOnly: t.Kind == catalog.Stream}, table: t}
 	for _, c := range t.Schema().Columns {
 		r.ids = append(r.ids, int64(c.ID))
 	}
@@ -112,9 +112,9 @@ func (tr *translator) source(s *plan.Scan) *relation {
 	return r
 }
 
-func (tr *translator) order(r *relation, order []plan.Order) (all []dataflow.Order) {
+func (tr *translator) order(r *relation, order []plan.Order) (all []flowplan.Order) {
 	for _, by := range order {
-		all = append(all, dataflow.Order{Column: tr.symbolOf(r, by.Column), Desc: by.Desc, NullsFirst: by.NullsFirst})
+		all = append(all, flowplan.Order{Column: tr.symbolOf(r, by.Column), Desc: by.Desc, NullsFirst: by.NullsFirst})
 	}
 	return all
 }
@@ -168,9 +168,9 @@ func (tr *translator) distinct(in *plan.Node, op *plan.Distinct) (r *relation) {
 	} else {
 		r = tr.build(in)
 	}
-	n := dataflow.Node{Op: dataflow.Top, Keys: tr.symbolsOf(r, op.Keys...), Limit: 1}
+	n := flowplan.Node{Op: flowplan.Top, Keys: tr.symbolsOf(r, op.Keys...), Limit: 1}
 	if op.On {
-		n.Order = slices.DeleteFunc(tr.order(r, orderOf(in)), func(by dataflow.Order) bool { return slices.Contains(n.Keys, by.Column) })
+		n.Order = slices.DeleteFunc(tr.order(r, orderOf(in)), func(by flowplan.Order) bool { return slices.Contains(n.Keys, by.Column) })
 	} else if tr.keys.queue || !slices.ContainsFunc(n.Keys, tr.symbols.hasScales) { // in a queue, another first row would be another job
 		return distinctOf(r, n.Keys...)
 	}
@@ -188,7 +188,7 @@ func rowCount(s *plan.Scalar) int64 {
 
 func (tr *translator) limited(in *plan.Node, op *plan.Limit) *relation {
 	r, count, offset := tr.build(in), rowCount(op.Count), rowCount(op.Offset)
-	n := dataflow.Node{Op: dataflow.Top, Name: tr.symbols.add(bigint), Order: tr.order(r, inheritedOrder(in)), Limit: int(count + offset)}
+	n := flowplan.Node{Op: flowplan.Top, Name: tr.symbols.add(bigint), Order: tr.order(r, inheritedOrder(in)), Limit: int(count + offset)}
 	if offset == 0 && same(op.Count.Node, expr.Literal{}) {
 		return r
 	}

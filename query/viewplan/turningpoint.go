@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // clockComparison recognizes an inequality between a function of the current time, which it returns as
@@ -56,9 +57,9 @@ func asSum(n expr.Node) expr.Binary {
 }
 
 // turningPoint returns r with the time at which the result of a clockComparison changes.
-func (rw rewriter) turningPoint(r *relation, b expr.Binary) (*relation, dataflow.Bound) {
+func (rw rewriter) turningPoint(r *relation, b expr.Binary) (*relation, flowplan.Bound) {
 	// now() + shift < x holds until x - shift, and <= holds for one more microsecond.
-	bound := dataflow.Bound{Leaves: b.Op[0] == '<'}
+	bound := flowplan.Bound{Leaves: b.Op[0] == '<'}
 	if b.Op == "<=" || b.Op == ">" {
 		bound.Offset = 1
 	}

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // userColumns returns the symbol of _user for each reference to a user table in r.
@@ -27,8 +27,8 @@ func (k keyFinder) separates(r *relation, user string) bool {
 		if !in.provides(ref(user)) {
 			continue
 		}
-		partition, ranks := r.Keys, r.Op == dataflow.Top || r.Op == dataflow.Window
-		if r.Op == dataflow.AsOf && side == 1 {
+		partition, ranks := r.Keys, r.Op == flowplan.Top || r.Op == flowplan.Window
+		if r.Op == flowplan.AsOf && side == 1 {
 			partition, ranks = r.RightKeys, true
 		}
 		if ranks && !slices.Contains(k.determined(in, partition), user) || !k.separates(in, user) {
@@ -41,7 +41,7 @@ func (k keyFinder) separates(r *relation, user string) bool {
 // determined returns the given columns of r, and others that have one value wherever these do.
 func (k keyFinder) determined(r *relation, fixed []string) []string {
 	fixed = union(fixed, k.constants(r)...)
-	if r.Op == dataflow.InnerJoin {
+	if r.Op == flowplan.InnerJoin {
 		equalities, _ := k.equalities(r)
 		for _, e := range equalities {
 			for side, n := range e.sides {
@@ -52,7 +52,7 @@ func (k keyFinder) determined(r *relation, fixed []string) []string {
 		}
 		fixed = k.determined(r.inputs[1], fixed)
 	}
-	if len(r.inputs) == 0 || r.Op == dataflow.Union {
+	if len(r.inputs) == 0 || r.Op == flowplan.Union {
 		return fixed
 	}
 	return k.determined(r.inputs[0], fixed)

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -26,7 +27,7 @@ func (tr *translator) windowed(n *plan.Node) *relation {
 	all := append(others, ranks...) // only the last operator can be limited
 	if op := all[0]; len(all) == 1 && op.Function == plan.RowNumber {
 		top := w.over(op)
-		top.Op, top.Name = dataflow.Top, tr.define(op.Call.Result)
+		top.Op, top.Name = flowplan.Top, tr.define(op.Call.Result)
 		return above(w.input, top)
 	}
 	values := make([]expr.Node, len(all))
@@ -52,14 +53,14 @@ type windows struct {
 	translator *translator
 	symbols    *symbolTable
 	input      *relation
-	stages     []dataflow.Node
+	stages     []flowplan.Node
 }
 
-func (w *windows) over(op *plan.Window) dataflow.Node {
-	return dataflow.Node{Op: dataflow.Window, Keys: w.translator.symbolsOf(w.input, op.Partition...), Order: w.translator.order(w.input, op.Order)}
+func (w *windows) over(op *plan.Window) flowplan.Node {
+	return flowplan.Node{Op: flowplan.Window, Keys: w.translator.symbolsOf(w.input, op.Partition...), Order: w.translator.order(w.input, op.Order)}
 }
 
-func reversed(over dataflow.Node) dataflow.Node {
+func reversed(over flowplan.Node) flowplan.Node {
 	over.Reverse = !over.Reverse
 	return over
 }
@@ -71,7 +72,7 @@ func (w *windows) column(n expr.Node) (symbol string) {
 }
 
 // add places a call in the last stage that has its order and its arguments, and returns its symbol.
-func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string {
+func (w *windows) add(over flowplan.Node, c flowplan.Call, t datum.Type) string {
 	if c.Rows > dataflow.MaxLimit && !c.Moving {
 		refuse("lag, lead, nth_value and the near end of a frame can be at most %d rows from the current one", dataflow.MaxLimit)
 	}
@@ -81,18 +82,18 @@ func (w *windows) add(over dataflow.Node, c dataflow.Call, t datum.Type) string 
 			w.stages[i].Calls = append(s.Calls, c)
 			return c.Name
 		}
-		if slices.ContainsFunc(s.Calls, func(o dataflow.Call) bool { return o.Name == c.Arg || o.Name == c.Ahead }) {
+		if slices.ContainsFunc(s.Calls, func(o flowplan.Call) bool { return o.Name == c.Arg || o.Name == c.Ahead }) {
 			break
 		}
 	}
-	over.Calls = []dataflow.Call{c}
+	over.Calls = []flowplan.Call{c}
 	w.stages = append(w.stages, over)
 	return c.Name
 }
 
 // function adds the calls that compute a window function, and returns its result.
 func (w *windows) function(op *plan.Window) expr.Node {
-	c, t := dataflow.Call{Func: op.Call.Name}, w.translator.resultType(op.Call)
+	c, t := flowplan.Call{Func: op.Call.Name}, w.translator.resultType(op.Call)
 	w.input, c.Arg = w.translator.argument(w.input, op.Call)
 	switch op.Function {
 	case plan.RowNumber, plan.Rank, plan.DenseRank:
@@ -113,7 +114,7 @@ func (w *windows) function(op *plan.Window) expr.Node {
 }
 
 func (w *windows) shifted(op *plan.Window, arg string, t datum.Type) string {
-	over, c, args := w.over(op), dataflow.Call{Func: dataflow.Lag, Arg: arg, Rows: 1}, op.Call.Args
+	over, c, args := w.over(op), flowplan.Call{Func: flowplan.Lag, Arg: arg, Rows: 1}, op.Call.Args
 	if len(args) > 1 {
 		c.Rows = max(-plan.Unbounded, w.translator.constantArgument(w.input, op.Call, 1).Int())
 	}
@@ -127,17 +128,17 @@ func (w *windows) shifted(op *plan.Window, arg string, t datum.Type) string {
 	return w.add(over, c, t)
 }
 
-func (w *windows) framedAggregate(of *plan.Aggregate, arg string) dataflow.Call {
-	c := dataflow.Call{Func: tallyOf(of), Arg: arg, Wide: w.translator.isWide(of)}
+func (w *windows) framedAggregate(of *plan.Aggregate, arg string) flowplan.Call {
+	c := flowplan.Call{Func: tallyOf(of), Arg: arg, Wide: w.translator.isWide(of)}
 	switch {
 	case of.Function == plan.Min:
-		c.Func, c.Other = dataflow.Min, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])
+		c.Func, c.Other = flowplan.Min, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])
 	case of.Function == plan.Max:
-		c.Func, c.Other = dataflow.Max, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])
+		c.Func, c.Other = flowplan.Max, w.translator.symbolOf(w.input, of.Args[len(of.Args)-1])
 	case of.Distinct:
 		refuse("it uses DISTINCT in a window function")
 	case of.Function == plan.First && of.KeepsNulls && of.Filter == nil:
-		c.Func = dataflow.FirstValue
+		c.Func = flowplan.FirstValue
 	case c.Func == "":
 		refuseCall("it uses %s as a window function", of.Name)
 	}
@@ -145,15 +146,15 @@ func (w *windows) framedAggregate(of *plan.Aggregate, arg string) dataflow.Call 
 }
 
 // opposites maps the functions that depend on the direction to those for the reverse one.
-var opposites = map[string]string{dataflow.FirstValue: dataflow.LastValue, dataflow.LastValue: dataflow.FirstValue}
+var opposites = map[string]string{flowplan.FirstValue: flowplan.LastValue, flowplan.LastValue: flowplan.FirstValue}
 
 // frameOf returns an equivalent of a function whose frame starts at or before the current row.
-func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan.Frame, dataflow.Call) {
+func (w *windows) frameOf(op *plan.Window, c flowplan.Call) (flowplan.Node, plan.Frame, flowplan.Call) {
 	over, f := w.over(op), op.Frame
 	if f.First > f.Last {
 		refuse("a window frame is always empty")
 	}
-	if c.Func == dataflow.LastValue && f.Last == plan.Unbounded || f.First >= 0 && f.Last > 0 || f.First > -plan.Unbounded && f.Last == plan.Unbounded {
+	if c.Func == flowplan.LastValue && f.Last == plan.Unbounded || f.First >= 0 && f.Last > 0 || f.First > -plan.Unbounded && f.Last == plan.Unbounded {
 		over, f.First, f.Last, c.Func = reversed(over), -f.Last, -f.First, cmp.Or(opposites[c.Func], c.Func)
 	}
 	var sorted []string
@@ -171,7 +172,7 @@ func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan
 		c.Start = sorted
 	}
 	f.Peers = f.Peers && !w.translator.keys.isUnique(w.input, union(sorted, over.Keys...))
-	if c.Func == dataflow.FirstValue && !c.SkipsNulls { // later rows make no difference
+	if c.Func == flowplan.FirstValue && !c.SkipsNulls { // later rows make no difference
 		f.Last, f.Peers = min(f.Last, 0), false
 	}
 	if f.First > -plan.Unbounded {
@@ -181,15 +182,15 @@ func (w *windows) frameOf(op *plan.Window, c dataflow.Call) (dataflow.Node, plan
 }
 
 // framed computes a frame up to the current row, and then moves its end.
-func (w *windows) framed(op *plan.Window, c dataflow.Call, t datum.Type) string {
+func (w *windows) framed(op *plan.Window, c flowplan.Call, t datum.Type) string {
 	over, f, c := w.frameOf(op, c)
 	switch {
 	case f.Last == plan.Unbounded:
-		return w.add(reversed(over), dataflow.Call{Func: dataflow.FirstValue, Arg: w.add(over, c, t)}, t)
+		return w.add(reversed(over), flowplan.Call{Func: flowplan.FirstValue, Arg: w.add(over, c, t)}, t)
 	case f.Peers:
-		return w.add(reversed(over), dataflow.Call{Func: dataflow.FirstPeer, Arg: w.add(over, c, t)}, t)
+		return w.add(reversed(over), flowplan.Call{Func: flowplan.FirstPeer, Arg: w.add(over, c, t)}, t)
 	case f.Last < 0:
-		c = dataflow.Call{Func: dataflow.Lag, Arg: w.add(over, c, t), Rows: int64(-f.Last)}
+		c = flowplan.Call{Func: flowplan.Lag, Arg: w.add(over, c, t), Rows: int64(-f.Last)}
 		if op.Call.Name == "count" {
 			c.Other = w.column(expr.Cast{X: integer(0), Type: t})
 		}
@@ -199,7 +200,7 @@ func (w *windows) framed(op *plan.Window, c dataflow.Call, t datum.Type) string 
 		} else if c.Other != "" && c.Other != c.Arg {
 			refuse("it uses %s with a frame on both sides of the current row", op.Call.Name)
 		}
-		ahead := dataflow.Call{Func: dataflow.Preceding, Arg: c.Arg, Rows: int64(f.Last)}
+		ahead := flowplan.Call{Func: flowplan.Preceding, Arg: c.Arg, Rows: int64(f.Last)}
 		c.Ahead = w.add(reversed(over), ahead, datum.ListType(w.symbols.typeOf(ref(c.Arg))))
 	}
 	return w.add(over, c, t)

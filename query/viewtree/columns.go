@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // columns maps the names in a plan to the expressions over source columns that they stand for.
@@ -67,8 +67,8 @@ func (c columns) list(names []string) string {
 	return listOf(names, func(name string) string { return c[name] })
 }
 
-func (c columns) order(order []dataflow.Order) string {
-	return listOf(order, func(by dataflow.Order) string {
+func (c columns) order(order []flowplan.Order) string {
+	return listOf(order, func(by flowplan.Order) string {
 		text := c[by.Column]
 		if by.Desc {
 			text += " DESC"
@@ -88,7 +88,7 @@ func duration(micros int64) string {
 }
 
 // instant describes the time of a bound.
-func (c columns) instant(b dataflow.Bound) string {
+func (c columns) instant(b flowplan.Bound) string {
 	switch {
 	case b.Offset > 0:
 		return c[b.Column] + " + " + duration(b.Offset)

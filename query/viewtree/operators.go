@@ -8,77 +8,77 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/calendar"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 // describe returns the line of an operator, and defines the columns that it adds. An operator that only
 // computes columns has no line, because their expressions appear where they are used.
-func (t *tree) describe(n *dataflow.Node, c columns) (l line) {
+func (t *tree) describe(n *flowplan.Node, c columns) (l line) {
 	switch n.Op {
-	case dataflow.Source:
+	case flowplan.Source:
 		return t.source(n, c)
-	case dataflow.Unit:
+	case flowplan.Unit:
 		return line{"constant", []string{"one row"}}
-	case dataflow.Filter:
+	case flowplan.Filter:
 		return line{"filter", []string{c.expression(n.Where)}}
-	case dataflow.Project:
+	case flowplan.Project:
 		for _, column := range n.Columns {
 			c.define(column.Name, cmp.Or(c.expression(column.Expr), c[column.Name]))
 		}
-	case dataflow.Union:
+	case flowplan.Union:
 		return line{"union", []string{"all rows of both inputs"}}
-	case dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin:
+	case flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin:
 		return c.join(n)
-	case dataflow.Group:
+	case flowplan.Group:
 		return line{"group", []string{labeled("by", c.list(n.Keys)), listOf(n.Aggregates, c.aggregate)}}
-	case dataflow.Collect: // its Group names the aggregates, and has the state
-	case dataflow.Window:
+	case flowplan.Collect: // its Group names the aggregates, and has the state
+	case flowplan.Window:
 		return c.window(n)
-	case dataflow.AsOf:
+	case flowplan.AsOf:
 		c.define(n.Only, "match")
 		return c.asOf(n)
-	case dataflow.Top:
+	case flowplan.Top:
 		c.define(n.Name, "row_number()")
 		return line{fmt.Sprint("top ", n.Limit), []string{labeled("per", c.list(n.Keys)), labeled("order by", c.order(n.Order))}}
-	case dataflow.Expand:
+	case flowplan.Expand:
 		function := "unnest("
 		if len(n.Keys) > 1 {
 			function = "generate_series("
 		}
 		return line{"expand", []string{c.define(n.Name, function+c.list(n.Keys)+")")}}
-	case dataflow.Temporal:
+	case flowplan.Temporal:
 		return line{"time filter", []string{listOf(n.Bounds, c.bound)}}
-	case dataflow.Tick:
+	case flowplan.Tick:
 		return line{"current date", []string{c.define(n.Name, clock(n.Clock))}}
-	case dataflow.Admit:
+	case flowplan.Admit:
 		return line{"watermark", []string{"event time " + c.instant(n.Bounds[0])}}
-	case dataflow.Freeze:
+	case flowplan.Freeze:
 		return line{"freeze", []string{"ignores changes once the watermark passes " + c.instant(n.Bounds[0])}}
 	}
 	return l
 }
 
 // keepsState reports whether the size of an operator's state is of interest even if it is zero.
-func keepsState(n *dataflow.Node) bool {
-	return slices.Contains([]dataflow.Op{
-		dataflow.InnerJoin, dataflow.LeftJoin, dataflow.MarkJoin, dataflow.Group, dataflow.Top, dataflow.Temporal, dataflow.Window, dataflow.AsOf,
+func keepsState(n *flowplan.Node) bool {
+	return slices.Contains([]flowplan.Op{
+		flowplan.InnerJoin, flowplan.LeftJoin, flowplan.MarkJoin, flowplan.Group, flowplan.Top, flowplan.Temporal, flowplan.Window, flowplan.AsOf,
 	}, n.Op)
 }
 
-func (c columns) join(n *dataflow.Node) line {
+func (c columns) join(n *flowplan.Node) line {
 	name, keys := string(n.Op), c.joinKeys(n)
-	if n.Op == dataflow.MarkJoin {
+	if n.Op == flowplan.MarkJoin {
 		name = "exists join"
 		c.define(n.Name, "exists("+keys+")")
 	}
 	if keys == "" && n.Interval == nil {
 		name, keys = strings.Replace(name, "join", "cross join", 1), "no key"
 	}
-	times := listOf(n.Interval, func(b dataflow.Bound) string { return c[b.Column] })
+	times := listOf(n.Interval, func(b flowplan.Bound) string { return c[b.Column] })
 	return line{name, []string{keys, labeled("time range of", times), labeled("where", c.expression(n.Where))}}
 }
 
-func (c columns) joinKeys(n *dataflow.Node) string {
+func (c columns) joinKeys(n *flowplan.Node) string {
 	all := make([]string, len(n.Keys))
 	for i, key := range n.Keys {
 		equals := " = "
@@ -90,7 +90,7 @@ func (c columns) joinKeys(n *dataflow.Node) string {
 	return strings.Join(all, " AND ")
 }
 
-func (c columns) asOf(n *dataflow.Node) line {
+func (c columns) asOf(n *flowplan.Node) line {
 	comparison := ">"
 	if n.Order[0].Desc {
 		comparison = "<"
@@ -101,7 +101,7 @@ func (c columns) asOf(n *dataflow.Node) line {
 	return line{"asof join", []string{c.joinKeys(n), fmt.Sprintf("nearest with %s %s %s", c[n.Order[0].Column], comparison, c[n.RightOrder[0].Column])}}
 }
 
-func (c columns) window(n *dataflow.Node) line {
+func (c columns) window(n *flowplan.Node) line {
 	l := line{"window", []string{labeled("per", c.list(n.Keys)), labeled("order by", c.order(n.Order)), listOf(n.Calls, c.call)}}
 	if n.Reverse {
 		l.name = "reverse window"
@@ -109,7 +109,7 @@ func (c columns) window(n *dataflow.Node) line {
 	return l
 }
 
-func (c columns) call(f dataflow.Call) string {
+func (c columns) call(f flowplan.Call) string {
 	arg := c[f.Arg]
 	if f.Rows > 0 && !f.Moving {
 		arg += fmt.Sprint(", ", f.Rows)
@@ -126,7 +126,7 @@ func (c columns) call(f dataflow.Call) string {
 	return text
 }
 
-func (c columns) aggregate(a dataflow.Aggregate) string {
+func (c columns) aggregate(a flowplan.Aggregate) string {
 	function, arg := a.Func, cmp.Or(c[a.Arg], "*")
 	if a.Distinct {
 		arg = "DISTINCT " + arg
@@ -142,7 +142,7 @@ func (c columns) aggregate(a dataflow.Aggregate) string {
 	return c.define(a.Name, function+"("+arg+")")
 }
 
-func (c columns) bound(b dataflow.Bound) string {
+func (c columns) bound(b flowplan.Bound) string {
 	text := c.instant(b)
 	if b.Clock != nil {
 		text += " on " + clock(b.Clock)
@@ -153,9 +153,9 @@ func (c columns) bound(b dataflow.Bound) string {
 	return "from " + text
 }
 
-func clock(c *dataflow.Clock) string { return "clock(" + listOf(c.Steps, clockStep) + ")" }
+func clock(c *flowplan.Clock) string { return "clock(" + listOf(c.Steps, clockStep) + ")" }
 
-func clockStep(s dataflow.ClockStep) string {
+func clockStep(s flowplan.ClockStep) string {
 	const day = calendar.MicrosPerDay
 	return string(s.Op) + " " + cmp.Or(s.Zone, datum.IntervalOf(int32(s.Months), int32(s.Micros/day), s.Micros%day).String())
 }

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/matview"
 )
 
@@ -60,7 +61,7 @@ func Explain(g *catalog.Generation, inputs []matview.Input, progress *dataflow.P
 }
 
 // visit returns the lines of n and its inputs, and the meanings of its columns.
-func (t *tree) visit(n *dataflow.Node) (lines []line, known columns) {
+func (t *tree) visit(n *flowplan.Node) (lines []line, known columns) {
 	known = columns{}
 	for _, in := range n.Inputs {
 		below, theirs := t.visit(in)
@@ -85,7 +86,7 @@ func (t *tree) visit(n *dataflow.Node) (lines []line, known columns) {
 }
 
 // source describes a table, and how a join finds its rows. Further references to it are numbered.
-func (t *tree) source(n *dataflow.Node, known columns) line {
+func (t *tree) source(n *flowplan.Node, known columns) line {
 	in, suffix, references := &t.inputs[n.Source], "", 0
 	for _, other := range t.inputs[:n.Source+1] {
 		if other.Table == in.Table {

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/privilege"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -385,7 +386,7 @@ func (in *inserter) Begin(columns []result.Column) error {
 			At(in.Table.Position)
 		return in.refused
 	}
-	if in.refused = in.mayWrite(len(columns)); in.refused != nil {
+	if in.refused = privilege.RequireInserted(in.may, in.schema, in.places[:len(columns)], in.Replace); in.refused != nil {
 		return in.refused
 	}
 	clear(in.set)

@@ -31,7 +31,7 @@ type spooled struct {
 	size      int           // of its record
 	line      int64         // of COPY, else 0
 	successor []byte        // the new row, in sectionLeaving
-	others    []datum.Value // as in returning
+	others    []datum.Value // as in returning.Clause
 }
 
 // The sections of a Spool, in their order. The key of a record is its section, followed by the
@@ -63,7 +63,7 @@ func (s *Spool) Close() {
 	}
 }
 
-// addProposal adds the mutations of b, which has no End. others are as in returning.
+// addProposal adds the mutations of b, which has no End. others are as in returning.Clause.
 func (s *Spool) addProposal(b *proposal, others [][]datum.Value) error {
 	s.twice, s.probes = cmp.Or(b.twice, s.twice), s.probes || b.probes
 	for target := range b.targets {

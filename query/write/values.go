@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
-	"kalamlog.dev/kalam/query/write/privilege"
 	"kalamlog.dev/kalam/query/write/quotient"
 	"kalamlog.dev/kalam/query/write/sequencefunc"
 )
@@ -98,19 +97,6 @@ func (in *inserter) ask(ctx context.Context, values []*sqltree.Node, exact quoti
 		}
 		return err
 	}))
-}
-
-// mayWrite checks the columns of an INSERT whose query returns count columns. Without a list of
-// columns they are not known before.
-func (in *inserter) mayWrite(count int) error {
-	n := privilege.ColumnNeeds{Schema: in.schema}
-	for _, place := range in.places[:count] {
-		n.Inserted = append(n.Inserted, in.schema.Columns[place].Name)
-	}
-	if in.Replace {
-		n.Replaces(n.Inserted)
-	}
-	return n.Require(in.may)
 }
 
 // checkGenerated applies OVERRIDING to a value for a column with a sequence or an expression.

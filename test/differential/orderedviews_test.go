@@ -3,7 +3,7 @@ package differential
 import (
 	"testing"
 
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 var orderedViews = []string{
@@ -37,7 +37,7 @@ func TestOrderedViews(t *testing.T) {
 		for _, query := range queries {
 			if err := v.define("postgres", 200, query); err != nil {
 				t.Errorf("%s: %v", query, err)
-			} else if got := countNodes(v.lastPlan(), func(n *dataflow.Node) bool { return n.Op == dataflow.AsOf }); got != joins {
+			} else if got := countNodes(v.lastPlan(), func(n *flowplan.Node) bool { return n.Op == flowplan.AsOf }); got != joins {
 				t.Errorf("%s has %d ASOF joins, not %d", query, got, joins)
 			}
 		}

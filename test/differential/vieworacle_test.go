@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
 var viewDialects = []string{"postgres", "kalam"}
@@ -97,7 +98,7 @@ func compareCells(a, b []string) int {
 	})
 }
 
-func (v *viewOracle) lastPlan() *dataflow.Node {
+func (v *viewOracle) lastPlan() *flowplan.Node {
 	t, err := v.engine.Materializer.Catalog().Table("default", fmt.Sprint("m", len(v.views)-1))
 	v.must(err)
 	var plan dataflow.Plan
@@ -105,7 +106,7 @@ func (v *viewOracle) lastPlan() *dataflow.Node {
 	return plan.Root
 }
 
-func countNodes(n *dataflow.Node, counts func(*dataflow.Node) bool) (sum int) {
+func countNodes(n *flowplan.Node, counts func(*flowplan.Node) bool) (sum int) {
 	for _, in := range n.Inputs {
 		sum += countNodes(in, counts)
 	}
@@ -115,8 +116,8 @@ func countNodes(n *dataflow.Node, counts func(*dataflow.Node) bool) (sum int) {
 	return sum
 }
 
-func isKeyless(n *dataflow.Node) bool {
-	return len(n.Inputs) == 2 && n.Op != dataflow.Union && len(n.Keys) == 0
+func isKeyless(n *flowplan.Node) bool {
+	return len(n.Inputs) == 2 && n.Op != flowplan.Union && len(n.Keys) == 0
 }
 
-func isSource(n *dataflow.Node) bool { return n.Op == dataflow.Source }
+func isSource(n *flowplan.Node) bool { return n.Op == flowplan.Source }

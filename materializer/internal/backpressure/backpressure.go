@@ -1,6 +1,7 @@
-// Package backpressure slows the writers of a table whose views are far behind.
+// Package backpressure slows the writers of a table whose views are far behind, and the users whose
+// writes are expensive.
 //
-// The delay grows with the backlog, so any number of writers settles at the rate of the views. A fixed
+// The delay of a Throttle grows with the backlog, so any number of writers settles at the rate of the views. A fixed
 // limit would instead block all writes while a view publishes one large change.
 package backpressure
 

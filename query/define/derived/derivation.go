@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
@@ -204,11 +204,11 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 
 func (d *derivation) planOptions(order []int) viewplan.Options {
 	o := viewplan.Options{
-		Catalog: d.catalog, Namespace: d.generation.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: dataflow.FirstVersion,
+		Catalog: d.catalog, Namespace: d.generation.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: flowplan.FirstVersion,
 		ViewQuery: read.ViewQuery,
 	}
 	if d.Writer.Has(feature.Pipelines) {
-		o.Version = dataflow.Version
+		o.Version = flowplan.Version
 	}
 	return o
 }

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
 
@@ -79,24 +80,24 @@ const (
 	stored
 )
 
-func keyUseOf(n *dataflow.Node, port int, readsKey bool) (use keyUse) {
-	if n.Op == dataflow.Source && n.Source == port {
+func keyUseOf(n *flowplan.Node, port int, readsKey bool) (use keyUse) {
+	if n.Op == flowplan.Source && n.Source == port {
 		return passed
 	}
 	for _, in := range n.Inputs {
 		use = max(use, keyUseOf(in, port, readsKey))
 	}
-	if use != passed || slices.Contains([]dataflow.Op{dataflow.Filter, dataflow.Project, dataflow.Union, dataflow.Expand}, n.Op) {
+	if use != passed || slices.Contains([]flowplan.Op{flowplan.Filter, flowplan.Project, flowplan.Union, flowplan.Expand}, n.Op) {
 		return use
 	}
 	// The key of a view omits the group keys that depend on a primary key.
-	if n.Op == dataflow.Group && (!readsKey || len(n.Keys) < 2) && !slices.ContainsFunc(n.Aggregates, keepsRows) {
+	if n.Op == flowplan.Group && (!readsKey || len(n.Keys) < 2) && !slices.ContainsFunc(n.Aggregates, keepsRows) {
 		return unused
 	}
 	return stored
 }
 
-func keepsRows(a dataflow.Aggregate) bool {
+func keepsRows(a flowplan.Aggregate) bool {
 	return !slices.Contains([]string{"count", "sum", "avg"}, a.Func)
 }
 

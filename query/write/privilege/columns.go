@@ -12,12 +12,12 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// ColumnNeeds has the columns of its table on which a statement needs each privilege, by
+// columnNeeds has the columns of its table on which a statement needs each privilege, by
 // PostgreSQL's rules. Expressions that only DuckDB evaluates are missing: they are checked as part of
 // their query.
-type ColumnNeeds struct {
-	Schema                 *row.Schema
-	read, Inserted, update []string
+type columnNeeds struct {
+	schema                 *row.Schema
+	read, inserted, update []string
 }
 
 // RequireColumns returns an error if a caller with column privileges may not run a statement.
@@ -25,7 +25,7 @@ func RequireColumns(may *authorize.ColumnRights, schema *row.Schema, st parse.St
 	if may == nil {
 		return nil
 	}
-	n := ColumnNeeds{Schema: schema}
+	n := columnNeeds{schema: schema}
 	switch st := st.(type) {
 	case parse.Insert:
 		n.ofInsert(&st)
@@ -39,29 +39,29 @@ func RequireColumns(may *authorize.ColumnRights, schema *row.Schema, st parse.St
 	case parse.Merge:
 		n.ofMerge(&st)
 	}
-	return n.Require(may)
+	return n.require(may)
 }
 
-func (n *ColumnNeeds) Require(may *authorize.ColumnRights) error {
-	for i, names := range [][]string{n.Inserted, n.update, n.read} {
+func (n *columnNeeds) require(may *authorize.ColumnRights) error {
+	for i, names := range [][]string{n.inserted, n.update, n.read} {
 		if len(names) == 0 {
 			continue
 		}
-		if err := may.RequireNamed([]identity.Access{identity.Insert, identity.Update, identity.Select}[i], n.Schema, names); err != nil {
+		if err := may.RequireNamed([]identity.Access{identity.Insert, identity.Update, identity.Select}[i], n.schema, names); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n *ColumnNeeds) ofInsert(st *parse.Insert) {
-	if n.Inserted = st.Columns; len(st.Columns) == 0 && len(st.Rows) > 0 {
-		n.Inserted = n.visible(len(st.Rows[0]))
+func (n *columnNeeds) ofInsert(st *parse.Insert) {
+	if n.inserted = st.Columns; len(st.Columns) == 0 && len(st.Rows) > 0 {
+		n.inserted = n.visible(len(st.Rows[0]))
 	}
 	if st.Replace && len(st.Columns) > 0 {
-		n.Replaces(st.Columns)
+		n.replaces(st.Columns)
 	} else if st.Replace && !st.ByName {
-		n.Replaces(n.visible(len(n.Schema.Columns)))
+		n.replaces(n.visible(len(n.schema.Columns)))
 	}
 	if st.Conflict != nil {
 		for _, part := range st.Conflict.Parts {
@@ -74,19 +74,19 @@ func (n *ColumnNeeds) ofInsert(st *parse.Insert) {
 	n.returning(st.Returning)
 }
 
-// Replaces adds what INSERT OR REPLACE updates: those of its columns that are not part of the key.
-func (n *ColumnNeeds) Replaces(columns []string) {
-	key := row.VisibleKeyNames(n.Schema)
+// replaces adds what INSERT OR REPLACE updates: those of its columns that are not part of the key.
+func (n *columnNeeds) replaces(columns []string) {
+	key := row.VisibleKeyNames(n.schema)
 	n.update = slices.DeleteFunc(slices.Clone(columns), func(name string) bool {
-		return name == catalog.UserColumn || slices.Contains(key, n.Schema.Spelling(name))
+		return name == catalog.UserColumn || slices.Contains(key, n.schema.Spelling(name))
 	})
 }
 
-func (n *ColumnNeeds) ofMerge(st *parse.Merge) {
+func (n *columnNeeds) ofMerge(st *parse.Merge) {
 	for _, a := range st.Actions {
 		names := &n.update
 		if a.Do == parse.MergeInsert {
-			names = &n.Inserted
+			names = &n.inserted
 		}
 		if a.Unnamed {
 			*names = append(*names, n.visible(len(a.Sets))...)
@@ -98,8 +98,8 @@ func (n *ColumnNeeds) ofMerge(st *parse.Merge) {
 }
 
 // visible returns the names of the first count columns that * shows.
-func (n *ColumnNeeds) visible(count int) (names []string) {
-	for _, c := range n.Schema.Columns {
+func (n *columnNeeds) visible(count int) (names []string) {
+	for _, c := range n.schema.Columns {
 		if !c.Hidden && len(names) < count {
 			names = append(names, c.Name)
 		}
@@ -107,24 +107,37 @@ func (n *ColumnNeeds) visible(count int) (names []string) {
 	return names
 }
 
-func (n *ColumnNeeds) sets(sets []parse.Set) {
+func (n *columnNeeds) sets(sets []parse.Set) {
 	for _, set := range sets {
 		n.update = append(n.update, set.Column)
 		n.reads(set.Value)
 	}
 }
 
-func (n *ColumnNeeds) reads(x expr.Node) {
+func (n *columnNeeds) reads(x expr.Node) {
 	for _, name := range expr.ColumnsIn(x) {
 		n.read = append(n.read, strings.TrimPrefix(name, parse.ExcludedPrefix))
 	}
 }
 
-func (n *ColumnNeeds) returning(items []parse.SelectItem) {
+func (n *columnNeeds) returning(items []parse.SelectItem) {
 	for _, item := range items {
 		if item.Star {
-			n.read = append(n.read, n.visible(len(n.Schema.Columns))...)
+			n.read = append(n.read, n.visible(len(n.schema.Columns))...)
 		}
 		n.reads(item.Expr)
 	}
+}
+
+// RequireInserted checks the columns that the query of an INSERT supplies. Without a list of columns
+// they are not known before it runs.
+func RequireInserted(may *authorize.ColumnRights, schema *row.Schema, places []int, replace bool) error {
+	n := columnNeeds{schema: schema}
+	for _, place := range places {
+		n.inserted = append(n.inserted, schema.Columns[place].Name)
+	}
+	if replace {
+		n.replaces(n.inserted)
+	}
+	return n.require(may)
 }

@@ -1,4 +1,4 @@
-package materializer
+package backpressure
 
 import (
 	"context"
@@ -23,11 +23,11 @@ const (
 	pacerPoll  = 5 * time.Millisecond
 )
 
-// pacer keeps the expensive writes of one user from occupying the apply goroutine. Their cost is
+// Pacer keeps the expensive writes of one user from occupying the apply goroutine. Their cost is
 // known only at apply, so each is followed by a pause before the user's next proposal. Every node
 // applies every batch, so the pause holds on all of them. It affects no result of apply. The zero
 // value is ready to use, and is safe for concurrent use.
-type pacer struct {
+type Pacer struct {
 	active atomic.Bool // there are accounts
 
 	mu       sync.Mutex
@@ -44,12 +44,14 @@ type account struct {
 	pending time.Time
 }
 
-func (p *pacer) isActive() bool { return p.active.Load() }
+// IsActive reports whether any user may have to wait.
+func (p *Pacer) IsActive() bool { return p.active.Load() }
 
-// charge records that a batch of user was applied. steps is its cost beyond what is free, and
+// Charge records that a batch of user was applied. worked is the steps of its mutations, and
 // proposed is the time of its entry in microseconds.
-func (p *pacer) charge(user []byte, steps, proposed int64) {
-	if steps <= 0 && !p.isActive() {
+func (p *Pacer) Charge(user []byte, worked int64, mutations int, proposed int64) {
+	steps := worked - ordinarySteps*int64(mutations+ordinaryRows)
+	if steps <= 0 && !p.IsActive() {
 		return
 	}
 	now := clock.System{}.Now()
@@ -77,8 +79,8 @@ func (p *pacer) charge(user []byte, steps, proposed int64) {
 	p.active.Store(len(p.accounts) > 0)
 }
 
-// wait returns when user may propose a batch. The error is RateLimited if ctx ends before that.
-func (p *pacer) wait(ctx context.Context, user string) error {
+// Wait returns when user may propose a batch. The error is RateLimited if ctx ends before that.
+func (p *Pacer) Wait(ctx context.Context, user string) error {
 	for {
 		debt, ok := p.enter(user, clock.System{}.Now())
 		if ok {
@@ -97,7 +99,7 @@ func (p *pacer) wait(ctx context.Context, user string) error {
 }
 
 // enter reports whether user may propose a batch now. If not, debt is the rest of the pause.
-func (p *pacer) enter(user string, now time.Time) (debt time.Duration, ok bool) {
+func (p *Pacer) enter(user string, now time.Time) (debt time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := p.accounts[user]

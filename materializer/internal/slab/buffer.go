@@ -1,21 +1,18 @@
-package dataflow
+package slab
 
 import "sync"
-
-// The large arrays that Runs pass on to each other.
-var deltaArrays, sortedArrays, valueChunks sync.Pool
 
 // minPooled is the length from which an array is worth keeping.
 const minPooled = 64
 
-// buffer owns the array of a list that grows at its end and is consumed from its start.
-type buffer[T any] struct {
+// Buffer owns the array of a list that grows at its end and is consumed from its start.
+type Buffer[T any] struct {
 	array []T // up to the last element that was ever used
 }
 
-// push appends an element to list, which must be nil or a part of the last result. It may overwrite
+// Push appends an element to list, which must be nil or a part of the last result. It may overwrite
 // the elements that were removed from list.
-func (b *buffer[T]) push(list []T, element T, pool *sync.Pool) []T {
+func (b *Buffer[T]) Push(list []T, element T, pool *sync.Pool) []T {
 	if len(list) == 0 {
 		list = b.array[:0]
 	}
@@ -38,8 +35,8 @@ func newArray[T any](size int, pool *sync.Pool) []T {
 	return make([]T, 0, size)
 }
 
-// release ends the use of the list.
-func (b *buffer[T]) release(pool *sync.Pool) {
+// Release ends the use of the list.
+func (b *Buffer[T]) Release(pool *sync.Pool) {
 	if cap(b.array) >= minPooled {
 		clear(b.array)
 		spare := b.array[:0]

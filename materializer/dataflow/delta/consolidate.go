@@ -1,4 +1,4 @@
-package dataflow
+package delta
 
 import (
 	"bytes"
@@ -8,42 +8,32 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
-// sortedRow is a change in a sorter. Its values are encoded only if they are stored, and decoded only
+// Sorted is a change in a sorter. Its values are encoded only if they are stored, and decoded only
 // when they leave the sorter.
-type sortedRow struct {
-	key    []byte
-	values []datum.Value
-	raw    []byte // the encoding of the values, or nil
-	weight int64  // the sum for some of the equal rows
+type Sorted struct {
+	Key    []byte
+	Values []datum.Value
+	Raw    []byte // the encoding of the values, or nil
+	Weight int64  // the sum for some of the equal rows
 }
 
-func (row *sortedRow) delta(r *Run) Delta {
-	if row.values == nil && row.raw != nil {
-		in := codec.Decoder{Src: row.raw}
-		row.values = r.readValues(&in)
-		intact(!in.Bad)
-	}
-	return Delta{ID: row.key, Values: row.values, Weight: row.weight}
-}
-
-// firstKey returns the leading rows that have the same key.
-func firstKey(rows []sortedRow) []sortedRow {
+// FirstKey returns the leading rows that have the same key.
+func FirstKey(rows []Sorted) []Sorted {
 	n := 1
-	for n < len(rows) && bytes.Equal(rows[n].key, rows[0].key) {
+	for n < len(rows) && bytes.Equal(rows[n].Key, rows[0].Key) {
 		n++
 	}
 	return rows[:n]
 }
 
-// consolidate sorts rows by key, and replaces equal rows by their sum. It works in place.
-func consolidate(rows []sortedRow) []sortedRow {
+// Consolidate sorts rows by key, and replaces equal rows by their sum. It works in place.
+func Consolidate(rows []Sorted) []Sorted {
 	sortByKey(rows)
 	n := 0
 	for i := 0; i < len(rows); {
-		same := firstKey(rows[i:])
+		same := FirstKey(rows[i:])
 		i += len(same)
 		if len(same) > 1 {
 			same = cancel(same)
@@ -57,30 +47,30 @@ func consolidate(rows []sortedRow) []sortedRow {
 }
 
 // cancel adds up the equal ones among the rows of one key.
-func cancel(rows []sortedRow) []sortedRow {
-	if len(rows) == 2 && rows[0].raw == nil && rows[1].raw == nil && !SameValues(rows[0].values, rows[1].values) {
+func cancel(rows []Sorted) []Sorted {
+	if len(rows) == 2 && rows[0].Raw == nil && rows[1].Raw == nil && !SameValues(rows[0].Values, rows[1].Values) {
 		return rows
 	}
 	for i := range rows {
-		if rows[i].raw == nil {
-			rows[i].raw = appendValues(nil, rows[i].values)
+		if rows[i].Raw == nil {
+			rows[i].Raw = AppendValues(nil, rows[i].Values)
 		}
 	}
-	slices.SortFunc(rows, func(a, b sortedRow) int { return bytes.Compare(a.raw, b.raw) })
+	slices.SortFunc(rows, func(a, b Sorted) int { return bytes.Compare(a.Raw, b.Raw) })
 	sums := rows[:1]
 	for _, row := range rows[1:] {
-		if last := &sums[len(sums)-1]; bytes.Equal(last.raw, row.raw) {
-			last.weight += row.weight
+		if last := &sums[len(sums)-1]; bytes.Equal(last.Raw, row.Raw) {
+			last.Weight += row.Weight
 		} else {
 			sums = append(sums, row)
 		}
 	}
-	return slices.DeleteFunc(sums, func(row sortedRow) bool { return row.weight == 0 })
+	return slices.DeleteFunc(sums, func(row Sorted) bool { return row.Weight == 0 })
 }
 
 // sortByKey is a stable sort. It sorts numbers, which is much faster than comparing and moving rows.
-func sortByKey(rows []sortedRow) {
-	if slices.IsSortedFunc(rows, func(a, b sortedRow) int { return bytes.Compare(a.key, b.key) }) {
+func sortByKey(rows []Sorted) {
+	if slices.IsSortedFunc(rows, func(a, b Sorted) int { return bytes.Compare(a.Key, b.Key) }) {
 		return
 	}
 	placeBits := bits.Len(uint(len(rows)))
@@ -91,7 +81,7 @@ func sortByKey(rows []sortedRow) {
 			handles[end] &= mask
 		}
 		if end > start+1 {
-			slices.SortFunc(handles[start:end], func(a, b uint64) int { return cmp.Or(bytes.Compare(rows[a].key, rows[b].key), cmp.Compare(a, b)) })
+			slices.SortFunc(handles[start:end], func(a, b uint64) int { return cmp.Or(bytes.Compare(rows[a].Key, rows[b].Key), cmp.Compare(a, b)) })
 		}
 	}
 	for start := range uint64(len(handles)) { // follows each cycle of the permutation
@@ -104,12 +94,12 @@ func sortByKey(rows []sortedRow) {
 }
 
 // abbreviate returns a number for each row: the first bytes in which keys differ, and then its place.
-func abbreviate(rows []sortedRow, placeBits int) []uint64 {
+func abbreviate(rows []Sorted, placeBits int) []uint64 {
 	var some, differs [32]byte
-	copy(some[:], rows[0].key)
+	copy(some[:], rows[0].Key)
 	for i := range rows {
 		var head [len(some)]byte
-		copy(head[:], rows[i].key)
+		copy(head[:], rows[i].Key)
 		for j, order := 0, binary.NativeEndian; j < len(head); j += 8 {
 			order.PutUint64(differs[j:], order.Uint64(differs[j:])|(order.Uint64(head[j:])^order.Uint64(some[j:])))
 		}
@@ -125,7 +115,7 @@ func abbreviate(rows []sortedRow, placeBits int) []uint64 {
 		var head uint64
 		for _, j := range places {
 			head <<= 8
-			if key := rows[i].key; j < len(key) {
+			if key := rows[i].Key; j < len(key) {
 				head |= uint64(key[j])
 			}
 		}

@@ -1,4 +1,4 @@
-package dataflow
+package flowplan
 
 import (
 	"fmt"
@@ -42,8 +42,8 @@ type ClockStep struct {
 	rules *time.Location
 }
 
-// far is a time that never comes. Limiting times to it keeps sums from overflowing.
-const far = 1 << 61
+// Far is a time that never comes. Limiting times to it keeps sums from overflowing.
+const Far = 1 << 61
 
 // Load finds the rules of the time zones, which At and Crossings need.
 func (c *Clock) Load() error {
@@ -77,11 +77,11 @@ func (c *Clock) Lag() (micros int64) {
 	for _, s := range c.Steps {
 		switch s.Op {
 		case Shift:
-			micros -= s.Micros + min(28*s.Months, 31*s.Months)*microsPerDay
+			micros -= s.Micros + min(28*s.Months, 31*s.Months)*calendar.MicrosPerDay
 		case Truncate:
-			micros += s.Micros + 31*s.Months*microsPerDay
+			micros += s.Micros + 31*s.Months*calendar.MicrosPerDay
 		case ToLocal, FromLocal:
-			micros += microsPerDay
+			micros += calendar.MicrosPerDay
 		}
 	}
 	return micros
@@ -126,7 +126,7 @@ func (s *ClockStep) at(t int64) int64 {
 func (s *ClockStep) crossings(x int64) []int64 {
 	var candidates []int64
 	switch {
-	case max(x, -x) >= far:
+	case max(x, -x) >= Far:
 		return []int64{x}
 	case s.Op == Truncate:
 		return []int64{addMonths(s.at(x-1), s.Months) + s.Micros}
@@ -137,7 +137,7 @@ func (s *ClockStep) crossings(x int64) []int64 {
 	default: // up to four days give the last day of a month
 		day, clock := calendar.SplitTimestamp(addMonths(x, -s.Months))
 		for i := range int64(4) {
-			candidates = append(candidates, (day+i)*microsPerDay, (day+i)*microsPerDay+clock)
+			candidates = append(candidates, (day+i)*calendar.MicrosPerDay, (day+i)*calendar.MicrosPerDay+clock)
 		}
 	}
 	slices.Sort(candidates)
@@ -148,18 +148,18 @@ func (s *ClockStep) crossings(x int64) []int64 {
 // offset changes. Like calendar.LocalOffset, it assumes at most one change in two days.
 func (s *ClockStep) zoneCandidates(x int64) []int64 {
 	offset := func(t int64) int64 { return s.at(t) - t }
-	from := x - microsPerDay
-	before, after := offset(from), offset(x+microsPerDay)
+	from := x - calendar.MicrosPerDay
+	before, after := offset(from), offset(x+calendar.MicrosPerDay)
 	if before == after {
 		return []int64{x - before}
 	}
-	change := sort.Search(int(2*microsPerDay), func(i int) bool { return offset(from+int64(i)) != before })
+	change := sort.Search(int(2*calendar.MicrosPerDay), func(i int) bool { return offset(from+int64(i)) != before })
 	return []int64{x - before, x - after, from + int64(change)}
 }
 
 // monthOf counts the months from the year 0 to t.
 func monthOf(t int64) int64 {
-	year, month, _ := calendar.DateOf(numeric.FloorDiv(t, microsPerDay))
+	year, month, _ := calendar.DateOf(numeric.FloorDiv(t, calendar.MicrosPerDay))
 	return 12*year + int64(month) - 1
 }
 
@@ -168,5 +168,5 @@ func addMonths(t, months int64) int64 {
 	year, month, day := calendar.DateOf(days)
 	months += 12*year + int64(month) - 1
 	year, month = numeric.FloorDiv(months, 12), int(numeric.Modulo(months, 12))+1
-	return calendar.DaysOf(year, month, min(day, calendar.DaysInMonth(year, month)))*microsPerDay + clock
+	return calendar.DaysOf(year, month, min(day, calendar.DaysInMonth(year, month)))*calendar.MicrosPerDay + clock
 }

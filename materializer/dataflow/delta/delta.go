@@ -1,4 +1,5 @@
-package dataflow
+// Package delta encodes, sorts and consolidates the changed rows that flow through a view.
+package delta
 
 import (
 	"bytes"
@@ -19,11 +20,11 @@ type Delta struct {
 	Error  string // why a source row could not be read; it then has no Values
 }
 
-// bytesPerUnit is the amount of data that counts as one unit of work.
-const bytesPerUnit = 512
+// BytesPerUnit is the amount of data that counts as one unit of work.
+const BytesPerUnit = 512
 
-// units returns the work of passing d on.
-func (d *Delta) units() int64 { return 1 + int64(len(d.ID)+SizeOf(d.Values))/bytesPerUnit }
+// Units returns the work of passing d on.
+func (d *Delta) Units() int64 { return 1 + int64(len(d.ID)+SizeOf(d.Values))/BytesPerUnit }
 
 // SizeOf returns a size that, unlike Value.Size, is the same for a decoded copy.
 func SizeOf(values []datum.Value) (n int) {
@@ -37,36 +38,31 @@ func SizeOf(values []datum.Value) (n int) {
 	return n + 16*len(values)
 }
 
-// sizeHint returns a capacity with which Append rarely allocates.
-func (d *Delta) sizeHint() int { return 8 + len(d.ID) + SizeOf(d.Values) }
+// SizeHint returns a capacity with which Append rarely allocates.
+func (d *Delta) SizeHint() int { return 8 + len(d.ID) + SizeOf(d.Values) }
 
 // Append appends the encoding of d.
 func (d *Delta) Append(dst []byte) []byte {
 	dst = binary.AppendVarint(binary.AppendUvarint(dst, uint64(d.Port)), d.Weight)
-	return appendValues(codec.AppendBytes(codec.AppendBytes(dst, d.ID), d.Error), d.Values)
+	return AppendValues(codec.AppendBytes(codec.AppendBytes(dst, d.ID), d.Error), d.Values)
 }
 
-// DecodeDeltas reads a sequence of encoded deltas. The result shares the memory of raw.
-func DecodeDeltas(raw []byte) (all []Delta, ok bool) {
+// DecodeAll reads a sequence of encoded deltas. The result shares the memory of raw.
+func DecodeAll(raw []byte) (all []Delta, ok bool) {
 	d := codec.Decoder{Src: raw}
 	for len(d.Src) > 0 && !d.Bad {
-		all = append(all, readDelta(&d))
+		all = append(all, Read(&d))
 	}
 	return all, !d.Bad
 }
 
-func readDelta(d *codec.Decoder) Delta {
-	return Delta{Port: int(d.Uint16()), Weight: d.Varint(), ID: d.Bytes(), Error: string(d.Bytes()), Values: readValues(d)}
+// Read decodes the result of Delta.Append.
+func Read(d *codec.Decoder) Delta {
+	return Delta{Port: int(d.Uint16()), Weight: d.Varint(), ID: d.Bytes(), Error: string(d.Bytes()), Values: ReadValues(d)}
 }
 
-func decodeDelta(raw []byte) Delta {
-	in := codec.Decoder{Src: raw}
-	d := readDelta(&in)
-	intact(!in.Bad && len(in.Src) == 0)
-	return d
-}
-
-func appendValues(dst []byte, values []datum.Value) []byte {
+// AppendValues appends the number of values and their encodings.
+func AppendValues(dst []byte, values []datum.Value) []byte {
 	dst = binary.AppendUvarint(slices.Grow(dst, SizeOf(values)), uint64(len(values)))
 	for _, v := range values {
 		dst = datum.AppendValue(dst, v)
@@ -74,27 +70,25 @@ func appendValues(dst []byte, values []datum.Value) []byte {
 	return dst
 }
 
-func readValues(d *codec.Decoder) []datum.Value {
-	return fillValues(make([]datum.Value, d.Count(1)), d)
+// ReadValues decodes the result of AppendValues.
+func ReadValues(d *codec.Decoder) []datum.Value {
+	return FillValues(make([]datum.Value, d.Count(1)), d)
 }
 
-// readValues allocates less often than the function of this name.
-func (r *Run) readValues(d *codec.Decoder) []datum.Value {
-	return fillValues(r.values.Make(d.Count(1)), d)
-}
-
-func fillValues(values []datum.Value, d *codec.Decoder) []datum.Value {
+// FillValues decodes one value for each element of values, and returns them.
+func FillValues(values []datum.Value, d *codec.Decoder) []datum.Value {
 	for i := range values {
 		if len(d.Src) > 0 && datum.Kind(d.Src[0]) == datum.BigInt { // the most common kind needs no check
 			values[i] = datum.IntOf(datum.Kind(d.Byte()), d.Varint())
 		} else {
-			values[i] = readValue(d)
+			values[i] = ReadValue(d)
 		}
 	}
 	return values
 }
 
-func readValue(d *codec.Decoder) datum.Value {
+// ReadValue decodes one value.
+func ReadValue(d *codec.Decoder) datum.Value {
 	v, n, err := datum.DecodeValue(d.Src)
 	if d.Src = d.Src[n:]; err != nil {
 		d.Fail()
@@ -110,6 +104,7 @@ func SameValues(a, b []datum.Value) bool {
 	})
 }
 
-func withValue(values []datum.Value, v datum.Value) []datum.Value {
+// WithValue returns a copy of values with v at its end.
+func WithValue(values []datum.Value, v datum.Value) []datum.Value {
 	return append(append(make([]datum.Value, 0, len(values)+1), values...), v)
 }
