@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/validate"
 )
 
@@ -21,6 +22,16 @@ func (s constraintStep) Redirected() {
 	if s.place < len(s.prefetch.known) {
 		s.prefetch.known[s.place] = false
 	}
+}
+
+func (s constraintStep) PrefetchBuild(at catalog.TableKey, rows []storage.Entry) {
+	s.store.reset()
+	for _, e := range rows {
+		if stored, _, err := row.DecodeStored(e.Value); err == nil { // the build reports the error
+			constraint.Lookups(s.Candidate(), at.Table, []*catalog.Key{at.Key}, stored.Raw, s.store.want)
+		}
+	}
+	lookUp(s.withWorkspace(s.m.backend), s.store.sorted())
 }
 
 func (s constraintStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error) {

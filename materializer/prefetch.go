@@ -46,7 +46,7 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader, sweep *storage.Swee
 			continue
 		}
 		if len(t.Keys) > 0 && (m.Op == mutation.Insert || m.Op == mutation.Upsert) && from == &s.reader { // a staged chunk has no checks
-			constraint.Lookups(s.catalog, t, m.Row, s.store.want)
+			constraint.Lookups(s.catalog, t, checkedSoon(t, s.isOnDisk()), m.Row, s.store.want)
 		}
 		at, err := s.partOf(t, m.Partition)
 		if err != nil {
@@ -61,6 +61,14 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader, sweep *storage.Swee
 	p.scan(s, rows, sweep)
 	p.read(s, rows)
 	return nil
+}
+
+// checkedSoon returns the keys of t that a batch checks. A chunk leaves some to the end of its statement.
+func checkedSoon(t *catalog.Table, chunk bool) []*catalog.Key {
+	if !chunk {
+		return t.Keys
+	}
+	return slices.DeleteFunc(slices.Clone(t.Keys), func(k *catalog.Key) bool { return !k.IsStrict() })
 }
 
 // scan removes from rows the keys that a sweep has looked up.

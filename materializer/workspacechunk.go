@@ -44,6 +44,8 @@ func (e *chunkEvaluator) evaluate(c Chunk) error {
 	}
 	s, successors := e.step, constraint.Successors(c.Mutations)
 	maps.Copy(successors, c.Successors)
+	s.reads.Begin()
+	defer s.reads.End()
 	for i := range c.Mutations {
 		s.constraints.Moving(successors[i])
 		if err := e.mutate(i); err != nil {
@@ -163,8 +165,8 @@ func (e *chunkEvaluator) Use(id log.TableID, use Use) {
 	}
 	e.used[tableUse{id, use}] = true
 	if e.chunk.Lock != nil && use != constraint.UseBuild {
+		e.forgetLookups() // the tables may change during the wait
 		file.Fail(e.chunk.Lock(id, use))
-		e.forgetLookups()
 	}
 	if _, known := e.next.tables[id]; !known && use != UseParent {
 		e.next.tables[id] = large.Table{ID: id, Definition: s.candidate.Committed().TableByID(id)}
@@ -243,6 +245,7 @@ func (e *chunkEvaluator) forgetLookups() {
 	clear(e.step.prefetch.known)
 	clear(e.step.prefetch.values)
 	e.step.store.reset()
+	e.step.reads.Refresh()
 }
 
 // end returns the state after the last chunk.

@@ -288,6 +288,9 @@ func (f *Enforcer) build(b Build) error {
 func (f *Enforcer) buildPage(at catalog.TableKey, b Build, page []storage.Entry) error {
 	var events eventList
 	f.built += len(page)
+	if b.Validate {
+		f.step.PrefetchBuild(at, page)
+	}
 	err := f.checkSize(at.Table)
 	for i := 0; err == nil && i < len(page); i++ {
 		err = f.buildRow(at, b, page[i], func(e event) { events.push(nil, e) })

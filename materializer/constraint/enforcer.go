@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/spill"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // Step is what an Enforcer needs of the step.
@@ -29,6 +30,8 @@ type Step interface {
 	Cascade(t *catalog.Table, m *mutation.Raw) (*problem.Error, error)
 	// Redirected reports that the current mutation addresses another row now.
 	Redirected()
+	// PrefetchBuild looks up together what the checks of a key will read for some stored rows.
+	PrefetchBuild(at catalog.TableKey, rows []storage.Entry)
 }
 
 // Enforcer is the apply.Feature for keys. Internally, a *problem.Error rejects the batch.

@@ -11,12 +11,12 @@ import (
 
 // Lookups calls want with the keys that the checks of a new row of t will probably read. It omits
 // expressions, whose evaluation would be charged to the batch. The checks report invalid rows.
-func Lookups(c *catalog.Catalog, t *catalog.Table, raw []byte, want func(storage.PartitionName, []byte)) {
+func Lookups(c *catalog.Catalog, t *catalog.Table, keys []*catalog.Key, raw []byte, want func(storage.PartitionName, []byte)) {
 	r, err := decode(t, raw)
 	if err != nil {
 		return
 	}
-	for _, k := range t.Keys {
+	for _, k := range keys {
 		if k.Where != nil || slices.ContainsFunc(k.Parts, func(p catalog.KeyPart) bool { return p.Expr != nil }) {
 			continue
 		}

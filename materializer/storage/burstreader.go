@@ -13,7 +13,7 @@ type BurstReader struct {
 	cursor   Snapshot
 }
 
-// Begin starts a period in which the backend does not change.
+// Begin starts a period in which the data that is read does not change.
 func (r *BurstReader) Begin() { r.bursting, r.reads = true, 0 }
 
 // End closes the cursor.
@@ -22,6 +22,14 @@ func (r *BurstReader) End() {
 		_ = r.cursor.Close() // the reads have reported their errors
 	}
 	r.bursting, r.cursor = false, nil
+}
+
+// Refresh makes the following reads see the current contents of the backend.
+func (r *BurstReader) Refresh() {
+	if r.bursting {
+		r.End()
+		r.Begin()
+	}
 }
 
 func (r *BurstReader) next() Reader {
