@@ -1,10 +1,13 @@
 package materializer
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // metrics counts what apply does.
@@ -20,7 +23,9 @@ func newMetrics(r prometheus.Registerer, m *Materializer, now clock.Clock) *metr
 	f := metric.New(r, "kalam_materializer_")
 	f.Register(newViewCollector(m, now))
 	addIdempotencyMetrics(f, m, now)
-	f.GaugeFunc("dropped_tables", "Dropped tables that keep their data for UNDROP.", func() float64 { return float64(len(m.Catalog().DroppedTables())) })
+	f.GaugeFunc("dropped_tables", "Dropped tables that keep their data for UNDROP.", func() float64 {
+		return float64(len(slices.DeleteFunc(m.Catalog().DroppedTables(), (*catalog.Table).IsReplaced)))
+	})
 	return &metrics{
 		applied:  f.Counter("batches_applied_total", "Batches that were applied."),
 		refused:  f.Counter("batches_refused_total", "Batches that were refused because of a conflict or a bad value."),

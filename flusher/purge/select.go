@@ -176,8 +176,8 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *r
 // setScope decides how much of the histories of t and its views can stay. gaps tells whether changes
 // have been removed from the history of t.
 func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, gaps bool) (err error) {
-	r.Traceable = true
-	if gaps {
+	r.Traceable = !hasEarlierViews(pg.options.Cluster.Catalog(), t)
+	if gaps && r.Traceable {
 		r.Traceable, err = host.ReadTable(pg.node, t.ID, gapsAreErased)
 	}
 	if err != nil || !r.Traceable || r.status.Rows > 0 {
@@ -193,6 +193,12 @@ func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, gap
 		r.KeepViews = !slices.ContainsFunc(l.tables(), func(d *catalog.Table) bool { return l.replaced[d.ID] })
 	}
 	return err
+}
+
+// hasEarlierViews reports whether a view or queue has read a predecessor of t, which is erased unsearched.
+func hasEarlierViews(c *catalog.Catalog, t *catalog.Table) bool {
+	last := t.Predecessor()
+	return last.Copied != nil && slices.ContainsFunc(c.DerivedFrom(t), func(d *catalog.Table) bool { return d.Created <= last.Until })
 }
 
 // gapsAreErased reports whether only completed purges can have removed changes from the history of t.

@@ -168,7 +168,7 @@ func (l *lineage) pathsTo(d *catalog.Table, known map[log.TableID][]copyPath) (p
 		return nil
 	}
 	for port, s := range g.Sources {
-		if l.reached[s.Table] && (known[s.Table] == nil || s.Former != nil) { // predecessors are erased unread
+		if l.reached[s.Table] && known[s.Table] == nil {
 			return nil
 		}
 		for _, path := range known[s.Table] {

@@ -39,7 +39,7 @@ func (p *past) hasChanged(ctx context.Context) (bool, error) {
 	if offsets(p.next.manifest.Removed).count() > 0 {
 		return true, nil
 	}
-	n, err := p.conn.Text(ctx, "SELECT count(*)::TEXT FROM (SELECT 1 FROM ("+p.changes(SystemColumns())+")"+p.uncopied()+" LIMIT 1)")
+	n, err := p.conn.Text(ctx, "SELECT count(*)::TEXT FROM (SELECT 1 FROM ("+p.changes(SystemColumns())+") c"+p.uncopied()+" LIMIT 1)")
 	return n != "0", err
 }
 
@@ -58,9 +58,9 @@ func (p *past) allChanges(ctx context.Context, s *Snapshot) (string, error) {
 	return before + " UNION ALL " + sql + p.uncopied(), err
 }
 
-// uncopied returns the SQL clause that omits the insertions of the copy.
+// uncopied returns the SQL clause that omits the insertions of the copy from the changes c.
 func (p *past) uncopied() string {
-	return " WHERE _offset >= " + p.byPartition(func(id log.PartitionID) int64 { return int64(p.Table.Predecessor().Copied[id]) })
+	return " WHERE c._offset >= " + p.byPartition(func(id log.PartitionID) int64 { return int64(p.Table.Predecessor().Copied[id]) })
 }
 
 // byPartition returns an SQL expression for the result of f in the partition of a row.

@@ -112,10 +112,13 @@ func TestRowAPIAcceptsTheFormerKey(t *testing.T) {
 func TestHistoryBeforeAChangeOfKey(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
-	s.sql(`CREATE TABLE d (id INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1), (2); DELETE FROM d WHERE id = 1;
+	s.sql(`CREATE TABLE d (id INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1), (2);
+		CREATE MATERIALIZED VIEW m AS SELECT id, count(*) AS n FROM d GROUP BY id; DELETE FROM d WHERE id = 1;
 		FLUSH TABLE d; ALTER TABLE d DROP CONSTRAINT d_pkey; CLEAR DROPPED`)
 	const changes = "SELECT string_agg(_op || id, ' ' ORDER BY _op, id) || '.' FROM CHANGES(d)"
 	s.want(s.statement(changes), "delete1 insert1 insert2.")
-	s.want(s.statement("PURGE FROM d WHERE id = 1"), "change of the primary key")
+	warnings := s.statement("PURGE FROM d WHERE id = 1")
+	s.want(warnings, "change of the primary key")
+	s.want(warnings, "lose all of their history")
 	s.want(s.statement("SELECT 'changes ' || count(*) FROM CHANGES(d)"), "changes 1")
 }
