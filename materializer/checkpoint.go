@@ -28,7 +28,11 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 			s.batch.Put(statekey.Meta, statekey.End(id), binary.AppendUvarint(nil, uint64(end)))
 		}
 	}
-	if err := m.recordViews(s, next); err != nil {
+	var changed *catalog.Catalog
+	if s.catalog != m.Catalog() {
+		changed = s.catalog
+	}
+	if err := m.histories.Record(m.backend, m.checkpoint.Index, next.Index, s.samples, changed); err != nil {
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
 	}
 	before, err := m.publish(s, next, ends)

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
+	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -146,3 +147,12 @@ func (s *step) Report(a mutation.Applied) { s.applied = append(s.applied, a) }
 
 // Applied implements apply.Step.
 func (s *step) Applied() []mutation.Applied { return s.applied }
+
+// wakeView notes a new status that may concern the leader or a reader.
+func (s *step) wakeView(t *catalog.Table, g *catalog.Generation, status *matview.Status) {
+	s.woken, s.stopped = append(s.woken, t.ID), s.stopped || status.Stopped
+	if t.IsMaterialized() && g.Refresh == 0 {
+		e := s.Entry()
+		s.samples = append(s.samples, readiness.NewSample(t, g, status.Sample(matview.Before(e.Index, uint32(e.Batch)))))
+	}
+}

@@ -6,6 +6,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
@@ -53,4 +55,15 @@ func (m *Materializer) PauseSources(ctx context.Context, view log.TableID, sourc
 			m.logger.Warn("writes were paused for the reader of a lagging view", "view", t.QualifiedName(), "user", reader.Name, "waited", took)
 		}
 	}
+}
+
+// ViewResult returns the result that the active generation of t had at a moment that this node has applied.
+func (m *Materializer) ViewResult(t *catalog.Table, at matview.Moment) (matview.Result, error) {
+	g := m.groupOf(log.Partition{Table: t.ID})
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	if err := g.readableLocked(); err != nil {
+		return matview.Result{}, err
+	}
+	return g.histories.Result(g.backend, g.checkpoint.Index, t, at)
 }

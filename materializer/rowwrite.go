@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/internal/keyfilter"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // rowWrite is a draft whose row goes to the state.
@@ -25,12 +26,12 @@ const parallelDrafts = 256
 func (s *step) writeDrafts(out log.Appender) (err error) {
 	if len(s.drafts) >= parallelDrafts && !s.isWatched() {
 		var failed error
-		tasks := []func(){func() { failed = s.appendDrafts(out) }, s.writeRows, s.filterKeys, s.encodeOutcomes}
+		tasks := []func(){func() { failed = s.appendDrafts(out) }, func() { s.sorter.write(s.drafts, s.batch) }, s.filterKeys, s.encodeOutcomes}
 		parallel.For(len(tasks), func(i int) { tasks[i]() })
 		return failed
 	}
 	if err = s.appendDrafts(out); err == nil {
-		s.writeRows()
+		s.sorter.write(s.drafts, s.batch)
 		s.filterKeys()
 		s.encodeOutcomes()
 	}
@@ -69,31 +70,37 @@ func (s *step) encodeOutcomes() {
 	}
 }
 
-// writeRows gives the backend's batch the rows of all drafts, each partition in the order of its keys:
+// rowSorter orders the rows of a batch. It reuses its memory.
+type rowSorter struct {
+	writes  []rowWrite
+	written []*part // by them
+}
+
+// write gives the backend's batch the rows of all drafts, each partition in the order of its keys:
 // a store that is ordered takes a sorted batch in less time.
-func (s *step) writeRows() {
-	s.groupRows()
+func (s *rowSorter) write(drafts []draft, batch storage.Batch) {
+	s.group(drafts)
 	from := 0
 	for _, at := range s.written {
 		writes := s.writes[from:at.rows]
 		from, at.rows = at.rows, 0
-		slices.SortFunc(writes, s.compareWrites)
+		slices.SortFunc(writes, func(a, b rowWrite) int { return compareWrites(drafts, a, b) })
 		for _, w := range writes {
-			if d := &s.drafts[w.place]; d.state == nil {
-				s.batch.Delete(at.Name, d.change.Key)
+			if d := &drafts[w.place]; d.state == nil {
+				batch.Delete(at.Name, d.change.Key)
 			} else {
-				s.batch.Put(at.Name, d.change.Key, d.state)
+				batch.Put(at.Name, d.change.Key, d.state)
 			}
 		}
 	}
 }
 
-// groupRows fills s.writes with the rows of one partition of s.written after the other. The field rows
+// group fills s.writes with the rows of one partition of s.written after the other. The field rows
 // of each says where they end.
-func (s *step) groupRows() {
+func (s *rowSorter) group(drafts []draft) {
 	s.written = s.written[:0]
-	for i := range s.drafts {
-		if d := &s.drafts[i]; !d.stream {
+	for i := range drafts {
+		if d := &drafts[i]; !d.stream {
 			if d.part.rows++; d.part.rows == 1 {
 				s.written = append(s.written, d.part)
 			}
@@ -104,8 +111,8 @@ func (s *step) groupRows() {
 		at.rows, all = all, all+at.rows
 	}
 	s.writes = slices.Grow(s.writes[:0], all)[:all]
-	for i := range s.drafts {
-		if d := &s.drafts[i]; !d.stream {
+	for i := range drafts {
+		if d := &drafts[i]; !d.stream {
 			s.writes[d.part.rows] = rowWrite{keyfilter.Prefix(d.change.Key), i}
 			d.part.rows++
 		}
@@ -113,9 +120,9 @@ func (s *step) groupRows() {
 }
 
 // compareWrites orders by key. Changes of the same key stay in their order.
-func (s *step) compareWrites(a, b rowWrite) int {
+func compareWrites(drafts []draft, a, b rowWrite) int {
 	if a.prefix != b.prefix {
 		return cmp.Compare(a.prefix, b.prefix)
 	}
-	return cmp.Or(bytes.Compare(s.drafts[a.place].change.Key, s.drafts[b.place].change.Key), cmp.Compare(a.place, b.place))
+	return cmp.Or(bytes.Compare(drafts[a.place].change.Key, drafts[b.place].change.Key), cmp.Compare(a.place, b.place))
 }

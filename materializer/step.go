@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -48,7 +49,7 @@ type step struct {
 	ordered map[storage.PartitionName]*apply.Ordered
 	sorted  map[storage.PartitionName]*sortedPart
 	woken   []log.TableID      // derived tables to signal when the step is committed
-	samples []viewSample       // of their statuses
+	samples []readiness.Sample // of their statuses
 	stopped bool               // one of them has stopped
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed
@@ -88,8 +89,7 @@ type step struct {
 	claiming bool // a Preview wants claims
 	claims   []lock.Claim
 
-	writes  []rowWrite // of the batch at work
-	written []*part    // by them
+	sorter rowSorter
 
 	_    cpu.CacheLinePad             // the tasks of writeDrafts change keys and change for each row
 	keys keyfilter.Set[log.Partition] // of the group's own step, which alone sees all writes
@@ -105,7 +105,7 @@ type part struct {
 	apply.Partition
 
 	keys *keyfilter.Filter // nil if it has none
-	rows int               // while writeRows sorts: how many it gets, then where the next one goes
+	rows int               // while rowSorter sorts: how many it gets, then where the next one goes
 }
 
 // recent saves the rows of a large batch two lookups each.
@@ -527,7 +527,7 @@ func (s *step) releaseMemory() {
 	s.outcomes, s.redefined, s.derived = nil, nil, draft{}
 	s.applier.Begin(meter.Allowance{}, nil)
 	if cap(s.drafts) > overlay.MaxIdleWrites {
-		s.drafts, s.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}
+		s.drafts, s.sorter.writes, s.applied, s.prefetch = nil, nil, nil, prefetch{}
 	}
 	if cap(s.change) > overlay.ArenaChunk {
 		s.change = nil
