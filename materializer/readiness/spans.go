@@ -31,7 +31,7 @@ func (r *Tracker) FirstSpan(id log.TableID, matches func(matview.Span) bool) (ma
 
 // spanAt returns the span within which a position lies, if there is one.
 func (r *Tracker) spanAt(id log.TableID, at log.Position) (_ matview.Span, within bool, _ error) {
-	if t := r.state.Catalog().TableByID(id); t == nil || !r.HasSpans(t) {
+	if t := r.state.Catalog().StoredTable(id); t == nil || !r.HasSpans(t) {
 		return matview.Span{}, false, nil
 	}
 	p := at.Part(r.state.Group(id))

@@ -20,7 +20,7 @@ import (
 )
 
 // This file decides when ALTER TABLE changes the key by which rows are stored. An added primary key
-// replaces the hidden key unless something would be lost. Otherwise it remains a unique constraint.
+// replaces the hidden key unless the table is already in use. Otherwise it remains a unique constraint.
 
 // alterKeyed runs ALTER TABLE on a shared or user table that the caller owns.
 func (s *statement) alterKeyed(ctx context.Context, c *catalog.Catalog, t *catalog.Table, st parse.AlterTable) (result.Summary, error) {

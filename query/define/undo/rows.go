@@ -165,6 +165,9 @@ func hasDroppedColumn(t *catalog.Table, raw []byte) bool {
 
 // checkHistory fails if rows that were deleted since a time may have left the history.
 func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int64) error {
+	if last := t.Predecessor(); last.Copied != nil && since < last.Until {
+		s.warnf("rows that were deleted before the primary key of %s changed are not restored; read them with CHANGES", t.QualifiedName())
+	}
 	starts, err := manifest.HistoryStarts(v, t.ID)
 	for _, start := range starts {
 		if start.Time != 0 && s.Log.Corrected(start.Time) >= since {
