@@ -62,7 +62,7 @@ func (x *Transaction) Row(t *catalog.Table, at mutation.Address) (materializer.K
 
 // Meet implements materializer.Preview.Meets. expects says that the statement names the version of its row.
 func (x *Transaction) Meet(c materializer.Contact, expects bool) error {
-	if !c.Exists && c.Changes && c.Op != mutation.Upsert { // the key is free, whatever the snapshot has; an Upsert is an UPDATE
+	if c.Op == mutation.Insert && c.Changes { // the key is free, whatever the snapshot has
 		x.Movable = x.Movable && c.Table.IsNew()
 		return nil
 	}

@@ -123,6 +123,7 @@ type statement struct {
 	permit  *policy.Permit // set by writable
 	sources []*read.Plan   // the queries that supply its rows
 	blind   bool           // it changes rows by key without having read them
+	inserts bool           // it is an INSERT
 
 	planned  *catalog.Catalog // set by writable
 	aside    *Spool           // the mutations so far, if it is large

@@ -85,7 +85,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	if err != nil {
 		return err
 	}
-	in.may = may
+	in.may, s.inserts = may, true
 	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
 	if err != nil {
 		return err

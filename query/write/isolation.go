@@ -27,7 +27,12 @@ func (x *Interactive) detectConflicts(s *statement) (end func()) {
 		return func() {}
 	}
 	p, _ := x.Changes().Preview() // the evaluation reports the error
-	p.Meets = func(c materializer.Contact) error { return x.Isolation.Meet(c, s.blind) }
+	p.Meets = func(c materializer.Contact) error {
+		if s.inserts && c.Op == mutation.Patch && !c.Exists { // ON CONFLICT inserts the row next
+			return nil
+		}
+		return x.Isolation.Meet(c, s.blind)
+	}
 	return func() { p.Meets = nil }
 }
 
