@@ -3,6 +3,7 @@ package policy
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"syscall"
 	"testing"
@@ -29,7 +30,9 @@ func TestLargeCommitKeepsItsDiskSpace(t *testing.T) {
 	h.begin("")
 	for ctx := fixture.Within(t, fixture.Patience); ; {
 		leaveRoom(t, h.data, large.DiskMargin/2)
-		_, reply := h.request("", http.MethodPost, "/v1/sql", h.body("INSERT INTO probe VALUES (1)", nil))
+		response := h.send(ctx, "", http.MethodPost, "/v1/sql", h.body("INSERT INTO probe VALUES (1)", nil))
+		reply, _ := io.ReadAll(response.Body)
+		response.Body.Close()
 		if bytes.Contains(reply, []byte("reserved for the commit")) {
 			break
 		}
