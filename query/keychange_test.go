@@ -82,14 +82,14 @@ func TestKeyChangeKeepsHistoryAndReaders(t *testing.T) {
 			k.exec(sql)
 			moments = append(moments, []datum.Value{datum.TextOf(k.stacks[0].log.Position().String()), datum.TextOf(k.stacks[1].log.Position().String())})
 		}
-		if n := len(k.stacks[0].table("t").Predecessors); n != 4 {
+		if n := len(k.stacks[0].state.Catalog().TableNamed("default", "t").Predecessors); n != 4 {
 			k.Errorf("the table was copied %d times", n)
 		}
 		for _, at := range moments {
 			k.same("SELECT * FROM t AS OF POSITION $1 ORDER BY ALL", at...)
 		}
 		k.same("SELECT _op, id, v, note FROM CHANGES(t) ORDER BY ALL")
-		k.same("SELECT _op, id, v FROM CHANGES(t, $1) ORDER BY ALL", moments[2]...)
+		k.same("SELECT _op, id, v FROM CHANGES(t, since => $1) ORDER BY ALL", moments[2]...)
 		k.same("SELECT id, v FROM q ORDER BY ALL")
 		k.same("SELECT * FROM m ORDER BY ALL")
 		k.same("SELECT * FROM m AS OF POSITION $1 ORDER BY ALL", moments[3]...)

@@ -114,7 +114,7 @@ func TestHistoryBeforeAChangeOfKey(t *testing.T) {
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE d (id INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1), (2);
 		CREATE MATERIALIZED VIEW m AS SELECT id, count(*) AS n FROM d GROUP BY id; DELETE FROM d WHERE id = 1;
-		FLUSH TABLE d; ALTER TABLE d DROP CONSTRAINT d_pkey; CLEAR DROPPED`)
+		FLUSH TABLE d; ALTER TABLE d DROP CONSTRAINT d_pkey; CLEAR DROPPED TABLES`)
 	const changes = "SELECT string_agg(_op || id, ' ' ORDER BY _op, id) || '.' FROM CHANGES(d)"
 	s.want(s.statement(changes), "delete1 insert1 insert2.")
 	warnings := s.statement("PURGE FROM d WHERE id = 1")
