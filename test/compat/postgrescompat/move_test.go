@@ -3,6 +3,7 @@ package postgrescompat
 import (
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +41,8 @@ func (s *server) runWithSource(source *server, command string) {
 func (s *server) wantStoredKeys(tables ...string) {
 	s.t.Helper()
 	for _, table := range tables {
-		if got := s.native("SELECT _key FROM " + table + " LIMIT 1"); !strings.Contains(got, "unknown_column") {
+		got := s.native("EXPLAIN SELECT 1 FROM " + table + " WHERE _key = '00000000-0000-0000-0000-000000000000'")
+		if !regexp.MustCompile("unknown_column|all rows|no key or index").MatchString(got) { // _key may remain as a plain column
 			s.t.Errorf("%s has a hidden key: %s", table, got)
 		}
 	}
