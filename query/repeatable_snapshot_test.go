@@ -66,6 +66,32 @@ func TestSnapshotShowsAReinsertedKeyOnce(t *testing.T) {
 	s.verifyAll()
 }
 
+func TestReinsertedRowsCanChange(t *testing.T) {
+	t.Parallel()
+	s, _ := openOvertaken(t, feature.Latest)
+	run := s.dialog("root")
+	const (
+		insert = "INSERT INTO t SELECT range, range, range, 0, 1 FROM range(20, 60, 10)"
+		query  = "SELECT sum(id), sum(v) FROM t WHERE ix > 0"
+	)
+	for _, s.writes.SpillRows = range []int{0, 3} {
+		s.exec(resetItems)
+		run(beginRepeatable + "SELECT 1")
+		s.exec("DELETE FROM t WHERE id > 10")
+		run("SAVEPOINT s; " + insert + "; ROLLBACK TO s")
+		if got := run(touchItem(20)); got != notSerializable {
+			t.Errorf("on disk above %d rows, after a rollback: %q", s.writes.SpillRows, got)
+		}
+		got := run("ROLLBACK TO s; "+insert) + run(insert+" ON CONFLICT (uq) DO UPDATE SET v = 2")
+		got += run(touchItem(20)) + run("DELETE FROM t WHERE id = 30") + run("UPDATE t SET id = 41 WHERE id = 40")
+		got += run(query) + run(inDuckDB+query) + run("COMMIT") + run(query)
+		if got != strings.Repeat("121 | 7\n", 3) {
+			t.Errorf("on disk above %d rows: %q", s.writes.SpillRows, got)
+		}
+	}
+	s.verifyAll()
+}
+
 func TestSerializableOutlastsANewColumn(t *testing.T) {
 	t.Parallel()
 	s, _ := openOvertaken(t, feature.Latest)

@@ -31,7 +31,11 @@ func (x *Interactive) detectConflicts(s *statement) (end func()) {
 		if s.inserts && c.Op == mutation.Patch && !c.Exists { // ON CONFLICT inserts the row next
 			return nil
 		}
-		return x.Isolation.Meet(c, s.blind)
+		err := x.Isolation.Meet(c, s.blind)
+		if isolation.IsConflict(err) && x.Changes().Changed(c.Address) { // its own row has replaced a deleted one
+			return nil
+		}
+		return err
 	}
 	return func() { p.Meets = nil }
 }
