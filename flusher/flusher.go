@@ -8,6 +8,7 @@ package flusher
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -198,7 +200,7 @@ func (f *Flusher) work(ctx context.Context, r *job.Run) error {
 }
 
 func (f *Flusher) jobEnded(s job.State, err error) {
-	if s == job.Failed && problem.Is(err, problem.DiskFull) {
+	if s == job.Failed && problem.Is(err, problem.DiskFull) && !errors.Is(err, log.ErrReserved) {
 		f.starved.Store(true)
 	}
 	f.metrics.jobs.WithLabelValues(string(s)).Inc()

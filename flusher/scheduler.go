@@ -138,6 +138,9 @@ func (s *scheduler) check(ctx context.Context) error {
 		s.catalog, s.commits = version, commits
 	}
 	s.flusher.jobs.RecordLateEnds(ctx)
+	if errors.Is(s.node.Room(), log.ErrReserved) {
+		return nil
+	}
 	if full := s.node.Full(); full || s.flusher.starved.Load() {
 		more, err := s.retention.Relieve(ctx)
 		s.flusher.starved.Store(more)

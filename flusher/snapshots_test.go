@@ -210,9 +210,10 @@ func TestSnapshotsOfPartlyCompactedTable(t *testing.T) {
 
 func TestSnapshotsExpire(t *testing.T) {
 	t.Parallel()
-	var full atomic.Bool
+	var room atomic.Pointer[error]
+	room.Store(new(error))
 	r := newLakeRig(t, func(o *Options) {
-		o.Room = func() error { return map[bool]error{true: problem.New(problem.DiskFull, "full")}[full.Load()] }
+		o.Room = func() error { return *room.Load() }
 	})
 	r.expire(0, 0) // a flush alone publishes nothing
 	r.load()
@@ -224,7 +225,9 @@ func TestSnapshotsExpire(t *testing.T) {
 	r.changeAndFlush()
 	r.load()
 	r.expire(0, 2)
-	full.Store(true)
+	room.Store(new(error(log.ErrReserved)))
+	r.expire(0, 2)
+	room.Store(new(error(problem.New(problem.DiskFull, "full"))))
 	r.expire(0, 1)
 	r.expire(2*snapshotAge, 0)
 }

@@ -117,8 +117,11 @@ type Node struct {
 // Now returns the time in microseconds.
 func (n *Node) Now() int64 { return clock.Micros(n.Clock) }
 
-// Full reports whether there is no space to flush.
-func (n *Node) Full() bool { return n.Room() != nil }
+// Full reports whether space must be freed. A reservation ends by itself, so it must not cost any data.
+func (n *Node) Full() bool {
+	err := n.Room()
+	return err != nil && !errors.Is(err, log.ErrReserved)
+}
 
 // Files returns the data files for work that ends with ctx, even if a storage does not answer.
 func (n *Node) Files(ctx context.Context) objstore.Store { return objstore.WithContext(ctx, n.Store) }
