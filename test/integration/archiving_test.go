@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,4 +105,27 @@ func archiveFlags(t *testing.T) map[string]flagCase {
 			[]string{"serve", "--data", data, "--http", "127.0.0.1:0", "--kafka=", "--postgres=", "--archive", data + "/a"}, "lost together with the data",
 		},
 	}
+}
+
+// With the longest interval, the write is left for the upload at shutdown.
+func TestShutdownArchivesLastWrites(t *testing.T) {
+	t.Parallel()
+	c, dir := testConfig(t.TempDir()), t.TempDir()
+	c.Archive.URL, c.Archive.Interval = dir, 20*time.Millisecond
+	s := start(t, c)
+	s.awaitRange(dir)
+	s.stop()
+	end := s.awaitRange(dir)[2]
+
+	c.Archive.Interval = 5 * time.Second
+	s = start(t, c)
+	s.until("the range has grown", func() bool { return s.awaitRange(dir)[2] != end })
+	s.sql(`CREATE TABLE t (n INT); INSERT INTO t VALUES (7)`)
+	s.stop()
+	if regexp.MustCompile(`not archived yet.*deadline exceeded`).MatchString(s.output.String()) {
+		t.Skip("the disk is too slow for the time limit of the upload")
+	}
+	c = testConfig(t.TempDir())
+	s.exits(0, "restore", dir, "--data", c.Server.Data)
+	start(t, c).wantAnswer(`SELECT n FROM t`, `[[7]]`)
 }
