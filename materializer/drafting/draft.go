@@ -220,6 +220,11 @@ func fitsColumn(c *row.Column, v *datum.Value) bool {
 	return v.Fits(c.Type) || v.IsNull() && !c.NotNull || v.FitsDecimal(c.Type)
 }
 
+// Default returns the value of c in a row that omits it.
+func (d *Drafter) Default(c *row.Column) (datum.Value, error) {
+	return d.columnValue(c, datum.Value{}, false)
+}
+
 // columnValue returns the value to store in column c. given reports whether the user supplied v.
 func (d *Drafter) columnValue(c *row.Column, v datum.Value, given bool) (datum.Value, error) {
 	if c == d.version {

@@ -110,6 +110,7 @@ func (s *Undoer) warnOfClearedReferences(c *catalog.Catalog, t *catalog.Table) {
 // reinsert emits an insert for each row of t that was deleted in a period and whose key is free.
 func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.Table, in period, emit emitter) error {
 	s.warnOfClearedReferences(v.Catalog(), t)
+	defaults := s.defaulterOf(v, t)
 	former, err := lineages(v, t)
 	err, taken := cmp.Or(err, checkNoPurge(v, t), s.checkHistory(v, t, in.since)), 0
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions; p++ {
@@ -118,7 +119,7 @@ func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.
 				taken++
 				return err
 			}
-			m, err := s.insertOf(ctx, t, former, c)
+			m, err := s.insertOf(ctx, t, former, defaults, c)
 			if err != nil {
 				return err
 			}
@@ -131,7 +132,7 @@ func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.
 	return err
 }
 
-func (s *Undoer) insertOf(ctx context.Context, t *catalog.Table, former [][]predecessor, deletion *row.Change) (m mutation.Mutation, err error) {
+func (s *Undoer) insertOf(ctx context.Context, t *catalog.Table, former [][]predecessor, defaults defaulter, deletion *row.Change) (m mutation.Mutation, err error) {
 	r, err := t.DecodeRow(deletion.Old)
 	if err != nil {
 		return m, err
@@ -139,9 +140,12 @@ func (s *Undoer) insertOf(ctx context.Context, t *catalog.Table, former [][]pred
 	values, keeps := r.Values(), s.Period > 0 && s.Writer.Has(feature.Recovery) && hasDroppedColumn(t, deletion.Old)
 	for i, column := range t.Schema().Columns {
 		stored, p := values[i], predecessorAt(former[i], deletion)
-		if p != nil {
+		switch {
+		case p != nil:
 			err = s.inherit(ctx, t, column, p, deletion, &values[i])
-		} else if column.Type.Width > 0 && !values[i].IsNull() { // it may have become shorter since
+		case stored.IsNull() && column.Default != nil:
+			values[i], err = defaults(column, deletion)
+		case column.Type.Width > 0 && !stored.IsNull(): // it may have become shorter since
 			values[i], err = drafting.AssignColumn(column, values[i])
 		}
 		if err != nil {
@@ -166,7 +170,7 @@ func hasDroppedColumn(t *catalog.Table, raw []byte) bool {
 // checkHistory fails if rows that were deleted since a time may have left the history.
 func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int64) error {
 	if last := t.Predecessor(); last.Copied != nil && since < last.Until {
-		s.warnf("rows that were deleted before the primary key of %s changed are not restored; read them with CHANGES", t.QualifiedName())
+		s.warnf("if rows were deleted before the primary key of %s changed, they are not restored; read them with CHANGES", t.QualifiedName())
 	}
 	starts, err := manifest.HistoryStarts(v, t.ID)
 	for _, start := range starts {
