@@ -80,12 +80,21 @@ type Table struct {
 
 // Table returns the current history of a table. The error is problem.Trimmed if it was dropped.
 func (a *Archive) Table(id log.TableID) (*Table, error) {
+	return a.table(id, (*catalog.Catalog).TableByID)
+}
+
+// StoredTable is like Table, but also accepts a dropped table that is kept.
+func (a *Archive) StoredTable(id log.TableID) (*Table, error) {
+	return a.table(id, (*catalog.Catalog).StoredTable)
+}
+
+func (a *Archive) table(id log.TableID, find func(*catalog.Catalog, log.TableID) *catalog.Table) (*Table, error) {
 	v, err := a.options.State.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
 	defer v.Close()
-	t := &Table{archive: a, position: v.Position(), definition: v.Catalog().TableByID(id)}
+	t := &Table{archive: a, position: v.Position(), definition: find(v.Catalog(), id)}
 	if t.definition == nil {
 		return nil, problem.New(problem.Trimmed, "table %d was dropped", id)
 	}

@@ -48,10 +48,11 @@ func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topic
 		if err != nil {
 			return nil, err
 		}
-		if values[offset].Int() <= int64(end) {
+		shown := t.Shown(number, int64(end))
+		if values[offset].Int() <= shown {
 			continue
 		}
-		values[offset] = datum.IntOf(datum.BigInt, int64(end))
+		values[offset] = datum.IntOf(datum.BigInt, shown)
 		m, err := offsets.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, err

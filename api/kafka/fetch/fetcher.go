@@ -47,6 +47,8 @@ type fetchPartition struct {
 	code     errcode.Code
 	full     bool // nothing more fits
 	replaced bool // see failReplaced
+
+	succession *succession // nil unless topic is that of a predecessor
 }
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
@@ -100,7 +102,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
 		return p
 	}
-	if p.code = node.CheckEpoch(r.CurrentLeaderEpoch, f.epoch); p.code != errcode.None {
+	if p.code = node.CheckEpoch(r.CurrentLeaderEpoch, f.epoch); p.code != errcode.None || f.openPredecessor(p) {
 		return p
 	}
 	at := t.Partition(r.Partition)
@@ -162,6 +164,7 @@ func (f *fetcher) fillPartition(p *fetchPartition) {
 		f.fillPacked(p, b)
 	case *rowBatches:
 		f.fillRows(p, b)
+		p.full = p.full || p.succession != nil && b.next >= p.succession.end
 	}
 	if p.batch.size() < minReadAhead { // what many partitions have read would be much more than the response
 		p.scan = partitionScan{}
@@ -186,7 +189,7 @@ func (f *fetcher) room(p *fetchPartition) int {
 // request meets it again.
 func (f *fetcher) fail(p *fetchPartition, err error) {
 	p.full = true
-	if p.batch.size() > 0 {
+	if p.batch.size() > 0 || p.hasLostPredecessor(f.s.o.Materializer.Catalog()) {
 		return
 	}
 	if problem.Is(err, problem.Trimmed) || problem.Is(err, problem.OutOfRange) {
@@ -234,7 +237,7 @@ func (f *fetcher) await(ctx context.Context) {
 
 // watch makes the partition pending when it has more than was read. It reports whether it could.
 func (f *fetcher) watch(p *fetchPartition) bool {
-	if !p.topic.HoldsBatches() && p.stable < p.seen { // a span can end without a change in this partition
+	if p.succession != nil || !p.topic.HoldsBatches() && p.stable < p.seen { // a span can end without a change in this partition
 		f.set.poll(p.slot)
 		return true
 	}
@@ -260,7 +263,7 @@ func (f *fetcher) suspend() {
 func (f *fetcher) recheck(topics *topic.View) {
 	f.failReplaced()
 	for _, p := range f.partitions {
-		if p.topic != nil && !topics.May(p.topic) {
+		if p.topic != nil && !topics.May(p.requested()) {
 			p.topic, p.batch, p.code = nil, nil, errcode.TopicAuthorization
 		}
 	}
@@ -312,6 +315,9 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	}
 	base := p.topic.Shown(r.Partition, 0)
 	r.HighWatermark, r.LastStableOffset, r.LogStartOffset = base+r.HighWatermark, base+r.LastStableOffset, base+r.LogStartOffset
+	if p.succession != nil {
+		r.HighWatermark, r.LastStableOffset = p.succession.watermark, p.succession.watermark
+	}
 	if f.q.IsolationLevel == protocol.ReadCommitted {
 		var err error
 		if r.AbortedTransactions, err = f.aborted(p); err != nil { // records without it would be taken for committed

@@ -133,7 +133,8 @@ func (f *fetcher) nextRequest() (*kmsg.FetchRequest, []partitionScan) {
 		}
 	}
 	for _, p := range f.inTurn() {
-		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && !f.s.o.Offsets.InFiles(p.topic, p.request.Partition, p.batch.nextOffset()) {
+		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && p.succession == nil &&
+			!f.s.o.Offsets.InFiles(p.topic, p.request.Partition, p.batch.nextOffset()) {
 			part := p.request
 			part.FetchOffset = p.topic.Shown(part.Partition, int64(p.batch.nextOffset()))
 			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{

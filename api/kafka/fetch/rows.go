@@ -23,6 +23,9 @@ func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
 		f.fail(p, err)
 		return
 	}
+	if p.succession != nil {
+		end = min(end, p.succession.end)
+	}
 	p.stable, p.seen, p.span = end, max(p.seen, end), matview.Span{}
 	for !p.full && p.code == errcode.None && b.next < p.stable {
 		if f.bytes > 0 && f.room(p) <= 0 || b.sealed() && b.size() >= max(rowsPerFetch, int(f.q.MinBytes)) {
@@ -70,12 +73,15 @@ func (f *fetcher) addRows(p *fetchPartition, b *rowBatches) (bool, error) {
 }
 
 // newest returns the topic of p as it is now, and prepares the encoder for it. It returns nil if the
-// table is gone.
+// table is gone or has been replaced.
 func (f *fetcher) newest(p *fetchPartition) (*topic.Topic, error) {
 	t := f.s.o.Topics.Current().ByID(p.topic.ID)
-	if t == nil {
+	if t == nil || t.Table.ID != p.requested().Table.ID {
 		p.code = errcode.UnknownTopicOrPartition
 		return nil, nil //nolint:nilnil // the code tells the client
+	}
+	if p.succession != nil {
+		t = p.topic
 	}
 	if err := f.s.useSchemas(&f.encoder, t); err != nil {
 		return nil, err
@@ -174,7 +180,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 		detail = archive.BothRows
 	}
 	end := min(f.s.o.Log.Start(at), p.stable)
-	files, err := f.s.o.Archive.Table(at.Table)
+	files, err := f.s.o.Archive.StoredTable(at.Table)
 	if err != nil {
 		return false, err
 	}

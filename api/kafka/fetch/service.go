@@ -41,6 +41,7 @@ type Materializer interface {
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
 	Readiness() *readiness.Tracker
+	End(p log.Partition) (log.Offset, error)
 	StableEnd(p log.Partition) (log.Offset, error)
 	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error
 }

@@ -14,7 +14,7 @@ import (
 // RowShape encodes the rows of one version of a table as JSON. It is immutable.
 type RowShape struct {
 	table   *catalog.Table
-	schema  *row.Schema
+	schema  *row.Schema // of the keys
 	group   log.GroupID // that the table lives in
 	source  []byte      // the JSON of the table's name
 	objects *row.Objects
@@ -75,7 +75,7 @@ func (s *RowShape) AppendEnvelope(dst []byte, c *row.Change) ([]byte, error) {
 	dst = append(append(dst, `,"op":"`...), opLetter(c.Op))
 	dst = append(append(dst, `","source":{"table":`...), s.source...)
 	dst = strconv.AppendUint(append(dst, `,"partition":`...), uint64(c.Partition.ID), 10)
-	dst = strconv.AppendUint(append(dst, `,"offset":`...), uint64(c.Offset), 10)
+	dst = strconv.AppendInt(append(dst, `,"offset":`...), s.table.BaseOffset(c.Partition.ID)+int64(c.Offset), 10)
 	if c.Index == 0 { // data files do not record it
 		dst = append(dst, `,"position":null`...)
 	} else {

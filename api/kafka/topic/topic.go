@@ -69,6 +69,18 @@ func (t *Topic) Stored(partition int32, offset int64) int64 {
 	return min(offset, max(0, offset-t.Shown(partition, 0)))
 }
 
+// Earlier returns t as the topic of its table's predecessor, or nil if that is not kept. Its records have
+// the former key and the current columns.
+func (t *Topic) Earlier(c *catalog.Catalog) *Topic {
+	old := *t
+	if old.Table = c.Earlier(t.Table); old.Table == nil {
+		return nil
+	}
+	old.Rows = newRowShape(old.Table, t.Rows.group)
+	old.Rows.schema = c.DroppedTable(old.Table.ID).Schema()
+	return &old
+}
+
 // NameOf is the name under which the rows of a table are listed.
 func NameOf(m *catalog.Table) string {
 	if m.Topic != nil {
