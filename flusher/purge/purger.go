@@ -78,6 +78,9 @@ func (pg *Purger) Start(ctx context.Context, q manifest.PurgeRequest) (report ma
 		return report, err
 	}
 	r, warnings, err := pg.selectRows(ctx, q)
+	if err == nil {
+		err = pg.checkPredecessors(ctx, q)
+	}
 	if err != nil {
 		return report, err
 	}
@@ -255,6 +258,9 @@ func (p *purge) resume(ctx context.Context, id string) (err error) {
 		return p.end(ctx, job.Failed, "a restore or recovery has lost a part of the purge; run the statement again")
 	}
 	for i := first; i < len(steps); i++ {
+		if p.wasCopied() {
+			return p.end(ctx, job.Failed, "the primary key of the table has changed meanwhile; run the statement again")
+		}
 		if i > first || p.status.State == job.Created || p.status.Node != p.node.ID {
 			p.step, p.status.Progress = steps[i].name, float64(i)/float64(len(steps))
 			if err := p.save(ctx); err != nil {

@@ -195,7 +195,7 @@ func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, gap
 	return err
 }
 
-// hasEarlierViews reports whether a view or queue has read a predecessor of t, which is erased unsearched.
+// hasEarlierViews reports whether a view or queue has read a predecessor of t, which is erased as a whole.
 func hasEarlierViews(c *catalog.Catalog, t *catalog.Table) bool {
 	last := t.Predecessor()
 	return last.Copied != nil && slices.ContainsFunc(c.DerivedFrom(t), func(d *catalog.Table) bool { return d.Created <= last.Until })

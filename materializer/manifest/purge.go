@@ -2,8 +2,11 @@ package manifest
 
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // PurgeRequest asks for a job that erases versions of the rows of a table.
@@ -33,4 +36,15 @@ type PurgeReport struct {
 	// The caller of the statement may lack the right to see these derived tables.
 	Truncated []*catalog.Table // would lose all of their history
 	Keyless   []*catalog.Table // are traced without the table's key
+}
+
+// IsPurging reports whether a table has an unfinished purge.
+func IsPurging(v *materializer.View, id log.TableID) (bool, error) {
+	const tableColumn = 1
+	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemPurges), 0, storage.Range{}) {
+		if err != nil || r.Row.Column(tableColumn).Int() == int64(id) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -89,7 +90,21 @@ func (r *Change) checkDependents(c *catalog.Catalog) error {
 			return err
 		}
 	}
-	return nil
+	return r.checkNoPurge()
+}
+
+// checkNoPurge returns an Obstacle while the copy could get rows that are being erased. A purge that
+// starts later fails if the table is replaced.
+func (r *Change) checkNoPurge() error {
+	v, err := r.Materializer.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	if running, err := manifest.IsPurging(v, r.Old.ID); !running {
+		return err
+	}
+	return Obstacle("a purge of it is running")
 }
 
 // checkReaders looks for the clients that have a position in the log of t.

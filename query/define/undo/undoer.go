@@ -23,8 +23,8 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
@@ -95,16 +95,10 @@ func (s *Undoer) lock(ctx context.Context, name parse.TableName) (*catalog.Table
 
 // checkNoPurge fails while a purge of t is unfinished, because a restore could revive what it erases.
 func checkNoPurge(v *materializer.View, t *catalog.Table) error {
-	const tableColumn = 1
-	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemPurges), 0, storage.Range{}) {
-		if err != nil {
-			return err
-		}
-		if r.Row.Column(tableColumn).Int() == int64(t.ID) {
-			return problem.New(problem.DependentObjects, "a purge of %s is running", t.QualifiedName()).WithHint("system.jobs shows its progress")
-		}
+	if running, err := manifest.IsPurging(v, t.ID); !running {
+		return err
 	}
-	return nil
+	return problem.New(problem.DependentObjects, "a purge of %s is running", t.QualifiedName()).WithHint("system.jobs shows its progress")
 }
 
 // readBytes is how much of the history is read at a time.
