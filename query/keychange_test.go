@@ -90,10 +90,27 @@ func TestKeyChangeKeepsHistoryAndReaders(t *testing.T) {
 		}
 		k.same("SELECT _op, id, v, note FROM CHANGES(t) ORDER BY ALL")
 		k.same("SELECT _op, id, v FROM CHANGES(t, since => $1) ORDER BY ALL", moments[2]...)
+		k.same("SELECT count(DISTINCT _offset * 1000 + _partition) FROM CHANGES(t)")
 		k.same("SELECT id, v FROM q ORDER BY ALL")
 		k.same("SELECT * FROM m ORDER BY ALL")
 		k.same("SELECT * FROM m AS OF POSITION $1 ORDER BY ALL", moments[3]...)
 	}, "small", "large", "groups")
+}
+
+func TestKeyChangeEndsTheHistoryOfARestartedView(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec(`CREATE TABLE t (id INT, v INT); ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO t VALUES (1, 2);
+		CREATE MATERIALIZED VIEW m AS SELECT v, max(id) AS top FROM t GROUP BY v`)
+	past := func() string { return fmt.Sprintf("SELECT * FROM m AS OF POSITION '%s'", s.log.Position()) }
+	before := past()
+	s.exec("ALTER TABLE t DROP CONSTRAINT t_pkey")
+	if _, err := s.run(before); !problem.Is(err, problem.Trimmed) {
+		t.Errorf("the lost history gives %v", err)
+	}
+	if want, got := s.exec("SELECT * FROM m").lines(), s.exec(past()).lines(); got != want {
+		t.Errorf("the new history has %q, want %q", got, want)
+	}
 }
 
 func TestKeyChangeKeepsDeferredChecks(t *testing.T) {

@@ -19,6 +19,9 @@ type Predecessor struct {
 	// Copied has the number of insertions with which each partition of the copy begins. It is nil if
 	// there is no earlier history, so that these count as changes.
 	Copied []log.Offset `json:"copied,omitempty"`
+	// Index is a log entry at which the predecessor of a materialized view still existed, or 0. The view has
+	// no history up to it.
+	Index log.Index `json:"index,omitempty"`
 }
 
 // Predecessor returns the last of t.Predecessors, or the zero value.

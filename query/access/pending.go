@@ -87,6 +87,24 @@ func (p *Pending) Count(t *catalog.Table) (n int) {
 	return n
 }
 
+// CountByPartition returns the number of offsets that the changes will use in each partition of t.
+func (p *Pending) CountByPartition(t *catalog.Table) ([]log.Offset, error) {
+	counts := make([]log.Offset, t.Partitions)
+	if p.Spilled() {
+		for i := range counts {
+			counts[i] = log.Offset(p.disk.Mark().CountIn(log.Partition{Table: t.ID, ID: log.PartitionID(i)}))
+		}
+		return counts, nil
+	}
+	err := p.Settle()
+	for _, c := range p.preview.Changes() {
+		if c.Partition.Table == t.ID {
+			counts[c.Partition.ID]++
+		}
+	}
+	return counts, err
+}
+
 // Effects is like Count, but omits the settled mutations that have changed nothing.
 func (p *Pending) Effects(t *catalog.Table) int {
 	if p.Spilled() {

@@ -24,6 +24,10 @@ func (p *past) earlier() *past {
 // lostPredecessor returns the end of a history that is no longer kept, and whether the moment precedes it.
 func (p *past) lostPredecessor() (until int64, precedes bool) {
 	last := p.Table.Predecessor()
+	if last.Index != 0 {
+		group := p.view.Catalog().GroupOf(log.Partition{Table: p.Table.ID})
+		return last.Until, p.ByTime && p.Time < last.Until || !p.ByTime && p.Position.Part(group).Index <= last.Index
+	}
 	if last.Copied == nil || p.view.Catalog().DroppedTable(last.Table) != nil {
 		return 0, false
 	}

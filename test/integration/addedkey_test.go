@@ -96,6 +96,38 @@ func TestOffsetsContinueAfterAChangeOfKey(t *testing.T) {
 	expect(`5{"id":6}`, `6{"id":7}`)
 }
 
+func TestConsumerGetsTheChangesBeforeAChangeOfKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v INT, secret INT) WITH (partitions = 1); ALTER TABLE d ADD PRIMARY KEY (id);
+		INSERT INTO d VALUES (1, 7, 0), (2, 8, 0), (3, 9, 0); DELETE FROM d WHERE id = 1;
+		BEGIN; DELETE FROM d WHERE id = 2; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v); COMMIT; ALTER TABLE d DROP secret`)
+	read := func(topic string, from int64) (got string) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from).WithEpoch(0)}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		for ctx := fixture.Within(t, fixture.Patience); !strings.Contains(got, ":9=") && ctx.Err() == nil; {
+			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got += fmt.Sprintf("%d:%s=%s ", r.Offset, r.Key, r.Value) })
+		}
+		return got
+	}
+	s.want(read("d", 2), `2:3={"id":3,"v":9} 3:1= 4:2= 6:9={"id":3,"v":9}`)
+	s.want(read("d.changes", 6), `"offset":6`)
+}
+
+func TestPurgeAcrossAChangeOfKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1, 7), (2, 8), (3, 7); FLUSH TABLE d;
+		UPDATE d SET v = id; DELETE FROM d WHERE id = 3; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v)`)
+	s.want(s.statement("PURGE FROM d WHERE v = 7"), "had stopped matching")
+	s.statement("PURGE FROM d WHERE v = 7 OR id = 1; ALTER TABLE d DROP CONSTRAINT d_pkey") // refused while the job runs
+	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
+	s.want(s.statement("SELECT 'ids ' || sum(id) FROM CHANGES(d)"), "ids 2")
+}
+
 func TestRowAPIAcceptsTheFormerKey(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))

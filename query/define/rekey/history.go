@@ -1,6 +1,8 @@
 package rekey
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
@@ -26,6 +28,12 @@ func (r *Change) succeed(s *ddl.Substitution, now int64) error {
 	needed := inherited || !r.Old.IsNew() && r.Transaction() != nil && len(s.Continued) > 0 // for the writes of the transaction
 	if needed || sum(ends) > 0 && !identity.IsTemporary(r.Old.Namespace) {
 		p.Copied, s.KeepsOld = r.copied, needed || !r.Lossless || sum(ends) <= maxKeptLoad
+	}
+	if s.KeepsOld && r.pending != nil {
+		p.Ends = slices.Clone(r.pending)
+		for i, end := range ends {
+			p.Ends[i] += end
+		}
 	}
 	ddl.Succeed(r.Old, s.Next, p)
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -120,6 +121,10 @@ func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Tabl
 	for i := range ends {
 		ends[i] += viewOffsetGap
 	}
-	ddl.Succeed(view, def, catalog.Predecessor{Until: r.Now, Ends: ends})
+	p := catalog.Predecessor{Until: clock.Micros(r.Clock), Ends: ends, Index: view.Predecessor().Index}
+	if !view.IsNew() {
+		p.Index = r.Log.Position().Part(c.GroupOf(log.Partition{Table: view.ID})).Index
+	}
+	ddl.Succeed(view, def, p)
 	return def, err
 }

@@ -46,9 +46,10 @@ type Change struct {
 	// Whole tells that the statement has no other effect, so the change is audited and idempotent.
 	Whole bool
 
-	hidden *catalog.Table
-	copied []log.Offset // rows in each of its partitions
-	ends   []log.Offset // of Old when it was locked; nil in a transaction
+	hidden  *catalog.Table
+	copied  []log.Offset // rows in each of its partitions
+	ends    []log.Offset // of Old when it was locked; nil in a transaction
+	pending []log.Offset // changes of the transaction in each partition of Old
 }
 
 // Plan returns the catalog that the change would make of c, or an Obstacle.
@@ -111,6 +112,9 @@ func (r *Change) runIn(ctx context.Context, c *catalog.Catalog, x *write.Interac
 	err := r.step(ctx, r.create)
 	if err == nil {
 		err = r.copyIn(ctx, x)
+	}
+	if err == nil {
+		r.pending, err = x.Changes().CountByPartition(r.Old)
 	}
 	if err == nil {
 		_, err = r.finish(ctx)
