@@ -8,12 +8,15 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/log"
 )
 
 // spillAt makes the writes of more than some rows large ones.
@@ -169,6 +172,38 @@ func TestLargeStatementShowsProgressAndCanBeKilled(t *testing.T) {
 		if got := <-done + other("ROLLBACK; SELECT count(*) FROM t"); got != "killed0\n" || s.budget.Used() != 0 {
 			t.Errorf("%s: got %q, and %s are in use", phase, got, s.budget.Used())
 		}
+	}
+}
+
+// watchedLog calls a function before each proposal.
+type watchedLog struct {
+	*log.Log
+	before atomic.Pointer[func()]
+}
+
+func (w *watchedLog) ProposeTo(ctx context.Context, g log.GroupID, batch []byte, options log.ProposeOptions) (log.Receipt, error) {
+	if f := w.before.Load(); f != nil {
+		(*f)()
+	}
+	return w.Log.ProposeTo(ctx, g, batch, options)
+}
+
+func TestBuildOfAKeyShowsProgress(t *testing.T) {
+	t.Parallel()
+	s := openAt(t, 1, nil, feature.Latest)
+	w := &watchedLog{Log: s.log}
+	s.must(s.Close())
+	s.writer = s.state.Writer(w)
+	s.openEngine()
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY, p INT); INSERT INTO t SELECT range, 0 FROM range(2001)")
+	var seen sync.Map
+	w.before.Store(new(func() {
+		seen.Store(s.exec(`SELECT phase, "rows" FROM system.running_statements WHERE phase IS NOT NULL`).lines(), true)
+	}))
+	s.exec("ALTER TABLE t ADD FOREIGN KEY (p) REFERENCES t")
+	w.before.Store(nil)
+	if _, ok := seen.Load("checking | 2000\n"); !ok {
+		t.Error("the first 2000 rows were not reported")
 	}
 }
 

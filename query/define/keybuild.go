@@ -132,13 +132,16 @@ func (p *proofs) guardKeys(t *catalog.Table, a *ddl.Alteration) error {
 // buildKeys adds the rows of t to one key after another, because a key may reference an earlier one.
 func (p *proofs) buildKeys(ctx context.Context, t *catalog.Table) error {
 	for _, k := range p.keys {
+		var rows int64
 		for from := new(indexing.Range); from != nil; {
+			p.Progress.Report("checking", rows)
 			ranges, rest, err := p.nextRanges(t, *from)
 			if err != nil {
 				return err
 			}
 			b := &mutation.Batch{Caller: p.Caller.Name}
 			for _, r := range ranges {
+				rows += int64(r.Rows)
 				b.Mutations = append(b.Mutations, constraint.Build{Key: k.ID, Partition: r.Partition, From: r.From, To: r.To, Validate: !k.Unproven}.Mutation())
 			}
 			if _, err := p.Writer.Write(ctx, b); err != nil {
