@@ -19,6 +19,7 @@ type predecessor struct {
 	decoder   row.Decoder
 	place     int
 	converted bool
+	cast      bool  // it or one of its successors was converted
 	until     int64 // when its successor was added, in microseconds
 }
 
@@ -36,6 +37,7 @@ func lineages(v *materializer.View, t *catalog.Table) ([][]predecessor, error) {
 			if p.until, err = v.SchemaTime(t, t.Versions[first].Version); err != nil {
 				return nil, err
 			}
+			p.cast = p.converted || len(all[i]) > 0 && all[i][len(all[i])-1].cast
 			all[i], c = append(all[i], p), p.table.Schema().Columns[p.place]
 		}
 	}
@@ -105,7 +107,11 @@ func (s *Undoer) inherit(ctx context.Context, t *catalog.Table, column row.Colum
 	if err != nil {
 		return err
 	}
-	s.warnf("column %q of %s was converted or replaced after the deletion; its former values were cast, without any USING", column.Name, t.QualifiedName())
+	if p.cast {
+		s.warnf("column %q of %s was converted after the deletion; its former values were cast, without any USING", column.Name, t.QualifiedName())
+	} else {
+		s.warnf("column %q of %s was added again after the deletion, and got its former values", column.Name, t.QualifiedName())
+	}
 	v, err := inZone(r.Column(p.place), column.Type.Kind, s.zone())
 	if err == nil && (!v.IsNull() || !column.NotNull) {
 		*value, err = drafting.AssignColumn(column, v)
