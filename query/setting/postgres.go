@@ -48,6 +48,7 @@ var postgresDefinitions = slices.Concat([]definition{
 	fixed("default_tablespace", ""),
 	fixed("idle_session_timeout", "0").ofKind("integer"),
 	fixed("password_encryption", "scram-sha-256").ofKind("enum"),
+	fixed("transaction_timeout", "0").ofKind("integer"), // pg_dump sets it from version 17 on
 
 	constant("block_size", "8192").ofKind("integer"),
 	constant("in_hot_standby", "off").ofKind("bool"),

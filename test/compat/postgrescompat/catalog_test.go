@@ -69,7 +69,7 @@ func TestDumpPutsAKeyBeforeTheViewThatNeedsIt(t *testing.T) {
 	if _, after, _ := strings.Cut(dump, "PRIMARY KEY"); !strings.Contains(after, "VIEW public.needs") || strings.Contains(after, "public.free") {
 		t.Error(dump)
 	}
-	restored.psql(dump)
+	restored.psql("SET transaction_timeout = 0;\n" + dump) // as newer versions of pg_dump begin
 	restored.equal(restored.psql("TABLE needs"), "1|a|1")
 }
 
