@@ -13,7 +13,7 @@ import (
 func pgAttribute(s *snapshot, r *rows) {
 	for _, c := range s.classes {
 		next := int16(1)
-		for _, a := range s.columnsOf(c) {
+		for _, a := range s.dumpedColumns(c) {
 			for ; next < a.Number; next++ {
 				r.add("attrelid", c.oid, "attname", fmt.Sprintf("........pg.dropped.%d........", next), "attnum", next, "attlen", -1,
 					"atttypmod", -1, "attalign", "i", "attstorage", "p", "attisdropped", true, "attislocal", true)

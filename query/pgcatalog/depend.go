@@ -1,6 +1,11 @@
 package pgcatalog
 
-import "slices"
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
 
 // address identifies an object or a column in pg_depend.
 type address struct {
@@ -70,12 +75,33 @@ func (s *snapshot) classDependencies(r *rows, c *class) {
 	}
 }
 
+// Grouping describes a view whose GROUP BY relies on primary keys. A dump first creates a placeholder for
+// it, and PostgreSQL replaces that only by a query with exactly the same types.
+type Grouping struct {
+	Keys  []catalog.ViewUse // the tables of those keys
+	Types []pgvalue.Type    // of the columns in PostgreSQL
+}
+
+// dumpedColumns is columnsOf with the types of a Grouping.
+func (s *snapshot) dumpedColumns(c *class) []Column {
+	all := s.columnsOf(c)
+	if c.query == nil || c.table != nil || !s.owns(c.object) {
+		return all
+	}
+	if types := s.Grouping(c.query.Query).Types; len(types) == len(all) {
+		for i := range all {
+			all[i].Type = types[i]
+		}
+	}
+	return all
+}
+
 // neededKeys returns the primary keys that a dump must create before the query of c.
 func (s *snapshot) neededKeys(c *class) (all []*constraint) {
 	if !s.owns(c.object) {
 		return nil
 	}
-	for _, u := range s.GroupedKeys(c.query.Query) {
+	for _, u := range s.Grouping(c.query.Query).Keys {
 		table := s.classIn(u.Namespace, u.Name)
 		for _, k := range s.constraints {
 			if k.of == table && k.kind == "p" && !slices.Contains(all, k) {

@@ -30,8 +30,8 @@ type Server struct {
 	Standalone func(*catalog.StoredView) (string, error)
 	// Restate returns a definition in PostgreSQL's dialect.
 	Restate func(Definition) string
-	// GroupedKeys returns the tables whose primary keys the GROUP BY of a stored query needs.
-	GroupedKeys func(query string) []catalog.ViewUse
+	// Grouping analyzes the GROUP BY of a stored query.
+	Grouping func(query string) Grouping
 	// Activity may be nil.
 	Activity *activity.Tracker
 }

@@ -23,7 +23,7 @@ func (p *processor) host(ctx context.Context) duck.Host {
 			query, _, err := p.driver.Reads.Restate(ctx, o.Catalog.Catalog, stored)
 			return query, err
 		},
-		GroupedKeys: func(query string) []catalog.ViewUse { return pgsql.GroupedKeys(query, o) },
-		Restate:     func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
+		Grouping: func(query string) pgcatalog.Grouping { return pgsql.Grouping(query, o) },
+		Restate:  func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
 	})
 }

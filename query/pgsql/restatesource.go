@@ -9,8 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgcatalog"
 )
 
 // The translation of a view has its source in a comment, which Restate takes as its first guess.
@@ -100,18 +101,28 @@ func (r *restater) recordedQuery() string {
 	return r.printQuery(tree, sql)
 }
 
-// GroupedKeys returns the tables whose primary keys let a stored query omit columns from GROUP BY.
-func GroupedKeys(stored string, o Options) (tables []catalog.ViewUse) {
+// Grouping describes a stored query that omits columns from GROUP BY. It is empty for any other.
+func Grouping(stored string, o Options) (g pgcatalog.Grouping) {
 	_, quoted := cutSource(stored)
 	if source, err := strconv.Unquote(quoted); err == nil && strings.Contains(source, "GROUP BY") {
 		succeeds(func() {
 			r := &restater{Options: o}
 			tree := r.begin(source)
-			r.a.stored(tree, nil)
-			tables = r.a.groupedKeys
+			q := r.a.stored(tree, nil)
+			if g.Keys = r.a.groupedKeys; len(g.Keys) > 0 {
+				g.Types = each(q.targets, target.declaredType)
+			}
 		})
 	}
-	return tables
+	return g
+}
+
+// declaredType returns the type of t without a modifier, unless it is a table's column or a cast.
+func (t target) declaredType() pgvalue.Type {
+	if t.Type.Modifier() < 0 || t.column != nil && t.column.Table != 0 || len(t.tree.GetTypeCast().GetTypeName().GetTypmods()) > 0 {
+		return t.Type
+	}
+	return pgvalue.Builtin(t.Type.OID)
 }
 
 // verbatimFunction quotes SQL in Kalam's dialect. It is the operand of a cast, or the whole query of a view.

@@ -100,7 +100,7 @@ type analyzer struct {
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
 
-	groupedKeys []catalog.ViewUse // see GroupedKeys
+	groupedKeys []catalog.ViewUse // see Grouping
 
 	materializes bool // the statement creates a materialized view
 	readsPadded  bool // a relation has a char(n) column that may hold trailing spaces

@@ -70,6 +70,18 @@ func TestMoveFromPostgreSQL(t *testing.T) {
 	}
 }
 
+func TestDumpOfAViewThatGroupsByAKey(t *testing.T) {
+	t.Parallel()
+	s, returned := startKalam(t), startPostgres(t)
+	s.psql(`CREATE TABLE t (id int PRIMARY KEY, name varchar(9), price numeric(8,2)); INSERT INTO t VALUES (1, 'a', 1.25);
+		CREATE VIEW v AS SELECT id, name, price, sum(price), count(*), max(name), avg(price)::numeric(6,1) FROM t GROUP BY id`)
+	returned.runWithSource(s, `pg_dump -O -x "$SOURCE" | psql -Xq -v ON_ERROR_STOP=1 "$TARGET"`)
+	s.equal(returned.psql("TABLE v"), s.psql("TABLE v"))
+	again := startKalam(t)
+	again.psql(s.run("pg_dump", "-O"))
+	s.equal(again.psql("TABLE v"), s.psql("TABLE v"))
+}
+
 func TestLargeRewrites(t *testing.T) {
 	t.Parallel()
 	original, s := startPostgres(t), startKalamWith(t, smallSpill)
