@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/fetched"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -102,6 +103,7 @@ type Cluster struct {
 	locks  atomic.Pointer[lock.Manager]
 
 	sequences atomic.Pointer[sequence.Service]
+	fetched   atomic.Pointer[fetched.Tracker]
 	jobs      atomic.Pointer[Jobs] // nil until the flusher runs
 	stop      context.CancelFunc
 	owned     sync.WaitGroup

@@ -91,9 +91,29 @@ func TestKeyChangeKeepsHistoryAndReaders(t *testing.T) {
 		k.same("SELECT _op, id, v, note FROM CHANGES(t) ORDER BY ALL")
 		k.same("SELECT _op, id, v FROM CHANGES(t, since => $1) ORDER BY ALL", moments[2]...)
 		k.same("SELECT count(DISTINCT _offset * 1000 + _partition) FROM CHANGES(t)")
+		k.same("SELECT id, string_agg(_op || v, ' ' ORDER BY _offset) FROM CHANGES(t) WHERE id < 7 GROUP BY id ORDER BY id")
+		k.same("SELECT _op, id, v FROM CHANGES(t, until => $1) ORDER BY ALL", moments[0]...)
 		k.same("SELECT id, v FROM q ORDER BY ALL")
 		k.same("SELECT * FROM m ORDER BY ALL")
 		k.same("SELECT * FROM m AS OF POSITION $1 ORDER BY ALL", moments[3]...)
+	}, "small", "large", "groups")
+}
+
+func TestAddedKeyRenumbersALoad(t *testing.T) {
+	t.Parallel()
+	eachKeyMode(t, func(k *keyTwins, mode string) {
+		add := "INSERT INTO t SELECT i, i + 100 FROM range(30, 40) r(i); ALTER TABLE t ADD PRIMARY KEY (id)@"
+		if mode != "groups" {
+			add = "BEGIN;" + add + "; COMMIT"
+		}
+		k.exec("CREATE TABLE t (id INT, v INT); INSERT INTO t SELECT i, i + 100 FROM range(30) r(i)")
+		k.exec(add + "; UPDATE t SET v = -v WHERE id % 2 = 0")
+		k.same("SELECT t.id, c.id, c.v FROM t JOIN CHANGES(t) c ON c._partition = t._partition AND c._offset = t._offset ORDER BY ALL")
+		k.exec(strings.Repeat("UPDATE t SET v = v + 1000 WHERE id = 1;", 20) + "UPDATE t SET v = v * 2")
+		k.exec("ALTER TABLE t DROP CONSTRAINT t_pkey; UPDATE t SET v = v * 2")
+		k.same("SELECT id, string_agg(v::TEXT, ' ' ORDER BY _offset) FROM CHANGES(t) GROUP BY id ORDER BY id")
+		k.exec("ALTER TABLE t DROP id")
+		k.same("SELECT _op, v FROM CHANGES(t) ORDER BY ALL")
 	}, "small", "large", "groups")
 }
 

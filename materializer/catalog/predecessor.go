@@ -16,12 +16,23 @@ type Predecessor struct {
 
 	// Ends has the number of Kafka offsets that each partition has used.
 	Ends []log.Offset `json:"ends,omitempty"`
+	// Renumbered tells that no consumer had read its offsets, so the copy uses them again and Ends is nil.
+	// If such a table is kept, it has exactly one insertion for each copied row.
+	Renumbered bool `json:"renumbered,omitempty"`
 	// Copied has the number of insertions with which each partition of the copy begins. It is nil if
 	// there is no earlier history, so that these count as changes.
 	Copied []log.Offset `json:"copied,omitempty"`
 	// Index is a log entry at which the predecessor of a materialized view still existed, or 0. The view has
 	// no history up to it.
 	Index log.Index `json:"index,omitempty"`
+}
+
+// End returns the element of p.Ends for a partition, or 0.
+func (p Predecessor) End(id log.PartitionID) log.Offset {
+	if int(id) < len(p.Ends) {
+		return p.Ends[id]
+	}
+	return 0
 }
 
 // Predecessor returns the last of t.Predecessors, or the zero value.
@@ -32,12 +43,13 @@ func (t *Table) Predecessor() (p Predecessor) {
 	return p
 }
 
-// FirstID returns the ID with which t was created.
-func (t *Table) FirstID() log.TableID {
-	if len(t.Predecessors) > 0 {
-		return t.Predecessors[0].Table
+// TopicOrigin returns the ID that t had when its Kafka offsets began.
+func (t *Table) TopicOrigin() log.TableID {
+	id := t.ID
+	for i := len(t.Predecessors) - 1; i >= 0 && !t.Predecessors[i].Renumbered; i-- {
+		id = t.Predecessors[i].Table
 	}
-	return t.ID
+	return id
 }
 
 // HasHadID reports whether id is that of t or of one of its predecessors.
@@ -45,11 +57,12 @@ func (t *Table) HasHadID(id log.TableID) bool {
 	return t.ID == id || slices.ContainsFunc(t.Predecessors, func(p Predecessor) bool { return p.Table == id })
 }
 
-// BaseOffset returns what Kafka and CHANGES add to the offsets of a partition, so that they never go back.
-func (t *Table) BaseOffset(id log.PartitionID) (base int64) {
+// BaseOffset returns what Kafka and CHANGES add to the offsets of t, so that they never go back. It is
+// the same for all partitions, because the copy moves rows between them.
+func (t *Table) BaseOffset() (base int64) {
 	for _, p := range t.Predecessors {
-		if int(id) < len(p.Ends) {
-			base += int64(p.Ends[id])
+		if len(p.Ends) > 0 {
+			base += int64(slices.Max(p.Ends))
 		}
 	}
 	return base

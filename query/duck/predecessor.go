@@ -1,11 +1,14 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // This file continues the history of a table in its predecessors; see catalog.Predecessor.
@@ -16,7 +19,12 @@ func (p *past) earlier() *past {
 	if t == nil {
 		return nil
 	}
-	e := &past{Past: &Past{Table: t, Moment: p.Moment, Changes: p.Changes}, name: p.name + "_", step: &step{Mirrors: p.Mirrors, conn: p.conn, view: p.view}}
+	return p.of(t, "_")
+}
+
+// of returns the same read of another table. suffix makes the name of its temporary table unique.
+func (p *past) of(t *catalog.Table, suffix string) *past {
+	e := &past{Past: &Past{Table: t, Moment: p.Moment, Changes: p.Changes}, name: p.name + suffix, step: &step{Mirrors: p.Mirrors, conn: p.conn, view: p.view}}
 	e.next.table = t
 	return e
 }
@@ -53,25 +61,51 @@ func (p *past) allChanges(ctx context.Context, s *Snapshot) (string, error) {
 	if err != nil || p.Table.Predecessors == nil {
 		return sql, err
 	}
-	sql = "SELECT * REPLACE (_offset + " + p.byPartition(p.Table.BaseOffset) + " AS _offset) FROM (" + sql + ") c"
+	sql = "SELECT * REPLACE (_offset + " + strconv.FormatInt(p.Table.BaseOffset(), 10) + " AS _offset) FROM (" + sql + ") c"
 	earlier := p.earlier()
 	if earlier == nil {
 		return sql, nil
 	}
 	before, err := earlier.allChanges(ctx, s)
+	if err == nil && p.Table.Predecessor().Renumbered {
+		before, err = p.renumbered(ctx, s, before)
+	}
 	return before + " UNION ALL " + sql + p.uncopied(), err
+}
+
+// renumbered gives each insertion that a query selects from the predecessor the partition and offset of
+// its copy. They are matched by the key of the copy, whose columns a later successor may have dropped.
+func (p *past) renumbered(ctx context.Context, s *Snapshot, insertions string) (string, error) {
+	if n, err := p.conn.Text(ctx, "SELECT count(*)::TEXT FROM (SELECT 1 FROM ("+insertions+") LIMIT 1)"); err != nil || n == "0" {
+		return insertions, err
+	}
+	t := p.view.Catalog().StoredTable(p.Table.ID)
+	if t == nil {
+		return "", ErrCatalogChanged
+	}
+	loaded, copied := p.of(p.view.Catalog().Earlier(t), "loaded"), p.of(t, "copied")
+	copied.ends = map[log.PartitionID]log.Offset{}
+	for id, end := range t.Predecessor().Copied {
+		copied.ends[log.PartitionID(id)] = end
+	}
+	copied.until = copied.untilPosition()
+	if err := cmp.Or(loaded.endAtPresent(), loaded.load(ctx, s), copied.load(ctx, s)); err != nil {
+		return "", err
+	}
+	var key []string
+	for _, i := range t.Schema().Key {
+		key = append(key, t.Schema().Columns[i].Name)
+	}
+	return "SELECT i.* REPLACE (c._partition AS _partition, c._offset AS _offset) FROM (" + loaded.changes(FullColumns(t)) +
+		") l JOIN (" + copied.changes(FullColumns(t)) + ") c USING (" + sqlquote.Idents(key) + ") JOIN (" + insertions +
+		") i ON i._partition = l._partition AND i._offset = l._offset", nil
 }
 
 // uncopied returns the SQL clause that omits the insertions of the copy from the changes c.
 func (p *past) uncopied() string {
-	return " WHERE c._offset >= " + p.byPartition(func(id log.PartitionID) int64 { return int64(p.Table.Predecessor().Copied[id]) })
-}
-
-// byPartition returns an SQL expression for the result of f in the partition of a row.
-func (p *past) byPartition(f func(log.PartitionID) int64) string {
-	values := make([]string, p.Table.Partitions)
-	for i := range values {
-		values[i] = strconv.FormatInt(f(log.PartitionID(i)), 10)
+	ends := make([]string, p.Table.Partitions)
+	for i, end := range p.Table.Predecessor().Copied {
+		ends[i] = strconv.FormatUint(uint64(end), 10)
 	}
-	return "[" + strings.Join(values, ", ") + "][_partition + 1]"
+	return " WHERE c._offset >= [" + strings.Join(ends, ", ") + "][_partition + 1]"
 }

@@ -48,7 +48,7 @@ func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topic
 		if err != nil {
 			return nil, err
 		}
-		shown := t.Shown(number, int64(end))
+		shown := t.Shown(int64(end))
 		if values[offset].Int() <= shown {
 			continue
 		}

@@ -49,6 +49,7 @@ type fetchPartition struct {
 	replaced bool // see failReplaced
 
 	succession *succession // nil unless topic is that of a predecessor
+	beforeCopy bool        // the client asks for an offset that a change of the primary key has skipped
 }
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
@@ -106,7 +107,8 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 		return p
 	}
 	at := t.Partition(r.Partition)
-	r.FetchOffset = t.Stored(r.Partition, r.FetchOffset)
+	p.beforeCopy = r.FetchOffset < t.Shown(0)
+	r.FetchOffset = t.Stored(r.FetchOffset)
 	f.ahead = f.ahead || r.FetchOffset > int64(f.s.o.Log.End(at))
 	p.start = f.s.o.Offsets.Start(t, at)
 	if r.FetchOffset < 0 || log.Offset(r.FetchOffset) < p.start || log.Offset(r.FetchOffset) > f.s.o.Log.End(at) {
@@ -116,7 +118,8 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 	if t.HoldsBatches() {
 		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
 	} else {
-		p.batch = newRowBatches(log.Offset(r.FetchOffset), t.Shown(r.Partition, 0), &f.s.shared)
+		f.s.o.Materializer.Fetched().Note(t.Table)
+		p.batch = newRowBatches(log.Offset(r.FetchOffset), t.Shown(0), &f.s.shared)
 	}
 	return p
 }
@@ -313,7 +316,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	if p.topic.HoldsBatches() {
 		r.LastStableOffset = int64(max(p.stable, p.start))
 	}
-	base := p.topic.Shown(r.Partition, 0)
+	base := p.topic.Shown(0)
 	r.HighWatermark, r.LastStableOffset, r.LogStartOffset = base+r.HighWatermark, base+r.LastStableOffset, base+r.LogStartOffset
 	if p.succession != nil {
 		r.HighWatermark, r.LastStableOffset = p.succession.watermark, p.succession.watermark

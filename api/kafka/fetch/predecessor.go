@@ -20,27 +20,35 @@ type succession struct {
 // and reports whether there is one. A consumer at offset 0 has read nothing, so it needs only the copy.
 func (f *fetcher) openPredecessor(p *fetchPartition) bool {
 	t, number, shown := p.topic, p.request.Partition, p.request.FetchOffset
-	if shown <= 0 || shown >= t.Shown(number, 0) || t.Format != "" { // the subject of the keys describes only the new key
+	if shown <= 0 || shown >= t.Shown(0) || t.Format != "" { // the subject of the keys describes only the new key
 		return false
 	}
 	visible, _ := f.s.o.Offsets.End(t, t.Partition(number)) // an error recurs when the partition is read
 	c := f.s.o.Materializer.Catalog()
 	for next, old := t, t.Earlier(c); old != nil; next, old = old, old.Earlier(c) {
-		from := log.Offset(old.Stored(number, shown))
+		from := log.Offset(old.Stored(shown))
 		if copied := old.Table.Predecessor().Copied; copied != nil { // the last copy repeats these rows
 			from = max(from, copied[number])
 		}
-		end := log.Offset(old.Stored(number, next.Shown(number, 0)))
+		end := next.Table.Predecessor().End(log.PartitionID(number))
 		// A transaction estimates the end. The actual one is final once the copy has a record.
 		if actual, err := f.s.o.Materializer.End(old.Partition(number)); err == nil && visible > 0 {
 			end = min(end, actual)
 		}
 		if from < end {
-			p.topic, p.request.FetchOffset, p.batch = old, int64(from), newRowBatches(from, old.Shown(number, 0), nil)
-			p.succession = &succession{latest: t, watermark: t.Shown(number, int64(visible)), end: end}
+			p.topic, p.request.FetchOffset, p.batch = old, int64(from), newRowBatches(from, old.Shown(0), nil)
+			p.succession = &succession{latest: t, watermark: t.Shown(int64(visible)), end: end}
 		}
 	}
 	return p.succession != nil
+}
+
+// skipToEmptyCopy moves a consumer to the base offset of a partition in which no record can do so.
+func (f *fetcher) skipToEmptyCopy(p *fetchPartition, b *rowBatches) {
+	if p.beforeCopy && p.stable == 0 && b.size() == 0 {
+		b.addEmpty(f.epoch)
+		f.bytes += b.size()
+	}
 }
 
 // requested returns the topic that the client has named.

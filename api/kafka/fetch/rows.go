@@ -27,6 +27,7 @@ func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
 		end = min(end, p.succession.end)
 	}
 	p.stable, p.seen, p.span = end, max(p.seen, end), matview.Span{}
+	f.skipToEmptyCopy(p, b)
 	for !p.full && p.code == errcode.None && b.next < p.stable {
 		if f.bytes > 0 && f.room(p) <= 0 || b.sealed() && b.size() >= max(rowsPerFetch, int(f.q.MinBytes)) {
 			p.full = true

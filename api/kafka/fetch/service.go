@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/fetched"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/readiness"
 )
@@ -40,6 +41,7 @@ type Materializer interface {
 	OnCatalogChange(f func(*catalog.Catalog))
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
+	Fetched() *fetched.Tracker
 	Readiness() *readiness.Tracker
 	End(p log.Partition) (log.Offset, error)
 	StableEnd(p log.Partition) (log.Offset, error)

@@ -68,7 +68,7 @@ func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 		r.ErrorCode = errcode.UnsupportedVersion
 		return r
 	}
-	r.Offset, r.Timestamp = t.Shown(q.Partition, offset), millis
+	r.Offset, r.Timestamp = t.Shown(offset), millis
 	if offset >= 0 {
 		r.LeaderEpoch = s.o.Node.LeaderEpoch()
 	}

@@ -57,16 +57,16 @@ func (t *Topic) Partition(number int32) log.Partition {
 }
 
 // Shown converts an offset of the log to the one that clients see. A negative one remains.
-func (t *Topic) Shown(partition int32, offset int64) int64 {
+func (t *Topic) Shown(offset int64) int64 {
 	if offset < 0 {
 		return offset
 	}
-	return offset + t.Table.BaseOffset(log.PartitionID(partition))
+	return offset + t.Table.BaseOffset()
 }
 
 // Stored is the inverse of Shown. An offset from before a change of the primary key becomes 0.
-func (t *Topic) Stored(partition int32, offset int64) int64 {
-	return min(offset, max(0, offset-t.Shown(partition, 0)))
+func (t *Topic) Stored(offset int64) int64 {
+	return min(offset, max(0, offset-t.Shown(0)))
 }
 
 // Earlier returns t as the topic of its table's predecessor, or nil if that is not kept. Its records have
@@ -94,7 +94,7 @@ func NameOf(m *catalog.Table) string {
 // old name has a new one. So has a renamed table: the Java client fails if two names have one id.
 // suffix tells the topics of a table apart.
 func newTopicID(origin string, table *catalog.Table, suffix string) ID {
-	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.FirstID()))
+	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.TopicOrigin()))
 	if !table.HasFirstName() {
 		suffix += "\x00" + table.Name
 	}

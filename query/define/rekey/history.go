@@ -1,6 +1,7 @@
 package rekey
 
 import (
+	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -35,8 +36,32 @@ func (r *Change) succeed(s *ddl.Substitution, now int64) error {
 			p.Ends[i] += end
 		}
 	}
+	if !inherited && sum(p.Ends) > 0 && sum(ends)+sum(r.pending) == sum(r.copied) { // only insertions
+		r.renumber(r.Old, &p)
+	}
 	ddl.Succeed(r.Old, s.Next, p)
 	return nil
+}
+
+// findUnread lists the tables to be replaced whose Kafka offsets no consumer can hold. Consumer groups are
+// an Obstacle, and a consumer that starts before the commit sees the ID of the topic change.
+func (r *Change) findUnread(ctx context.Context) {
+	if !r.Lossless {
+		return
+	}
+	_, restarted := r.readers(r.Catalog(r.Materializer))
+	for _, t := range append(restarted, r.Old) {
+		if !t.IsNew() && t.BaseOffset() == 0 && r.Materializer.Fetched().Unread(ctx, t) {
+			r.unread = append(r.unread, t.ID)
+		}
+	}
+}
+
+// renumber makes the successor of t start at offset 0 if t is unread. Its offsets then equal its versions.
+func (r *Change) renumber(t *catalog.Table, p *catalog.Predecessor) {
+	if slices.Contains(r.unread, t.ID) {
+		p.Ends, p.Renumbered = nil, true
+	}
 }
 
 func sum(offsets []log.Offset) (n log.Offset) {

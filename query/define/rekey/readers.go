@@ -125,6 +125,7 @@ func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Tabl
 	if !view.IsNew() {
 		p.Index = r.Log.Position().Part(c.GroupOf(log.Partition{Table: view.ID})).Index
 	}
+	r.renumber(view, &p)
 	ddl.Succeed(view, def, p)
 	return def, err
 }

@@ -47,9 +47,10 @@ type Change struct {
 	Whole bool
 
 	hidden  *catalog.Table
-	copied  []log.Offset // rows in each of its partitions
-	ends    []log.Offset // of Old when it was locked; nil in a transaction
-	pending []log.Offset // changes of the transaction in each partition of Old
+	copied  []log.Offset  // rows in each of its partitions
+	ends    []log.Offset  // of Old when it was locked; nil in a transaction
+	pending []log.Offset  // changes of the transaction in each partition of Old
+	unread  []log.TableID // see findUnread
 }
 
 // Plan returns the catalog that the change would make of c, or an Obstacle.
@@ -197,6 +198,7 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 	if err := r.seal(ctx); err != nil {
 		return none, err
 	}
+	r.findUnread(ctx)
 	once, change := write.Once{}, r.unaltered(func(d *ddl.Editor) error {
 		if err := d.Add(nil, r.checkDependents(d.Catalog)).Add(nil, r.checkUnwritten()).Err(); err != nil {
 			return err
