@@ -1,11 +1,13 @@
 package materializer
 
 import (
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
@@ -32,6 +34,25 @@ func (s constraintStep) PrefetchBuild(at catalog.TableKey, rows []storage.Entry)
 		}
 	}
 	lookUp(s.withWorkspace(s.m.backend), s.store.sorted())
+}
+
+func (s constraintStep) ClaimParent(at mutation.Address) {
+	c := lock.Claim{Address: at, Mode: lock.KeyShare}
+	if s.claiming && s.m.all.features.Active() >= feature.Recovery {
+		s.claims = append(s.claims, lock.OnTable(at.Partition.Table, lock.Reference), c)
+	} else {
+		s.Claim(c)
+	}
+}
+
+func (s constraintStep) AdmitParent(to catalog.TableKey, at mutation.Address) (settled bool, _ error) {
+	if s.preview == nil {
+		return true, s.large.AdmitParent(to, at)
+	}
+	if settled = s.m.all.board.Records().IsSettled(s.m.backend, to, at); !settled {
+		s.Claim(lock.OnTable(to.Table.ID, lock.KeyShare))
+	}
+	return settled, nil
 }
 
 func (s constraintStep) Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error) {

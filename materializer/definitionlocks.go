@@ -65,6 +65,22 @@ func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []mutation.
 			}
 		}
 	}
+	return append(claims, parentClaims(c, mutations)...)
+}
+
+// parentClaims returns locks on the tables that new foreign keys reference. A large transaction that has
+// written one of them does not know whether it has removed referenced values.
+func parentClaims(c *catalog.Catalog, mutations []mutation.Mutation) (claims []lock.Claim) {
+	for _, t := range catalogstore.DefinedBy(c, mutations) {
+		for _, k := range t.Keys {
+			if k.IsUnique() || c.TableByID(t.ID).KeyByID(k.ID) != nil {
+				continue
+			}
+			if id := k.References.Table; id >= catalog.FirstUserTable && c.Committed().TableByID(id) != nil {
+				claims = append(claims, lock.OnTable(id, lock.KeyShare))
+			}
+		}
+	}
 	return claims
 }
 

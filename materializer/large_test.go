@@ -197,16 +197,10 @@ func TestLargeIsIdempotent(t *testing.T) {
 func TestLargeFences(t *testing.T) {
 	r := newLargeRig(t)
 	s := r.populate(rand.New(rand.NewPCG(1, 1)))
-	parent, a := s.table("plain"), ddl.Alter(s.table("doomed"))
-	a.PutKey(catalog.Key{
-		Name: "parent", Parts: []catalog.KeyPart{{Column: a.Schema().Columns[2].ID}},
-		References: &catalog.Reference{Table: parent.ID, Order: []int{0}},
-	})
-	s.define(s.edit().ReplaceTable(a.Table(), 1).Result())
-	r.ok(r.try(append(s.batch, s.upsert("plain", 50, "parent", 0))...))
+	s.referPlain()
 	s = r.script()
 	s.ok(s.add(s.upsert("doomed", 1, "child", 50)))
-	tx, removal, removed := s.transaction(), s.key(parent, mutation.Remove, big(50)), make(chan error, 1)
+	tx, removal, removed := s.transaction(), s.key(s.table("plain"), mutation.Remove, big(50)), make(chan error, 1)
 	tx.Tables = append(tx.Tables, large.Table{ID: s.table("tree").ID, Definition: s.table("tree")})
 	drop, err := s.edit().DropTable(s.table("doomed"), false).Result()
 	r.ok(err)
@@ -248,6 +242,56 @@ func TestLargeFences(t *testing.T) {
 	}
 	r.commit(tx)
 	r.verify()
+}
+
+// referPlain adds a foreign key from the table doomed to the table plain, which gets the row 50.
+func (s *script) referPlain() {
+	a := ddl.Alter(s.table("doomed"))
+	a.PutKey(catalog.Key{
+		Name: "parent", Parts: []catalog.KeyPart{{Column: a.Schema().Columns[2].ID}},
+		References: &catalog.Reference{Table: s.table("plain").ID, Order: []int{0}},
+	})
+	s.define(s.edit().ReplaceTable(a.Table(), 1).Result())
+	s.ok(s.try(append(s.batch, s.upsert("plain", 50, "parent", 0))...))
+}
+
+// The results must not depend on the steps, which a restore can omit.
+func TestLargeAdmitsChildrenOfEarlierRows(t *testing.T) {
+	r := newLargeRig(t)
+	r.populate(rand.New(rand.NewPCG(1, 1))).referPlain()
+	s := r.script()
+	for _, id := range []int64{50, 60, 60, 61} {
+		s.ok(s.add(s.upsert("plain", id, "written", 1)))
+	}
+	tx := s.transaction()
+	tx.Tables[0].KeepsKeys, tx.ChunkRows = true, 1
+	decision := int(r.commit(tx).Index)
+	for steps := range 4 {
+		replica := newLargeRig(t)
+		for _, e := range r.entries[:decision+steps] {
+			replica.ProposeTo(t.Context(), 1, e[0], log.ProposeOptions{})
+		}
+		replica.ok(replica.try(s.upsert("doomed", 1, "child", 50)))
+		if err := replica.try(s.upsert("doomed", 2, "child", 60)); !errors.As(err, new(large.FencedError)) {
+			t.Errorf("a reference to a new row after %d steps: %v", steps, err)
+		}
+		_, err := replica.w.SettleLarge(t.Context())
+		replica.ok(err)
+		replica.verify()
+	}
+}
+
+func TestLargeFailsAfterANewForeignKey(t *testing.T) {
+	r := newLargeRig(t)
+	s, before := r.populate(rand.New(rand.NewPCG(1, 1))), r.m.Catalog()
+	s.referPlain()
+	s = r.script()
+	s.ok(s.add(s.key(s.table("plain"), mutation.Remove, big(50))))
+	tx := s.transaction()
+	tx.Tables[0].Catalog = before
+	if _, err := r.w.WriteLarge(t.Context(), tx); !problem.Is(err, problem.Serialization) {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestLargeUsesItsReservation(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -132,6 +133,16 @@ func (m *Materializer) OmitLarge(id large.ID) { m.board.Omit(id) }
 // outlast their locks.
 func (m *Materializer) AwaitLarge(ctx context.Context, tables ...log.TableID) error {
 	_, err := m.board.Await(ctx, func(r *large.Record) bool { return slices.ContainsFunc(tables, r.Writes) })
+	return err
+}
+
+// AwaitFormerHolders is like AwaitLarge for the transactions that conflict with some locks on tables.
+func (m *Materializer) AwaitFormerHolders(ctx context.Context, tables []lock.Claim) error {
+	_, err := m.board.Await(ctx, func(r *large.Record) bool {
+		return slices.ContainsFunc(tables, func(c lock.Claim) bool {
+			return r.MayRemove(c.Partition.Table) || c.Mode != lock.Reference && r.Writes(c.Partition.Table)
+		})
+	})
 	return err
 }
 

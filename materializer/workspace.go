@@ -68,6 +68,8 @@ const (
 	UseWrite    = constraint.UseWrite
 	UseParent   = constraint.UseParent
 	UseChildren = constraint.UseChildren
+	UseRemoval  = constraint.UseRemoval
+	UseSettled  = constraint.UseSettled
 )
 
 // ErrOutgrown reports that mutations exceed Preview.Limit. A Workspace can evaluate them.
@@ -153,6 +155,8 @@ func (w *Workspace) Finish(ctx context.Context, lock func(log.TableID, Use) erro
 			if !t.Written || t.Definition == nil {
 				t.Ends = nil
 			}
+			now := c.TableByID(id)
+			t.KeepsKeys = t.KeepsKeys && now != nil && !now.IsPrivate() && !large.GainsReferrers(id, t.Catalog, c)
 			tx.Tables = append(tx.Tables, t)
 		}
 	}

@@ -168,8 +168,12 @@ func (e *chunkEvaluator) Use(id log.TableID, use Use) {
 		e.forgetLookups() // the tables may change during the wait
 		file.Fail(e.chunk.Lock(id, use))
 	}
-	if _, known := e.next.tables[id]; !known && use != UseParent {
-		e.next.tables[id] = large.Table{ID: id, Definition: s.candidate.Committed().TableByID(id)}
+	if _, known := e.next.tables[id]; !known && use != UseParent && use != UseSettled {
+		e.next.tables[id] = large.Table{ID: id, Definition: s.candidate.Committed().TableByID(id), Catalog: s.candidate, KeepsKeys: true}
+	}
+	if assumed := e.next.tables[id]; use == UseRemoval {
+		assumed.KeepsKeys = false
+		e.next.tables[id] = assumed
 	}
 	if use == UseWrite {
 		file.Fail(e.beginWrites(t))

@@ -223,6 +223,39 @@ func TestLargeTransactionBlocksOnlyRemovalsOfParents(t *testing.T) {
 	}
 }
 
+func TestLargeTransactionBlocksChildrenOnlyByRemovals(t *testing.T) {
+	t.Parallel()
+	s := openStack(t).spillAt(3)
+	s.exec(`CREATE TABLE p (id INT PRIMARY KEY, u INT UNIQUE, v INT UNIQUE); INSERT INTO p SELECT range, range, range FROM range(9);
+		CREATE TABLE c (id SERIAL PRIMARY KEY, p INT REFERENCES p, u INT REFERENCES p (u)); CREATE TABLE d (p INT REFERENCES p)`)
+	const (
+		backfill = "UPDATE p SET v = v + 100;"
+		child    = "INSERT INTO c (p, u) VALUES (0, 0);"
+		load     = "INSERT INTO d SELECT 0 FROM range(9);"
+		waits    = string(problem.LockNotAvailable)
+	)
+	first, second := s.dialog("root"), s.dialog("root")
+	second("SET lock_timeout = 1")
+	for _, c := range []struct{ open, other, want string }{
+		{backfill, child + load + "BEGIN;" + child + "COMMIT", ""},
+		{"INSERT INTO p VALUES (20);" + load, child, ""},
+		{child, backfill, ""},
+		{load, backfill + "INSERT INTO p (id) SELECT * FROM range(30, 40)", ""},
+		{backfill + "SAVEPOINT s; DELETE FROM p WHERE id = 1; ROLLBACK TO s", child, ""},
+		{backfill + "INSERT INTO p VALUES (20)", "INSERT INTO d VALUES (20)", string(problem.ForeignKey)},
+		{backfill + "DELETE FROM p WHERE id = 1", child, waits},
+		{"DELETE FROM p WHERE id = 1;" + backfill, child, waits},
+		{"UPDATE p SET u = -u", child, waits},
+		{child, "UPDATE p SET u = -u", waits},
+		{load, "DELETE FROM p WHERE id > 0", waits},
+		{backfill, "CREATE TABLE e (v INT REFERENCES p (v))", waits},
+	} {
+		if got := first("BEGIN;"+c.open) + second(c.other) + first("ROLLBACK"); got != c.want {
+			t.Errorf("%s during %s: got %q, want %q", c.other, c.open, got, c.want)
+		}
+	}
+}
+
 func TestLargeAndSmallWritersQueue(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()

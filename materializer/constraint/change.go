@@ -156,6 +156,9 @@ func (f *Enforcer) noteReferenced(t *catalog.Table, c *row.Change, before *row.R
 		if err != nil {
 			return err
 		}
+		if e.value.Prefix != nil || c.Op == row.Deleted { // the values of a moved row are absent for a while
+			f.use(t, UseRemoval)
+		}
 		if e.value.Prefix != nil {
 			f.step.Claim(lock.RemovingKeys(t.ID))
 			if err := f.noteParent(t, mutation.Address{Partition: c.Partition, Key: string(c.Key)}); err != nil {

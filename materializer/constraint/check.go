@@ -176,15 +176,32 @@ func (f *Enforcer) hasParent(at catalog.TableKey, v catalog.KeyValue) (bool, err
 		return false, nil
 	}
 	f.use(to.Table, UseParent)
+	parent, err := f.findParent(to, v)
+	if err != nil {
+		return false, err
+	}
+	settled, err := f.step.AdmitParent(to, parent)
+	if err == nil && !settled {
+		f.use(to.Table, UseSettled)
+		parent, err = f.findParent(to, v)
+	}
+	found := parent != mutation.Address{}
+	if found && f.built == 0 { // a build would lock every parent
+		f.step.ClaimParent(parent)
+	}
+	return found, err
+}
+
+// findParent returns the row that has the value v of a referenced key, or the zero Address.
+func (f *Enforcer) findParent(to catalog.TableKey, v catalog.KeyValue) (none mutation.Address, _ error) {
 	parent, ok := Parent(to, v, func(key []byte) []byte { return f.store(to).Get(key) })
 	if !ok {
-		return false, nil
+		return none, nil
 	}
-	raw, err := f.read(to.Table, parent)
-	if raw != nil && f.built == 0 { // a build would lock every parent
-		f.step.Claim(lock.Claim{Address: parent, Mode: lock.KeyShare})
+	if raw, err := f.read(to.Table, parent); raw == nil || err != nil {
+		return none, err
 	}
-	return raw != nil, err
+	return parent, nil
 }
 
 // Parent returns the only address at which a row can have the value v of a referenced key. entry

@@ -32,6 +32,11 @@ type Step interface {
 	Redirected()
 	// PrefetchBuild looks up together what the checks of a key will read for some stored rows.
 	PrefetchBuild(at catalog.TableKey, rows []storage.Entry)
+	// ClaimParent is like Claim for a row that a foreign key references.
+	ClaimParent(at mutation.Address)
+	// AdmitParent receives the row that has a referenced value, or the zero Address. If that depends on
+	// the progress of a large commit, apply rejects the batch, and a preview claims the table.
+	AdmitParent(to catalog.TableKey, at mutation.Address) (settled bool, _ error)
 }
 
 // Enforcer is the apply.Feature for keys. Internally, a *problem.Error rejects the batch.

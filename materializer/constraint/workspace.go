@@ -20,6 +20,8 @@ const (
 	UseParent              // the referenced values that it has must remain
 	UseChildren            // it must get no references to removed values
 	UseBuild               // it is on either side of a key that is being built
+	UseRemoval             // it loses rows or values that foreign keys can reference
+	UseSettled             // no large transaction may be committing to it
 )
 
 // Workspace is a transaction on disk, whose statements consist of several batches and have no size

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -24,7 +25,7 @@ func (f *Feature) applyChunk() error {
 		err = f.step.Prefetch(&rest, &f.sweep)
 	}
 	if err == nil {
-		err = f.applyRows(&rest)
+		err = f.applyRows(&rest, chunks)
 	}
 	if err := cmp.Or(chunks.Err(), err); err != nil {
 		return fmt.Errorf("apply chunk %d of a large transaction: %w", r.Chunk, err)
@@ -36,9 +37,10 @@ func (f *Feature) applyChunk() error {
 	return nil
 }
 
-func (f *Feature) applyRows(rest *mutation.BatchReader) error {
+func (f *Feature) applyRows(rest *mutation.BatchReader, marks *apply.Ordered) error {
 	var t *catalog.Table
 	var keys []storedKey
+	var marked []*catalog.Key
 	for r, size := f.next, 0; rest.Remaining > 0 && size < stepBytes; r.Skip, r.Applied = r.Skip+1, r.Applied+1 {
 		m, err := rest.Next()
 		if err != nil {
@@ -48,11 +50,12 @@ func (f *Feature) applyRows(rest *mutation.BatchReader) error {
 			if t = f.step.Catalog().StoredTable(m.Partition.Table); t == nil { // the transaction has dropped it
 				continue
 			}
-			keys = f.keysOf(t, false)
+			keys, marked = f.keysOf(t, false), f.markedKeys(t)
 		}
 		c, err := f.step.Store(t, r.Skip, m)
 		if c != nil {
 			size += len(c.Old) + len(c.New)
+			f.mark(marks, t, marked, c)
 			err = f.updateKeys(t, keys, c)
 		}
 		if err != nil {

@@ -41,6 +41,7 @@ type command struct {
 type assumption struct {
 	ID       log.TableID  `json:"id"`
 	Written  bool         `json:"written,omitempty"`
+	Kept     bool         `json:"kept,omitempty"`
 	New      bool         `json:"new,omitempty"`
 	Revision uint64       `json:"revision,omitempty"`
 	Ends     []log.Offset `json:"ends,omitempty"`

@@ -119,6 +119,9 @@ func (f *Feature) planBegin() (*problem.Error, error) {
 		if p, err := f.verify(a); p != nil || err != nil {
 			return p, err
 		}
+		if a.Kept {
+			f.next.Kept = append(f.next.Kept, a.ID)
+		}
 		if a.Written {
 			f.next.Written = append(f.next.Written, a.ID)
 		} else {

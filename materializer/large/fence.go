@@ -18,11 +18,15 @@ func (f *Feature) Blocker() ID { return f.blocker }
 func (f *Feature) fence(conflicts func(*Record) bool) *problem.Error {
 	for _, r := range f.open {
 		if r.ID != f.command.ID && conflicts(r) {
-			f.blocker = r.ID
-			return problem.New(problem.Overloaded, "a large transaction is being committed")
+			return f.blockedBy(r)
 		}
 	}
 	return nil
+}
+
+func (f *Feature) blockedBy(r *Record) *problem.Error {
+	f.blocker = r.ID
+	return problem.New(problem.Overloaded, "a large transaction is being committed")
 }
 
 // Admit rejects an operation on a fenced table. Referential actions need no call: their cause has
@@ -32,7 +36,7 @@ func (f *Feature) Admit(op mutation.Op, id log.TableID) *problem.Error {
 }
 
 // AdmitChange rejects a change that removes a value which a fenced table may reference, or that
-// references a table whose rows are being applied.
+// references a table whose referenced values are being removed.
 func (f *Feature) AdmitChange(t *catalog.Table, c *row.Change) *problem.Error {
 	if len(f.open) == 0 {
 		return nil
@@ -41,7 +45,9 @@ func (f *Feature) AdmitChange(t *catalog.Table, c *row.Change) *problem.Error {
 		if k.IsUnique() || c.Op == row.Deleted {
 			continue
 		}
-		if p := f.fence(func(r *Record) bool { return r.Blocks(mutation.Check, k.References.Table) && !f.keepsValue(t, k, c) }); p != nil {
+		if p := f.fence(func(r *Record) bool {
+			return r.Decided != 0 && r.MayRemove(k.References.Table) && !f.keepsValue(t, k, c)
+		}); p != nil {
 			return p
 		}
 	}

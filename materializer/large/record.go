@@ -23,6 +23,7 @@ type Record struct {
 
 	Written []log.TableID `json:"written,omitempty"`
 	Read    []log.TableID `json:"read,omitempty"` // tables that must only stay the same
+	Kept    []log.TableID `json:"kept,omitempty"` // those of Written with Table.KeepsKeys
 
 	Chunks  int       `json:"chunks,omitempty"`  // staged so far
 	Decided log.Index `json:"decided,omitempty"` // the entry of its decision
@@ -56,6 +57,12 @@ func (r *Record) Storage() storage.PartitionName { return statekey.Staged(r.Bega
 
 // Writes reports whether the transaction changes rows or keys of a table.
 func (r *Record) Writes(id log.TableID) bool { return slices.Contains(r.Written, id) }
+
+// Keeps reports whether the transaction writes a table, but keeps its referenced values.
+func (r *Record) Keeps(id log.TableID) bool { return slices.Contains(r.Kept, id) }
+
+// MayRemove reports whether the transaction may remove referenced values of a table.
+func (r *Record) MayRemove(id log.TableID) bool { return r.Writes(id) && !r.Keeps(id) }
 
 // Fences reports whether other writers of a table must wait.
 func (r *Record) Fences(id log.TableID) bool { return r.Writes(id) || slices.Contains(r.Read, id) }

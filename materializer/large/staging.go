@@ -69,7 +69,7 @@ func (s *staging) space() int64 {
 	entries := 0
 	for _, t := range s.tx.Tables {
 		if t.Written && t.Definition != nil {
-			entries = max(entries, len(t.Definition.Indexes)+len(t.Definition.Keys))
+			entries = max(entries, len(t.Definition.Indexes)+len(t.Definition.Keys)+min(1, len(s.Catalog().Referrers(t.ID)))) // see markKey
 		}
 	}
 	return 2*max(s.tx.Volume, s.bytes) + int64(perChange+perEntry*entries)*s.staged
@@ -98,7 +98,7 @@ func (s *staging) begin(ctx context.Context) error {
 		err := s.send(ctx, s.group, cmd)
 		fenced, ok := errors.AsType[FencedError](err)
 		if !ok {
-			return err
+			return cmp.Or(err, s.checkReferrers())
 		}
 		if err := s.Board.AwaitEnd(ctx, fenced.By); err != nil {
 			return err
@@ -109,7 +109,7 @@ func (s *staging) begin(ctx context.Context) error {
 // assumption accepts the current definition if it differs only in indexes, which need no lock to
 // become ready.
 func (t Table) assumption(current *catalog.Table) assumption {
-	a := assumption{ID: t.ID, Written: t.Written, New: t.Definition == nil, Ends: t.Ends}
+	a := assumption{ID: t.ID, Written: t.Written, Kept: t.Written && t.KeepsKeys, New: t.Definition == nil, Ends: t.Ends}
 	switch {
 	case a.New:
 	case current != nil && current.OnlyIndexesBuiltSince(t.Definition):

@@ -67,6 +67,12 @@ type Table struct {
 	ID      log.TableID
 	Written bool
 
+	// KeepsKeys says that no change removes a value that foreign keys reference, even for a while.
+	KeepsKeys bool
+
+	// Catalog, unless it is nil, has the foreign keys that the evaluation has obeyed from its start.
+	Catalog *catalog.Catalog
+
 	// Definition is the committed one that the evaluation used, or nil if the transaction creates it.
 	Definition *catalog.Table
 

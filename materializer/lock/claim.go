@@ -8,22 +8,31 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-// Mode is the strength of a lock. Each mode includes the lower ones.
+// Mode is the strength of a lock. Each mode includes the weaker ones.
 type Mode uint8
 
-// The row lock modes of PostgreSQL.
+// The row lock modes of PostgreSQL, and two modes for tables that require feature.Recovery.
 const (
 	KeyShare Mode = iota + 1
 	Share
 	NoKeyUpdate
 	Update
+
+	Reference // of a write to a referencing table; it conflicts only with Update
+	Bulk      // of a large transaction that removes no referenced value; it admits only Reference
 )
 
 func (m Mode) String() string {
-	return [...]string{"", "key share", "share", "no key update", "update"}[min(m, Update)]
+	return [...]string{"", "key share", "share", "no key update", "update", "reference", "bulk"}[min(m, Bulk)]
 }
 
-func (m Mode) conflicts(other Mode) bool { return m+other > Update }
+func (m Mode) strength() int {
+	return [...]int{Reference: 1, KeyShare: 2, Share: 3, NoKeyUpdate: 4, Bulk: 5, Update: 6}[min(m, Bulk)]
+}
+
+func (m Mode) includes(other Mode) bool { return m.strength() >= other.strength() }
+
+func (m Mode) conflicts(other Mode) bool { return m.strength()+other.strength() > Update.strength() }
 
 // Claim is a lock that an owner needs.
 type Claim struct {

@@ -52,13 +52,13 @@ func (o *Owner) Memory() int {
 }
 
 // Holds reports whether the owner has a lock that satisfies c.
-func (o *Owner) Holds(c Claim) bool { return o.held[c.Address] >= c.Mode }
+func (o *Owner) Holds(c Claim) bool { return o.held[c.Address].includes(c.Mode) }
 
 // Missing returns the claims that the owner does not hold, without repetitions.
 func (o *Owner) Missing(claims []Claim) (missing []Claim) {
 	seen := map[mutation.Address]Mode{}
 	for _, c := range claims {
-		if !o.Holds(c) && seen[c.Address] < c.Mode {
+		if !o.Holds(c) && !seen[c.Address].includes(c.Mode) {
 			seen[c.Address], missing = c.Mode, append(missing, c)
 		}
 	}

@@ -33,7 +33,7 @@ func (t *table) obstacles() (ids []int64) {
 		}
 	}
 	t.each(func(h *holder) {
-		if g := h.waiting; h.admin && g != nil && g.Partition.ID == tablePartition && g.Mode >= NoKeyUpdate && h.awaited == nil && time.Since(g.since) >= adminWait {
+		if g := h.waiting; h.admin && g != nil && g.Partition.ID == tablePartition && g.Mode.includes(NoKeyUpdate) && h.awaited == nil && time.Since(g.since) >= adminWait {
 			follow(h)
 		}
 	})

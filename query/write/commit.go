@@ -73,7 +73,7 @@ func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (r
 	in, checks := x.tx.changes.Partition(), 0
 	tx, err := x.tx.changes.Finish(ctx, x.tableLocker(ctx))
 	if err == nil { // deadlock detection would not see a wait behind the fences
-		err = x.Lock(ctx, x.Isolation.Claims(x.engine.Log.GroupOf(in))...)
+		err = x.Lock(ctx, append(fenceClaims(tx), x.Isolation.Claims(x.engine.Log.GroupOf(in))...)...)
 	}
 	if err != nil {
 		return receipt, rejection.Redact(x.Catalog(), x.tx.caller, &header, err)

@@ -93,7 +93,7 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	if identity.IsTemporary(t.Namespace) {
 		claims = claims[1:]
 	}
-	if err := x.lockDefinitions(ctx, c, claims...); err != nil || !x.owner.Holds(lock.OnTable(t.ID, lock.Update)) {
+	if err := x.lockDefinitions(ctx, c, claims...); err != nil || !x.owner.Holds(lock.OnTable(t.ID, lock.Bulk)) {
 		return err
 	}
 	for i := range log.PartitionID(t.Partitions) {

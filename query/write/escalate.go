@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -31,7 +32,11 @@ func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 	}
 	slices.Sort(tables)
 	for _, id := range tables {
-		if err := x.tableLocker(ctx)(id, materializer.UseWrite); err != nil {
+		use := materializer.UseWrite
+		if !x.isLarge() && x.owner.Holds(lock.RemovingKeys(id)) {
+			use = materializer.UseRemoval
+		}
+		if err := x.tableLocker(ctx)(id, use); err != nil {
 			return err
 		}
 	}
@@ -56,11 +61,27 @@ func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materia
 			return nil
 		}
 		x.relies = true
-		if use == materializer.UseParent {
-			return x.Lock(ctx, lock.OnTable(id, lock.KeyShare), lock.KeepingKeys(id))
+		switch use {
+		case materializer.UseParent:
+			return x.Lock(ctx, lock.OnTable(id, lock.Reference), lock.KeepingKeys(id))
+		case materializer.UseSettled:
+			return x.Lock(ctx, lock.OnTable(id, lock.KeyShare))
+		case materializer.UseRemoval:
+			return x.Lock(ctx, lock.OnTable(id, lock.Update))
+		default:
+			return x.Lock(ctx, lock.OnTable(id, lock.Bulk))
 		}
-		return x.Lock(ctx, lock.OnTable(id, lock.Update))
 	}
+}
+
+// fenceClaims returns the locks that exclude the writers whose references tx will reject.
+func fenceClaims(tx *large.Transaction) (claims []lock.Claim) {
+	for _, t := range tx.Tables {
+		if t.Written && !t.KeepsKeys && t.Definition != nil {
+			claims = append(claims, lock.OnTable(t.ID, lock.Update))
+		}
+	}
+	return claims
 }
 
 // apply adds the last or only mutations of a statement, which fit into memory although their effects may

@@ -9,7 +9,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
@@ -113,16 +112,16 @@ func (t Terms) Interactive() *Interactive {
 
 // Lock waits for locks. It fails if the caller was signed out meanwhile.
 func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
-	var tables []log.TableID
+	var tables []lock.Claim
 	for _, c := range claims {
 		if c == lock.OnTable(c.Partition.Table, c.Mode) && !x.owner.Holds(c) {
-			tables = append(tables, c.Partition.Table)
+			tables = append(tables, c)
 		}
 	}
 	if err := x.owner.Acquire(ctx, claims...); err != nil {
 		return err
 	}
-	if err := x.engine.Materializer.AwaitLarge(ctx, tables...); err != nil { // a failover has released their locks
+	if err := x.engine.Materializer.AwaitFormerHolders(ctx, tables); err != nil { // a failover has released their locks
 		return err
 	}
 	return x.engine.Policies.Confirm(&x.tx.caller, x.tx.actor)

@@ -106,6 +106,11 @@ func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 		s.Transaction, s.implicit, x.account.Exempt = x.tx, true, true
 	}
 	x := s.Interactive()
+	if s.aside != nil && s.aside.removes { // strengthening the lock later could deadlock
+		if err := x.tableLocker(ctx)(t.ID, materializer.UseRemoval); err != nil {
+			return err
+		}
+	}
 	if err := x.spill(ctx, t.ID); err != nil {
 		return err
 	}

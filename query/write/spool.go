@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -19,6 +20,7 @@ type Spool struct {
 	rows    int64
 	table   log.TableID // of a mutation
 	probes  bool        // as in proposal
+	removes bool        // a proposal has had a Remove
 	twice   error       // for a row that is named twice; if nil, only its first mutation counts
 
 	key, value []byte // buffers
@@ -66,6 +68,7 @@ func (s *Spool) Close() {
 // addProposal adds the mutations of b, which has no End. others are as in returning.Clause.
 func (s *Spool) addProposal(b *proposal, others [][]datum.Value) error {
 	s.twice, s.probes = cmp.Or(b.twice, s.twice), s.probes || b.probes
+	s.removes = s.removes || slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op == mutation.Remove })
 	for target := range b.targets {
 		if err := s.records.Add(append([]byte{sectionTargets}, target...), nil); err != nil {
 			return err

@@ -78,10 +78,14 @@ func (h *heldCommit) start(t *testing.T) {
 	held, resumed := make(chan struct{}), make(chan struct{})
 	h.held, h.resumed, h.resume = held, resumed, sync.OnceFunc(func() { close(resumed) })
 	hold := sync.OnceFunc(func() { close(held) })
+	var chunks atomic.Int64 // of the held transaction; those of other sizes pass
 	flags := map[string]any{"server.data": h.data, "cluster.groups": "2", "limits.transaction_spill_rows": spillRows, "limits.idle_transaction": "1h"}
 	flags["archive.url"], flags["archive.interval"] = h.archive, "50ms"
-	h.world = &world{token: token(""), node: launch(t, flags, func(_ context.Context, done, _ int) {
+	h.world = &world{token: token(""), node: launch(t, flags, func(_ context.Context, done, total int) {
 		if done == 0 || !h.armed.Load() {
+			return
+		}
+		if chunks.CompareAndSwap(0, int64(total)); chunks.Load() != int64(total) {
 			return
 		}
 		hold()
@@ -96,14 +100,19 @@ func (h *heldCommit) start(t *testing.T) {
 
 // begin returns when some but not all steps of the transaction are applied.
 func (h *heldCommit) begin(definitions string) {
+	h.hold(largeWrites + definitions)
+	h.admin(otherWrite)
+}
+
+// hold is like begin for any statements.
+func (h *heldCommit) hold(sql string) {
 	h.armed.Store(true)
-	h.clients.Go(func() { h.admin("BEGIN; " + largeWrites + definitions + "; COMMIT") })
+	h.clients.Go(func() { h.admin("BEGIN; " + sql + "; COMMIT") })
 	select {
 	case <-h.held:
 	case <-time.After(fixture.Patience):
 		h.t.Fatal("the transaction has no steps")
 	}
-	h.admin(otherWrite)
 }
 
 func (h *heldCommit) isHeld() bool {
