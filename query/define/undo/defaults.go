@@ -31,8 +31,9 @@ func missedDefault(v *materializer.View, t *catalog.Table, column *row.Column, d
 	if !writtenUpTo(deletion.Old, first.Version-1) {
 		return false, nil
 	}
-	if column.NotNull || first.Columns[first.ColumnByID(column.ID)].Default == nil {
-		return column.NotNull, nil
+	required := t.IsNotNull(t.Schema().ColumnByID(column.ID))
+	if required || first.Columns[first.ColumnByID(column.ID)].Default == nil {
+		return required, nil
 	}
 	added, err := v.SchemaTime(t, first.Version)
 	return deletion.Timestamp <= added, err
