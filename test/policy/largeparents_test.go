@@ -15,7 +15,8 @@ func holdParents(t *testing.T, sql string) *heldCommit {
 	h := &heldCommit{data: t.TempDir()}
 	h.start(t)
 	h.admin(`CREATE TABLE p (id INT PRIMARY KEY, u INT UNIQUE, n INT); INSERT INTO p SELECT range, nullif(range, 2), 0 FROM range(2000);
-		CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p, u INT REFERENCES p (u)); CREATE TABLE d (p INT REFERENCES p)`)
+		CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p, u INT REFERENCES p (u)); CREATE TABLE d (p INT REFERENCES p);
+		CREATE ROLE editor; GRANT SELECT, INSERT ON p, c, d TO editor`)
 	h.hold(sql)
 	return h
 }
