@@ -232,6 +232,7 @@ func TestLargeTransactionBlocksChildrenOnlyByRemovals(t *testing.T) {
 		backfill = "UPDATE p SET v = v + 100;"
 		child    = "INSERT INTO c (p, u) VALUES (0, 0);"
 		load     = "INSERT INTO d SELECT 0 FROM range(9);"
+		locking  = "SELECT id FROM p WHERE id = 0 FOR UPDATE;"
 		waits    = string(problem.LockNotAvailable)
 	)
 	first, second := s.dialog("root"), s.dialog("root")
@@ -248,6 +249,10 @@ func TestLargeTransactionBlocksChildrenOnlyByRemovals(t *testing.T) {
 		{"UPDATE p SET u = -u", child, waits},
 		{child, "UPDATE p SET u = -u", waits},
 		{load, "DELETE FROM p WHERE id > 0", waits},
+		{load, locking, waits},
+		{locking, load, "0\n" + waits},
+		{"INSERT INTO c (p) SELECT 0 FROM range(9);" + locking, load, "0\n" + waits},
+		{locking, "SELECT id FROM p WHERE id = 1 FOR UPDATE", "0\n1\n"},
 		{backfill, "CREATE TABLE e (v INT REFERENCES p (v))", waits},
 	} {
 		if got := first("BEGIN;"+c.open) + second(c.other) + first("ROLLBACK"); got != c.want {
@@ -303,6 +308,20 @@ func TestLargeScriptsSurviveTheirDeadlock(t *testing.T) {
 	gate("ROLLBACK")
 	scripts.Wait()
 	s.wantResult("SELECT sum(v) FROM t", "16\n")
+}
+
+func TestSmallTransactionLosesDeadlockWithLargeOne(t *testing.T) {
+	t.Parallel()
+	s := openStack(t).spillAt(3)
+	s.exec("CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY)")
+	large, small, lost := s.dialog("root"), s.dialog("root"), make(chan string, 1)
+	got := large("BEGIN; INSERT INTO a SELECT * FROM range(9)") + small("BEGIN; INSERT INTO b VALUES (1)")
+	go func() { lost <- small("INSERT INTO a VALUES (20)") + small("ROLLBACK") }()
+	s.awaitResult("SELECT count(*) FROM system.lock_waits", "1\n")
+	got += large("INSERT INTO b VALUES (2)") + large("ROLLBACK")
+	if failure := <-lost; got != "" || failure != string(problem.Deadlock) {
+		t.Errorf("the large one got %q, the small one %q", got, failure)
+	}
 }
 
 // The first chunks remove the row that gives access to the others.

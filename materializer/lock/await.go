@@ -30,7 +30,9 @@ func (m *Manager) AwaitWriters(ctx context.Context, user string, t log.TableID) 
 
 // writersOf returns the transactions that have locks within a table. The caller holds mu.
 func (t *table) writersOf(id log.TableID) map[*holder]bool {
-	within := func(g *grant) bool { return g.Partition.Table == id && g.Partition.ID != tablePartition }
+	within := func(g *grant) bool {
+		return g.Partition.Table == id && g.Partition.ID != tablePartition && g.Mode != Reference
+	}
 	writers := map[*holder]bool{}
 	for _, h := range t.holders {
 		if h.Kind == Transaction && h.tables[id] && slices.ContainsFunc(h.grants, within) {

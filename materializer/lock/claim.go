@@ -58,14 +58,24 @@ func RemovingKeys(t log.TableID) Claim {
 	return Claim{mutation.Address{Partition: log.Partition{Table: t, ID: keysPartition}}, KeyShare}
 }
 
-// KeepingKeys returns a claim that conflicts only with RemovingKeys. It replaces the locks on any number
-// of referenced rows. Its owner must lock the whole table before it removes values itself.
+// KeepingKeys returns a claim that conflicts only with RemovingKeys and LockingKeys. It replaces the locks
+// on any number of referenced rows. Its owner must lock the whole table before it removes values itself.
 func KeepingKeys(t log.TableID) Claim { return Claim{RemovingKeys(t).Address, Share} }
+
+// LockingKeys returns the claim that o needs before it locks rows of t in the mode Update. It conflicts
+// with KeepingKeys, but does not include RemovingKeys. It requires feature.Recovery.
+func (o *Owner) LockingKeys(t log.TableID) Claim {
+	keeping := KeepingKeys(t)
+	if o.Holds(keeping) { // it would not request a weaker mode
+		return Claim{keeping.Address, Update}
+	}
+	return Claim{keeping.Address, Reference}
+}
 
 // excludes reports whether c conflicts with a lock of the same address.
 func (c Claim) excludes(other Mode) bool {
 	if c.Partition.ID == keysPartition {
-		return c.Mode != other
+		return c.Mode == Update || other == Update || (c.Mode == Share) != (other == Share)
 	}
 	return c.Mode.conflicts(other)
 }

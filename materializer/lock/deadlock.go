@@ -34,13 +34,16 @@ func (t *table) resolveDeadlocks(h *holder) {
 
 // victimRank is higher for a holder whose wait is better to cancel.
 func (h *holder) victimRank() int {
+	bulk := func(g *grant) bool { return g.Mode == Bulk }
 	switch {
-	case h.Kind == Transaction:
+	case bulk(h.waiting) || slices.ContainsFunc(h.grants, bulk): // a large transaction loses more work
 		return 1
+	case h.Kind == Transaction:
+		return 2
 	case h.partner: // it would start again while its session keeps the locks
 		return 0
 	}
-	return 2
+	return 3
 }
 
 // pathTo returns the holders through which from waits for target, including from, or nil.

@@ -86,7 +86,7 @@ func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
 		if t.Kind == catalog.Stream {
 			return 0, problem.New(problem.Unsupported, "%s is a stream: its rows cannot be locked", t.QualifiedName()).At(item.Table.Position)
 		}
-		if err := l.x.Lock(ctx, lock.OnTable(t.ID, lock.KeyShare)); err != nil {
+		if err := l.lockTable(ctx, t, lock.Mode(item.Strength)); err != nil {
 			return 0, err
 		}
 		if altered(l.Catalog(l.Materializer), t) {
@@ -99,6 +99,15 @@ func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
 	}
 	l.wanted = min(l.wanted+offset, noLimit)
 	return offset, err
+}
+
+// lockTable precedes row locks in a mode. A large transaction does not lock the rows that it references.
+func (l *rowLocker) lockTable(ctx context.Context, t *catalog.Table, rows lock.Mode) error {
+	claims := []lock.Claim{lock.OnTable(t.ID, lock.KeyShare)}
+	if rows == lock.Update && l.x.engine.canSpill() {
+		claims = append(claims, l.x.owner.LockingKeys(t.ID))
+	}
+	return l.x.Lock(ctx, claims...)
 }
 
 func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
