@@ -324,6 +324,22 @@ func TestSmallTransactionLosesDeadlockWithLargeOne(t *testing.T) {
 	}
 }
 
+func TestLargeDeleteLetsWritersOfChildrenFinish(t *testing.T) {
+	t.Parallel()
+	s := openStack(t).spillAt(3)
+	s.exec(`CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p SELECT * FROM range(9);
+		CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p ON DELETE CASCADE); INSERT INTO c SELECT range, range FROM range(9)`)
+	large, small, deleted := s.dialog("root"), s.dialog("root"), make(chan string, 1)
+	got := small("BEGIN; DELETE FROM c WHERE id = 0")
+	go func() { deleted <- large("DELETE FROM p WHERE id > 1") }()
+	s.awaitResult("SELECT count(*) FROM system.lock_waits", "1\n")
+	got += small("INSERT INTO c VALUES (20, 1)") + small("COMMIT")
+	if got += <-deleted; got != "" {
+		t.Errorf("got %q", got)
+	}
+	s.wantResult("SELECT id FROM c ORDER BY id", "1\n20\n")
+}
+
 // The first chunks remove the row that gives access to the others.
 func TestPoliciesDoNotSeeTheirLargeStatement(t *testing.T) {
 	t.Parallel()

@@ -74,6 +74,43 @@ func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materia
 	}
 }
 
+// lockForRemoval locks t, and if possible the tables that reference it, which are otherwise locked later.
+func (x *Interactive) lockForRemoval(ctx context.Context, t *catalog.Table) error {
+	claims := []lock.Claim{lock.OnTable(t.ID, lock.Update)}
+	for _, child := range x.Catalog().Referrers(t.ID) {
+		if !t.IsNew() && !child.Table.IsNew() {
+			claims = append(claims, lock.OnTable(child.Table.ID, lock.Bulk))
+		}
+	}
+	if claims = x.owner.Missing(claims); len(claims) > 1 {
+		if err := x.lockTogether(ctx, claims); err != nil {
+			return err
+		}
+	}
+	return x.tableLocker(ctx)(t.ID, materializer.UseRemoval)
+}
+
+// lockTogether takes all of some table locks, or none if they stay busy. It holds none while it waits,
+// because other writers take them in any order.
+func (x *Interactive) lockTogether(ctx context.Context, tables []lock.Claim) error {
+	const attempts = 4
+	busy := tables
+	for range attempts {
+		mark := x.owner.Mark()
+		if err := x.Lock(ctx, busy[0]); err != nil {
+			return err
+		}
+		if err := x.owner.Try(ctx, tables...); err != nil {
+			return err
+		}
+		if busy = x.owner.Missing(tables); len(busy) == 0 {
+			return x.engine.Materializer.AwaitFormerHolders(ctx, tables)
+		}
+		x.owner.ReleaseFrom(ctx, mark)
+	}
+	return nil
+}
+
 // fenceClaims returns the locks that exclude the writers whose references tx will reject.
 func fenceClaims(tx *large.Transaction) (claims []lock.Claim) {
 	for _, t := range tx.Tables {

@@ -107,7 +107,7 @@ func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 	}
 	x := s.Interactive()
 	if s.aside != nil && s.aside.removes { // strengthening the lock later could deadlock
-		if err := x.tableLocker(ctx)(t.ID, materializer.UseRemoval); err != nil {
+		if err := x.lockForRemoval(ctx, t); err != nil {
 			return err
 		}
 	}
