@@ -111,12 +111,23 @@ func (l *lineage) addQueries(d *catalog.Table) {
 	for _, g := range d.Derived.Generations() {
 		query := fmt.Sprint(g.Query, g.Uses)
 		if plan, err := dataflow.Upgrade(g.Plan); err == nil { // a rename changes only the text, and REFRESH only the version
-			query = fmt.Sprint(string(plan), g.Sources)
+			query = fmt.Sprint(string(plan), originalSources(g))
 		}
 		l.queries[d.ID] = cmp.Or(l.queries[d.ID], query)
 		readsPlainView := g.Refresh > 0 && slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })
 		l.replaced[d.ID] = l.replaced[d.ID] || l.queries[d.ID] != query || readsPlainView
 	}
+}
+
+// originalSources returns the sources of g as they were before their primary keys changed.
+func originalSources(g *catalog.Generation) []catalog.Source {
+	sources := slices.Clone(g.Sources)
+	for i, s := range sources {
+		if len(s.Former) > 0 {
+			sources[i].Table, sources[i].Former = s.Former[0], nil
+		}
+	}
+	return sources
 }
 
 func (l *lineage) addView(c *row.Change) error {

@@ -17,25 +17,54 @@ import (
 
 // This file keeps a change of the primary key from hiding rows from a purge; see catalog.Predecessor.
 
-// checkPredecessors fails if a row has matched in a predecessor, but no longer did when it was copied.
-// Nothing links it to its copy, which would therefore remain.
-func (pg *Purger) checkPredecessors(ctx context.Context, q manifest.PurgeRequest) error {
-	c := pg.options.Cluster.Catalog()
-	for q.Table = c.Earlier(q.Table); q.Table != nil && !q.PastOnly; q.Table = c.Earlier(q.Table) {
-		scan, err := host.Read(pg.node, func(v *materializer.View) (*changeScan, error) {
-			return pg.newChangeScan(ctx, v, c.DroppedTable(q.Table.ID))
-		})
-		for p := log.PartitionID(0); err == nil && int(p) < q.Table.Partitions; p++ {
-			err = newSelection(q).checkLastVersions(ctx, scan, p)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+// earlierMatches is the result of searching the predecessors of a table.
+type earlierMatches struct {
+	rows, changes int64 // beyond those that the table itself has
+	clean         bool  // they hold no match, no dropped column and nothing that the search cannot see
 }
 
-// checkLastVersions implements checkPredecessors for one partition.
+func (pg *Purger) searchPredecessors(ctx context.Context, q manifest.PurgeRequest) (earlierMatches, error) {
+	c, m := pg.options.Cluster.Catalog(), earlierMatches{clean: true}
+	for old := c.Earlier(q.Table); old != nil; old = c.Earlier(old) {
+		q.Table, m.clean = old, m.clean && len(outdatedSchemas(old)) == 0
+		scan, err := host.Read(pg.node, func(v *materializer.View) (*changeScan, error) {
+			return pg.newChangeScan(ctx, v, c.DroppedTable(old.ID))
+		})
+		for p := log.PartitionID(0); err == nil && int(p) < old.Partitions; p++ {
+			err = m.add(ctx, q, scan, p)
+		}
+		if err != nil {
+			return m, err
+		}
+	}
+	lost := q.Table.Predecessor()
+	m.clean = m.clean && (lost.Copied == nil || lost.Renumbered)
+	return m, nil
+}
+
+// add searches one partition of a predecessor.
+func (m *earlierMatches) add(ctx context.Context, q manifest.PurgeRequest, scan *changeScan, p log.PartitionID) error {
+	s := newSelection(q)
+	if err := s.search(ctx, scan, p); err != nil {
+		return err
+	}
+	m.clean = m.clean && s.rows == 0 && s.matching.IsEmpty() && s.seen == scan.ends[p]
+	m.rows, m.changes = m.rows+s.rows, m.changes+int64(s.offsets.GetCardinality())
+	if q.PastOnly || s.rows == 0 {
+		return nil
+	}
+	copied := s.rows // the successor counts these rows and their last versions
+	for _, c := range s.counterparts {
+		if c.op == row.Inserted { // the counterpart of a deletion
+			copied--
+		}
+	}
+	m.rows, m.changes = m.rows-copied, m.changes-copied
+	return newSelection(q).checkLastVersions(ctx, scan, p)
+}
+
+// checkLastVersions fails if a row has matched in a predecessor, but no longer did when it was copied.
+// Nothing links it to its copy, which would therefore remain.
 func (s *selection) checkLastVersions(ctx context.Context, scan *changeScan, p log.PartitionID) error {
 	unmatched := roaring64.New() // the last versions of selected rows
 	err := scan.each(ctx, p, 0, func(c *row.Change) error {

@@ -77,14 +77,18 @@ func (pg *Purger) Start(ctx context.Context, q manifest.PurgeRequest) (report ma
 	if _, err := pg.options.Cluster.Barrier(ctx); err != nil {
 		return report, err
 	}
-	r, warnings, err := pg.selectRows(ctx, q)
-	if err == nil {
-		err = pg.checkPredecessors(ctx, q)
-	}
+	earlier, err := pg.searchPredecessors(ctx, q)
 	if err != nil {
 		return report, err
 	}
-	report = manifest.PurgeReport{Rows: r.status.Rows, Changes: manifest.Offsets(r.Changes).Count(), Warnings: warnings}
+	r, warnings, err := pg.selectRows(ctx, q, earlier)
+	if err != nil {
+		return report, err
+	}
+	if earlier.clean && r.KeepHistory && q.NothingToErase != nil {
+		q.NothingToErase()
+	}
+	report = manifest.PurgeReport{Rows: r.status.Rows + earlier.rows, Changes: manifest.Offsets(r.Changes).Count() + earlier.changes, Warnings: warnings}
 	if q.Commit == nil {
 		return pg.preview(ctx, q, r, report)
 	}

@@ -125,7 +125,7 @@ func (pg *Purger) scanPartitions(ctx context.Context, t *catalog.Table, read fun
 }
 
 // selectRows returns a record with the offsets of the versions to erase.
-func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *record, warnings []string, err error) {
+func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earlier earlierMatches) (r *record, warnings []string, err error) {
 	t := q.Table
 	upgraded, err := host.ReadTable(pg.node, t.ID, func(v *materializer.View, t *catalog.Table) (bool, error) {
 		return v.FeatureVersion() >= feature.Safeguards, checkPurgeable(v, t)
@@ -153,7 +153,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *r
 		return nil
 	})
 	if err == nil {
-		err = pg.setScope(ctx, r, t, gaps)
+		err = pg.setScope(ctx, r, t, earlier, gaps)
 	}
 	if err == nil {
 		err = pg.checkLineage(ctx, r)
@@ -175,15 +175,18 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest) (r *r
 
 // setScope decides how much of the histories of t and its views can stay. gaps tells whether changes
 // have been removed from the history of t.
-func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, gaps bool) (err error) {
-	r.Traceable = !hasEarlierViews(pg.options.Cluster.Catalog(), t)
+func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, earlier earlierMatches, gaps bool) (err error) {
+	earlierViews := hasEarlierViews(pg.options.Cluster.Catalog(), t)
+	// A renumbered predecessor had only the versions with which t begins.
+	r.Traceable = !earlierViews || t.Predecessor().Renumbered || earlier.clean && r.status.Rows == 0
 	if gaps && r.Traceable {
 		r.Traceable, err = host.ReadTable(pg.node, t.ID, gapsAreErased)
 	}
 	if err != nil || !r.Traceable || r.status.Rows > 0 {
 		return err
 	}
-	if len(outdatedSchemas(t)) == 0 {
+	hasAllColumns := len(outdatedSchemas(t)) == 0
+	if hasAllColumns && !earlierViews {
 		r.KeepHistory, r.KeepViews = true, true
 		return nil
 	}
@@ -191,6 +194,7 @@ func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, gap
 	l, err := pg.readLineage(ctx, pg.options.Cluster.Catalog(), t.ID)
 	if err == nil {
 		r.KeepViews = !slices.ContainsFunc(l.tables(), func(d *catalog.Table) bool { return l.replaced[d.ID] })
+		r.KeepHistory = r.KeepViews && hasAllColumns
 	}
 	return err
 }

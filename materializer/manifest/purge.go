@@ -19,6 +19,8 @@ type PurgeRequest struct {
 	// Commit writes the rows of the job in one batch. The first is that of system.purges. If Commit is
 	// nil, the request is a preview, which changes nothing.
 	Commit func([]mutation.Mutation) error
+	// NothingToErase, if set, is called before Commit if the table and its predecessors can keep their history.
+	NothingToErase func()
 }
 
 // PurgeReport describes what a purge has selected.

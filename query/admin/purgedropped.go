@@ -21,6 +21,7 @@ type droppedCopies struct {
 	purged   *catalog.Table
 	searches bool // the condition reads a column; otherwise the purge is a request to erase leftovers
 	matched  atomic.Bool
+	spared   bool // the predecessors of the purged table remain
 }
 
 // watchMatches returns a selection that is valid after the search of q.
@@ -39,12 +40,13 @@ func watchMatches(st call.Statement, x parse.Purge, q *manifest.PurgeRequest) *d
 		}
 		return matches, err
 	}
+	q.NothingToErase = func() { d.spared = d.searches }
 	return d
 }
 
 func (d *droppedCopies) includes(c *catalog.Catalog, t *catalog.Table) bool {
 	if t.IsReplaced() {
-		return d.purged.HasHadID(t.ID)
+		return !d.spared && d.purged.HasHadID(t.ID)
 	}
 	namesake := t.Name == d.purged.Name || slices.ContainsFunc(t.FormerNames, func(n catalog.FormerName) bool { return n.Name == d.purged.Name })
 	return undo.Owns(c, d.caller, t) && (d.matched.Load() || !d.searches || namesake)
@@ -55,8 +57,9 @@ func (d *droppedCopies) warnings(c *catalog.Catalog) (all []string) {
 	var erased, kept []string
 	for _, t := range c.DroppedTables() {
 		switch {
-		case t.Dropped.Successor == d.purged.ID:
-			all = append(all, "the purge also erases the history from before the last change of the primary key")
+		case t.Dropped.Successor == d.purged.ID && !d.spared:
+			all = append(all, "the purge also erases the history from before the last change of the primary key; "+
+				"Kafka consumers skip what they have not read of it, including deletes")
 		case t.IsReplaced():
 		case d.includes(c, t):
 			erased = append(erased, t.QualifiedName())

@@ -154,3 +154,29 @@ func TestHistoryBeforeAChangeOfKey(t *testing.T) {
 	s.want(warnings, "lose all of their history")
 	s.want(s.statement("SELECT 'changes ' || count(*) FROM CHANGES(d)"), "changes 1")
 }
+
+func TestPurgeKeepsTheHistoryOfRestoredViews(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT NOT NULL, v INT); CREATE MATERIALIZED VIEW m AS SELECT id, v FROM d;
+		INSERT INTO d VALUES (1, 7), (2, 8); ALTER TABLE d ADD PRIMARY KEY (id)`)
+	s.await("SELECT count(*) FROM m", "2")
+	s.sql("UPDATE d SET v = 9")
+	s.statement("PURGE FROM d WHERE id = 1")
+	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
+	s.want(s.statement("SELECT 'old ' || sum(v) FROM CHANGES(m) WHERE v < 9"), "old 8")
+}
+
+func TestPurgeSearchesTheHistoryBeforeAChangeOfKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1, 7), (2, 8);
+		DELETE FROM d WHERE id = 2; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v)`)
+	s.statement("PURGE FROM d WHERE v = 0")
+	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
+	s.want(s.statement("EXPLAIN PURGE FROM d WHERE v = 7"), `["rows","1"],["changes","1"]`)
+	s.want(s.statement("EXPLAIN PURGE FROM d WHERE v = 8"), `["rows","1"],["changes","2"]`)
+	s.want(s.statement("EXPLAIN PURGE HISTORY FROM d WHERE v = 8"), `["rows","1"],["changes","2"]`)
+	s.statement("PURGE HISTORY FROM d WHERE v = 8")
+	s.want(s.statement("SELECT 'left ' || count(*) FROM CHANGES(d) WHERE id = 2"), "left 0")
+}
