@@ -158,8 +158,9 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 			return x.blame(ctx, i, err)
 		}
 	}
+	var commit Summary
 	if x.first == x.last {
-		err = b.Commit(ctx, x.call, x.once, new(Summary))
+		err = b.Commit(ctx, x.call, x.once, &commit)
 	}
 	if replayed { // the results may be those of another execution
 		err = write.ErrRepeated
@@ -167,7 +168,11 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	if err != nil {
 		return x.blame(ctx, x.last, err)
 	}
-	return held.Send(x.out, e.Log.Position())
+	at := commit.Position.Max(e.Log.Position())
+	if !commit.Position.IsZero() { // there is no result of COMMIT to report it
+		held.SetPosition(at)
+	}
+	return held.Send(x.out, at)
 }
 
 // refuseRepeated fails if an earlier request has committed x.

@@ -50,6 +50,13 @@ func (r *Results) RowCount() (n int64) {
 	return n
 }
 
+// SetPosition replaces the position of all results.
+func (r *Results) SetPosition(at log.Position) {
+	for i := range r.summaries {
+		r.summaries[i].Position = at
+	}
+}
+
 // Send passes the results on, once. Those of writes get the position of their commit.
 func (r *Results) Send(out result.Sink, committed log.Position) error {
 	var values []datum.Value

@@ -193,6 +193,29 @@ func TestUndropOnAllInterfaces(t *testing.T) {
 	s.want(s.body(http.MethodGet, path+"/1", ""), "one")
 }
 
+func TestPositionOfAnImplicitTransaction(t *testing.T) {
+	t.Parallel()
+	for _, spillRows := range []int{0, 1} {
+		c := testConfig(t.TempDir())
+		c.Limits.SpillRows = spillRows
+		s := start(t, c)
+		s.sql(`CREATE TABLE t (id INT PRIMARY KEY, a TEXT, b INT); INSERT INTO t VALUES (1, 'x', 1), (2, 'y', 2); DELETE FROM t`)
+		for _, step := range [][3]string{
+			{`UNDROP ROWS FROM t SINCE '2001-01-01'`, `id`, `[[1],[2]]`},
+			{`ALTER TABLE t DROP a; UNDROP COLUMN a FROM t`, `a`, `[["x"],["y"]]`},
+			{`ALTER TABLE t ALTER b TYPE TEXT USING b * 10`, `b`, `[["10"],["20"]]`},
+		} {
+			reply := s.statement(step[0])
+			found := positionOfReply.FindAllStringSubmatch(reply, -1)
+			if found == nil {
+				t.Fatalf("%s: %s", step[0], reply)
+			}
+			s.wantAnswer(fmt.Sprintf(`SELECT %s FROM t AS OF POSITION '%s' ORDER BY id`, step[1], found[len(found)-1][1]), step[2])
+		}
+		s.stop()
+	}
+}
+
 func TestUndropRowsInATimeZone(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t.TempDir())
