@@ -104,7 +104,8 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 		return p.rewriteColumn(ctx, place, a)
 	}
 	if !p.mayHideKey(t) {
-		return problem.New(problem.Unsupported, "column %q is part of the primary key and cannot be converted", a.Name)
+		return problem.New(problem.Unsupported, "column %q is part of the primary key and cannot be converted", a.Name).
+			WithHint("PostgreSQL's dialect can convert it, by copying the table")
 	}
 	if err := p.hideKey(ctx); err != nil {
 		return err

@@ -99,8 +99,9 @@ func (r *Change) warning(c *catalog.Catalog) string {
 	if _, restarted := r.readers(c); restarted != nil {
 		text += ", and materialized views that depend on the key are created again"
 	}
+	text += "; UNDROP can no longer restore its deleted rows"
 	if hasFormerColumns(r.Old) {
-		text += "; UNDROP can no longer restore its dropped or converted columns"
+		text += ", or its dropped or converted columns"
 	}
 	return text
 }

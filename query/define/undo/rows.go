@@ -170,7 +170,8 @@ func hasDroppedColumn(t *catalog.Table, raw []byte) bool {
 // checkHistory fails if rows that were deleted since a time may have left the history.
 func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int64) error {
 	if last := t.Predecessor(); last.Copied != nil && since < last.Until {
-		s.warnf("if rows were deleted before the primary key of %s changed, they are not restored; read them with CHANGES", t.QualifiedName())
+		s.warnf("if rows were deleted before the primary key of %s changed, they are not restored; "+
+			"CHANGES shows them, but with NULL in converted columns, whose values need a backup", t.QualifiedName())
 	}
 	starts, err := manifest.HistoryStarts(v, t.ID)
 	for _, start := range starts {
