@@ -141,7 +141,7 @@ func (p *proofs) buildKeys(ctx context.Context, t *catalog.Table) error {
 			}
 			b := &mutation.Batch{Caller: p.Caller.Name}
 			for _, r := range ranges {
-				rows += int64(r.Rows)
+				rows += r.Rows
 				b.Mutations = append(b.Mutations, constraint.Build{Key: k.ID, Partition: r.Partition, From: r.From, To: r.To, Validate: !k.Unproven}.Mutation())
 			}
 			if _, err := p.Writer.Write(ctx, b); err != nil {

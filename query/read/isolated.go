@@ -186,7 +186,7 @@ func (e *Engine) travel(ctx context.Context, st call.Statement, p *Plan, changes
 }
 
 // recordScans records the rows that DuckDB may read: those that the policies and the conditions leave.
-func (p *Plan) recordScans(ctx context.Context, c *call.Call, snap *snapshot, selections map[log.TableID][]*exec.Selection) {
+func (p *Plan) recordScans(c *call.Call, snap *snapshot, selections map[log.TableID][]*exec.Selection) {
 	columns := p.usedColumns(c)
 	for _, t := range p.Tables {
 		for _, s := range p.scansOf(t) {

@@ -17,13 +17,13 @@ import (
 // recordQuery records the reads of a query that DuckDB runs in a serializable transaction.
 func (e *Engine) recordQuery(ctx context.Context, c *call.Call, p, outline *Plan, snap *snapshot, changes *access.Pending) {
 	if outline == nil {
-		p.recordScans(ctx, c, snap, p.selections(ctx, c))
+		p.recordScans(c, snap, p.selections(ctx, c))
 		return
 	}
 	var r shortRead
 	defer r.Release()
 	if e.prepareShort(ctx, c, outline, changes, &r) != nil || !onlyJoins(r.Query) || r.runIsolated(ctx, c, outline) != nil {
-		p.recordScans(ctx, c, snap, outline.selections(ctx, c))
+		p.recordScans(c, snap, outline.selections(ctx, c))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -68,9 +69,9 @@ func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materia
 			return x.Lock(ctx, lock.OnTable(id, lock.KeyShare))
 		case materializer.UseRemoval:
 			return x.Lock(ctx, lock.OnTable(id, lock.Update))
-		default:
-			return x.Lock(ctx, lock.OnTable(id, lock.Bulk))
+		case materializer.UseWrite, materializer.UseChildren, constraint.UseBuild:
 		}
+		return x.Lock(ctx, lock.OnTable(id, lock.Bulk))
 	}
 }
 
