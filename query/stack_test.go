@@ -99,7 +99,11 @@ func (s *stack) openLog(groups int) {
 	s.must(err)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	s.log, err = log.Open(ctx, log.Options{Dir: s.dir, FS: s.fs, Fold: s.state, Others: s.state.Others(), Logger: quiet, Clock: s.sharedClock})
+	options := log.Options{Dir: s.dir, FS: s.fs, Fold: s.state, Others: s.state.Others(), Logger: quiet, Clock: s.sharedClock}
+	if _, ok := s.fs.(*vfs.MemFS); ok { // crash copies the state before the Raft log, so no checkpoint may come between
+		options.CheckpointInterval = time.Hour
+	}
+	s.log, err = log.Open(ctx, options)
 	s.must(err)
 	s.writer = s.state.Writer(s.log)
 }
