@@ -51,7 +51,7 @@ func ChangeClaims(ctx context.Context, c *catalog.Catalog, mutations []mutation.
 	for i := range mutations {
 		m := &mutations[i]
 		q, tables := catalogstore.SequenceChangedBy(c, m)
-		for _, t := range append(tables, catalogstore.RedefinedBy(c, m)) {
+		for _, t := range append(tables, catalogstore.RedefinedBy(c, m), catalogstore.ParentChangedBy(c, m)) {
 			if t != nil && !t.IsNew() {
 				claims = append(claims, AlterClaim(ctx, t))
 			}

@@ -271,7 +271,7 @@ func (e *Engine) connect() {
 	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}
 	e.postgres = &pgdriver.Driver{
 		Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Sessions: e.sqlSessions, Policies: e.policies,
-		Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce,
+		Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce, NoteRefusal: e.noteRefusal,
 		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
 	}
 	e.prepared = &prepare.Engine{Log: e.Log, Materializer: e.Materializer, Policies: e.policies, Reads: e.reads, Writes: e.writes, Columns: e.columns}

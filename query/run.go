@@ -194,8 +194,17 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil {
 		return err
 	}
+	if !c.Translated && piece.IsPostgres() {
+		c = new(*c)
+		c.Postgres = true
+	}
 	if c.Postgres {
 		return e.postgres.Run(ctx, c, piece, terms, out)
+	}
+	if !c.Translated && piece.MayDefineObject() {
+		if done, err := e.postgres.DefineObject(ctx, c, piece, terms, out); done {
+			return err
+		}
 	}
 	if c.Describe {
 		return e.prepared.For(c).SendDescription(ctx, piece, out)

@@ -22,6 +22,7 @@ type Catalog struct {
 	views      cow.Map[string, *StoredView] // by nameKey
 	enums      cow.Map[string, *datum.Enum] // by nameKey
 	sequences  sequences
+	objects    objects
 	rights     *rights.Rights
 	storages   []*Storage
 
@@ -57,6 +58,7 @@ func (c *Catalog) clone() *Catalog {
 	n.tables = c.tables.clone()
 	n.views = c.views.Clone()
 	n.enums = c.enums.Clone()
+	n.objects = c.objects.clone()
 	n.dropped = c.dropped.Clone()
 	n.temporaryIDs = c.temporaryIDs.Clone()
 	return &n

@@ -20,6 +20,7 @@ type Drop struct {
 	WithSchema bool `json:"with_schema,omitempty"` // the statement has also dropped the schema
 	Unchecked  bool `json:"unchecked,omitempty"`   // checks of deferred constraints may have been pending
 
+	Objects   []*Object       `json:"objects,omitempty"` // that were attached to it
 	Sequences []*Sequence     `json:"sequences,omitempty"`
 	Referrers []Referrer      `json:"referrers,omitempty"`
 	Grants    []*rights.Grant `json:"grants,omitempty"` // on the table, its sequences and its schema

@@ -99,6 +99,9 @@ const (
 
 	// SystemDroppedTables holds the definitions of the tables that can be restored; see Drop.
 	SystemDroppedTables log.TableID = 50
+
+	// SystemObjects holds routines, triggers and similar definitions; see Object.
+	SystemObjects log.TableID = 51
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -237,11 +240,14 @@ func systemDefinitions() []*Table {
 		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", datum.Type{Kind: datum.List, Elem: &text}),
 			col("definition", jsn)),
 		systemTable(SystemDroppedTables, "dropped_tables", 1, col("table_id", bigint), col("definition", jsn)),
+		systemTable(SystemObjects, "objects", 1, col("id", bigint), col("definition", jsn)),
 	}
 }
 
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
-func isPrivate(t log.TableID) bool { return t == SystemCredentials || t == SystemDroppedTables }
+func isPrivate(t log.TableID) bool {
+	return t == SystemCredentials || t == SystemDroppedTables || t == SystemObjects
+}
 
 func col(name string, t datum.Type) row.Column { return row.Column{Name: name, Type: t} }
 
@@ -296,7 +302,7 @@ func partitionOfProperty(name string) log.PartitionID {
 // IsCatalogTable reports whether t is one of the system tables that store the catalog.
 func IsCatalogTable(t log.TableID) bool {
 	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || t == SystemSequences || t == SystemTypes ||
-		t == SystemDroppedTables || IsRightsTable(t)
+		t == SystemDroppedTables || t == SystemObjects || IsRightsTable(t)
 }
 
 // RightsTables are the system tables from which Catalog.Rights is built.

@@ -31,6 +31,9 @@ func (c *Catalog) WithoutTemporary() *Catalog {
 		for _, q := range c.SequencesIn(name) {
 			n.sequences.byName.Delete(nameKey(name, q.Name))
 		}
+		for _, o := range c.ObjectsIn(name) {
+			Builder{n}.RemoveObject(o.ID)
+		}
 		for _, e := range c.EnumsIn(name) {
 			n.enums.Delete(nameKey(name, e.Name))
 		}

@@ -45,6 +45,8 @@ func Apply(c *catalog.Catalog, change *row.Change) (_ *catalog.Catalog, changed 
 		err = applyView(b, key, change.New)
 	case catalog.SystemRoles, catalog.SystemRoleMembers, catalog.SystemGrants, catalog.SystemPolicies, catalog.SystemTokens, catalog.SystemACLs:
 		err = changeRights(b, change.Partition.Table, key, change.New)
+	case catalog.SystemObjects:
+		err = applyObject(b, uint32(key[0].Int()), change.New)
 	case catalog.SystemTypes:
 		err = applyEnum(b, key, change.New)
 	case catalog.SystemSequences:
@@ -89,6 +91,8 @@ func contentOf(c *catalog.Catalog, namespace string) string {
 		return "views"
 	case len(c.EnumsIn(namespace)) > 0:
 		return "types"
+	case len(c.ObjectsIn(namespace)) > 0:
+		return string(c.ObjectsIn(namespace)[0].Kind) + "s"
 	}
 	return ""
 }

@@ -15,7 +15,7 @@ func SourcePartitions() []log.Partition {
 	for _, t := range append(first, catalog.RightsTables...) {
 		all = append(all, log.Partition{Table: t})
 	}
-	return append(all, log.Partition{Table: catalog.SystemTypes}, log.Partition{Table: catalog.SystemDroppedTables})
+	return append(all, log.Partition{Table: catalog.SystemTypes}, log.Partition{Table: catalog.SystemDroppedTables}, log.Partition{Table: catalog.SystemObjects})
 }
 
 // Loader builds a Catalog from the stored rows of its system tables.
@@ -48,6 +48,12 @@ func (l Loader) Add(table log.TableID, encodedKey []byte, r row.Stored) error {
 		return err
 	case catalog.SystemDroppedTables:
 		_, err := putDropped(b, log.TableID(key[0].Int()), r.Raw)
+		return err
+	case catalog.SystemObjects:
+		o, err := decodeObject(c, r.Raw)
+		if err == nil {
+			b.PutObject(o)
+		}
 		return err
 	case catalog.SystemTypes:
 		e, err := decodeEnum(c, r.Raw)

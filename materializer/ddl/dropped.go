@@ -20,6 +20,9 @@ func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
 	if old := e.Catalog.Committed().TableByID(t.ID); old != nil {
 		d.Defined = old.DefinedAt() + 1
 	}
+	if d.Successor == 0 {
+		d.Objects = e.Catalog.ObjectsOn(t.ID)
+	}
 	kept := t.Copy()
 	kept.Dropped = &d
 	return e.put(mutation.Insert, catalog.SystemDroppedTables, datum.IntOf(datum.BigInt, int64(t.ID)), e.encode(kept))

@@ -31,7 +31,10 @@ func (e *Editor) DropNamespace(name string, cascade bool) *Editor {
 	if cascade {
 		contents.DropSequences(c.SequencesIn(name), true)
 		for _, enum := range c.EnumsIn(name) {
-			contents.DropEnum(enum)
+			contents.DropUsers(catalog.EnumUse(enum), true).DropEnum(enum)
+		}
+		for _, o := range c.ObjectsIn(name) {
+			contents.DropObject(o, true)
 		}
 	}
 	e.check(contents.err).DropForeignKeys(referrersOutside(c, name), cascade).Add(contents.Result())
@@ -62,7 +65,7 @@ func (e *Editor) dropContents(namespace string, cascade bool) *Editor {
 			return e.check(problem.New(problem.DependentObjects, "schema %q still holds table %q", namespace, t.Name).WithHint("drop its tables first, or use CASCADE"))
 		}
 		views = c.DependentViews(t.QualifiedName(), views)
-		drops.removeTable(t)
+		drops.DropUsers(catalog.Use{Table: t.ID}, true).removeTable(t)
 		if namespace != catalog.TopicNamespace { // otherwise the topic is dropped too
 			drops.sealDeadLetters(t)
 		}

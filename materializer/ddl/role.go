@@ -48,7 +48,7 @@ func (e *Editor) ChangeRole(r *rights.Role, now int64) *Editor {
 // password. It is an error if the role owns an object or is named in a policy.
 func (e *Editor) DropRole(name string) *Editor {
 	_, err := e.Catalog.FindRole(name)
-	e.check(err, checkOwnsNothing(e.Catalog, name))
+	e.check(err, checkOwnsNothing(e.Catalog, name)).removeFromObjects(name)
 	r := e.Catalog.Rights()
 	for _, group := range r.Groups(name) {
 		e.removeMembership(group, name)
@@ -105,6 +105,11 @@ func checkOwnsNothing(c *catalog.Catalog, role string) error {
 	for _, g := range c.Rights().Grants(role) {
 		if g.Access&identity.Own != 0 {
 			needs = append(needs, "owner of "+c.NameOf(g.On()))
+		}
+	}
+	for _, o := range c.ObjectsNaming(role) {
+		if o.Owner == role {
+			needs = append(needs, "owner of "+o.String())
 		}
 	}
 	for _, p := range c.Rights().PoliciesTo(role) {

@@ -36,7 +36,7 @@ func (e *Editor) Substitute(s Substitution, now int64) error {
 	}
 	before := e.Catalog
 	views := before.DependentViews(s.Old.QualifiedName(), nil)
-	err := e.dropViews(views...).switchTables(s, now)
+	err := e.removeViews(views...).switchTables(s, now)
 	for i := len(views) - 1; i >= 0 && err == nil; i-- {
 		err = e.restoreView(before, views[i], s, now)
 	}
@@ -84,7 +84,8 @@ func (e *Editor) switchTables(s Substitution, now int64) error {
 // restoreView creates a view of before again.
 func (e *Editor) restoreView(before *catalog.Catalog, v *catalog.StoredView, s Substitution, now int64) error {
 	if v.Table == nil {
-		return e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object()).Apply()
+		e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object())
+		return e.redirectObjects(before, useOf(v), useOf(v)).Apply()
 	}
 	def, err := s.Restart(e.Catalog, v.Table)
 	if err != nil {
@@ -101,6 +102,7 @@ func (e *Editor) restoreView(before *catalog.Catalog, v *catalog.StoredView, s S
 // inherit gives next the rights that old has in before. A successor also gets its age and former names,
 // which keep the ID of its topic and the offsets of consumer groups valid.
 func (e *Editor) inherit(before *catalog.Catalog, old, next *catalog.Table, now int64) error {
+	e.redirectObjects(before, catalog.Use{Table: old.ID}, catalog.Use{Table: next.ID})
 	if err := e.copyRights(before, old, next).Apply(); err != nil || !next.HasHadID(old.ID) {
 		return err
 	}

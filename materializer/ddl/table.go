@@ -88,7 +88,7 @@ func (e *Editor) DropTable(t *catalog.Table, cascade bool) *Editor {
 		return e.check(problem.New(problem.Forbidden, "%s belongs to the server and cannot be dropped", t.QualifiedName()))
 	}
 	e.dropDependents(t.QualifiedName(), cascade).sealDeadLetters(t).DropForeignKeys(e.Catalog.OtherReferrers(t.ID), cascade)
-	return e.removeTable(t).DropSequences(e.Catalog.SequencesOf(t), cascade)
+	return e.DropUsers(catalog.Use{Table: t.ID}, cascade).removeTable(t).DropSequences(e.Catalog.SequencesOf(t), cascade)
 }
 
 // DropUnusedTopic drops t unless its definition changes first.
@@ -104,7 +104,7 @@ func (e *Editor) DropUnusedTopic(t *catalog.Table) *Editor {
 
 // removeTable removes t, the privileges on it, and its staging topic.
 func (e *Editor) removeTable(t *catalog.Table) *Editor {
-	e.removeRightsOn(t.Object()).removeTableRow(t)
+	e.removeObjects(e.Catalog.ObjectsOn(t.ID)...).removeRightsOn(t.Object()).removeTableRow(t)
 	if staging := e.Catalog.StagingOf(t); staging != nil {
 		e.removeTable(staging)
 	}

@@ -27,7 +27,7 @@ func (e *Editor) CreateView(def *catalog.StoredView, replace bool, now int64) *E
 
 // DropView plans DROP VIEW. With cascade, it also drops the views that depend on v.
 func (e *Editor) DropView(v *catalog.StoredView, cascade bool) *Editor {
-	return e.dropDependents(v.QualifiedName(), cascade).dropViews(v)
+	return e.dropDependents(v.QualifiedName(), cascade).DropUsers(useOf(v), cascade).removeViews(v)
 }
 
 // dropDependents drops the views that depend on the named object, each before its own dependencies.
@@ -39,11 +39,27 @@ func (e *Editor) dropDependents(name string, cascade bool) *Editor {
 	return e.dropViews(e.Catalog.DependentViews(name, nil)...)
 }
 
+// dropViews removes views and the objects that depend on them.
 func (e *Editor) dropViews(views ...*catalog.StoredView) *Editor {
+	for _, v := range views {
+		e.DropUsers(useOf(v), true)
+	}
+	return e.removeViews(views...)
+}
+
+func useOf(v *catalog.StoredView) catalog.Use {
+	if v.Table != nil {
+		return catalog.Use{Table: v.Table.ID}
+	}
+	return catalog.Use{View: v.QualifiedName()}
+}
+
+func (e *Editor) removeViews(views ...*catalog.StoredView) *Editor {
 	for _, v := range views {
 		if v.Table != nil {
 			e.removeTable(v.Table)
 		} else {
+			e.removeObjects(e.Catalog.ObjectsOnView(v)...)
 			e.removeRightsOn(v.Object()).remove(catalog.SystemViews, datum.TextOf(v.Namespace), datum.TextOf(v.Name))
 		}
 	}
@@ -68,5 +84,6 @@ func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
 	if e.Catalog.HasName(v.Namespace, name) {
 		return problem.New(problem.DuplicateTable, "%s already exists", next.QualifiedName())
 	}
-	return e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object()).DropView(v, false).Apply()
+	e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object())
+	return e.ReplaceUse(useOf(v), useOf(&next)).DropView(v, false).Apply()
 }

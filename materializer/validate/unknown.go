@@ -35,6 +35,8 @@ func Understood(t *catalog.Table, m *mutation.Raw) error {
 	switch {
 	case !ok:
 		return nil
+	case t.ID == catalog.SystemObjects:
+		return unknownField(row.Column(place), new(catalog.Object))
 	case t.ID == catalog.SystemTypes:
 		return unknownField(row.Column(place), new(datum.Enum))
 	case t.ID == catalog.SystemSequences:

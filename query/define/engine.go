@@ -89,6 +89,11 @@ func (e *Engine) begin(of call.Statement, once write.Once) *statement {
 	return &statement{e.proposer.Begin(of, once), e}
 }
 
+// Begin returns the Definition for a statement that another package plans.
+func (e *Engine) Begin(of call.Statement, once write.Once) *proposal.Definition {
+	return e.proposer.Begin(of, once)
+}
+
 // Derived returns the definer for a statement about a materialized view or a queue.
 func (e *Engine) Derived(of call.Statement, once write.Once) *derived.Definer {
 	return e.begin(of, once).derived()

@@ -83,7 +83,7 @@ func (s *statement) dropType(c *catalog.Catalog, st parse.DropType) ([]mutation.
 	if err != nil {
 		return nil, err
 	}
-	return ddl.Edit(c).DropEnum(enum).Result()
+	return ddl.Edit(c).DropUsers(catalog.EnumUse(enum), st.Cascade).DropEnum(enum).Result()
 }
 
 func (s *statement) enumToChange(c *catalog.Catalog, name *datum.Enum) (*datum.Enum, error) {

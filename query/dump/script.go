@@ -28,7 +28,8 @@ type Script struct {
 	Statements []string // without semicolons
 	Warnings   []string
 
-	complete bool // the script has all definitions
+	complete bool              // the script has all definitions
+	pending  []*catalog.Object // of a complete script
 }
 
 func (s *Script) addf(format string, args ...any) {
@@ -55,7 +56,11 @@ func (s *Script) All(ctx context.Context) error {
 	}
 	s.enums()
 	s.createSequences(s.Catalog.Sequences())
+	s.pending = s.Catalog.AllObjects()
+	s.objects(func(o *catalog.Object) bool { return o.Kind == catalog.ExtensionObject })
+	s.objects(s.precedesTables)
 	s.baseTables()
+	s.objects(s.precedesViews)
 	views := s.viewsInOrder()
 	for _, v := range views {
 		if err := s.anyView(ctx, v); err != nil {
@@ -79,6 +84,7 @@ func (s *Script) All(ctx context.Context) error {
 		s.comments(tableComments(t))
 		s.policies(t)
 	}
+	s.objects(func(*catalog.Object) bool { return true })
 	s.privileges()
 	for _, v := range views {
 		if err := s.refreshAsOwner(ctx, v.table); err != nil {
@@ -102,6 +108,9 @@ func (s *Script) Table(ctx context.Context, t *catalog.Table) error {
 	s.ownedSequences(t)
 	s.comments(tableComments(t))
 	s.policies(t)
+	for _, o := range s.Catalog.ObjectsOn(t.ID) {
+		s.Object(o)
+	}
 	return nil
 }
 

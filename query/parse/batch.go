@@ -74,6 +74,9 @@ func parseStatement(p *Piece) (Statement, error) {
 	switch word := first.Name(); {
 	case p.write != nil:
 		return p.write, nil
+	case p.IsPostgres():
+		_, err := parsePG(p)
+		return Postgres{}, err
 	case p.tokens.isNative():
 		return parseNative(p)
 	case first.Is("purge"):
@@ -132,9 +135,9 @@ func queryWords() []string {
 // pg_query does not know, or gives another meaning.
 func refusedWords() []string {
 	return []string{
-		"attach", "detach", "install", "load", "pragma", "use", "export", "import", "copy", "call",
+		"attach", "detach", "install", "load", "pragma", "use", "export", "import", "copy",
 		"checkpoint", "force", "vacuum", "analyze",
-		"lock", "listen", "notify", "do", "cluster", "reindex",
+		"lock", "listen", "notify", "cluster", "reindex",
 	}
 }
 
@@ -192,7 +195,7 @@ func scanStatement(text string) (statement tokens, end int, err error) {
 	const usual = 32 // tokens
 	var depth depthMeter
 	for t := range Tokens(text) {
-		if t.IsSymbol(";") && (!depth.within() || !statement.isExecuteAs()) {
+		if t.IsSymbol(";") && (!depth.within() || !statement.isExecuteAs()) && !statement.inAtomicBody() {
 			return statement, t.End, nil
 		}
 		if len(statement) == cap(statement) { // append alone would copy a long one more often

@@ -26,8 +26,8 @@ type AlterType struct {
 
 // DropType is DROP TYPE [IF EXISTS] Type.
 type DropType struct {
-	Type     *datum.Enum
-	IfExists bool
+	Type              *datum.Enum
+	IfExists, Cascade bool
 }
 
 func (CreateType) statement() {}

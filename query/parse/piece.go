@@ -37,7 +37,7 @@ func newPiece(sql string, from int, statement tokens, verbatim bool) (Piece, err
 		statement[i] = t.moved(-in.Start)
 	}
 	// The statements within EXECUTE AS and PREPARE are split by themselves.
-	if !verbatim && !statement.isExecuteAs() && !statement.peek().Is("prepare") {
+	if !verbatim && !statement.isPostgres() && !statement.isExecuteAs() && !statement.peek().Is("prepare") {
 		if err := p.respell(false); err != nil {
 			return p, p.WithOriginalPosition(err)
 		}

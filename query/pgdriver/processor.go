@@ -47,6 +47,9 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 	} else if command != nil {
 		return p.runCommand(ctx, command, out)
 	}
+	if done, err := p.defineObject(ctx, piece, out); done {
+		return err
+	}
 	if !p.FiltersRows() {
 		if err := pgsql.CheckExport(piece.Text(), p.view(p.visibleCatalog())); err != nil {
 			return err

@@ -93,7 +93,7 @@ func (r *restore) plan(ctx context.Context) error {
 		c, names := r.edit.Catalog, topicname.Claimant{Definition: r.Definition}
 		return r.edit.Add(names.Claim(ctx, c, r.current(t), c.OwnerOf(r.current(t).Object()))).Err()
 	}
-	for _, step := range []func(target) error{r.admit, r.schema, r.enums, r.sequences, r.table, r.grants, r.policies, r.keys, claim} {
+	for _, step := range []func(target) error{r.admit, r.schema, r.enums, r.sequences, r.table, r.grants, r.policies, r.keys, r.objects, claim} {
 		for _, t := range r.targets {
 			if err := cmp.Or(step(t), r.edit.Apply()); err != nil {
 				return err
@@ -162,6 +162,24 @@ func (r *restore) sequences(t target) error {
 		r.regrant(t, old.Object(), q.Object())
 	}
 	return nil
+}
+
+// objects restores the triggers of t whose functions still exist.
+func (r *restore) objects(t target) error {
+	gone := func(u catalog.Use) bool {
+		_, _, exists := r.edit.Catalog.Used(u)
+		return !exists
+	}
+	for _, old := range t.Dropped.Objects {
+		if slices.ContainsFunc(old.Uses, gone) {
+			r.warnf("%s of %s is not restored, because it uses a dropped object", old, t.QualifiedName())
+			continue
+		}
+		o := *old
+		o.Namespace = t.namespace
+		r.edit.PutObject(o, nil, r.Now)
+	}
+	return r.edit.Err()
 }
 
 // freeName returns the name for an index or a sequence of t.

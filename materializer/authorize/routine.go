@@ -1,0 +1,64 @@
+package authorize
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// reaches reports whether the caller's session and token may use a namespace at all.
+func (k *Checker) reaches(namespace string) bool {
+	return !k.caller.Login.ExcludedFrom(namespace) && k.caller.Login.Scope.Covers(namespace)
+}
+
+// OwnsObject reports whether the caller may alter and drop an object. Owning its schema is not enough,
+// because the object may run with the privileges of its owner.
+func (k *Checker) OwnsObject(o *catalog.Object) bool {
+	if o.IsAttached() {
+		return k.RequireOwner(o.Parent()) == nil
+	}
+	if s := k.caller.Login.Scope; s != nil && s.Access != 0 && s.Access&identity.Own == 0 {
+		return false
+	}
+	return k.reaches(o.Namespace) && (k.caller.Admin || k.catalog.Rights().IsMember(&k.caller, o.Owner))
+}
+
+// RequireObjectOwner returns an error unless OwnsObject is true.
+func (k *Checker) RequireObjectOwner(o *catalog.Object) error {
+	switch {
+	case o.IsAttached():
+		return k.RequireOwner(o.Parent())
+	case k.OwnsObject(o):
+		return nil
+	}
+	return problem.New(problem.Forbidden, "must be owner of %s %s", o.Kind, o.Name)
+}
+
+// SeesObject reports whether the caller may know an object and its definition.
+func (k *Checker) SeesObject(o *catalog.Object) bool {
+	switch {
+	case o.Table != 0:
+		t := k.catalog.TableByID(o.Table)
+		return t != nil && k.Sees(t)
+	case o.View != "":
+		return k.SeesName(o.Namespace, o.View)
+	}
+	return o.Kind == catalog.ExtensionObject || k.OwnsObject(o) || k.MayExecute(o) || o.Namespace != "" && k.SeesPartOf(o.Namespace)
+}
+
+// MayExecute reports whether the caller may call a routine.
+func (k *Checker) MayExecute(o *catalog.Object) bool {
+	isMember := func(role string) bool { return k.catalog.Rights().IsMember(&k.caller, role) }
+	return k.reaches(o.Namespace) && (k.caller.Admin || isMember(o.Owner) || slices.ContainsFunc(o.Grantees, isMember))
+}
+
+// RequireExecute returns an error unless MayExecute is true.
+func (k *Checker) RequireExecute(o *catalog.Object) error {
+	if k.MayExecute(o) {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "permission denied for function %s", o.Name).
+		WithHint("%s needs EXECUTE: GRANT EXECUTE ON ROUTINE %s TO ...", k.caller.Describe(), grantTarget(o.QualifiedName())).Because(ErrDenied)
+}

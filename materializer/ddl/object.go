@@ -1,0 +1,140 @@
+package ddl
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// NewObjectID returns an unused ID. It is pseudorandom, so that a dropped object's ID is not reused.
+func (e *Editor) NewObjectID(name string, now int64) uint32 {
+	for attempt := len(e.mutations); ; attempt++ {
+		hash := xxhash.Sum64(fmt.Appendln(nil, name, now, attempt))
+		id := catalog.FirstObjectID + uint32(hash%catalog.FirstObjectID)&^(catalog.ObjectIDStep-1)
+		if e.Catalog.ObjectByID(id) == nil {
+			return id
+		}
+	}
+}
+
+// PutObject creates an object, or replaces the one with its ID. It assigns the Revision, and an ID if o
+// has none. definition replaces o.Definition unless it is nil. It requires feature.Routines.
+func (e *Editor) PutObject(o catalog.Object, definition any, now int64) *Editor {
+	if o.ID == 0 {
+		o.ID = e.NewObjectID(o.String(), now)
+	}
+	o.Revision = cmp.Or(e.Catalog.ObjectByID(o.ID), new(catalog.Object)).Revision + 1
+	if definition != nil {
+		o.Definition = json.RawMessage(e.encode(definition).Str())
+	}
+	switch {
+	case o.Namespace == catalog.SystemNamespace:
+		e.check(problem.New(problem.Forbidden, "the schema %q belongs to the server", o.Namespace))
+	case e.Catalog.HasNamesake(&o):
+		e.check(problem.New(problem.DuplicateObject, "%s %q already exists", o.Kind, o.Name))
+	case o.Namespace != "":
+		e.check(e.Catalog.CheckNamespace(o.Namespace))
+	}
+	return e.check(checkPermanent(e.Catalog, &o)).put(mutation.Upsert, catalog.SystemObjects, objectKey(&o), e.encode(&o))
+}
+
+// checkPermanent keeps permanent objects independent of temporary ones.
+func checkPermanent(c *catalog.Catalog, o *catalog.Object) error {
+	for _, u := range o.Uses {
+		if namespace, _, _ := c.Used(u); identity.IsTemporary(namespace) && namespace != o.Namespace {
+			return problem.New(problem.Unsupported, "%s cannot use temporary objects", o).WithHint("create it in the schema pg_temp")
+		}
+	}
+	return nil
+}
+
+func objectKey(o *catalog.Object) datum.Value { return datum.IntOf(datum.BigInt, int64(o.ID)) }
+
+// DropObject drops an object. Without cascade, it is an error if another depends on it.
+func (e *Editor) DropObject(o *catalog.Object, cascade bool) *Editor {
+	return e.DropUsers(catalog.Use{Object: o.ID}, cascade).removeObjects(o)
+}
+
+// DropUsers drops the objects that depend on u. Without cascade, it is an error if there are any that
+// are not attached to u.
+func (e *Editor) DropUsers(u catalog.Use, cascade bool) *Editor {
+	users := Users(e.Catalog, u)
+	for _, o := range users {
+		attached := u == catalog.Use{Table: o.Table} || u == catalog.Use{View: o.Namespace + "." + o.View}
+		if !cascade && !attached {
+			_, name, _ := e.Catalog.Used(u)
+			return e.check(problem.New(problem.DependentObjects, "a %s depends on %s", o.Kind, name).WithHint("drop it first, or use CASCADE"))
+		}
+	}
+	return e.removeObjects(users...)
+}
+
+// Users returns the objects that depend on u directly or indirectly, the direct ones first.
+func Users(c *catalog.Catalog, u catalog.Use) []*catalog.Object {
+	all := c.ObjectsUsing(u)
+	for i := 0; i < len(all); i++ { // all grows during the loop
+		for _, o := range c.ObjectsUsing(catalog.Use{Object: all[i].ID}) {
+			if !slices.Contains(all, o) {
+				all = append(all, o)
+			}
+		}
+	}
+	return all
+}
+
+// removeObjects removes objects, which one statement may reach in several ways.
+func (e *Editor) removeObjects(all ...*catalog.Object) *Editor {
+	for _, o := range all {
+		e.remove(catalog.SystemObjects, objectKey(o)).ifExists()
+	}
+	return e
+}
+
+// ReplaceUse makes the objects that depend on old, or are attached to it, refer to next, which must exist.
+func (e *Editor) ReplaceUse(old, next catalog.Use) *Editor {
+	return e.redirectObjects(e.Catalog, old, next)
+}
+
+// redirectObjects is ReplaceUse for the objects of before. It restores those that have been removed.
+func (e *Editor) redirectObjects(before *catalog.Catalog, old, next catalog.Use) *Editor {
+	for _, stored := range before.AllObjects() {
+		o := *cmp.Or(e.Catalog.ObjectByID(stored.ID), stored)
+		switch {
+		case old == catalog.Use{Table: o.Table}:
+			o.Table = next.Table
+		case old == catalog.Use{View: o.Namespace + "." + o.View}:
+			o.Namespace, o.View, _ = strings.Cut(next.View, ".")
+		case !slices.ContainsFunc(o.Uses, old.Includes):
+			continue
+		}
+		o.Uses = slices.Clone(o.Uses)
+		for i, u := range o.Uses {
+			if old.Includes(u) {
+				o.Uses[i] = next
+				o.Uses[i].Column = u.Column
+			}
+		}
+		e.check(e.PutObject(o, nil, 0).Apply())
+	}
+	return e
+}
+
+// removeFromObjects removes the settings of a role, and its privileges on objects.
+func (e *Editor) removeFromObjects(role string) *Editor {
+	for _, stored := range e.Catalog.ObjectsNaming(role) {
+		o := *stored
+		o.Grantees = slices.DeleteFunc(slices.Clone(o.Grantees), func(name string) bool { return name == role })
+		e.check(e.PutObject(o, nil, 0).Apply())
+	}
+	return e.removeObjects(e.Catalog.ObjectsNamed(catalog.SettingsObject, "", role)...)
+}

@@ -1,0 +1,69 @@
+package dump
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+// define adds the statements that create an object. It returns what follows COMMENT ON and ALTER for it,
+// or "" if the object has no such statements.
+func (s *Script) define(o *catalog.Object) (name string, _ error) {
+	switch o.Kind {
+	case catalog.RoutineObject:
+		return s.routine(o)
+
+	case catalog.TriggerObject:
+
+	case catalog.DomainObject, catalog.CompositeObject:
+
+	case catalog.ExtensionObject:
+
+	case catalog.ScheduleObject:
+
+	case catalog.SettingsObject:
+	}
+	return "", nil
+}
+
+// Object adds an object with its comment.
+func (s *Script) Object(o *catalog.Object) {
+	name, err := s.define(o)
+	if err != nil {
+		s.warnf("%s is omitted: %v", o, err)
+	}
+	if name != "" && o.Comment != "" {
+		s.addf("COMMENT ON %s IS %s", name, sqlquote.String(o.Comment))
+	}
+	if s.complete && name != "" && o.Owner != "" && o.Owner != rights.Root && o.Kind != catalog.ExtensionObject {
+		s.addf("ALTER %s OWNER TO %s", name, sqlquote.Ident(o.Owner))
+	}
+}
+
+// objects adds the pending objects that are ready, each after the objects that it uses.
+func (s *Script) objects(ready func(*catalog.Object) bool) {
+	waits := func(u catalog.Use) bool { return slices.Contains(s.pending, s.Catalog.ObjectByID(u.Object)) }
+	for {
+		i := slices.IndexFunc(s.pending, func(o *catalog.Object) bool { return ready(o) && !slices.ContainsFunc(o.Uses, waits) })
+		if i < 0 {
+			return
+		}
+		s.Object(s.pending[i])
+		s.pending = slices.Delete(s.pending, i, i+1)
+	}
+}
+
+// precedesTables reports whether an object can be created before any table.
+func (s *Script) precedesTables(o *catalog.Object) bool {
+	return s.precedesViews(o) && !slices.ContainsFunc(o.Uses, func(u catalog.Use) bool { return u.Table != 0 })
+}
+
+// precedesViews reports whether an object can be created before any view.
+func (s *Script) precedesViews(o *catalog.Object) bool {
+	return o.Namespace != "" && !o.IsAttached() && !slices.ContainsFunc(o.Uses, func(u catalog.Use) bool {
+		t := s.Catalog.TableByID(u.Table)
+		return u.View != "" || t != nil && t.Derived != nil
+	})
+}

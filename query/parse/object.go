@@ -1,0 +1,80 @@
+package parse
+
+import "slices"
+
+// Postgres is a statement for which Piece.IsPostgres is true. Only its syntax has been checked.
+type Postgres struct{}
+
+func (Postgres) statement() {}
+
+// The statements that begin with one of postgresCommands, or define one of postgresNouns, have
+// PostgreSQL's syntax and meaning in both dialects.
+var (
+	postgresCommands = []string{"do", "call"}
+	routineNouns     = []string{"function", "procedure", "routine"}
+	postgresNouns    = append([]string{"trigger", "domain", "extension"}, routineNouns...)
+)
+
+// IsPostgres reports whether a statement is in PostgreSQL's dialect, whatever that of its request.
+func (p Piece) IsPostgres() bool { return p.tokens.isPostgres() }
+
+// MayDefineObject reports whether a statement may create, alter or drop a catalog.Object.
+func (p Piece) MayDefineObject() bool {
+	return p.tokens.defined().peek().Is("type") || p.tokens.definesPostgresObject()
+}
+
+func (ts tokens) isPostgres() bool {
+	return slices.ContainsFunc(postgresCommands, ts.peek().Is) || ts.definesPostgresObject()
+}
+
+func (ts tokens) definesPostgresObject() bool {
+	rest := ts.defined()
+	switch noun := rest.next(); {
+	case ts.peek().Is("grant"), ts.peek().Is("revoke"):
+		return ts.granted().namesRoutines()
+	case noun.Is("default"):
+		return slices.ContainsFunc([]string{"functions", "routines"}, ts.granted().peek().Is)
+	case !noun.Is("type"):
+		return slices.ContainsFunc(postgresNouns, noun.Is)
+	}
+	rest = rest[len(rest.qualifiedName()):]
+	verb := rest.next()
+	return !ts.peek().Is("drop") && !verb.Is("owner") && !rest.peek().Is("enum") && !rest.peek().Is("value") // enums have those
+}
+
+// defined returns the tokens of CREATE, ALTER, DROP or COMMENT from the kind of the object on.
+func (ts tokens) defined() tokens {
+	if first := ts.next(); !first.Is("create") && !first.Is("alter") && !first.Is("drop") && !first.Is("comment") {
+		return nil
+	}
+	ts.skip("or", "replace", "on")
+	if len(ts) > 1 && ts[0].Is("constraint") && ts[1].Is("trigger") {
+		ts.next()
+	}
+	return ts
+}
+
+// namesRoutines reports whether the tokens after ON in a GRANT name routines.
+func (ts tokens) namesRoutines() bool {
+	all := ts.peek().Is("all")
+	ts.skip("all")
+	noun := ts.next()
+	return slices.ContainsFunc(routineNouns, func(n string) bool { return noun.Is(n) && ts.peek().Name() != "" || all && noun.Is(n+"s") })
+}
+
+// inAtomicBody reports whether a semicolon after the tokens belongs to the body of a routine.
+func (ts tokens) inAtomicBody() bool {
+	if !ts.peek().Is("create") || !slices.ContainsFunc(routineNouns, ts.defined().peek().Is) {
+		return false
+	}
+	last := len(ts) - 1
+	if ts[last].Is("end") && (ts[last-1].IsSymbol(";") || ts[last-2].Is("begin")) {
+		return false
+	}
+	for i := last; i > 0; i-- {
+		if ts[i].IsSymbol(";") || ts[i].Is("atomic") && ts[i-1].Is("begin") {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,102 @@
+package pgdriver
+
+import (
+	"cmp"
+	"context"
+
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// objectKinds lists the statements of each kind of catalog.Object.
+func objectKinds() []object.Kind {
+	return []object.Kind{}
+}
+
+// DefineObject runs a statement of Kalam's dialect if it defines a catalog.Object.
+func (d *Driver) DefineObject(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out result.Sink) (done bool, _ error) {
+	if err := cmp.Or(c.CatchUp.Wait(ctx), d.Policies.Confirm(&c.Caller)); err != nil {
+		return true, err
+	}
+	return (&processor{driver: d, Call: c, terms: terms}).defineObject(ctx, piece, out)
+}
+
+func (p *processor) defineObject(ctx context.Context, piece parse.Piece, out result.Sink) (done bool, _ error) {
+	if !piece.MayDefineObject() {
+		return false, nil
+	}
+	tree, _ := pgsql.Parse(piece.Text()) // the ordinary path reports the error
+	if tree == nil {
+		return false, nil
+	}
+	s, err := p.objectStatement(piece.Text())
+	if err != nil {
+		return true, err
+	}
+	action := s.Plan(tree)
+	if action == nil {
+		return false, nil
+	}
+	if !p.Describe {
+		if err := session.CheckWritable(s.Call, piece); err != nil {
+			return true, err
+		}
+		if err := p.runDefinition(ctx, s, action); err != nil {
+			return true, err
+		}
+	}
+	s.Summary.Position = s.Summary.Position.Max(p.driver.Log.Position())
+	return true, result.Table{}.Send(out, s.Summary)
+}
+
+func (p *processor) objectStatement(text string) (_ *object.Statement, err error) {
+	c := *p.Call
+	c.Host, c.Postgres, c.Translated = p.host, false, true
+	if c.Renewed != nil {
+		c.Caller, err = c.Renewed()
+	}
+	return &object.Statement{
+		Definition: p.driver.Definitions.Begin(call.Statement{Call: &c, Text: text}, p.terms.Once), Kinds: objectKinds(),
+		Options: p.options(p.Catalog(p.driver.Materializer)), Run: p.runPart, CreateTemporarySchema: p.createTemporarySchema,
+	}, err
+}
+
+// runPart runs a statement as a part of another.
+func (p *processor) runPart(ctx context.Context, sql string, out result.Sink) error {
+	pieces, err := parse.SplitVerbatim(sql)
+	if err != nil {
+		return err
+	}
+	c := *p.Call
+	c.Postgres, c.Params, c.ParamTypes = true, nil, nil
+	return p.driver.Run(ctx, &c, pieces[0], write.Terms{Transaction: p.terms.Transaction}, out)
+}
+
+// runDefinition returns when the change applies to the statements of all nodes, or leaves that to COMMIT.
+func (p *processor) runDefinition(ctx context.Context, s *object.Statement, action object.Action) (err error) {
+	defer func() { p.driver.NoteRefusal(s.Statement, nil, err) }()
+	if x := p.terms.Interactive(); x != nil {
+		if err := x.Changes().Settle(); err != nil {
+			return err
+		}
+		err = x.Attempt(ctx, func() error { return action(ctx) })
+		x.Revokes = x.Revokes || s.Revokes
+		return err
+	}
+	if p.terms.Transaction != nil {
+		return write.ErrNeedsTransaction
+	}
+	if err := action(ctx); err != nil {
+		return err
+	}
+	if s.Revokes {
+		return p.driver.Writer.Revoke(ctx, p.driver.Log.AwaitLeases)
+	}
+	p.driver.Log.AwaitLeases(ctx)
+	return nil
+}
