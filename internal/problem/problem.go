@@ -83,6 +83,8 @@ const (
 	OutOfRange     Code = "out_of_range"     // a number does not fit its type
 	DivisionByZero Code = "division_by_zero" // where the query engine raises it
 
+	Raised Code = "raised" // by RAISE or ASSERT in a routine; State has its SQLSTATE
+
 	IdempotencyMismatch Code = "idempotency_mismatch" // the key was used for another request
 	AlreadyApplied      Code = "already_applied"      // a repeated write is refused, but was applied before
 	PositionInvalid     Code = "invalid_position"     // malformed, or in the future
@@ -119,6 +121,9 @@ type Error struct {
 
 	Object
 	State string // an SQLSTATE that is more specific than that of Code; may be empty
+
+	Detail  string // of an error that a routine has raised; may be empty
+	Context string // the routines that were running, one on each line, innermost first
 
 	// Code that handles an error uses these fields, and never inspects Message or Hint.
 	Reason  Reason

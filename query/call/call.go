@@ -66,6 +66,12 @@ type Call struct {
 
 	Defaults row.LocalDefaults // nil in Kalam's dialect
 
+	Routines Routines     // nil for the server's own queries
+	OnNotice func(Notice) // may be nil
+	// Block is the *session.Block of an interactive transaction, and Frame the running routine, as
+	// package routine defines it. Both may be nil.
+	Block, Frame any
+
 	Usage *Usage // of the running statement; may be nil
 	// Progress is that of the running statement. It may be nil.
 	Progress *Progress

@@ -97,6 +97,8 @@ func ofTransaction(code problem.Code) Class {
 	switch code {
 	case problem.InvalidForeignKey:
 		return Class{http.StatusBadRequest, "42830"}
+	case problem.Raised:
+		return Class{http.StatusBadRequest, "P0001"}
 	case problem.NoConflictTarget:
 		return Class{http.StatusBadRequest, "42P10"}
 	case problem.ForeignKey:
