@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
-	"kalamlog.dev/kalam/service/errorclass"
+	"kalamlog.dev/kalam/query/errorclass"
 )
 
 const itemsPath = "/v1/tables/app/items/rows"

@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/service/errorclass"
+	"kalamlog.dev/kalam/query/errorclass"
 )
 
 // conn is the connection of one client. One goroutine serves it.

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/errorclass"
 	"kalamlog.dev/kalam/query/pgerror"
 	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/service/errorclass"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/service/errorclass"
+	"kalamlog.dev/kalam/query/errorclass"
 )
 
 const (

@@ -25,7 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/service/errorclass"
+	"kalamlog.dev/kalam/query/errorclass"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/slots"
 )
