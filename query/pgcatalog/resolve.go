@@ -82,7 +82,7 @@ func columnType(c *row.Column) pgvalue.Type {
 	if c.Spelling == "numeric" {
 		return pgvalue.Of(unscaled(c.Type))
 	}
-	t := pgvalue.Of(c.Type)
+	t := pgvalue.Of(c.Type.WithoutDomain())
 	if c.Spelling != "" {
 		t.OID = pgvalue.Named(when(t.IsArray(), "_") + c.Spelling).OID
 	}
@@ -148,11 +148,11 @@ func (v *View) Type(schema, name string) (pgvalue.Type, error) {
 		if oid, ok := standardDomains[name]; ok && n == informationSchema {
 			return pgvalue.Builtin(oid), nil
 		}
-		if e := v.Catalog.Enum(n, name); e != nil && v.seesEnum(e) {
-			return enumType(e), nil
+		if t := v.userType(n, name); t.OID != 0 {
+			return t, nil
 		}
-		if e := v.Catalog.Enum(n, strings.TrimPrefix(name, "_")); e != nil && v.seesEnum(e) {
-			return enumType(e).Array(), nil
+		if t := v.userType(n, strings.TrimPrefix(name, "_")); t.OID != 0 && t.Domain == nil {
+			return t.Array(), nil
 		}
 	}
 	return pgvalue.Type{}, undefined("type", dotted(schema, name))
@@ -173,11 +173,12 @@ func (v *View) TypeByOID(oid uint32) (pgvalue.Type, error) {
 	if t := pgvalue.Builtin(oid); t.OID != 0 {
 		return t, nil
 	}
-	for _, e := range v.Catalog.Enums() {
-		for _, t := range []pgvalue.Type{enumType(e), enumType(e).Array()} {
-			if t.OID == oid && v.seesEnum(e) {
-				return t, nil
-			}
+	for _, n := range v.userTypeNames() {
+		if n.OID() != oid&^1 {
+			continue
+		}
+		if t := v.userType(n.Namespace, n.Name); t.OID != 0 {
+			return either(n.OID() == oid, t, t.Array()), nil
 		}
 	}
 	return pgvalue.Type{}, problem.New(problem.UnknownTable, "type with OID %d does not exist", oid).WithState("42704")

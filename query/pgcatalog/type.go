@@ -35,8 +35,8 @@ func (s *snapshot) typeOf(oid uint32) pgvalue.Type {
 }
 
 func typeNamespace(t pgvalue.Type) string {
-	if e := t.Held.BaseEnum(); e != nil {
-		return e.Namespace
+	if n := t.UserName(); n != nil {
+		return n.Namespace
 	}
 	return pgCatalog
 }
@@ -181,15 +181,17 @@ func pgOpclass(s *snapshot, r *rows) {
 // FormatType returns the SQL name of a type with a modifier, which may be -1.
 func (v *View) FormatType(t pgvalue.Type, modifier int32) string {
 	const header = 4
-	switch d := t.Definition(); {
-	case d.Element != 0 && d.Array == 0:
+	switch d := definitionOf(t); {
+	case d.Element != 0 && d.Array == 0 && t.Domain == nil:
 		return v.FormatType(t.Element(), modifier) + when(t.Element().OID != t.OID, "[]")
-	case t.Held.Enum != nil:
+	case t.UserName() != nil:
 		return either(v.isTypeVisible(t), Identifier(d.Name), v.Qualified(typeNamespace(t), d.Name))
 	case t.OID == pgvalue.Numeric && modifier >= header:
 		return fmt.Sprintf("numeric(%d,%d)", (modifier-header)>>16, uint16(modifier-header))
 	case (t.OID == pgvalue.Varchar || t.OID == pgvalue.BPChar) && modifier > header:
 		return fmt.Sprintf("%s(%d)", d.SQL, modifier-header)
+	case d.Category == 'V' && modifier > 0:
+		return fmt.Sprintf("%s(%d)", d.SQL, modifier)
 	case d.Category == 'D' && modifier >= 0:
 		return strings.Replace(d.SQL, " ", fmt.Sprintf("(%d) ", modifier), 1)
 	default:
@@ -203,12 +205,15 @@ func (v *View) CastType(t pgvalue.Type, modifier int32) string {
 	if strings.TrimRight(name, "[]") == "character" {
 		return strings.Replace(name, "character", "bpchar", 1)
 	}
+	if strings.TrimRight(name, "[]") == "bit" {
+		return strings.Replace(name, "bit", `"bit"`, 1)
+	}
 	return name
 }
 
 func (v *View) isTypeVisible(t pgvalue.Type) bool {
-	found, _ := v.Type("", t.Definition().Name) // a missing type has no OID
-	return found.OID == t.OID
+	found, _ := v.Type("", definitionOf(t).Name) // a missing type has no OID
+	return found.DeclaredOID() == t.DeclaredOID()
 }
 
 // parseType resolves the SQL name of a type.

@@ -22,6 +22,9 @@ func (e *Env) Call(c Call) (Result, error) {
 	}
 	for i, x := range c.Args {
 		c.Args[i] = x.current()
+		if c.Distinct { // it must equal its key in ORDER BY
+			c.Args[i] = withKeys(c.Args[i])
+		}
 	}
 	o, err := resolve(e.overloads(c.Name), c)
 	if t := pgvalue.Named(c.Name); err != nil && t.OID != 0 && len(c.Args) == 1 && canCast(c.Args[0].Type, t, Explicit) {
@@ -35,7 +38,7 @@ func (e *Env) Call(c Call) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if c.Distinct && len(c.Order) == 0 && strings.HasSuffix(c.Name, "_agg") { // PostgreSQL sorts to find duplicates
+	if c.Distinct && len(c.Order) == 0 && strings.HasSuffix(c.Name, "_agg") && c.Args[0].Type.Name == nil { // PostgreSQL sorts to find duplicates
 		c.Order = []Sort{{Expr: c.Args[0]}}
 	}
 	var r Result
@@ -121,7 +124,7 @@ func (c Call) aggregate(name string, args *sqltree.Node) *sqltree.Node {
 	var keys []*sqltree.Node
 	for _, s := range c.Order {
 		if s.Constant == nil && !s.Null {
-			keys = append(keys, s.Apply(s.Node))
+			keys = append(keys, s.Apply(Ordered(s.Expr).Node))
 		}
 	}
 	return c.withClauses(sqltree.Aggregate.With(name, distinct, args, sqltree.OrderBy.Of(keys...)))

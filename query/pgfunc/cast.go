@@ -1,6 +1,7 @@
 package pgfunc
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,8 +15,13 @@ import (
 // Coerce converts x. It returns the same node if that already has the right representation. If to
 // is numeric without a modifier, the result has the digits of x.
 func (e *Env) Coerce(x Expr, to pgvalue.Type, c Context) (Expr, error) {
-	if x = x.current(); !canCast(x.Type, to, c) {
-		return x, problem.New(problem.TypeMismatch, "cannot cast type %s to %s", x.Type, to).WithState("42846")
+	switch x = x.current(); {
+	case !canCast(x.Type, to, c):
+		return x, cannotCast(x.Type, to)
+	case to.Domain != nil:
+		return e.toDomain(x, to, c)
+	case x.Type.IsComposite() && to.OID == pgvalue.Record:
+		return x, nil
 	}
 	if x.Null || x.Node.Equal(sqltree.Null) {
 		y := castAs(sqltree.Null, to)
@@ -32,11 +38,31 @@ func (e *Env) Coerce(x Expr, to pgvalue.Type, c Context) (Expr, error) {
 	return applyModifier(x, baseOf(to)), nil
 }
 
+func cannotCast(from, to pgvalue.Type) error {
+	return problem.New(problem.TypeMismatch, "cannot cast type %s to %s", from, to).WithState("42846")
+}
+
+func (e *Env) toDomain(x Expr, to pgvalue.Type, c Context) (Expr, error) {
+	domain := *to.Domain
+	to.Domain = nil
+	x, err := e.Coerce(x, to, c)
+	if err != nil || e.Constrain == nil {
+		return x, cmp.Or(err, notSupported("a cast to domain %s in this place", domain.Name))
+	}
+	return e.Constrain(x, domain), nil
+}
+
 // convert changes the type of x, but need not apply the modifier of to.
 func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 	switch from := x.Type; {
+	case from.OID != pgvalue.Unknown && (isStoredKey(from) || isStoredKey(to)):
+		return e.convertStored(x, to)
 	case from.OID == to.OID:
 		return x, nil
+	case to.IsComposite() && from.Fields != nil:
+		return e.repack(x, to, Assignment)
+	case from.OID == pgvalue.Bit && isIntegerType(to):
+		return castAs(sqltree.Call.With("pg_bit_integer", x.Node, sqltree.Int(8*int(to.Definition().Length))), to), nil
 	case oneOf(baseOf(to), pgvalue.Record, pgvalue.Unknown):
 		return x, notSupported("a cast from %s to %s", from, to)
 	case from.OID == pgvalue.Unknown && x.Param != nil:
@@ -152,6 +178,8 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 	switch width := int(to.Held.Width); {
 	case baseOf(x.Type).Held.Equal(to.Held):
 		return x
+	case to.MissingZeros() > 0:
+		return fitNumeric(x.plain(), withBase(x.Type, to), "exact")
 	case to.OID == pgvalue.Numeric:
 		return castAs(x.plain(), withBase(x.Type, to))
 	case to.OID == pgvalue.Varchar && x.Constant != nil && len(*x.Constant) <= width:
@@ -160,6 +188,10 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 		return mapElements(x, applyModifier(Expr{Node: LambdaItem, Type: baseOf(x.Type)}, to))
 	case to.OID == pgvalue.Varchar:
 		node = sqltree.Call.With("left", x.Node, sqltree.Int(width))
+	case to.OID == pgvalue.VarBit:
+		node = sqltree.Call.With("left", x.Node, sqltree.Int(to.Modifier()))
+	case to.OID == pgvalue.Bit:
+		node = sqltree.Fill("rpad($*, '0')", x.Node, sqltree.Int(to.Modifier()))
 	case to.OID == pgvalue.BPChar:
 		node = sqltree.Fill("rpad($*, ' ')", x.Node, sqltree.Int(width))
 	default:
@@ -175,6 +207,8 @@ func (e *Env) Assign(x Expr, c pgvalue.Column) (y Expr, err error) {
 	case !canCast(x.Type, c.Type, Assignment):
 		return x, problem.New(problem.TypeMismatch, "column %q is of type %s but expression is of type %s", c.Name, c.Type, x.Type).
 			WithHint("rewrite or cast the expression").WithState("42804")
+	case c.Type.Domain != nil:
+		return e.toDomain(x, c.Type, Assignment)
 	case x.Null:
 		return Expr{Node: sqltree.Null, Type: c.Type, Null: true}, nil
 	case isIntegerType(x.Type) && isIntegerType(c.Type):
@@ -201,6 +235,12 @@ func (e *Env) Output(x Expr) (Expr, error) {
 	switch {
 	case base.OID == pgvalue.Unknown:
 		return e.Coerce(x, pgvalue.Builtin(pgvalue.Text), Implicit)
+	case base.IsComposite() && base.IsAnonymous():
+		x = e.restyled(x)
+		x.Type.OID, x.Type.Name = withBase(x.Type, pgvalue.Builtin(pgvalue.Record)).OID, nil
+		return x, nil
+	case base.IsComposite(), isStoredKey(base):
+		return e.restyled(x), nil
 	case base.IsKeyed():
 		y, err := e.keyedOutput(x)
 		y.Type.OID = x.Type.OID
@@ -219,7 +259,7 @@ func (e *Env) castToText(x Expr) (Expr, error) {
 	case pgvalue.Bool:
 		return castAs(x.Node, pgvalue.Builtin(pgvalue.Text)), nil
 	case pgvalue.Inet:
-		return exprOf(pgvalue.Text, sqltree.Call.With("pg_inet_text", x.Node)), nil
+		return exprOf(pgvalue.Text, sqltree.Call.With("pg_inet_text", withKeys(x).Node)), nil
 	case pgvalue.BPChar:
 		if x.Constant != nil {
 			return textLiteral(strings.TrimRight(*x.Constant, " ")), nil
@@ -233,6 +273,11 @@ func (e *Env) castToText(x Expr) (Expr, error) {
 func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 	text := pgvalue.Builtin(pgvalue.Text)
 	switch t, base := x.Type, baseOf(x.Type); {
+	case base.IsComposite(), isStoredKey(base):
+		return e.textFormat(Expr{Node: e.restyled(x).Node, Type: withBase(t, text)})
+	case t.MissingZeros() > 0:
+		zeros := sqltree.String.With(strings.Repeat("0", t.MissingZeros()))
+		return exprOf(pgvalue.Text, sqltree.Fill("(pg_output($1, $2, false) || $3)", x.Node, sqltree.Int(t.OID), zeros)), nil
 	case t.OID == pgvalue.Record && t.Fields != nil:
 		return e.recordText(x)
 	case t.Held.Kind == datum.Text && t.Held.Enum == nil:
@@ -287,6 +332,8 @@ func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {
 		return e.callScalar(to.Definition().Name+"in", heldAs(x, text))
 	case x.Constant != nil && !isRegType(base):
 		return e.parseLiteral(*x.Constant, plain)
+	case to.IsComposite():
+		return e.inStyle("pg_row_input", to, x.Node), nil
 	case to.IsArray() && !isVectorType(to):
 		return e.convertArray(castAs(sqltree.Call.With("pg_array_input", x.Node), text.Array()), base)
 	case oneOf(to, pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar):

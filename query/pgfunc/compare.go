@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -18,6 +19,9 @@ func comparedAs(l, r pgvalue.Type) (pgvalue.Type, bool) {
 		l = r
 	} else if r.OID == pgvalue.Unknown {
 		r = l
+	}
+	if t, ok := commonComposite(l, r); ok {
+		return t, true
 	}
 	both := func(t pgvalue.Type) bool { return canCast(l, t, Implicit) && canCast(r, t, Implicit) }
 	either := func(oid uint32) bool { return l.OID == oid || r.OID == oid }
@@ -59,6 +63,9 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 	if !ok {
 		return l, r, unresolved(Call{Name: op, Args: []Expr{l, r}}, 0)
 	}
+	if t.IsKeyed() {
+		t = keyedComparison(op, t, l.Type, r.Type)
+	}
 	if l, err = e.comparand(l, t); err != nil {
 		return l, r, err
 	}
@@ -66,6 +73,8 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 		return l, r, err
 	}
 	switch {
+	case t.Name != nil:
+		l, r = Ordered(l), Ordered(r)
 	case t.IsArray(), t.OID == pgvalue.Record:
 		xs, err := e.Unify("a comparison", []Expr{l, r})
 		if err != nil {
@@ -99,7 +108,7 @@ func numericComparand(x, other Expr, mode string) Expr {
 	if mode == "match" && other.Type.Held.Precision == maxDigits {
 		mode = "exact"
 	}
-	if x.Param == nil || other.Param != nil || mode == "exact" && wholeDigits(other.Type) <= wholeDigits(x.Type) {
+	if x.Param == nil || other.Param != nil || mode == "exact" && wholeDigits(other.Type) <= wholeDigits(x.Type) && scaleOf(other.Type) < datum.FineScale {
 		return x
 	}
 	return fitNumeric(x.Bare, numericOf(maxDigits, scaleOf(other.Type), true), mode)
@@ -125,7 +134,7 @@ func lackCommonDecimal(a, b pgvalue.Type) bool {
 // NullIf translates nullif(x, other), which has the type of the left operand of its = operator.
 func (e *Env) NullIf(x, other Expr) (Expr, error) {
 	l, r, err := e.Comparands("=", x, other)
-	if x = x.current(); err == nil && categoryOf(x.Type) != 'D' && !oneOf(x.Type, pgvalue.Float4, pgvalue.Name, pgvalue.BPChar) {
+	if x = x.current(); err == nil && categoryOf(x.Type) != 'D' && x.Type.Fields == nil && !oneOf(x.Type, pgvalue.Float4, pgvalue.Name, pgvalue.BPChar) {
 		x, err = e.Coerce(x, withoutModifier(l.Type), Implicit)
 	}
 	if l.Node.Equal(x.Node) {

@@ -26,6 +26,8 @@ type Expr struct {
 	Param *pgvalue.Type
 	// Trimmed marks a char(n) whose values have no trailing spaces.
 	Trimmed bool
+	// Row points to the fields of a row constructor, whose literals still have no type.
+	Row *[]Expr
 
 	fromVector bool // an array that was cast from a vector, and so begins at 0
 }
@@ -55,6 +57,8 @@ type Env struct {
 	Notation pgvalue.Notation
 	// LiteralStyle, if not nil, has the settings with which the statement was prepared.
 	LiteralStyle *pgvalue.Style
+	// Constrain adds the checks of a domain to a value of its base type.
+	Constrain func(x Expr, domain pgvalue.TypeName) Expr
 	// Functions returns further overloads of a name, which depend on the catalog or the session.
 	Functions func(name string) []Signature
 }

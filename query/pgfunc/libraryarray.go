@@ -50,7 +50,9 @@ func bounded(template string) emitter {
 // flat restricts f to one-dimensional arrays of scalars.
 func flat(f emitter) emitter {
 	return func(e *Env, c Call) (Result, error) {
-		if slices.ContainsFunc(c.Args, func(x Expr) bool { return x.Type.IsArray() && x.Type.Element().IsArray() || x.Type.Fields != nil }) {
+		if slices.ContainsFunc(c.Args, func(x Expr) bool {
+			return x.Type.IsArray() && x.Type.Element().IsArray() || baseOf(x.Type).OID == pgvalue.Record
+		}) {
 			return Result{}, notSupported("%s with a multidimensional array or with records", c.Name)
 		}
 		return f(e, c)

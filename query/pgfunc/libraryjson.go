@@ -135,6 +135,9 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 			return x, err
 		}
 	}
+	if x.Type.Name != nil {
+		x.Type = pgvalue.Of(x.Type.Stored())
+	}
 	shape, shapeErr := pgeval.Shape(x.Type, e.Notation)
 	r, err := e.zoneFor(x.Type).spell("pg_to_json$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
 	return exprOf(pgvalue.JSON, r.Node), cmp.Or(shapeErr, err)
@@ -142,10 +145,10 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 
 func jsonAggregate(e *Env, c Call) (Result, error) {
 	t, separator := c.Args[0].Type, ", "
-	if t.IsArray() || t.OID == pgvalue.Record {
+	if t.IsArray() || t.Fields != nil {
 		separator = ", \n "
 	}
-	if c.Distinct && len(c.Order) == 0 { // PostgreSQL sorts to remove duplicates
+	if c.Distinct && len(c.Order) == 0 && t.Name == nil { // PostgreSQL sorts to remove duplicates
 		c.Order = []Sort{{Expr: c.Args[0]}}
 	}
 	x, err := e.separatedJSON(Expr{Node: e.fillTemplate("list$($1$)", c), Type: t.Array()}, separator)

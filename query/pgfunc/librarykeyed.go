@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -53,11 +53,64 @@ func (e *Env) keyedOutput(x Expr) (Expr, error) {
 	return mapElements(x, item), err
 }
 
-// CheckStorable refuses the types that only expressions can have.
-func CheckStorable(t pgvalue.Type) error {
-	if !t.IsKeyed() {
-		return nil
+// isStoredKey reports whether t is an address or a range that is held as text, as in a column.
+func isStoredKey(t pgvalue.Type) bool { return t.Held.Base().Kind == datum.Text && t.IsKeyed() }
+
+// AsStored returns t in the form in which a column or a field holds it.
+func AsStored(t pgvalue.Type) pgvalue.Type {
+	if t.IsKeyed() {
+		t.Held = t.Stored().Plain()
 	}
-	return problem.New(problem.Unsupported, "a column of type %s is not supported", t).
-		WithHint("store an address as text and a range as two columns, and convert them in queries")
+	return t
+}
+
+func asKey(t pgvalue.Type) pgvalue.Type { return withBase(t, pgvalue.Builtin(baseOf(t).OID)) }
+
+// withKeys converts stored addresses and ranges to their keys.
+func withKeys(x Expr) Expr {
+	switch {
+	case !isStoredKey(x.Type):
+		return x
+	case x.Type.IsArray():
+		return mapElements(x, withKeys(Expr{Node: LambdaItem, Type: baseOf(x.Type)}))
+	}
+	return castAs(sqltree.Call.With("pg_input", x.Node, sqltree.Int(x.Type.OID)), asKey(x.Type))
+}
+
+// convertStored is convert if one of the types is a stored address or range.
+func (e *Env) convertStored(x Expr, to pgvalue.Type) (Expr, error) {
+	switch {
+	case !isStoredKey(to):
+		return e.convert(withKeys(x), to)
+	case x.Type.OID == to.OID && isStoredKey(x.Type):
+		return x, nil
+	case x.Type.OID == to.OID && x.Constant != nil:
+		return e.parseLiteral(*x.Constant, to)
+	}
+	key, err := e.convert(x, asKey(to))
+	if err != nil {
+		return x, err
+	}
+	text := sqltree.Call.With("pg_output", key.Node, sqltree.Int(to.OID), sqltree.False)
+	return fromCanonical(text, AsStored(key.Type)), nil
+}
+
+// keyedComparison returns the form in which addresses or ranges of the type t are compared. Equal values
+// have the same text, so an equality can use the key or index of a column.
+func keyedComparison(op string, t, l, r pgvalue.Type) pgvalue.Type {
+	if !isStoredKey(l) {
+		l, r = r, l
+	}
+	if (op == "=" || op == "<>") && isStoredKey(l) && oneOf(r, l.OID, pgvalue.Unknown) {
+		return l
+	}
+	return asKey(t)
+}
+
+func bitSignatures() []Signature {
+	var o overloadSet
+	o.template("length bit_length", "", "(bit) int4", "CAST(length($1) AS INTEGER)")
+	o.template("get_bit", "", "(bit, int4) int4", "CAST(CASE WHEN $2 < 0 THEN '' ELSE substr($1, $2 + 1, 1) END AS INTEGER)")
+	o.template("||", "", "(varbit, varbit) varbit", "($1 || $2)")
+	return o
 }

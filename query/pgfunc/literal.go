@@ -74,7 +74,8 @@ func Number(text string) (Expr, error) {
 
 // Parameter translates a parameter such as $1, which becomes Bare. Its type may still be unknown.
 func Parameter(name *sqltree.Node, t *pgvalue.Type) Expr {
-	x := castAs(name, *t)
+	x := castAs(name, t.Packed())
+	x.Type.Domain = nil
 	if baseOf(*t).OID == pgvalue.Numeric {
 		x = fitNumeric(name, withBase(*t, numericOf(maxDigits, inputScale, true)), "exact")
 	}

@@ -57,7 +57,7 @@ func wholeDigits(t pgvalue.Type) int {
 func inputType(t pgvalue.Type) pgvalue.Type {
 	switch {
 	case isUnscaled(t):
-		return numericOf(maxDigits, inputScale, true)
+		return numericOf(maxDigits, max(inputScale, scaleOf(t)), true)
 	case t.OID == pgvalue.Numeric:
 		return t
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -55,7 +56,7 @@ func withoutModifier(t pgvalue.Type) pgvalue.Type {
 	if baseOf(t).OID == pgvalue.Numeric {
 		return withBase(t, pgvalue.Builtin(pgvalue.Numeric))
 	}
-	t.Held = t.Held.Plain()
+	t.Held, t.Domain = t.Held.Plain(), nil
 	return t
 }
 
@@ -70,11 +71,17 @@ func WithModifiers(t pgvalue.Type, modifiers []int) (_ pgvalue.Type, err error) 
 		return t, notSupported("an interval type with fields or a precision")
 	case t.OID == pgvalue.Numeric && len(modifiers) <= 2 && n > 0:
 		scale := slices.Concat(modifiers, []int{0})[1]
+		if wide, ok := datum.WideDecimal(n, scale); ok {
+			return pgvalue.Of(wide), nil
+		}
 		if n > maxDigits || scale < 0 || scale > n {
 			return t, problem.New(problem.Unsupported, "numeric(%d,%d) is not supported", n, scale).
-				WithHint("the precision can be at most %d, and the scale between 0 and the precision", maxDigits)
+				WithHint("the precision can be at most 1000, and the scale between 0 and the precision")
 		}
 		return numericOf(n, scale, false), nil
+	case categoryOf(t) == 'V' && len(modifiers) == 1 && n > 0:
+		t.Held.Alias = &datum.Alias{Name: t.Definition().Name, Modifiers: modifiers}
+		return t, nil
 	case !oneOf(t, pgvalue.Numeric, pgvalue.Varchar, pgvalue.BPChar, pgvalue.Time, pgvalue.Timestamp, pgvalue.TimestampTZ):
 		return t, problem.New(problem.SyntaxError, "type modifier is not allowed for type %q", t.String())
 	case len(modifiers) > 1, n < 0, n == 0 && categoryOf(t) != 'D':
@@ -115,6 +122,8 @@ var castContexts = func() map[[2]uint32]Context {
 	add(Assignment, texts, "char")
 	add(Assignment, "timestamp timestamptz", "time")
 	add(Assignment, "json jsonb", "json jsonb")
+	add(Implicit, "bit varbit", "bit varbit")
+	add(Explicit, "bit", "int4 int8")
 	add(Explicit, "int4 bool", "int4 bool")
 	add(Explicit, "jsonb", "bool "+numbers)
 	return contexts
@@ -127,6 +136,8 @@ func canCast(from, to pgvalue.Type, c Context) bool {
 		return true
 	case listed:
 		return c >= least
+	case from.IsAnonymous() && to.IsComposite(), from.IsComposite() && to.IsAnonymous():
+		return true
 	case from.IsArray() && to.IsArray():
 		return !isVectorType(to) && canCast(baseOf(from), baseOf(to), c)
 	case categoryOf(to) == 'S':
@@ -143,6 +154,8 @@ func commonType(construct string, xs []Expr) (pgvalue.Type, error) {
 		case t.OID == pgvalue.Unknown, t.OID == best.OID:
 		case best.OID == 0:
 			best = t
+		case t.Fields != nil && !t.IsArray() && canCast(t, best, Implicit):
+			best, _ = commonComposite(best, t)
 		case categoryOf(t) != categoryOf(best):
 			return t, problem.New(problem.TypeMismatch, "%s types %s and %s cannot be matched", construct, best, t).WithState("42804")
 		case !isPreferred(best) && canCast(best, t, Implicit) && !canCast(t, best, Implicit):

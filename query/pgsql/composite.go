@@ -25,10 +25,11 @@ func (a *analyzer) array(e *pg.A_ArrayExpr, to *pgvalue.Type, s *scope) typed {
 		if inner := n.GetAArrayExpr(); inner != nil {
 			return a.array(inner, to, s)
 		}
-		x := a.expr(n, s)
 		if to == nil {
-			return x
-		} else if x.Type.IsArray() {
+			return a.expr(n, s)
+		}
+		x := a.exprFor(n, to.Element(), pgfunc.Explicit, s)
+		if x.Type.IsArray() {
 			return a.coerce(x, *to, pgfunc.Explicit, e.Location)
 		}
 		return a.coerce(x, to.Element(), pgfunc.Explicit, e.Location)
@@ -60,17 +61,39 @@ func (a *analyzer) record(fields []target) typed {
 		x := pgfunc.Padded(a.known(f.typed))
 		t.Fields, items[i] = append(t.Fields, pgvalue.Column{Name: f.name, Type: x.Type}), sqltree.Field.With(fieldName(i), x.Node)
 	}
-	return typed{Node: sqltree.Call.With(parse.RecordFunction, items...), Type: t}
+	return typed{Node: sqltree.Call.With(parse.RecordFunction, items...), Type: t, Row: new(valuesOf(fields))}
 }
 
+func valuesOf(fields []target) []typed { return each(fields, func(f target) typed { return f.typed }) }
+
 func (a *analyzer) fields(x typed) (fields []target) {
-	if x.Type.OID != pgvalue.Record || len(x.Type.Fields) == 0 {
-		a.invalid(-1, "42809", "type %s is not composite", x.Type)
-	}
+	all, err := a.env.Fields(x)
+	a.check(-1, err)
 	for i, f := range x.Type.Fields {
-		fields = append(fields, target{typed: typed{Node: sqltree.Call.With("struct_extract", x.Node, sqltree.String.With(fieldName(i))), Type: f.Type}, name: f.Name})
+		fields = append(fields, target{typed: all[i], name: f.Name})
 	}
 	return fields
+}
+
+// exprFor is expr for a value that is converted to a type next. That determines the types of the
+// parameters in a row constructor.
+func (a *analyzer) exprFor(n *pg.Node, to pgvalue.Type, c pgfunc.Context, s *scope) typed {
+	if row := n.GetRowExpr(); row != nil && to.IsComposite() && a.intercept == nil {
+		return a.must(row.Location)(a.env.PackIn(c, to, valuesOf(a.rowFields(row, s))))
+	}
+	return a.expr(n, s)
+}
+
+// expandComposites gives the fields of the composite results of functions in FROM their own columns.
+func (a *analyzer) expandComposites(q *query) *query {
+	q = a.wrap(q)
+	q.targets = slices.Concat(each(q.targets, func(t target) []target {
+		if t.Type.IsComposite() {
+			return a.fields(t.typed)
+		}
+		return []target{t}
+	})...)
+	return q
 }
 
 // indirection translates the subscripts and field selections after an expression.

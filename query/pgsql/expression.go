@@ -107,7 +107,8 @@ func (a *analyzer) constant(c *pg.A_Const) typed {
 		x.Constant = new(x.Node.Text[:1])
 		return x
 	case *pg.A_Const_Bsval:
-		a.unsupported(c.Location, "a bit string")
+		text := typed{Node: sqltree.String.With(v.Bsval.Bsval), Type: null.Type, Constant: &v.Bsval.Bsval}
+		return a.coerce(text, pgvalue.Builtin(pgvalue.Bit), pgfunc.Implicit, c.Location)
 	}
 	return null
 }
@@ -145,7 +146,7 @@ func (a *analyzer) nullTest(t *pg.NullTest, s *scope) typed {
 		return all(a.operands(t.Arg, s)...)
 	}
 	x := a.expr(t.Arg, s)
-	if x.Type.OID != pgvalue.Record {
+	if x.Type.OID != pgvalue.Record && !x.Type.IsComposite() {
 		return all(x)
 	}
 	return all(each(a.fields(x), func(f target) typed { return f.typed })...)
@@ -162,6 +163,12 @@ func (a *analyzer) choice(n *pg.Node, args []*pg.Node, s *scope) typed {
 		}
 		return x
 	})...)
+	if n.GetMinMaxExpr() != nil {
+		if xs[0].Type.Name != nil {
+			a.unsupported(location(n), ownName(n)+" of composite values")
+		}
+		xs = each(xs, pgfunc.Ordered)
+	}
 	return typed{Node: sqltree.Call.With(ownName(n), pgfunc.Nodes(xs)...), Type: xs[0].Type}
 }
 

@@ -224,12 +224,16 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 		q.targets = append(q.targets, target{typed: of(pgvalue.Int8, numbers), name: "ordinality"})
 	}
 	q.where = when(hasInterval(used()), perRow)
+	composite := slices.ContainsFunc(q.targets, func(t target) bool { return t.Type.IsComposite() }) && len(last.Set) == 1
+	if composite {
+		q, last.Table = a.expandComposites(q), nil
+	}
 	table := when(len(calls) == 1 && !r.Ordinality && q.where == nil && last.Table != nil && guarded(last.Table).Equal(last.Table), last.Table)
 	f := a.derived(cmp.Or(table, q.nested()), columnName(calls[0]), q, r.Alias)
 	if table != nil {
 		f.node = sqltree.Columns.Of(f.node, sqltree.Group.Of(q.labels()...))
 	}
-	f.sources[0].scalar = len(q.targets) == 1
+	f.sources[0].scalar = len(q.targets) == 1 && !composite
 	return f
 }
 

@@ -64,6 +64,11 @@ func isComparison(op string) bool {
 
 // compare compares two rows field by field.
 func (a *analyzer) compare(op string, l, r []typed, at int32) typed {
+	if len(l) == 1 && len(r) > 1 && l[0].Type.IsComposite() {
+		r = []typed{a.must(at)(a.env.Pack(l[0].Type, r))}
+	} else if len(r) == 1 && len(l) > 1 && r[0].Type.IsComposite() {
+		l = []typed{a.must(at)(a.env.Pack(r[0].Type, l))}
+	}
 	resolved := op
 	switch {
 	case len(l) != len(r) || len(l) == 0:

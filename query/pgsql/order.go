@@ -110,6 +110,17 @@ func (a *analyzer) sortedStably(q *query) *query {
 	return outer
 }
 
+// sortedOutside sorts the rows of a set operation in an outer query, which can compute its keys.
+func (a *analyzer) sortedOutside(q *query) *query {
+	outer := a.wrap(&query{with: q.with, set: q.set, targets: q.targets})
+	for _, by := range q.order {
+		by.Expr = outer.targets[slices.IndexFunc(q.targets, func(t target) bool { return t.Node.Equal(by.Node) })].typed
+		outer.order = append(outer.order, by)
+	}
+	outer.tail = q.tail
+	return outer
+}
+
 // sortList translates the ORDER BY of an aggregate or window.
 func (a *analyzer) sortList(list []*pg.Node, s *scope) []pgfunc.Sort {
 	return each(list, func(n *pg.Node) pgfunc.Sort {

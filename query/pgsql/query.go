@@ -94,7 +94,7 @@ func (q *query) node() *sqltree.Node {
 		distinct := cmp.Or(sqltree.DistinctOn.Of(each(q.distinctOn, q.key)...), when(q.distinct, sqltree.Distinct.With("")))
 		head = sqltree.Select.Of(distinct, q.selectList())
 	}
-	order := each(q.order, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(q.key(s.Expr)) })
+	order := each(q.order, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(q.key(pgfunc.Ordered(s.Expr))) })
 	return sqltree.Query.Of(q.with, head, sqltree.From.Of(q.from...), sqltree.Where.Of(q.where),
 		sqltree.GroupBy.Of(each(q.group, q.key)...), sqltree.Having.Of(q.having), sqltree.OrderBy.Of(order...),
 		sqltree.Limit.Of(q.tail.limit), sqltree.Offset.Of(q.tail.offset), q.tail.locking)

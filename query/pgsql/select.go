@@ -166,6 +166,9 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 		a.unsupported(-1, "a locking clause with "+op)
 	}
 	q.order, q.tail = a.orderBy(st.SortClause, q, s), a.limit(st, s)
+	if slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return pgfunc.Ordered(by.Expr).Node != by.Node }) {
+		return a.sortedOutside(q)
+	}
 	return q
 }
 

@@ -70,6 +70,8 @@ type Statement struct {
 	Unscaled []int
 	// Chars has the char(n) columns of a new view or of CREATE TABLE AS, by position.
 	Chars map[int]row.Char
+	// Aliases has the types of its columns that are stored as canonical text, by position.
+	Aliases map[int]datum.Type
 
 	counts  []countParam
 	origins []origin // inner expressions first

@@ -79,9 +79,12 @@ func (d *definer) columnType(c *pg.ColumnDef) pgvalue.Type {
 		return pgvalue.Builtin(oid)
 	}
 	t := d.typeName(c.TypeName).WithDimensions(len(c.TypeName.ArrayBounds))
-	d.check(c.TypeName.Location, pgfunc.CheckStorable(t))
-	if t.Held.BaseEnum() != nil {
-		c.TypeName.Names = d.resolved(c.TypeName.Names, 0)
+	if name := t.UserName(); name != nil {
+		c.TypeName.Names = each([]string{name.Namespace, lastWord(c.TypeName.Names)}, pg.MakeStrNode)
+	}
+	if t.IsAliased() || t.Domain != nil {
+		t.Domain = nil // the table has its constraints
+		return pgfunc.AsStored(t)
 	}
 	if base := cmp.Or(t.Definition().Element, t.OID); base == pgvalue.Varchar || base == pgvalue.BPChar {
 		return t

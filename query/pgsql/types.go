@@ -47,6 +47,9 @@ func (a *analyzer) typeName(n *pg.TypeName) pgvalue.Type {
 		}))
 		a.check(n.Location, err)
 	}
+	if t.Domain != nil && len(n.ArrayBounds)+len(n.Typmods) > 0 {
+		a.unsupported(n.Location, "an array or a modifier of a domain")
+	}
 	if len(n.ArrayBounds) > 0 {
 		return t.Array()
 	}
@@ -68,9 +71,13 @@ func (a *analyzer) cast(c *pg.TypeCast, s *scope) typed {
 		return typed{Node: sqltree.Group.Of(sqltree.Opaque.With(a.verbatim(c.Arg))), Type: to}
 	}
 	if array := c.Arg.GetAArrayExpr(); array != nil && to.IsArray() {
-		return a.array(array, &to, s)
+		x := a.array(array, &to, s)
+		if to.Domain != nil {
+			x = a.coerce(x, to, pgfunc.Explicit, c.Location)
+		}
+		return x
 	}
-	return a.coerce(a.expr(c.Arg, s), to, pgfunc.Explicit, cmp.Or(c.Arg.GetAConst().GetLocation(), c.Location))
+	return a.coerce(a.exprFor(c.Arg, to, pgfunc.Explicit, s), to, pgfunc.Explicit, cmp.Or(c.Arg.GetAConst().GetLocation(), c.Location))
 }
 
 func (a *analyzer) declare() {

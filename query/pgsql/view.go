@@ -81,8 +81,13 @@ func (a *analyzer) newName(r *pg.RangeVar) string {
 
 // stored translates the query of a new relation, whose first columns have the given names.
 func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
-	a.stores = true
-	q := a.convert(a.subquery(n, nil), func(_ int, x typed) typed { return a.must(-1)(a.env.Output(x)) }, true)
+	a.stores, a.out.Aliases = true, map[int]datum.Type{}
+	q := a.convert(a.subquery(n, nil), func(_ int, x typed) typed {
+		if x.Type.IsAliased() {
+			return a.coerce(x, pgfunc.AsStored(x.Type), pgfunc.Implicit, -1)
+		}
+		return a.must(-1)(a.env.Output(x))
+	}, true)
 	if len(names) > len(q.targets) {
 		a.fail(-1, problem.SyntaxError, "too many column names were specified")
 	}
@@ -100,7 +105,9 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 	}
 	labels := q.labels()
 	for i, t := range q.targets {
-		a.check(-1, pgfunc.CheckStorable(t.Type))
+		if t.Type.IsAliased() {
+			a.out.Aliases[i] = t.Type.Stored()
+		}
 		if labels[i].Text != t.name {
 			a.fail(-1, problem.DuplicateColumn, "column %q specified more than once", t.name)
 		}

@@ -42,7 +42,7 @@ func (a *analyzer) window(w *pg.WindowDef, s *scope) *sqltree.Node {
 		}
 	}
 	partitionBy := sqltree.PartitionBy.Of(pgfunc.Nodes(each(a.exprs(partition, s), a.known))...)
-	orderBy := sqltree.OrderBy.Of(each(sorts, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(s.Node) })...)
+	orderBy := sqltree.OrderBy.Of(each(sorts, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(pgfunc.Ordered(s.Expr).Node) })...)
 	frame, exclude := a.frame(w, sorts, s)
 	return sqltree.Window.With("", partitionBy, orderBy, frame, exclude)
 }

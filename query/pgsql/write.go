@@ -47,7 +47,7 @@ func (a *analyzer) assigned(n *pg.Node, c pgvalue.Column, s *scope) *sqltree.Nod
 	if n.GetSetToDefault() != nil {
 		return sqltree.Default
 	}
-	x, err := a.env.Assign(a.newValue(n, s), c)
+	x, err := a.env.Assign(a.newValue(n, c.Type, s), c)
 	if err != nil {
 		a.check(location(n), err)
 	}
@@ -242,11 +242,11 @@ func (w writer) mergeAction(c *pg.MergeWhenClause, source from) *sqltree.Node {
 }
 
 // newValue is expr for the value of a column. See castEach.
-func (a *analyzer) newValue(n *pg.Node, s *scope) typed {
+func (a *analyzer) newValue(n *pg.Node, column pgvalue.Type, s *scope) typed {
 	if c := n.GetTypeCast(); c.GetArg().GetCaseExpr() != nil && !a.defines && a.intercept == nil {
 		if to := a.typeName(c.TypeName); to.OID == pgvalue.Float8 || to.OID == pgvalue.Numeric && to.Modifier() >= 0 {
 			return a.coerce(a.caseExpr(c.Arg.GetCaseExpr(), &to, s), to, pgfunc.Explicit, c.Location)
 		}
 	}
-	return a.expr(n, s)
+	return a.exprFor(n, column, pgfunc.Assignment, s)
 }

@@ -28,7 +28,7 @@ func AssignValue(v Value, t Type) (Value, error) {
 // Fits reports whether v can stand in a column of type t without a cast. It may say no of a value
 // that a cast would leave as it is, and does so of all decimals: see FitsDecimal.
 func (v Value) Fits(t Type) bool {
-	return v.kind == t.Kind && t.Width == 0 && t.Enum == nil && v.kind != Decimal && v.kind != List
+	return v.kind == t.Kind && t.Width == 0 && t.Enum == nil && t.Alias == nil && v.kind != Decimal && v.kind != List
 }
 
 // FitsDecimal is Fits for decimals, and false for other values.
@@ -93,6 +93,8 @@ func fitWidth(v Value, t Type) (Value, error) {
 			}
 		}
 		return ListOf(out), nil
+	case v.kind == Text && t.Width == 0 && t.WithoutDomain().Alias != nil:
+		return Normalize(v.str, t)
 	case v.kind == Null || t.Width == 0:
 		return v, nil
 	case v.kind == Text:

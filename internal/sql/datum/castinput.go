@@ -30,6 +30,9 @@ func CastInput(v Value, t Type) (Value, error) {
 	if err != nil {
 		return Value{}, err
 	}
+	if r.kind == Text && t.WithoutDomain().Alias != nil && t.Width == 0 {
+		return Normalize(r.str, t)
+	}
 	return r, checkDigits(v, r, t)
 }
 

@@ -25,6 +25,8 @@ type Type struct {
 	// that was declared without digits has the Width 1, which means that it does not round. Only
 	// CastInput, AssignValue, Declared and Equal use Width; expressions ignore it.
 	Width uint32 `json:"width,omitempty"`
+	// Alias, like Width, applies only to the values that are written to a column.
+	Alias *Alias `json:"alias,omitempty"`
 }
 
 // String returns the type in SQL, such as DECIMAL(10,2) or TEXT[], without Width. An enum is TEXT.
@@ -42,7 +44,7 @@ func (t Type) String() string {
 
 // Equal reports whether t and o are the same type, including their widths and element types.
 func (t Type) Equal(o Type) bool {
-	if t.Kind != o.Kind || t.Precision != o.Precision || t.Scale != o.Scale || t.Width != o.Width || !t.Enum.Is(o.Enum) {
+	if t.Kind != o.Kind || t.Precision != o.Precision || t.Scale != o.Scale || t.Width != o.Width || !t.Enum.Is(o.Enum) || !t.Alias.Is(o.Alias) {
 		return false
 	}
 	if t.Elem == nil || o.Elem == nil {
@@ -60,9 +62,9 @@ func (t Type) Shown() Type {
 	return t
 }
 
-// Plain returns t without widths, which is the type that expressions use.
+// Plain returns t without widths and aliases, which is the type that expressions use.
 func (t Type) Plain() Type {
-	t.Width = 0
+	t.Width, t.Alias = 0, nil
 	if t.Elem != nil {
 		elem := t.Elem.Plain()
 		t.Elem = &elem
@@ -73,6 +75,8 @@ func (t Type) Plain() Type {
 // Declared returns the SQL that declares a column of type t. It is String with widths and enums.
 func (t Type) Declared() string {
 	switch {
+	case t.Alias != nil:
+		return t.Alias.SQL()
 	case t.Kind == List && t.Elem != nil:
 		return t.Elem.Declared() + "[]"
 	case t.Enum != nil:

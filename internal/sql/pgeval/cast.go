@@ -81,19 +81,8 @@ func castOutput(b *meter.Budget, v []datum.Value, t pgvalue.Type, st pgvalue.Sty
 	return datum.TextOf(string(st.AppendText(nil, v[0], &t))), nil
 }
 
-var fieldEscapes = strings.NewReplacer(`"`, `""`, `\`, `\\`)
-
 func recordOutput(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
-	fields := make([]string, len(v[0].List()))
-	for i, field := range v[0].List() {
-		if field.IsNull() {
-			continue
-		}
-		if fields[i] = field.String(); fields[i] == "" || strings.ContainsAny(fields[i], "\"\\(), \t\n\r\v\f") {
-			fields[i] = `"` + fieldEscapes.Replace(fields[i]) + `"`
-		}
-	}
-	return datum.TextOf("(" + strings.Join(fields, ",") + ")"), nil
+	return pgvalue.JoinRecord(v[0].List()), nil
 }
 
 // joinPairs is string_agg for a list in which separators and values alternate.

@@ -11,7 +11,7 @@ import (
 
 func init() {
 	builtin.Register(slices.Concat(
-		arithmeticFunctions(), numericFunctions(), castFunctions(),
+		arithmeticFunctions(), numericFunctions(), castFunctions(), compositeFunctions(),
 		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),

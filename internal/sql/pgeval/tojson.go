@@ -61,7 +61,7 @@ func Shape(t pgvalue.Type, n pgvalue.Notation) (string, error) {
 		return shapeInterval + n.IntervalStyle() + `"`, nil
 	case t.OID == pgvalue.OID || t.OID == pgvalue.XID:
 		return shapeString, nil
-	case k == datum.BigInt && t.OID != pgvalue.Int8, t.IsKeyed():
+	case k == datum.BigInt && t.OID != pgvalue.Int8, k == datum.Blob && t.IsKeyed():
 		return "", unsupported("converting %s to JSON without a cast to text", t)
 	}
 	return strconv.Itoa(int(t.Held.Kind)), nil
@@ -105,6 +105,8 @@ func (w *jsonWriter) value(v datum.Value, shape gjson.Result, separator string) 
 			w.value(e, element, ",")
 		}
 		w.write("]")
+	case shape.IsObject() && strings.HasPrefix(v.RawString(), "("):
+		w.composite(pgvalue.SplitRecord(v.Str()), shape, separator)
 	case shape.IsObject():
 		w.record(gjson.Parse(textOrEmpty(v)), shape, separator)
 	default:
@@ -128,6 +130,35 @@ func (w *jsonWriter) record(r, shape gjson.Result, separator string) {
 		}
 	}
 	w.write("}")
+}
+
+// composite writes a record whose fields are given in text format.
+func (w *jsonWriter) composite(fields []datum.Value, shape gjson.Result, separator string) {
+	w.err = cmp.Or(w.err, scanJSON(w.budget, shape))
+	before := "{"
+	for name, inner := range shape.ForEach {
+		if len(fields) > 0 {
+			v, err := pgvalue.Style{Zone: time.UTC}.Convert(fields[0], typeOfShape(inner))
+			w.err = cmp.Or(w.err, err)
+			w.write(before + name.Raw + ":")
+			w.value(v, inner, ",")
+			before, fields = separator, fields[1:]
+		}
+	}
+	w.write("}")
+}
+
+func typeOfShape(shape gjson.Result) pgvalue.Type {
+	switch {
+	case shape.IsArray():
+		element := strings.Trim(shape.Raw, "[] ")
+		return typeOfShape(gjson.Parse(element)).Array().WithDimensions((len(shape.Raw) - len(element)) / 2)
+	case shape.Raw == shapeTrimmed:
+		return pgvalue.Builtin(pgvalue.Numeric)
+	case strings.HasPrefix(shape.Raw, shapeInterval):
+		return pgvalue.Builtin(pgvalue.Interval)
+	}
+	return pgvalue.Of(datum.Type{Kind: datum.Kind(shape.Int())})
 }
 
 // field returns the value of a field of a struct.

@@ -1,7 +1,10 @@
 package pgvalue
 
 import (
+	"encoding/hex"
+	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -97,4 +100,25 @@ func parseBinaryAddress(src []byte, oid uint32) (datum.Value, error) {
 		return datum.Value{}, errBinary
 	}
 	return AddressKey(p), nil
+}
+
+var macText = regexp.MustCompile(strings.ReplaceAll(`^(?i:X{2}(:X{2}){5}|X{2}(-X{2}){5}|X{6}[-:]?X{6}|X{4}(\.X{4}){2}|X{4}(-X{4}){2})$`, "X", "[0-9a-f]"))
+
+func canonicalMAC(text string) (string, error) {
+	address, err := sendMAC(nil, trim(text))
+	if err != nil || !macText.MatchString(trim(text)) {
+		return "", syntaxError("macaddr", text)
+	}
+	return receiveMAC(address)
+}
+
+func sendMAC(dst []byte, text string) ([]byte, error) {
+	return hex.AppendDecode(dst, slices.DeleteFunc([]byte(text), func(c byte) bool { return c == ':' || c == '-' || c == '.' }))
+}
+
+func receiveMAC(src []byte) (string, error) {
+	if len(src) != 6 {
+		return "", errBinary
+	}
+	return net.HardwareAddr(src).String(), nil
 }

@@ -33,6 +33,13 @@ func (st Style) ParseBinary(src []byte, t Type) (datum.Value, error) {
 		return datum.IntOf(k, signed(src)), nil
 	case t.OID == Char && n == 1:
 		return charOf(src[0]), nil
+	case isKeyed(t.OID):
+		return t.heldKey(st.parseBinaryKeyed(src, t.OID))
+	case k == datum.Text && t.Fields != nil:
+		return st.parseBinaryRecord(src, t)
+	case k == datum.Text && t.OID != Text && textForms[t.OID].receive != nil:
+		text, err := textForms[t.OID].receive(src)
+		return datum.TextOf(text), err
 	case k == datum.Text || k == datum.JSON:
 		return st.ParseEncoded(src, t)
 	case k == datum.JSONB && n > 0 && src[0] == jsonbVersion:
@@ -45,8 +52,6 @@ func (st Style) ParseBinary(src []byte, t Type) (datum.Value, error) {
 		return datum.FloatOf(k, math.Float64frombits(network.Uint64(src))), nil
 	case k == datum.Decimal:
 		return parseBinaryNumeric(src)
-	case isKeyed(t.OID):
-		return st.parseBinaryKeyed(src, t.OID)
 	case k == datum.Blob:
 		return datum.BlobOf(src), nil
 	case k == datum.UUID && n == 16:
@@ -117,7 +122,7 @@ func (st Style) AppendBinary(dst []byte, v datum.Value, t *Type) (_ []byte, err 
 		}
 		return network.AppendUint64(dst, math.Float64bits(v.Float())), nil
 	case datum.Decimal:
-		return appendBinaryNumeric(dst, v, t.Held.Width == 1), nil
+		return appendBinaryNumeric(dst, v, t), nil
 	case datum.UUID:
 		u := v.UUIDBytes()
 		return append(dst, u[:]...), nil
@@ -172,10 +177,13 @@ func appendBinaryTime(dst []byte, v datum.Value) ([]byte, error) {
 }
 
 func (st Style) appendBinaryString(dst []byte, s string, t *Type) ([]byte, error) {
-	switch t.OID {
-	case Record:
+	switch {
+	case t.OID == Text:
+	case textForms[t.OID].send != nil:
+		return textForms[t.OID].send(dst, s)
+	case t.OID == Record || t.Name != nil:
 		return st.appendBinaryRecord(dst, s, t.Fields)
-	case Char:
+	case t.OID == Char:
 		c, ok := octalEscape(s)
 		if !ok && s != "" {
 			c = s[0]
@@ -187,7 +195,7 @@ func (st Style) appendBinaryString(dst []byte, s string, t *Type) ([]byte, error
 
 // appendBinaryRecord converts a record from its text format.
 func (st Style) appendBinaryRecord(dst []byte, text string, fields []Column) (_ []byte, err error) {
-	values := splitRecord(text)
+	values := SplitRecord(text)
 	if len(values) != len(fields) {
 		return dst, unsupported("this record has no binary output; cast it to text")
 	}
@@ -196,13 +204,13 @@ func (st Style) appendBinaryRecord(dst []byte, text string, fields []Column) (_ 
 		if err := st.checkRereadable(fields[i].Type); err != nil {
 			return dst, err
 		}
-		dst, err = st.AppendField(appendWords(dst, int(fields[i].Type.OID)), values[i], &fields[i].Type)
+		dst, err = st.AppendField(appendWords(dst, int(fields[i].Type.DeclaredOID())), values[i], &fields[i].Type)
 	}
 	return dst, err
 }
 
-// splitRecord returns the fields of a record as texts.
-func splitRecord(text string) (values []datum.Value) {
+// SplitRecord returns the fields of a record as texts.
+func SplitRecord(text string) (values []datum.Value) {
 	var field []byte
 	for i, start, inQuotes := 1, 1, false; i < len(text); i++ {
 		switch c := text[i]; {

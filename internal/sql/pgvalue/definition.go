@@ -39,6 +39,9 @@ const (
 	ACLItem      = 1033
 	Inet         = 869
 	CIDR         = 650
+	MACAddr      = 829
+	Bit          = 1560
+	VarBit       = 1562
 	Int4Range    = 3904
 	Int8Range    = 3926
 	NumRange     = 3906
@@ -97,6 +100,9 @@ var Definitions = []Definition{
 	{ACLItem, 1034, "aclitem", "aclitem", 'U', 12, datum.Text, 0},
 	{Inet, 1041, "inet", "inet", 'I', -1, datum.Blob, 0},
 	{CIDR, 651, "cidr", "cidr", 'I', -1, datum.Blob, 0},
+	{MACAddr, 1040, "macaddr", "macaddr", 'U', 6, datum.Text, 0},
+	{Bit, 1561, "bit", "bit", 'V', -1, datum.Text, 0},
+	{VarBit, 1563, "varbit", "bit varying", 'V', -1, datum.Text, 0},
 	{Int4Range, 3905, "int4range", "int4range", 'R', -1, datum.Blob, 0},
 	{Int8Range, 3927, "int8range", "int8range", 'R', -1, datum.Blob, 0},
 	{NumRange, 3907, "numrange", "numrange", 'R', -1, datum.Blob, 0},

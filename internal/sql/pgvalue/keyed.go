@@ -1,10 +1,14 @@
 package pgvalue
 
-import "kalamlog.dev/kalam/internal/sql/datum"
+import (
+	"time"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+)
 
 // IsKeyed reports whether t is a network address, a range, or an array of them. A query holds such a
 // value as a key: a Blob with the equality and the order of the type. It returns the value as text.
-// No column can have these types, because the other interfaces would expose the keys.
+// A column stores canonical text, so the Held of its type is Text.
 func (t Type) IsKeyed() bool {
 	d := byOID[t.OID]
 	return d != nil && isKeyed(d.OID)
@@ -13,6 +17,14 @@ func (t Type) IsKeyed() bool {
 func isKeyed(oid uint32) bool { return isAddress(oid) || subtypeOf(oid) != 0 }
 
 func isAddress(oid uint32) bool { return oid == Inet || oid == CIDR }
+
+// heldKey converts a key to the form in which t is held.
+func (t Type) heldKey(key datum.Value, err error) (datum.Value, error) {
+	if err != nil || t.Held.Kind == datum.Blob {
+		return key, err
+	}
+	return datum.TextOf(string(AppendText(nil, key, &t, time.UTC))), nil
+}
 
 func (st Style) parseKeyed(text string, oid uint32) (datum.Value, error) {
 	if isAddress(oid) {

@@ -209,10 +209,10 @@ const (
 	numericSpecial  = 0xC000
 )
 
-func appendBinaryNumeric(dst []byte, v datum.Value, trimZeros bool) []byte {
+func appendBinaryNumeric(dst []byte, v datum.Value, t *Type) []byte {
 	var buffer [maxDigits + 4]byte
 	var all [maxDigits/4 + 3]uint16
-	text, sign := appendNumeric(buffer[:0], v, trimZeros), 0
+	text, sign := appendNumeric(buffer[:0], v, t.Held.Width == 1 && t.Held.Alias == nil), 0
 	if text[0] == '-' {
 		text, sign = text[1:], numericNegative
 	}
@@ -228,7 +228,7 @@ func appendBinaryNumeric(dst []byte, v datum.Value, trimZeros bool) []byte {
 	for len(groups) > 0 && groups[0] == 0 {
 		groups, weight = groups[1:], weight-1
 	}
-	for _, word := range [...]int{len(groups), weight, sign, len(fraction)} {
+	for _, word := range [...]int{len(groups), weight, sign, len(fraction) + t.MissingZeros()} {
 		dst = network.AppendUint16(dst, uint16(word))
 	}
 	for _, group := range groups {

@@ -177,7 +177,7 @@ func (st Style) parseRange(text string, subtype Type) (datum.Value, error) {
 	if len(s) > 2*maxTimeText || !rangeText.MatchString(s) {
 		return datum.Value{}, invalid("22P02", "malformed range literal: %s", quoted(text))
 	}
-	bounds := splitRecord(s[:len(s)-1] + ")")
+	bounds := SplitRecord(s[:len(s)-1] + ")")
 	lower, lowerErr := st.Convert(bounds[0], subtype)
 	upper, upperErr := st.Convert(bounds[1], subtype)
 	if err := cmp.Or(lowerErr, upperErr); err != nil {

@@ -49,12 +49,14 @@ func (st Style) ParseText(text string, t Type) (datum.Value, error) {
 		return st.parseInterval(text)
 	case k == datum.UUID:
 		return parseUUID(text)
-	case k == datum.Blob && isKeyed(t.OID):
-		return st.parseKeyed(text, t.OID)
+	case isKeyed(t.OID):
+		return t.heldKey(st.parseKeyed(text, t.OID))
 	case k == datum.Blob:
 		return parseBytea(text)
 	case k == datum.List:
 		return st.parseArray(text, t)
+	case t.Fields != nil:
+		return st.parseRecord(text, t)
 	}
 	if !utf8.ValidString(text) || strings.IndexByte(text, 0) >= 0 {
 		return datum.Value{}, invalid("22021", `invalid byte sequence for encoding "UTF8"`)
@@ -75,6 +77,9 @@ func parseString(text string, t *Type) (datum.Value, error) {
 		return datum.Convert(datum.TextOf(text), t.Held)
 	case t.Held.Enum != nil && t.Held.Enum.Labels != nil && !slices.Contains(t.Held.Enum.Labels, text):
 		return datum.Value{}, invalid("22P02", "invalid input value for enum %s: %s", t.Held.Enum.Name, quoted(text))
+	case t.OID != Text && textForms[t.OID].canonical != nil:
+		text, err := textForms[t.OID].canonical(text)
+		return datum.TextOf(text), err
 	case t.OID == Record:
 		return datum.Value{}, unsupported("input of anonymous composite types is not implemented")
 	case t.OID == Name && len(text) > maxNameBytes:
@@ -175,6 +180,9 @@ func (st Style) AppendText(dst []byte, v datum.Value, t *Type) []byte {
 	case datum.Double:
 		return appendFloat(dst, v.Float(), 64)
 	case datum.Decimal:
+		if t.Held.Alias != nil && v.Scale() > 0 {
+			return append(appendNumeric(dst, v, false), strings.Repeat("0", t.MissingZeros())...)
+		}
 		return appendNumeric(dst, v, t.Held.Width == 1)
 	case datum.Blob:
 		if isKeyed(t.OID) {

@@ -3,7 +3,6 @@
 package pgvalue
 
 import (
-	"hash/crc32"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -18,6 +17,10 @@ type Type struct {
 	// Fields are those of a record, or of the elements of an array of records. A query holds a record
 	// as a struct with the fields f1, f2 and so on, and returns it as text.
 	Fields []Column
+	// Name is set for a composite type, which also has Fields but is held as text, and for its arrays.
+	Name *TypeName
+	// Domain, if not nil, names a domain. The other fields describe its base type.
+	Domain *TypeName
 }
 
 // Column is a column of a relation or result, or a field of a record.
@@ -53,12 +56,14 @@ func Named(name string) Type { return Builtin(byName[name]) }
 // Of returns the type of a column that has the type t in Kalam.
 func Of(t datum.Type) Type {
 	switch {
+	case t.Alias != nil:
+		return ofAlias(t)
 	case t.Kind == datum.List && t.Elem == nil:
 		return Builtin(Text).Array()
 	case t.Kind == datum.List:
 		return Of(*t.Elem).Array()
 	case t.Enum != nil:
-		return Type{OID: firstEnum + crc32.ChecksumIEEE([]byte(t.Enum.Namespace+"\x00"+t.Enum.Name))%firstEnum&^1, Held: t}
+		return Type{OID: TypeName{t.Enum.Namespace, t.Enum.Name}.OID(), Held: t}
 	case t.Kind == datum.Text && t.Width > 0:
 		return Type{OID: Varchar, Held: t}
 	}
@@ -80,15 +85,12 @@ func OfName(name string) Type {
 	return Of(t)
 }
 
-// firstEnum begins the OIDs of enums, which are even. The next number is that of the array type.
-const firstEnum = 1 << 30
-
 // IsArray reports whether t has elements, as int2vector and oidvector also do.
 func (t Type) IsArray() bool { return t.Held.Kind == datum.List }
 
 // Array returns the type of an array of t. An array of arrays has one more dimension, and the same OID.
 func (t Type) Array() Type {
-	a := Type{OID: t.OID | 1, Held: datum.Type{Kind: datum.List, Elem: &t.Held}, Fields: t.Fields}
+	a := Type{OID: t.OID | 1, Held: datum.Type{Kind: datum.List, Elem: &t.Held}, Fields: t.Fields, Name: t.Name}
 	if d := byOID[t.OID]; d != nil {
 		a.OID = d.Array
 	}
@@ -97,7 +99,7 @@ func (t Type) Array() Type {
 
 // Element returns the type that has one dimension less than the array type t.
 func (t Type) Element() Type {
-	e := Type{OID: t.OID, Held: *t.Held.Elem, Fields: t.Fields}
+	e := Type{OID: t.OID, Held: *t.Held.Elem, Fields: t.Fields, Name: t.Name}
 	switch d := byOID[t.OID]; {
 	case d != nil && t.OID == d.OID:
 		e.OID = d.Element
@@ -116,6 +118,8 @@ func (t Type) Definition() Definition {
 		d = *known
 	} else if e := t.Held.BaseEnum(); e != nil {
 		d.Name, d.SQL = e.Name, e.Name
+	} else if t.Name != nil {
+		d.Name, d.SQL, d.Category, d.Length = t.Name.Name, t.Name.Name, 'C', -1
 	}
 	if t.OID == d.Array {
 		return Definition{OID: t.OID, Name: "_" + d.Name, SQL: d.SQL + "[]", Category: 'A', Length: -1, Element: d.OID}
@@ -132,6 +136,10 @@ func (t Type) Modifier() int32 {
 	switch h := t.Held; {
 	case t.IsArray():
 		return t.Element().Modifier()
+	case h.Alias != nil && h.Kind == datum.Decimal:
+		return int32(t.declared(0)<<16|t.declared(1)) + header
+	case h.Alias != nil:
+		return int32(t.declared(0))
 	case h.Kind == datum.Decimal && h.Width == 0:
 		return int32(h.Precision)<<16 | int32(h.Scale) + header
 	case h.Kind == datum.Decimal || h.Width == 0:

@@ -1,0 +1,93 @@
+package pgvalue
+
+import (
+	"cmp"
+	"time"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+)
+
+func init() { datum.Normalize = normalize }
+
+// textForm implements a type whose values are held as canonical text.
+type textForm struct {
+	canonical func(string) (string, error)
+	send      func(dst []byte, text string) ([]byte, error)
+	receive   func([]byte) (string, error)
+}
+
+var textForms = map[uint32]textForm{
+	MACAddr: {canonicalMAC, sendMAC, receiveMAC},
+	Bit:     {canonicalBits, sendBits, receiveBits},
+	VarBit:  {canonicalBits, sendBits, receiveBits},
+}
+
+// IsAliased reports whether a column stores t, or its elements, as canonical text with a datum.Alias.
+func (t Type) IsAliased() bool {
+	element, _ := base(t)
+	return element.IsComposite() && !element.IsAnonymous() || t.IsKeyed() || textForms[element.OID].canonical != nil
+}
+
+// Stored is the inverse of Of. It omits the domain, whose definition has its stored type.
+func (t Type) Stored() datum.Type {
+	switch {
+	case t.IsArray():
+		return datum.ListType(t.Element().Stored())
+	case t.IsComposite():
+		a := &datum.Alias{Namespace: t.Name.Namespace, Name: t.Name.Name}
+		for _, f := range t.Fields {
+			a.Fields = append(a.Fields, datum.AliasField{Name: f.Name, Type: f.Type.Stored()})
+		}
+		return datum.Type{Kind: datum.Text, Alias: a}
+	case t.IsKeyed():
+		t.Held.Kind = datum.Text
+	}
+	if Of(t.Held).OID != t.OID {
+		t.Held.Alias = &datum.Alias{Name: t.Definition().Name}
+	}
+	return t.Held
+}
+
+func ofAlias(held datum.Type) Type {
+	switch a := held.Alias; {
+	case a.Domain:
+		t := Of(held.WithoutDomain())
+		t.Domain = &TypeName{a.Namespace, a.Name}
+		return t
+	case len(a.Fields) > 0:
+		fields := make([]Column, len(a.Fields))
+		for i, f := range a.Fields {
+			fields[i] = Column{Name: f.Name, Type: Of(f.Type)}
+		}
+		return Composite(a.Namespace, a.Name, fields)
+	default:
+		if len(a.Modifiers) == 0 {
+			held.Alias = nil
+		}
+		return Type{OID: cmp.Or(byName[a.Name], Text), Held: held}
+	}
+}
+
+// declared returns a modifier of an aliased type, or 0.
+func (t Type) declared(i int) int {
+	if a := t.Held.Alias; a != nil && i < len(a.Modifiers) {
+		return a.Modifiers[i]
+	}
+	return 0
+}
+
+// MissingZeros returns how many of its declared decimal places a wide numeric does not hold.
+func (t Type) MissingZeros() int { return max(0, t.declared(1)-int(t.Held.Scale)) }
+
+func normalize(text string, stored datum.Type) (datum.Value, error) {
+	t := Of(stored)
+	v, err := ParseText(text, t, time.UTC)
+	switch n, limit := len(v.RawString()), t.declared(0); {
+	case err != nil || limit == 0:
+	case t.OID == Bit && n != limit:
+		err = invalid("22026", "bit string length %d does not match type bit(%d)", n, limit)
+	case t.OID == VarBit && n > limit:
+		err = outOfRange("22001", "bit string too long for type bit varying(%d)", limit)
+	}
+	return v, err
+}
