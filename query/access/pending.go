@@ -41,6 +41,9 @@ type Pending struct {
 	now      int64
 	expected []mutation.Mutation
 	appended map[int]bool // the mutations to which Settle has assigned the next version of a stream
+
+	live     *Pending                    // nil unless this one is frozen
+	frozenAt *materializer.WorkspaceMark // likewise
 }
 
 // NewPending returns a Pending without changes. Those that Add takes get the time now, in
@@ -71,7 +74,7 @@ func (p *Pending) Overlay(c *row.Change) {
 }
 
 // Catalog returns the newest catalog with the definitions that the transaction has changed.
-func (p *Pending) Catalog() *catalog.Catalog { return p.preview.Catalog() }
+func (p *Pending) Catalog() *catalog.Catalog { return cmp.Or(p.live, p).preview.Catalog() }
 
 // Has reports whether the transaction has written to a table.
 func (p *Pending) Has(t *catalog.Table) bool { return p.Count(t) > 0 }
@@ -79,7 +82,7 @@ func (p *Pending) Has(t *catalog.Table) bool { return p.Count(t) > 0 }
 // Count returns the number of the transaction's mutations of a table.
 func (p *Pending) Count(t *catalog.Table) (n int) {
 	if p.Spilled() {
-		n = p.disk.Mark().Count(t)
+		n = p.onDisk().Count(t)
 	}
 	if p != nil && p.tables[t.ID] != nil {
 		n += p.tables[t.ID].mutations
@@ -119,10 +122,14 @@ func (p *Pending) Effects(t *catalog.Table) int {
 // Changed reports whether a settled mutation has changed the row at an address.
 func (p *Pending) Changed(at mutation.Address) bool {
 	if p.Spilled() {
-		_, found := p.disk.Mark().Find(p.Catalog().TableByID(at.Partition.Table), at.Partition.ID, []byte(at.Key))
+		_, found := p.onDisk().Find(p.Catalog().TableByID(at.Partition.Table), at.Partition.ID, []byte(at.Key))
 		return found
 	}
-	return p != nil && p.tables[at.Partition.Table] != nil && p.tables[at.Partition.Table].rows[at] != nil
+	if p == nil || p.tables[at.Partition.Table] == nil {
+		return false
+	}
+	w := p.tables[at.Partition.Table]
+	return w.rows[at] != nil || w.earlier != nil && w.earlier.at(at) != nil
 }
 
 // Settle evaluates the mutations that were added since its last call, and rewrites them so that
@@ -131,7 +138,7 @@ func (p *Pending) Changed(at mutation.Address) bool {
 //
 // The error has a *rejection.Refusal if the mutations cannot be applied.
 func (p *Pending) Settle() error {
-	if p == nil {
+	if p == nil || p.live != nil {
 		return nil
 	}
 	if err := cmp.Or(p.preview.CheckCatalog(), p.Err()); err != nil || p.Spilled() {
@@ -381,7 +388,7 @@ func (p *Pending) Memory() int {
 	const (
 		perMutation = int(unsafe.Sizeof(mutation.Mutation{}))
 		perPin      = 60
-		perRow      = 110
+		perRow      = 118
 		perSorted   = 170
 	)
 	n := p.preview.Memory() + (cap(p.Batch.Mutations)+cap(p.expected))*perMutation + len(p.pins)*perPin + p.operands

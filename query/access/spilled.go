@@ -34,8 +34,8 @@ func (p *Pending) Spill(ctx context.Context, o spill.Options) error {
 	}
 	disk.Preview.Inherit(p.preview)
 	p.disk, p.preview, p.pins = disk, disk.Preview, nil
-	for _, w := range p.tables {
-		*w = written{mutations: w.mutations} // Count must not repeat a value
+	for id, w := range p.tables {
+		p.tables[id] = &written{mutations: w.mutations} // Count must not repeat a value
 	}
 	return nil
 }

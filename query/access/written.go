@@ -31,6 +31,9 @@ type written struct {
 	all       []*writtenRow                    // in the order of their first changes
 	history   []*writtenRow                    // one for each change
 	orders    map[uint32]*writtenOrder         // by the ID of an index, 0 for the key
+
+	undo    []*row.Change // for each change, the previous one of its row or nil
+	earlier *earlier      // replaces all rows in a frozen Pending
 }
 
 // writtenRow is a row that a transaction has changed.
@@ -45,6 +48,7 @@ func (w *written) add(at mutation.Address, c *row.Change) {
 		row = &writtenRow{committed: c.Old}
 		w.rows[at], w.all = row, append(w.all, row)
 	}
+	w.undo = append(w.undo, row.last)
 	row.last, w.history = c, append(w.history, row)
 }
 
@@ -183,10 +187,7 @@ func (p *Pending) Rows(path *Path, v *materializer.View, sorted bool) Rows {
 	if !p.Has(path.Table) {
 		return path.Rows(v, sorted)
 	}
-	var w changedRows = p.tables[path.Table.ID]
-	if p.Spilled() {
-		w = stored{p.disk.Mark().Version}
-	}
+	w := p.rowsOf(path.Table)
 	if err := p.Settle(); err != nil {
 		return failed(err)
 	}
@@ -304,7 +305,7 @@ func (p *Pending) Changes(t *catalog.Table, paths []*Path) (iter.Seq[row.Change]
 		return func(func(row.Change) bool) {}, nil
 	}
 	if p.Spilled() {
-		return stored{p.disk.Mark().Version}.changes(p.state, t, paths)
+		return stored{p.onDisk().Version}.changes(p.state, t, paths)
 	}
 	rows, err := p.tables[t.ID].on(paths)
 	return func(yield func(row.Change) bool) {
@@ -318,6 +319,9 @@ func (p *Pending) Changes(t *catalog.Table, paths []*Path) (iter.Seq[row.Change]
 
 // on returns the changed rows that lie on one of the paths.
 func (w *written) on(paths []*Path) ([]*writtenRow, error) {
+	if w.earlier != nil {
+		return w.earlier.on(paths)
+	}
 	var rows []*writtenRow
 	seen := map[*writtenRow]bool{nil: true}
 	add := func(row *writtenRow) {

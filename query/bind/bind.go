@@ -75,9 +75,10 @@ const (
 type binder struct {
 	Options
 	Result
-	budget *meter.Budget
-	nodes  int
-	root   *parse.Relational
+	budget  *meter.Budget
+	nodes   int
+	effects int // the callbacks with effects so far
+	root    *parse.Relational
 
 	inputs    plan.Set
 	known     map[string]plan.Column // inputs by their encoded expressions

@@ -23,7 +23,7 @@ const longList = 24
 func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 	for _, part := range expr.Conjuncts(n) {
 		c := &plan.Condition{Scalar: b.predicate(part)}
-		if b.Live == nil {
+		if b.Live == nil && !b.HasEffects(c.Scalar) {
 			c.Bounds, c.Branches = b.bounds(c.Scalar)
 			b.addSemiJoin(c)
 			b.addAntiJoin(c)

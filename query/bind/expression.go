@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -75,6 +76,9 @@ func (b *block) resolve(n expr.Node) expr.Node {
 			}
 			x.Type = x.Type.WithEnum(e)
 			n = x
+		}
+		if target, args, ok := callback.Match(x); ok {
+			return b.callback(target, args, x.Type)
 		}
 	}
 	return expr.MapChildren(n, b.resolve)
@@ -165,7 +169,7 @@ func (b *binder) lazy(l *plan.Lazy, t datum.Type) expr.Node {
 		l.Reads = l.Rows.Free
 	}
 	for _, field := range l.Fields {
-		l.Reads = l.Reads.Union(field.Reads)
+		l.Reads, l.Effects = l.Reads.Union(field.Reads), l.Effects || b.HasEffects(field)
 	}
 	c := b.newColumn(t)
 	b.Lazy[c], b.Plain = l, false
@@ -208,7 +212,7 @@ func (b *block) term(i int) expr.Node {
 	case t.Kind == parse.WindowTerm:
 		b.terms[i] = b.window(t)
 	default:
-		b.terms[i] = b.subquery(t)
+		b.terms[i] = b.subqueryWithEffects(t)
 	}
 	if t.Kind == parse.InTerm && !b.Standing || t.Kind == parse.QuantifiedTerm && !b.Stored {
 		return expr.Binary{Op: cmp.Or(t.Name, "= ANY"), L: b.resolve(t.Args[0]), R: b.terms[i]}

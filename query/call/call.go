@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
@@ -71,6 +72,9 @@ type Call struct {
 	// Block is the *session.Block of an interactive transaction, and Frame the running routine, as
 	// package routine defines it. Both may be nil.
 	Block, Frame any
+	Relations    []Relation       // that the statement may name
+	Calls        callback.Handler // nil unless the statement is known to need one
+	Whole        *Whole           // likewise
 
 	Usage *Usage // of the running statement; may be nil
 	// Progress is that of the running statement. It may be nil.

@@ -45,6 +45,7 @@ var callbacks = sync.OnceValue(func() (all []callback) {
 		}})
 	}
 	all = append(all, jsonbCallbacks()...)
+	all = append(all, callback{name: handlerCallback, result: datum.Type{Kind: datum.Text}, prepare: prepareHandlerCall})
 	return append(all, callback{name: hostCallback, result: datum.Type{Kind: datum.Text}, prepare: prepareHostCall})
 })
 
@@ -67,7 +68,7 @@ func addFunction(c *Conn, name, implementation string, parameters ...datum.Type)
 	}
 	capi.ScalarFunctionSetName(f, name)
 	capi.ScalarFunctionSetSpecialHandling(f)
-	if slices.ContainsFunc(builtin.Extensions(), func(e *builtin.Extension) bool { return e.Volatile && e.Name == implementation }) {
+	if implementation == handlerCallback || slices.ContainsFunc(builtin.Extensions(), func(e *builtin.Extension) bool { return e.Volatile && e.Name == implementation }) {
 		capi.ScalarFunctionSetVolatile(f)
 	}
 	for _, t := range parameters {

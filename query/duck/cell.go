@@ -64,7 +64,7 @@ func newCells(parent *DB, o Options) *cells {
 func (c *cells) take(ctx context.Context, q Quota) (*cell, error) {
 	q.Memory = min(cmp.Or(q.Memory, size.Bytes(c.parent.memory/4)), size.Bytes(c.parent.memory))
 	q.Threads = cmp.Or(q.Threads, c.options.Threads)
-	if err := c.memory.Acquire(ctx, int64(q.Memory)); err != nil {
+	if err := c.reserve(ctx, int64(q.Memory)); err != nil {
 		return nil, err
 	}
 	found, err := c.find(q)

@@ -16,10 +16,11 @@ import (
 
 // Conn is a connection to a DB. Only one goroutine at a time may use it.
 type Conn struct {
-	db   *DB
-	conn capi.Connection
-	inTx bool
-	user *user // that SetCaller has set; nil: none
+	db      *DB
+	conn    capi.Connection
+	inTx    bool
+	slotted bool  // it counts towards Options.MaxConnections
+	user    *user // that SetCaller has set; nil: none
 	// cut is why interruptAll has ended the running statement, nil if it has not.
 	cut  atomic.Pointer[error]
 	once capi.PreparedStatement // onceText, prepared when it is first needed

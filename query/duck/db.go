@@ -311,16 +311,20 @@ func (d *DB) Dir() string { return d.dir }
 // Conn returns a connection that is not in use. It blocks while Options.MaxConnections are in use.
 // The caller must give the connection back with Release.
 func (d *DB) Conn(ctx context.Context) (*Conn, error) {
-	select {
-	case d.slots <- struct{}{}:
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	slotted := nestingOf(ctx) == 0
+	if slotted {
+		select {
+		case d.slots <- struct{}{}:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 	c, err := d.take()
 	if err != nil {
-		<-d.slots
+		d.freeSlot(slotted)
 		return nil, err
 	}
+	c.slotted = slotted
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.cut.Store(nil)
@@ -354,8 +358,14 @@ func (d *DB) take() (*Conn, error) {
 // Release takes back a connection that Conn has returned, and rolls back its transaction if one is
 // open. If the rollback fails the connection is closed.
 func (d *DB) Release(c *Conn) {
+	defer d.freeSlot(c.slotted)
 	d.put(c)
-	<-d.slots
+}
+
+func (d *DB) freeSlot(taken bool) {
+	if taken {
+		<-d.slots
+	}
 }
 
 func (d *DB) put(c *Conn) {

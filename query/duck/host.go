@@ -89,13 +89,17 @@ func callHost(row datum.Row) (v datum.Value, err error) {
 	}
 	host.Lock()
 	defer host.Unlock()
-	defer func() { // a panic must not unwind through DuckDB
-		if failure := recover(); failure != nil {
-			err = fmt.Errorf("%v", failure)
-		}
-		if err != nil && problem.As(err) == nil {
-			err = problem.New(problem.Internal, "a catalog function has failed: %v", err)
-		}
-	}()
+	defer recoverCall(&err)
 	return host.Call(row.Column(1).String(), row.Column(2).List())
+}
+
+// recoverCall must be deferred by a function that DuckDB calls, because a panic cannot unwind through
+// DuckDB. It leaves a *problem.Error or nil.
+func recoverCall(err *error) {
+	if failure := recover(); failure != nil {
+		*err = fmt.Errorf("%v", failure)
+	}
+	if *err != nil && problem.As(*err) == nil {
+		*err = problem.New(problem.Internal, "a function has failed: %v", *err)
+	}
 }

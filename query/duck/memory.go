@@ -20,6 +20,11 @@ const userShare = 4
 // its cell until its client has read the result. So one user gets a share of the connections, and
 // cells with up to half of the memory, but always one.
 func (d *DB) admit(ctx context.Context, r *Read) (share.Pass, error) {
+	if depth := nestingOf(ctx); depth > maxNesting {
+		return share.Pass{}, errNesting
+	} else if depth > 0 {
+		return share.Pass{}, nil
+	}
 	memory := int64(r.Quota.Memory)
 	if memory == 0 && r.Quota.Threads > 0 {
 		memory = d.memory / 4

@@ -73,6 +73,7 @@ type Snapshot struct {
 	named           int              // views that Name has made
 	cell            *cell            // cell that Conn belongs to, nil if Conn belongs to db
 	hostKey         string           // in hosts
+	handler         *handler         // may be nil
 
 	rewound map[log.TableID][]log.Offset // see Rewind
 
@@ -82,6 +83,7 @@ type Snapshot struct {
 
 // Close ends the transaction and releases the connection.
 func (s *Snapshot) Close() {
+	s.handler.close()
 	s.settle()
 	if s.abandoned != nil {
 		go s.closeLater()

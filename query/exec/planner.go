@@ -121,7 +121,7 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 		e = p.build(n.Inputs[0], want.on(n.Produces))
 	case *plan.Project:
 		e = p.build(n.Inputs[0], want.below(op))
-		if p.Used.Has(op.Column) {
+		if p.Used.Has(op.Column) || p.HasEffects(op.Value) {
 			e.op = &project{e.op, op}
 			p.evaluates(&e, op.Value)
 		}
@@ -134,7 +134,7 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 		e = estimate{op: values{op}, rows: float64(len(op.Rows)), one: len(op.Rows) == 1}
 		p.evaluates(&e, slices.Concat(op.Rows...)...)
 	case *plan.Unnest:
-		e = estimate{op: unnest{op}, rows: listRows}
+		e = estimate{op: p.unnestOperator(op), rows: listRows}
 		p.evaluates(&e, op.Lists...)
 	case *plan.Limit:
 		e = p.build(n.Inputs[0], need{have: want.have, limit: op, exact: true})

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/readset"
@@ -39,7 +40,8 @@ type Env struct {
 
 	Params  []datum.Value
 	Session expr.Session
-	User    string // if not empty, user tables have only the rows of this user
+	Calls   callback.Handler // may be nil
+	User    string           // if not empty, user tables have only the rows of this user
 	Guards  map[*plan.Scan][]Guard
 	Reads   map[*plan.Scan]*readset.Read // receive what each scan reads; may be nil
 
@@ -171,6 +173,9 @@ func classOf(c *predicate.Column) (class byte) {
 
 // Run executes the query. The error is a *Fallback unless the state cannot be read or ctx has ended.
 func (p *Program) Run(ctx context.Context, e Env) (Result, error) {
+	if e.Calls != nil && len(p.query.Scans) == 0 { // its cost depends only on the callbacks
+		return p.Attempt(ctx, e)
+	}
 	if f := p.backoff.skips(&e); f != nil {
 		return Result{}, f
 	}
@@ -194,6 +199,9 @@ func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
 }
 
 func (p *Program) execute(ctx context.Context, e Env) (Result, error) {
+	if e.Calls != nil {
+		e.Calls.Begin(false)
+	}
 	x, err := p.start(ctx, e)
 	defer p.finish(x)
 	if err == nil {

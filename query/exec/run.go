@@ -59,6 +59,9 @@ type run struct {
 	scratch  []datum.Value
 	current  row.Row // for guards
 
+	evaluation, evaluations int               // the number of the innermost call of eval, and of the last one
+	caused                  map[*subquery]int // the evaluation in which each has last had its effects
+
 	own, cursor  *materializer.View
 	steps, bytes int
 	extraSteps   int
@@ -139,7 +142,11 @@ func (x *run) Column(i int) datum.Value {
 
 // eval never returns the error of the expression, which DuckDB may not evaluate at all.
 func (x *run) eval(s *plan.Scalar) (datum.Value, error) {
+	outer := x.evaluation
+	x.evaluations++
+	x.evaluation = x.evaluations
 	v, err := s.Eval(x.budget.Over(x))
+	x.evaluation = outer
 	switch {
 	case x.failed != nil:
 		return datum.Value{}, x.failed

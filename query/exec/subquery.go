@@ -20,7 +20,7 @@ func (p *planner) subquery(c plan.Column) *subquery {
 	}
 	s := &subquery{Lazy: p.Lazy[c], reads: p.Lazy[c].Reads.Columns()}
 	switch s.Kind {
-	case plan.Record, plan.Series, plan.Member:
+	case plan.Record, plan.Series, plan.Member, plan.Callback:
 		p.evaluates(&s.estimate, s.Fields...)
 	case plan.Exists:
 		s.estimate = p.build(s.Rows, need{have: s.Reads, limit: oneRow})
@@ -34,12 +34,12 @@ func (p *planner) subquery(c plan.Column) *subquery {
 // compute sets the column, unless the values that the subquery reads are the same as last time.
 func (s *subquery) compute(x *run, c plan.Column) (err error) {
 	last, known := x.memos[c]
-	if !known || !slices.EqualFunc(s.reads, last, func(c plan.Column, v datum.Value) bool { return x.frame[c] == v }) {
+	if s.isDue(x) || !known || !slices.EqualFunc(s.reads, last, func(c plan.Column, v datum.Value) bool { return x.frame[c] == v }) {
 		if x.memos == nil {
 			x.memos = map[plan.Column][]datum.Value{}
 		}
 		x.memos[c] = x.save(last[:0], s.reads)
-		x.frame[c], err = s.value(x)
+		x.frame[c], err = s.value(x, c)
 	}
 	if err == nil && s.Kind == plan.List { // the reader searches it
 		const elementsPerStep = 16
@@ -48,8 +48,10 @@ func (s *subquery) compute(x *run, c plan.Column) (err error) {
 	return err
 }
 
-func (s *subquery) value(x *run) (datum.Value, error) {
+func (s *subquery) value(x *run, c plan.Column) (datum.Value, error) {
 	switch s.Kind {
+	case plan.Callback:
+		return s.callback(x, x.query.Fields[c].Type)
 	case plan.Record:
 		return s.record(x)
 	case plan.Series:

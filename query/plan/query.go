@@ -62,12 +62,13 @@ type LazyKind int
 
 // The kinds of Lazy.
 const (
-	Exists LazyKind = iota // whether Rows has a row
-	Single                 // Value in the only row of Rows, or NULL
-	List                   // Value in each row of Rows
-	Record                 // a JSON object of Fields
-	Series                 // a list from Fields[0] to Fields[1], in steps of Fields[2] or 1
-	Member                 // Fields[0] IN (Value in Rows); only in standing queries
+	Exists   LazyKind = iota // whether Rows has a row
+	Single                   // Value in the only row of Rows, or NULL
+	List                     // Value in each row of Rows
+	Record                   // a JSON object of Fields
+	Series                   // a list from Fields[0] to Fields[1], in steps of Fields[2] or 1
+	Member                   // Fields[0] IN (Value in Rows); only in standing queries
+	Callback                 // of Target with Fields; never in standing queries
 )
 
 // Lazy is a subquery, or a value that package expr cannot compute.
@@ -77,6 +78,9 @@ type Lazy struct {
 	Value  Column
 	Fields []*Scalar
 	Reads  Set
+
+	Target  string // see package callback
+	Effects bool   // it is or contains a Callback with effects
 
 	// In a stored query, a Member can be ANY with another comparison than =, or can compare further
 	// Fields with further columns of Rows.
@@ -204,7 +208,7 @@ func (q *Query) useScalars(all []*Scalar) {
 
 // useNode visits the readers of a column before its definition.
 func (q *Query) useNode(n *Node) {
-	if p, ok := n.Op.(*Project); !ok || q.Used.Has(p.Column) {
+	if p, ok := n.Op.(*Project); !ok || q.Used.Has(p.Column) || q.HasEffects(p.Value) {
 		u := n.Op.uses()
 		q.useScalars(u.scalars)
 		for _, c := range u.columns {
@@ -214,4 +218,9 @@ func (q *Query) useNode(n *Node) {
 	for _, in := range slices.Backward(n.Inputs) {
 		q.useNode(in)
 	}
+}
+
+// HasEffects reports whether it matters how often an expression is evaluated.
+func (q *Query) HasEffects(s *Scalar) bool {
+	return slices.ContainsFunc(s.Columns(), func(c int) bool { return q.Lazy[Column(c)] != nil && q.Lazy[Column(c)].Effects })
 }

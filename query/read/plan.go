@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/align"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -39,6 +40,7 @@ type Plan struct {
 	literals     []int                 // where in Text the literals in conditions begin
 	pivots       []pivotValues         // pivots whose columns must be found first
 	clock        bool                  // the query may ask for the time
+	calls        bool                  // it has callbacks
 	volatile     string                // see references.Shape
 	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
@@ -92,6 +94,7 @@ func (p *Plan) apply() error {
 		last = e.end
 	}
 	p.sql = b.String() + p.Text[last:]
+	p.calls = strings.Contains(p.sql, duck.CallbackOpening)
 	return nil
 }
 

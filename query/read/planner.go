@@ -117,6 +117,7 @@ func (p *planner) rewrite(ctx context.Context) error {
 	p.joinBytes()
 	p.matchCase()
 	p.listParameters()
+	p.connectCallbacks()
 	if p.full {
 		if err := p.hide(); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/references"
@@ -146,6 +147,10 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err := e.checkRequest(st, p); err != nil {
 		return err
 	}
+	if p.calls && st.Calls == nil && !st.Describe {
+		return callback.ErrNoHandler
+	}
+	changes = st.Whole.Visible(changes)
 	if len(p.Tables) > 0 {
 		if err := changes.Settle(); err != nil {
 			return err
@@ -301,6 +306,13 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 
 // stream runs the plan's query on a snapshot and sends its rows to out.
 func (p *Plan) stream(ctx context.Context, st call.Statement, snap *duck.Snapshot, out result.Sink) error {
+	if h := p.handler(st.Call); h != nil {
+		turn, err := snap.Connect(ctx, h)
+		if err != nil {
+			return err
+		}
+		out = exclusiveSink{out, turn}
+	}
 	rows, err := snap.QueryInTime(ctx, p.sql, p.given(st.Params))
 	if err != nil {
 		return p.readProblem(err)

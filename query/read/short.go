@@ -110,7 +110,7 @@ func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, change
 	if r.variant, r.env.Params, err = p.variantFor(c); err != nil {
 		return err
 	}
-	r.env.Session.User = c.Caller.Name
+	r.env.Session.User, r.env.Calls = c.Caller.Name, p.handler(c)
 	if slices.ContainsFunc(r.Inputs, func(in plan.Input) bool { return in.Call != nil }) {
 		r.env.Session = c.Functions()
 	}

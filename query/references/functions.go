@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/duck"
 )
 
@@ -37,6 +38,10 @@ func (w *walker) scalarFunction(n map[string]any) {
 	}
 	// The call of a table function contains a node of this class.
 	if slices.Contains(tableFunctions(), strings.ToLower(name)) || name == duck.HostFunction {
+		return
+	}
+	if name == callback.Function {
+		w.Volatile = "a function that cannot be inlined"
 		return
 	}
 	if p := builtin.CheckSelectFunction(name); p != nil {

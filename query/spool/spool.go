@@ -70,13 +70,15 @@ func (s *Spool) sort() {
 }
 
 // flush moves the records in memory to the file.
-func (s *Spool) flush() error {
+func (s *Spool) flush() error { return s.flushWith(s.writeRun) }
+
+func (s *Spool) flushWith(write func() error) error {
 	if s.disk.Room != nil {
 		if err := s.disk.Room(); err != nil {
 			return err
 		}
 	}
-	switch err := s.writeRun(); {
+	switch err := write(); {
 	case errors.Is(err, syscall.ENOSPC):
 		return problem.New(problem.DiskFull, "the disk has no room for the temporary data of the statement").Because(err)
 	case err != nil:

@@ -1,0 +1,59 @@
+package call
+
+import (
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/spool"
+)
+
+// Relation is a set of rows that a statement can name like a table, such as a transition table.
+type Relation struct {
+	Name    string
+	Columns []pgvalue.Column
+	Rows    *spool.Rows
+}
+
+// Whole is what the parts of a statement share, if it has callbacks or writes in WITH.
+type Whole struct {
+	// Changes are those of the transaction before the statement, or nil.
+	Changes *access.Pending
+	// Writes tells that the statement has several writes. Their foreign keys and AFTER triggers wait
+	// for its end.
+	Writes bool
+	// Held is a table whose foreign keys are waiting, or nil.
+	Held *catalog.Table
+
+	after []func() error
+}
+
+// Visible returns the part of a transaction's changes that the statement reads. w may be nil.
+func (w *Whole) Visible(all *access.Pending) *access.Pending {
+	if w == nil || w.Changes == nil {
+		return all
+	}
+	return w.Changes
+}
+
+// Waits reports whether a write is followed by other parts of its statement. w may be nil.
+func (w *Whole) Waits() bool { return w != nil && w.Writes }
+
+// After calls f at the end of the statement, which is now unless Waits holds.
+func (w *Whole) After(f func() error) error {
+	if !w.Waits() {
+		return f()
+	}
+	w.after = append(w.after, f)
+	return nil
+}
+
+// End calls the functions that After has kept.
+func (w *Whole) End() error {
+	w.Writes = false
+	for _, f := range w.after {
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package spool
+
+import (
+	"cmp"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+)
+
+// Rows is a list of rows that are read by their indexes. On disk, each still takes 8 bytes of memory.
+// It is not safe for concurrent use.
+type Rows struct {
+	spool   Spool // has the file, and the data that follows it
+	written int64
+	ends    []int64
+
+	last  []datum.Value // the row with the index index, or nil
+	index int
+}
+
+// NewRows returns an empty list. The caller must close it.
+func (d Disk) NewRows() *Rows { return &Rows{spool: Spool{disk: d}} }
+
+// Len returns the number of rows.
+func (r *Rows) Len() int { return len(r.ends) }
+
+// Add appends a copy of a row.
+func (r *Rows) Add(values []datum.Value) error {
+	s := &r.spool
+	if size := len(s.data); size > cmp.Or(s.disk.Memory, defaultMemory) {
+		if err := s.flushWith(r.write); err != nil {
+			return err
+		}
+		r.written += int64(size)
+	}
+	s.data = AppendValues(s.data, values)
+	r.ends = append(r.ends, r.written+int64(len(s.data)))
+	return nil
+}
+
+func (r *Rows) write() error {
+	if err := r.spool.open(); err != nil {
+		return err
+	}
+	_, err := r.spool.file.Write(r.spool.data)
+	return err
+}
+
+// At returns a row, which the caller must not modify.
+func (r *Rows) At(index int) (_ []datum.Value, err error) {
+	if r.last != nil && r.index == index {
+		return r.last, nil
+	}
+	var start int64
+	if index > 0 {
+		start = r.ends[index-1]
+	}
+	raw := make([]byte, r.ends[index]-start)
+	if start >= r.written {
+		copy(raw, r.spool.data[start-r.written:])
+	} else if _, err := r.spool.file.ReadAt(raw, start); err != nil {
+		return nil, fmt.Errorf("read temporary file: %w", err)
+	}
+	r.index = index
+	r.last, err = DecodeValues(make([]datum.Value, 0, len(r.last)), raw)
+	return r.last, err
+}
+
+// Close discards the rows. It is idempotent, and r may be nil.
+func (r *Rows) Close() {
+	if r != nil {
+		r.spool.Close()
+		*r = Rows{spool: r.spool}
+	}
+}
