@@ -5,24 +5,42 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 )
 
 // ChecksRevisions reports whether batches carry revisions. Otherwise a write of another node can be
 // applied after the acknowledgment of a revocation.
 func (m *Materializer) ChecksRevisions() bool { return m.features.Active() >= feature.Safeguards }
 
+// ErrTriggers refuses a batch that was planned without a trigger that it would fire.
+var ErrTriggers = problem.New(problem.Overloaded, "a trigger was created before the write was applied").
+	NothingWritten().WithHint("try again").Because(ErrRedefined)
+
+// skipsTriggers is part of the authorization of every client's batch. A change of a trigger counts as a
+// revocation, so apply rejects a batch that was checked without it.
+func (w *Writer) skipsTriggers(b *mutation.Batch) bool {
+	return !b.Triggered && w.catalog != nil && triggerdef.ConcernAny(w.catalog(), b.Mutations)
+}
+
 // authorized calls b.Authorize and then propose, and repeats both while propose returns errStale.
 func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.Batch, propose func(revision log.Index) error) error {
 	if b.Authorize == nil {
+		if b.Commits && w.skipsTriggers(b) {
+			return ErrTriggers
+		}
 		return w.pastFences(ctx, b, func() error { return propose(0) }, func() {})
 	}
 	attempt := func(revision log.Index) error {
 		if err := b.Authorize(ctx); err != nil {
 			return err
+		}
+		if w.skipsTriggers(b) {
+			return ErrTriggers
 		}
 		return propose(revision)
 	}

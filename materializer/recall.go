@@ -67,8 +67,11 @@ func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *m
 	if err := catchUp.Wait(ctx); err != nil {
 		return WriteReceipt{}, err
 	}
-	own := w.state.groupOf(b.Mutations[0].Partition)
-	r, found, err := w.state.recallExcept(own, b.IdempotencyKey, now, w.IdempotencyLimits().Age)
+	return w.replayExcept(ctx, w.state.groupOf(b.Mutations[0].Partition), b, now)
+}
+
+func (w *Writer) replayExcept(ctx context.Context, skip *groupState, b *mutation.Batch, now int64) (WriteReceipt, error) {
+	r, found, err := w.locking.recallExcept(skip, b.IdempotencyKey, now, w.IdempotencyLimits().Age)
 	if found && r.Fingerprint != b.Fingerprint {
 		return WriteReceipt{}, errOtherRequest()
 	}
@@ -76,6 +79,14 @@ func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *m
 		return WriteReceipt{}, err
 	}
 	return w.awaitApplied(ctx, r.WriteReceipt)
+}
+
+// Replay returns the receipt of an earlier request with the idempotency key of b, or the zero value.
+func (w *Writer) Replay(ctx context.Context, b *mutation.Batch, now int64) (WriteReceipt, error) {
+	if b.IdempotencyKey == "" {
+		return WriteReceipt{}, nil
+	}
+	return w.replayExcept(ctx, nil, b, now)
 }
 
 func errOtherRequest() *problem.Error {

@@ -63,7 +63,9 @@ func (s *step) filterKeys() {
 }
 
 func (s *step) encodeOutcomes() {
-	if s.cascaded {
+	if reply := s.constraints.Reply(s.applied); reply != nil {
+		s.outcomes = outcome.AppendScattered(nil, reply)
+	} else if s.cascaded {
 		s.outcomes = outcome.AppendScattered(nil, s.applied)
 	} else {
 		s.outcomes = outcome.AppendApplied(nil, s.applied)

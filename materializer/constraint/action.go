@@ -245,6 +245,16 @@ func (f *Enforcer) rewrite(at catalog.TableKey, c child, raw []byte) error {
 	return f.write(t, m.Op, m.Address(), m.Row)
 }
 
+// ActionValue returns what the action of k stores in column c, which is a part of k. next has the new
+// referenced values, or is nil after a deletion.
+func ActionValue(k *catalog.Key, next []datum.Value, part int, c *row.Column, old datum.Value) (datum.Value, error) {
+	e := event{kind: updated, next: next}
+	if next == nil {
+		e.kind = deleted
+	}
+	return e.newValue(k, part, c, old)
+}
+
 // newValue returns what the action of e stores in column c, which is a part of k.
 func (e *event) newValue(k *catalog.Key, part int, c *row.Column, old datum.Value) (v datum.Value, err error) {
 	switch action, only := e.action(k), k.References.Sets; {

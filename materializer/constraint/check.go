@@ -24,11 +24,20 @@ func (f *Enforcer) end(end End) (o Outcome, err error) {
 	if err := f.link(end.Moves); err != nil {
 		return o, err
 	}
+	if end.NoActions {
+		f.inserted = nil
+	}
+	if end.Reply != nil {
+		f.reply = end.Reply
+	}
 	if err := f.runActions(&o); err != nil {
 		return o, err
 	}
 	f.upserted, f.upsertEnd, f.inserted, f.parents = spill.Map{}, 0, nil, spill.Map{}
-	events := f.takeEvents()
+	events, err := f.hold(end, f.takeEvents())
+	if err != nil {
+		return o, err
+	}
 	if end.Recheck {
 		f.deferred.extend(f.file, &events)
 		events, f.deferred = f.deferred, eventList{}
@@ -50,7 +59,8 @@ func (f *Enforcer) takeEvents() eventList {
 
 // postpone keeps the events that end defers, and returns the others.
 func (f *Enforcer) postpone(end End, events *eventList) (due eventList, err error) {
-	if !f.deferrable && !end.Recheck && f.step.Candidate() == f.noted {
+	earlier := end.Recheck || end.Release != 0
+	if !f.deferrable && !earlier && f.step.Candidate() == f.noted {
 		return *events, nil
 	}
 	err = events.each(f.file, func(original *event) error {
@@ -59,7 +69,7 @@ func (f *Enforcer) postpone(end End, events *eventList) (due eventList, err erro
 			f.deferred.push(f.file, e)
 			return nil
 		}
-		if end.Recheck {
+		if earlier {
 			e.place = f.place()
 		}
 		due.push(f.file, e)

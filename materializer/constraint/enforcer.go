@@ -56,7 +56,9 @@ type Enforcer struct {
 	inserted map[int][]byte           // the rows that it has inserted after an event, by position
 	parents  spill.Map                // the rows that it has given an event, with their positions
 	deferred eventList                // of earlier statements
-	kept     eventList                // deferred, as of Keep
+	held     []heldEvents
+	kept     Postponed // deferred and held, as of Keep
+	reply    []int     // see End.Reply
 
 	base       int              // see place
 	noted      *catalog.Catalog // at the first event
@@ -126,6 +128,9 @@ func (f *Enforcer) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, erro
 
 // Finish ends the last statement. If the transaction ends too, it runs the deferred checks.
 func (f *Enforcer) Finish(commits bool) (*problem.Error, error) {
+	for commits && len(f.held) > 0 {
+		f.deferred.extend(f.file, new(f.takeHeld(f.held[0].id)))
+	}
 	if f.acted.count+f.open.count+f.deferred.count == 0 {
 		return nil, nil
 	}
@@ -138,7 +143,13 @@ func (f *Enforcer) Finish(commits bool) (*problem.Error, error) {
 }
 
 // Deferred returns the number of postponed checks that are in memory.
-func (f *Enforcer) Deferred() int { return len(f.deferred.items) }
+func (f *Enforcer) Deferred() int {
+	n := len(f.deferred.items)
+	for i := range f.held {
+		n += len(f.held[i].events.items)
+	}
+	return n
+}
 
 // result separates rejections from failures. A failed read invalidates any other result.
 func (f *Enforcer) result(err error) (*problem.Error, error) {
@@ -162,7 +173,7 @@ func (f *Enforcer) result(err error) (*problem.Error, error) {
 // Keep makes the effects so far permanent: Rollback undoes only later ones.
 func (f *Enforcer) Keep() {
 	f.keptCascaded, f.keptBuilt = f.keptCascaded+f.cascaded, f.keptBuilt+f.built
-	*f = Enforcer{mode: f.mode, step: f.step, eval: f.eval, deferred: f.deferred, kept: f.deferred}
+	*f = Enforcer{mode: f.mode, step: f.step, eval: f.eval, deferred: f.deferred, held: f.held, kept: Postponed{f.deferred, f.held}}
 }
 
 // Rollback implements apply.Feature.
@@ -170,7 +181,7 @@ func (f *Enforcer) Rollback() {
 	for _, u := range slices.Backward(f.undo) {
 		u.Run()
 	}
-	f.deferred, f.cascaded, f.built = f.kept, 0, 0
+	f.deferred, f.held, f.cascaded, f.built = f.kept.events, f.kept.held, 0, 0
 	f.Keep()
 }
 

@@ -29,11 +29,41 @@ type End struct {
 	Moves   []Move
 	Modes   []Mode // later ones take precedence
 	Recheck bool   // also run the postponed checks that Modes no longer defer
+
+	// The other fields require feature.Routines.
+
+	// Hold, unless it is 0, ends only a part of a statement. Its checks wait for the End with that Release.
+	Hold, Release int
+
+	NoActions bool // the proposer runs the referential actions
+	Unchecked bool // foreign keys are not checked
+
+	// Reply, if it is not nil in the last mutation, selects the outcomes that the proposer receives. They
+	// are given as distances; 0 stands for a skipped mutation.
+	Reply []int
 }
+
+// The bits of the first number of an End.
+const (
+	endRecheck = 1 << iota
+	endHolds
+	endNoActions
+	endUnchecked
+	endReplies
+)
 
 // Mutation encodes e. table selects the Raft group.
 func (e End) Mutation(table log.TableID) mutation.Mutation {
-	raw := appendNumbers(nil, flag(e.Recheck), len(e.Moves))
+	holds := e.Hold != 0 || e.Release != 0
+	raw := appendNumbers(nil, flag(e.Recheck)*endRecheck|flag(holds)*endHolds|flag(e.NoActions)*endNoActions|
+		flag(e.Unchecked)*endUnchecked|flag(e.Reply != nil)*endReplies)
+	if holds {
+		raw = appendNumbers(raw, e.Hold, e.Release)
+	}
+	if e.Reply != nil {
+		raw = appendNumbers(appendNumbers(raw, len(e.Reply)), e.Reply...)
+	}
+	raw = appendNumbers(raw, len(e.Moves))
 	for _, m := range e.Moves {
 		raw = appendNumbers(raw, m.Remove, m.Insert)
 	}
@@ -44,7 +74,17 @@ func (e End) Mutation(table log.TableID) mutation.Mutation {
 }
 
 func decodeEnd(d *codec.Decoder) End {
-	e := End{Recheck: d.Byte() != 0}
+	bits := d.UpTo(2*endReplies - 1)
+	e := End{Recheck: bits&endRecheck != 0, NoActions: bits&endNoActions != 0, Unchecked: bits&endUnchecked != 0}
+	if bits&endHolds != 0 {
+		e.Hold, e.Release = int(d.Uint32()), int(d.Uint32())
+	}
+	if bits&endReplies != 0 {
+		e.Reply = make([]int, d.Count(1))
+		for i := range e.Reply {
+			e.Reply[i] = int(d.Uint32())
+		}
+	}
 	for range d.Count(2) {
 		e.Moves = append(e.Moves, Move{int(d.Uint32()), int(d.Uint32())})
 	}

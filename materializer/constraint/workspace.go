@@ -52,17 +52,20 @@ type mode struct {
 var ErrLimit = errors.New("constraint: too many rows for a transaction in memory")
 
 // Postponed holds the deferred checks of a Workspace.
-type Postponed struct{ events eventList }
+type Postponed struct {
+	events eventList
+	held   []heldEvents
+}
 
 // Postponed returns the checks that Keep has kept.
-func (f *Enforcer) Postponed() Postponed { return Postponed{f.kept} }
+func (f *Enforcer) Postponed() Postponed { return f.kept }
 
 // Len returns the number of checks.
 func (p *Postponed) Len() int { return p.events.count }
 
 // Attach begins a statement whose events are in the file of w. f cannot be used after a Rollback.
 func (f *Enforcer) Attach(w Workspace, file *spill.File, p Postponed) {
-	f.workspace, f.file, f.deferred, f.kept = w, file, p.events, p.events
+	f.workspace, f.file, f.deferred, f.held, f.kept = w, file, p.events, p.held, p
 }
 
 // Stored reports that the Workspace has taken over the staged entries.

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 )
 
 // Drafter converts a user's rows to mutations of one table, in the same way for every protocol. It
@@ -31,6 +32,9 @@ type Drafter struct {
 	Numbers Numbers
 	// Defaults supplies those that depend on the time zone.
 	Defaults row.LocalDefaults
+	// Tentative leaves NOT NULL and generated columns to whoever fires the triggers. By default, it is set
+	// if a committed trigger can change new rows.
+	Tentative bool
 
 	table   *catalog.Table
 	schema  *row.Schema
@@ -57,6 +61,7 @@ func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *IDs) *
 	d := &Drafter{table: t, schema: s, caller: caller, now: now, ids: ids, keyOf: make([]bool, len(s.Columns))}
 	d.Numbers.IDs, d.generated = ids, t.GeneratedColumns()
 	d.paddedKeys = paddedKeys(t)
+	d.Tentative = ids.Keys != nil && triggerdef.CanChangeRows(ids.Keys.Catalog(), t.ID)
 	for _, c := range s.Key {
 		d.keyOf[c] = true
 	}
@@ -84,6 +89,9 @@ func (d *Drafter) Put(op mutation.Op, values []datum.Value, set []bool) (mutatio
 		if def := d.schema.Columns[k].Default; !set[k] && def != nil && def.Sequence != "" {
 			op = mutation.Insert // a sequence that is behind the keys must not overwrite their rows
 		}
+	}
+	if d.Tentative {
+		return d.putTentative(op, values, set)
 	}
 	r, err := d.complete(values, set)
 	if err == nil {
@@ -126,7 +134,7 @@ func (d *Drafter) Patch(values []datum.Value, set []bool) (mutation.Mutation, er
 		if err != nil {
 			return mutation.Mutation{}, err
 		}
-		if v.IsNull() && c.NotNull {
+		if v.IsNull() && c.NotNull && !d.Tentative {
 			return mutation.Mutation{}, d.missingValue(c.Name, nil)
 		}
 		m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: v}})
@@ -381,7 +389,7 @@ func (d *Drafter) Replace(values []datum.Value, set []bool, keep []int) (mutatio
 		if err != nil {
 			return mutation.Mutation{}, err
 		}
-		if v.IsNull() && c.NotNull {
+		if v.IsNull() && c.NotNull && !d.Tentative {
 			return mutation.Mutation{}, d.missingValue(c.Name, nil)
 		}
 		m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: v.Clone()}})

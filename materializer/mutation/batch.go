@@ -35,6 +35,10 @@ type Batch struct {
 	Authorize func(context.Context) error
 	Order     *revision.Order
 
+	// Triggered says that the batch includes the effects of its triggers. Otherwise the Writer refuses a
+	// client's batch that would fire one. It is not stored.
+	Triggered bool
+
 	// Commits marks a step in the commit of a Kafka transaction. The Writer adds a CommitFence for
 	// all that its node has applied. It is not stored.
 	Commits bool

@@ -70,3 +70,15 @@ func (o *Order) Leave(t Ticket) {
 	o.active = slices.Delete(o.active, i, i+1)
 	o.left.Broadcast()
 }
+
+// Drain returns when no write is in flight.
+func (o *Order) Drain() {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for len(o.active) > 0 {
+		o.left.Wait()
+	}
+}
