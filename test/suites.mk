@@ -49,10 +49,11 @@ lake-compat: ONLY = pyiceberg,duckdb,polars,clickhouse,spark
 lake-compat: build s3 $(LAKE_COMPAT) ## read Iceberg tables with Spark, ClickHouse, Polars and others; takes minutes
 	KALAM_BINARY=$(CURDIR)/$(BIN) LAKE_PYTHON=$(LAKE_COMPAT) LAKE_ENGINES=$(ONLY) $(GO) test ./test/compat/lake -count 1 -v -timeout 20m
 
-# ONLY='Django|dbt' selects clients. FLAGS=-reference runs them on PostgreSQL, and FLAGS=-rewrite
+# ONLY='Django|dbt' selects clients. They run on PostgreSQL first, then on Kalam. FLAGS=-rewrite
 # updates docs/reference/drivers.md.
 .PHONY: postgres-compat
-postgres-compat: build postgres postgres-clients $(POSTGRES_COMPAT) ## print the matrix of PostgreSQL drivers, ORMs and tools
+postgres-compat: build postgres postgres-clients $(POSTGRES_COMPAT) postgres-applications ## print the matrix of PostgreSQL drivers, tools and applications
+	$(GO) test ./test/compat/postgrescompat -run 'TestPostgresClients/($(ONLY))' -count 1 -timeout 20m -all -reference
 	KALAM_BINARY=$(CURDIR)/$(BIN) $(GO) test ./test/compat/postgrescompat -run '/($(ONLY))' -count 1 -v -timeout 20m -all $(FLAGS)
 
 # ONLY=pgx,django selects suites. PSYCOPG= names a source tree of psycopg, whose packages omit the

@@ -188,6 +188,18 @@ $(POSTGRES_COMPAT): $(POSTGRES_TESTDATA)/requirements-dbt.txt | $(PYTHON)
 	  mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy -Dartifact=org.postgresql:postgresql:$(JDBC_VERSION) \
 	    -DoutputDirectory=$(CURDIR)/$@/jars || { rm -rf $@; exit 1; }
 
+POSTGRES_APPLICATIONS := .cache/postgres-applications
+
+$(POSTGRES_APPLICATIONS): $(addprefix $(POSTGRES_TESTDATA)/,requirements-applications.txt flyway/pom.xml) | $(POSTGRES_COMPAT)
+	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q --no-compile -r $< && \
+	  mvn -q -B -f $(POSTGRES_TESTDATA)/flyway/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/$@/jars || { rm -rf $@; exit 1; }
+
+# The command of need is missing unless Ruby has both libraries.
+.PHONY: postgres-applications
+postgres-applications: $(POSTGRES_APPLICATIONS)
+	$(call need,"$$(ruby -ractive_record -rpg -e 'puts :ruby' 2>/dev/null || echo ActiveRecord)",ruby-activerecord ruby-pg)
+	$(GO) build -C $(POSTGRES_TESTDATA)/gorm -o $(CURDIR)/$</bin/gorm
+
 $(POSTGRES_SUITES): $(addprefix $(POSTGRES_TESTDATA)/suites/,fetch.sh requirements.txt) | $(PYTHON)
 	rm -rf $@ && $< $@ || { rm -rf $@; exit 1; }
 

@@ -21,7 +21,7 @@ var (
 
 const manual = "docs/reference/drivers.md"
 
-// clients are the rows of the matrix. The name is also the heading of the example in the manual.
+// clients are the rows of the matrix. The name is also the heading of the example in the manual, if any.
 var clients = []struct {
 	name, version string
 	slow          bool
@@ -39,6 +39,16 @@ var clients = []struct {
 	{name: "psql", version: "15", test: (*server).psqlCopy},
 	{name: "pgbench", version: "15", test: (*server).pgbench},
 	{name: "dbt", version: "1.10", slow: true, test: (*server).dbt},
+	{name: "Flyway", version: "11.14", slow: true, test: (*server).flyway},
+	{name: "Kysely", version: "0.28", test: application("node", "app_kysely.js")},
+	{name: "TypeORM", version: "1.1", test: application("node", "app_typeorm.js")},
+	{name: "GORM", version: "1.31", slow: true, test: application(applications + "/bin/gorm")},
+	{name: "ActiveRecord", version: "6.1", slow: true, test: application("ruby", "app_activerecord.rb")},
+	{name: "Wagtail", version: "8.1", slow: true, test: application(applications+"/bin/python", "app_wagtail.py")},
+	{name: "Dagster", version: "1.13", slow: true, test: application(applications+"/bin/python", "app_dagster.py")},
+	{name: "Procrastinate", version: "3.10", test: application(python, "app_procrastinate.py")},
+	{name: "eventsourcing", version: "9.5", test: application(python, "app_eventsourcing.py")},
+	{name: "Synapse", version: "1.163", slow: true, test: application(applications+"/bin/python", "app_synapse.py")},
 }
 
 func TestPostgresClients(t *testing.T) {
@@ -122,6 +132,10 @@ func script(interpreter, file string) func(*server) {
 		s.connects(interpreter, s.write("example_"+file, s.example))
 		s.application(interpreter, file)
 	}
+}
+
+func application(program string, args ...string) func(*server) {
+	return func(s *server) { s.application(program, args...) }
 }
 
 func (s *server) django() {

@@ -22,10 +22,11 @@ import (
 const password = "correct-horse-battery"
 
 var (
-	root, _    = filepath.Abs("../../..")
-	quickTools = root + "/.tools/postgres-clients"
-	slowTools  = root + "/.cache/postgres-clients"
-	python     = quickTools + "/bin/python"
+	root, _      = filepath.Abs("../../..")
+	quickTools   = root + "/.tools/postgres-clients"
+	slowTools    = root + "/.cache/postgres-clients"
+	applications = root + "/.cache/postgres-applications"
+	python       = quickTools + "/bin/python"
 )
 
 func TestMain(m *testing.M) {
