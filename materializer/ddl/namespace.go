@@ -23,10 +23,15 @@ func (e *Editor) CreateNamespace(name string, now int64) *Editor {
 // DropNamespace plans DROP SCHEMA. With cascade, it also drops the contents of the namespace, and the
 // views and foreign keys in other namespaces that depend on them.
 func (e *Editor) DropNamespace(name string, cascade bool) *Editor {
-	c := e.Catalog
 	if name == catalog.SystemNamespace || name == catalog.DefaultNamespace {
 		return e.check(problem.New(problem.Forbidden, "schema %q cannot be dropped", name))
 	}
+	return e.ClearNamespace(name, cascade).remove(catalog.SystemNamespaces, datum.TextOf(name))
+}
+
+// ClearNamespace is DropNamespace, except that the empty namespace remains.
+func (e *Editor) ClearNamespace(name string, cascade bool) *Editor {
+	c := e.Catalog
 	contents := Edit(c).check(c.CheckNamespace(name)).dropContents(name, cascade)
 	if cascade {
 		contents.DropSequences(c.SequencesIn(name), true)
@@ -38,7 +43,7 @@ func (e *Editor) DropNamespace(name string, cascade bool) *Editor {
 		}
 	}
 	e.check(contents.err).DropForeignKeys(referrersOutside(c, name), cascade).Add(contents.Result())
-	return e.removeRightsOn(rights.Object{Schema: name}).remove(catalog.SystemNamespaces, datum.TextOf(name))
+	return e.removeRightsOn(rights.Object{Schema: name})
 }
 
 // dropContents drops the views and tables of a namespace, each view before its dependencies.

@@ -2,6 +2,7 @@ package define
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -26,7 +27,7 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 		return result.Summary{}, err
 	}
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		if st.IfNotExists && c.HasNamespace(st.Name) {
+		if st.IfNotExists && c.HasNamespace(st.Name) || s.isPublic(st.Name) && len(slices.Collect(c.TablesIn(st.Name))) == 0 {
 			return nil, nil
 		}
 		if strings.EqualFold(st.Name, "information_schema") {
@@ -43,6 +44,12 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 	})
 }
 
+// isPublic reports whether a statement names PostgreSQL's schema public. Tools drop and create it to
+// reset a database.
+func (s *statement) isPublic(name string) bool {
+	return s.Translated && name == catalog.DefaultNamespace
+}
+
 func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutation.Mutation, error) {
 	if st.IfExists && !c.HasNamespace(st.Name) {
 		return nil, nil
@@ -57,6 +64,9 @@ func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutat
 		if err := s.checkEnumUnused(c, enum, st.Name); err != nil {
 			return nil, err
 		}
+	}
+	if s.isPublic(st.Name) {
+		return ddl.Edit(c).ClearNamespace(st.Name, st.Cascade).Result()
 	}
 	return ddl.Edit(c).DropNamespace(st.Name, st.Cascade).Result()
 }

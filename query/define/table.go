@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -164,6 +165,9 @@ func (s *statement) spelling(c parse.ColumnDef) string {
 func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
 	if !expr.Calls(c.Default, funckind.Clock) && !expr.Calls(c.Default, funckind.Random) || expr.Calls(c.Default, funckind.Caller) {
 		return nil
+	}
+	if s.Writer.Has(feature.Routines) {
+		c.Default = expr.RenameCalls(c.Default, "random", pgeval.Random)
 	}
 	n, err := s.FixCalls(expr.Cast{X: c.Default, Type: c.Type.Plain()})
 	if _, failed := expr.Constant(n); err != nil || failed != nil {

@@ -114,7 +114,8 @@ func (t *translator) alteration(c *pg.AlterTableCmd) (Alteration, error) {
 		a.Kind, a.Column.Source = SetDefault, takeSource(c.Def)
 		a.Column.Default, err = t.optional(c.Def)
 	case pg.AlterTableType_AT_SetStatistics, pg.AlterTableType_AT_SetStorage, pg.AlterTableType_AT_SetCompression, pg.AlterTableType_AT_SetLogged,
-		pg.AlterTableType_AT_ClusterOn, pg.AlterTableType_AT_DropCluster, pg.AlterTableType_AT_ReplicaIdentity:
+		pg.AlterTableType_AT_ClusterOn, pg.AlterTableType_AT_DropCluster, pg.AlterTableType_AT_ReplicaIdentity, pg.AlterTableType_AT_SetUnLogged,
+		pg.AlterTableType_AT_SetOptions, pg.AlterTableType_AT_ResetOptions, pg.AlterTableType_AT_DropOids:
 		a.Kind = TuneStorage
 	case pg.AlterTableType_AT_SetNotNull:
 		a.Kind = SetNotNull

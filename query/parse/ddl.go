@@ -85,8 +85,14 @@ func (t *translator) createTable(s *pg.CreateStmt) (Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Relation.Relpersistence != "p" || len(s.InhRelations) > 0 || s.Partspec != nil || s.OfTypename != nil || len(s.Constraints) > 0 {
-		return nil, problem.New(problem.Unsupported, "temporary, inherited and declaratively partitioned tables are not supported").At(1)
+	switch {
+	case s.Partspec != nil || s.Partbound != nil:
+		return nil, problem.New(problem.Unsupported, "PARTITION BY and PARTITION OF are not supported").At(1).
+			WithHint("use one table: WITH (partitions = n) distributes its rows by key, and a stream with a ttl removes old rows")
+	case len(s.InhRelations) > 0 || s.OfTypename != nil || len(s.Constraints) > 0:
+		return nil, problem.New(problem.Unsupported, "inherited and typed tables are not supported").At(1).WithHint("list the columns")
+	case s.Relation.Relpersistence != "p":
+		return nil, problem.New(problem.Unsupported, "temporary and unlogged tables require PostgreSQL's dialect").At(1)
 	}
 	c := CreateTable{Table: name, IfNotExists: s.IfNotExists}
 	for _, e := range s.TableElts {

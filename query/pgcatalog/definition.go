@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -80,7 +81,7 @@ func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 	case stored.Default.Func != "" && stored.Default.Source.NamesZone():
 		return "(" + stored.Default.Source.SQL + ")"
 	case stored.Default.Func != "":
-		return s.restate(Expression, c, expr.SQL(stored.Default.Call()), pretty, a.Column)
+		return s.restate(Expression, c, expr.SQL(expr.RenameCalls(stored.Default.Call(), pgeval.Random, "random")), pretty, a.Column)
 	}
 	v, _, _ := datum.DecodeValue(stored.Default.Literal) // the server has encoded it
 	return s.constant(v, a.Type)

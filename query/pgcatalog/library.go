@@ -82,6 +82,7 @@ func (l library) addDefinitions() {
 		}
 		return nil
 	})
+	l.add("oidvectortypes(oidvector) text", oidVectorTypes)
 	l.add("pg_get_expr(pg_node_tree, oid, bool?) text", printNodeTree)
 	l.addTotal("format_type(oid, int4) text", func(s *snapshot, a arguments) any {
 		format := either(a.text(1) == "", s.FormatType, s.CastType)

@@ -35,15 +35,16 @@ var regType = registered{
 	func(s *snapshot, oid uint32) string { return s.FormatType(s.typeOf(oid), -1) },
 }
 
-var regProc = registered{
-	func(_ *snapshot, text string) (uint32, error) {
-		schema, name, err := splitName(text)
-		if err == nil && (procOID(name) == 0 || cmp.Or(schema, pgCatalog) != pgCatalog) {
-			err = problem.New(problem.UnknownFunction, "function %q does not exist", text)
-		}
-		return procOID(name), err
-	},
-	func(_ *snapshot, oid uint32) string { return procName(oid) },
+var (
+	regProc      = registered{findProc, func(s *snapshot, oid uint32) string { return s.builtinProcName(oid, false) }}
+	regProcedure = registered{findProc, func(s *snapshot, oid uint32) string { return s.builtinProcName(oid, true) }}
+)
+
+func findProc(s *snapshot, text string) (uint32, error) {
+	if oid := s.findBuiltinProc(text); oid != 0 {
+		return oid, nil
+	}
+	return 0, problem.New(problem.UnknownFunction, "function %q does not exist", text)
 }
 
 var regNamespace = registered{
@@ -78,7 +79,7 @@ func (r registered) input(s *snapshot, text string) (uint32, error) {
 
 func (l library) addRegistered() {
 	for typ, r := range map[string]registered{
-		"regclass": regClass, "regtype": regType, "regproc": regProc, "regprocedure": regProc, "regnamespace": regNamespace, "regrole": regRole,
+		"regclass": regClass, "regtype": regType, "regproc": regProc, "regprocedure": regProcedure, "regnamespace": regNamespace, "regrole": regRole,
 	} {
 		l.add(typ+"in(text) "+typ, func(s *snapshot, a arguments) (any, error) { return r.input(s, a.text(0)) })
 		l.addTotal(typ+"out("+typ+") text", func(s *snapshot, a arguments) any {

@@ -95,7 +95,9 @@ func (s *snapshot) register(object any, oid uint32) uint32 {
 }
 
 // Open returns the relations and functions for one read.
-func (v *View) Open(server Server) duck.Host {
+func (v *View) Open(server Server) duck.Host { return v.open(server) }
+
+func (v *View) open(server Server) *snapshot {
 	s := &snapshot{View: v, Server: server, path: v.searched(""), objects: map[uint32]any{}, named: map[[2]string]*class{}}
 	s.namespaces = append(slices.DeleteFunc(slices.Clone(v.Catalog.Namespaces()), func(n string) bool {
 		return n == catalog.SystemNamespace || isBuiltin(n) || strings.HasPrefix(n, pgTemp+"_") && n != v.Temporary || !v.knows(n)

@@ -148,6 +148,7 @@ func procName(oid uint32) string {
 }
 
 func pgProc(_ *snapshot, r *rows) {
+	addLibraryProcs(r)
 	for i, name := range procs() {
 		r.add("oid", firstProcOID+i, "proname", name, "pronamespace", catalogSchemaOID, "proowner", rootOID, "prolang", internalOID, "procost", 1,
 			"prokind", "f", "proisstrict", true, "provolatile", "i", "proparallel", "s", "prosrc", name)

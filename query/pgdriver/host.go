@@ -12,7 +12,11 @@ import (
 // host returns PostgreSQL's catalog for one read of the statement.
 func (p *processor) host(ctx context.Context) duck.Host {
 	o := p.options(p.visibleCatalog())
-	return o.Catalog.Open(pgcatalog.Server{
+	return o.Catalog.Open(p.server(ctx, o))
+}
+
+func (p *processor) server(ctx context.Context, o pgsql.Options) pgcatalog.Server {
+	return pgcatalog.Server{
 		Activity: p.driver.Activity,
 		Zone:     p.zone(), DefaultPartitions: p.driver.DefaultPartitions, Size: p.driver.Descriptions.Size,
 		Position: func(q *catalog.Sequence) (int64, bool, error) {
@@ -25,5 +29,5 @@ func (p *processor) host(ctx context.Context) duck.Host {
 		},
 		Grouping: func(query string) pgcatalog.Grouping { return pgsql.Grouping(query, o) },
 		Restate:  func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
-	})
+	}
 }

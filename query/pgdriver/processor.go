@@ -66,6 +66,9 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 }
 
 func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translation, out result.Sink) (err error) {
+	if st.HasLike && !p.Describe {
+		return p.createLike(ctx, piece, out)
+	}
 	sink := &postgresSink{Sink: out, statement: st, describes: p.Describe}
 	if st.SQL == "" || p.Describe && st.Analyzed && (st.Columns != nil || piece.FirstWord() != "explain") {
 		return result.Table{}.Send(sink, result.Summary{Position: p.driver.Log.Position()})

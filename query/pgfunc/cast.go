@@ -75,6 +75,9 @@ func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 			e = &Env{Zone: s.Zone, Notation: s.Notation, Functions: e.Functions}
 		}
 		return e.castFromText(x, to)
+	case from.IsArray() && isVectorType(to):
+		y, err := e.convertArray(x, baseOf(to))
+		return heldAs(y, to), err
 	case from.IsArray() && to.IsArray():
 		return e.convertArray(x, baseOf(to))
 	case categoryOf(from) == 'S', categoryOf(to) == 'S':
@@ -298,7 +301,8 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 // formatCall adds the time zone and the style to a call if the text format of t depends on them.
 func (e *Env) formatCall(name string, t pgvalue.Type, args ...*sqltree.Node) *sqltree.Node {
 	style := e.Notation.Affecting(baseOf(t), name == "pg_input")
-	if baseOf(t).Subtype().OID == pgvalue.TimestampTZ && (!e.zoneIsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
+	escapes := baseOf(t).OID == pgvalue.Bytea && style != ""                                                                      // replicas of earlier releases would ignore this style
+	if escapes || baseOf(t).Subtype().OID == pgvalue.TimestampTZ && (!e.zoneIsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
 		name, args = name+"_in_zone", append(args, e.zoneName())
 	}
 	if style != "" {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -60,7 +61,7 @@ func LocalDefault(c *row.Column, o Options) (local expr.Node) {
 		if _, own := d.assignedIn(o.Zone, n, column); !own.Node.Equal(stored.Node) {
 			tree, err := parse.Expr(own.Node.String())
 			require(err == nil)
-			local = tree
+			local = expr.RenameCalls(tree, "random", pgeval.Random)
 		}
 	})
 	return local

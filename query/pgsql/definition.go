@@ -23,6 +23,9 @@ type definer struct {
 }
 
 func (a *analyzer) definition(n *pg.Node) string {
+	if a.out.HasLike = hasLike(n); a.out.HasLike || n.GetDropStmt().GetRemoveType() == pg.ObjectType_OBJECT_STATISTIC_EXT {
+		return ""
+	}
 	a.defines = true
 	d := &definer{analyzer: a, expressions: map[string]string{}}
 	switch s := n.Node.(type) {
@@ -30,9 +33,9 @@ func (a *analyzer) definition(n *pg.Node) string {
 		return a.view(s.ViewStmt)
 	case *pg.Node_CreateTableAsStmt:
 		return a.tableAs(s.CreateTableAsStmt)
-	case *pg.Node_VacuumStmt: // the server does this work by itself
-		for _, r := range s.VacuumStmt.Rels {
-			a.relation(r.GetVacuumRelation().Relation)
+	case *pg.Node_VacuumStmt, *pg.Node_ClusterStmt, *pg.Node_ReindexStmt, *pg.Node_CreateStatsStmt: // the server needs none of these
+		if n.GetReindexStmt().GetKind() != pg.ReindexObjectType_REINDEX_OBJECT_INDEX {
+			visit(n, func(r *pg.RangeVar) { a.relation(r) })
 		}
 		return ""
 	case *pg.Node_UnlistenStmt, *pg.Node_CheckPointStmt:

@@ -76,17 +76,6 @@ func installsStatements(n *pg.Node) bool {
 	return n.GetCreateExtensionStmt().GetExtname() == pgcatalog.StatementsExtension
 }
 
-const historyHint = "AS OF and CHANGES belong to Kalam's dialect: use kalam sql or POST /v1/sql"
-
-func hasAsOf(text string) bool {
-	for t := range parse.Tokens(text) {
-		if t.Is("as") && parse.TokenAt(text, t.End).Is("of") {
-			return true
-		}
-	}
-	return false
-}
-
 // withNamespaces replaces the schema public in qualified names.
 func withNamespaces(text string, v *pgcatalog.View) string {
 	return replaceTokens(text, func(t parse.Token) string {

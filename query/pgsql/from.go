@@ -46,7 +46,12 @@ func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
 		return a.table(item.RangeVar)
 	case *pg.Node_JoinExpr:
 		return a.join(item.JoinExpr, s)
+	case *pg.Node_RangeTableSample:
+		return history{a}.asOf(item.RangeTableSample, s)
 	case *pg.Node_RangeFunction:
+		if f := changesCall(item.RangeFunction); f != nil {
+			return history{a}.changes(f, item.RangeFunction.Alias)
+		}
 		return a.functionItem(item.RangeFunction, s)
 	case *pg.Node_RangeSubselect:
 		sub := item.RangeSubselect
@@ -209,9 +214,6 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 	var lengths []*sqltree.Node
 	var last pgfunc.Result
 	for _, n := range calls {
-		if n.GetFuncCall() != nil && columnName(n) == "changes" {
-			a.check(location(n), problem.New(problem.Unsupported, "CHANGES is not supported").WithHint(historyHint))
-		}
 		last = a.asSet(n, s)
 		for _, c := range last.Set {
 			name := cmp.Or(c.Name, when(len(calls) == 1, r.Alias.GetAliasname()), columnName(n))

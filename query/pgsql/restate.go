@@ -63,7 +63,7 @@ func (r *restater) begin(text string) *pg.Node {
 func queryTree(text string) *pg.Node {
 	require(parse.CheckDepth(text) == nil)
 	tree, err := Parse(text)
-	require(err == nil && tree.GetSelectStmt() != nil)
+	require(err == nil && tree.GetSelectStmt() != nil && !readsHistory(tree))
 	return tree
 }
 

@@ -29,6 +29,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 	q := a.stored(n, names)
 	sql = q.node().String()
 	succeeds(func() {
+		require(!readsHistory(n))
 		nameColumns(n.GetSelectStmt(), q, words(names))
 		a.qualifyNames(n)
 		source := strings.NewReplacer("*/", `*\x2f`, "/*/", `\x2f*\x2f`, "/*", `\x2f*`).Replace(strconv.Quote(deparsed(n)))

@@ -63,6 +63,8 @@ type Statement struct {
 	Analyzed bool
 	// Temporary reports that the statement creates an object in the session's temporary schema.
 	Temporary bool
+	// HasLike reports that the statement has no SQL, and must be passed to ExpandLike.
+	HasLike bool
 	// DropAtCommit is the name of the new table if that has ON COMMIT DROP.
 	DropAtCommit string
 	// Unscaled has the positions of the columns of CREATE TABLE AS or of a materialized view that are
@@ -160,12 +162,12 @@ func Parse(text string) (*pg.Node, error) {
 		return nil, nil
 	}
 	standard, _ := cutViewKey(withoutReplace(text))
-	tree, err := pg.Parse(standard)
+	tree, err := parseWithAsOf(standard)
 	switch e, syntax := errors.AsType[*parser.Error](err); {
-	case syntax && isExtension(text, true):
+	case err != nil && isExtension(text, true):
 		return nil, nil
-	case syntax && hasAsOf(text):
-		return nil, problem.New(problem.SyntaxError, "%s", e.Message).At(e.Cursorpos).WithHint(historyHint)
+	case problem.As(err) != nil:
+		return nil, err
 	case syntax:
 		return nil, problem.New(problem.SyntaxError, "%s", e.Message).At(e.Cursorpos)
 	case err != nil:

@@ -37,7 +37,6 @@ var postgresDefinitions = slices.Concat([]definition{
 	},
 
 	number("extra_float_digits", "1", "integer", -15, 3).only("1", "2", "3"),
-	choice("bytea_output", "hex", "hex escape").only("hex"),
 	choice("session_replication_role", "origin", "origin replica local").only("origin", "local"),
 	boolean("array_nulls", "on").only("on"),
 	boolean("default_with_oids", "off").only("off"),

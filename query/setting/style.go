@@ -19,6 +19,7 @@ func (v *Values) Style() pgvalue.Style {
 var styleDefinitions = []definition{
 	{name: "DateStyle", list: true, partial: true, set: setDateStyle, show: func(s *State, _ *Context) string { return s.notation.DateStyle() }},
 	{name: "IntervalStyle", kind: "enum", set: setIntervalStyle, show: func(s *State, _ *Context) string { return s.notation.IntervalStyle() }},
+	{name: "bytea_output", kind: "enum", set: setByteaOutput, show: showByteaOutput},
 	{name: "client_encoding", set: setEncoding, show: func(s *State, _ *Context) string { return cmp.Or(s.encodingName, "UTF8") }},
 }
 
@@ -45,6 +46,22 @@ func setIntervalStyle(s *State, values []string) error {
 		return errValue("IntervalStyle", text).WithHint("the values are postgres, postgres_verbose, sql_standard, iso_8601")
 	}
 	return nil
+}
+
+func setByteaOutput(s *State, values []string) error {
+	text := strings.ToLower(joinedOr(values, "hex"))
+	if text != "hex" && text != "escape" {
+		return errValue("bytea_output", text).WithHint("the values are hex, escape")
+	}
+	s.notation.EscapeBytea = text == "escape"
+	return nil
+}
+
+func showByteaOutput(s *State, _ *Context) string {
+	if s.notation.EscapeBytea {
+		return "escape"
+	}
+	return "hex"
 }
 
 func setEncoding(s *State, values []string) (err error) {

@@ -87,11 +87,21 @@ func respond(ctx context.Context, c *pgconn.PgConn, sql string, params []string)
 	return fmt.Sprint(types, rows, r.CommandTag), nil
 }
 
-// Each line of the file is a statement, with parameters after " @ ". The order of the rows counts if it
+// Each line of a file is a statement, with parameters after " @ ". The order of the rows counts if it
 // has ORDER BY in capitals. A line that starts with "! " fails in both systems, and one with "? " is
 // refused by Kalam.
 func TestStatements(t *testing.T) {
-	text, err := os.ReadFile("testdata/statements.txt")
+	files, err := os.ReadDir("testdata")
+	must(t, err)
+	for _, f := range files {
+		if name, ok := strings.CutSuffix(f.Name(), ".txt"); ok {
+			t.Run(name, func(t *testing.T) { compareStatements(t, "testdata/"+f.Name()) })
+		}
+	}
+}
+
+func compareStatements(t *testing.T, file string) {
+	text, err := os.ReadFile(file)
 	must(t, err)
 	kalam, postgres := connect(t, startKalam(t)), connect(t, pgtest.Start(t).URL())
 	for line := range strings.SplitSeq(string(text), "\n") {

@@ -88,3 +88,14 @@ func ColumnsIn(n Node) []string {
 	})
 	return names
 }
+
+// RenameCalls replaces the calls of one function with calls of another.
+func RenameCalls(n Node, from, to string) Node {
+	return Rewrite(n, func(n Node) Node {
+		if f, ok := n.(Call); ok && f.Name == from {
+			f.Name = to
+			return f
+		}
+		return n
+	})
+}

@@ -1,6 +1,8 @@
 package pgeval
 
 import (
+	"math/rand/v2"
+
 	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
@@ -13,9 +15,13 @@ import (
 // cryptographically secure generator.
 const RandomUUID = "pg_gen_random_uuid"
 
+// Random names the form of random() that the node that proposes a write evaluates.
+const Random = "pg_random"
+
 func volatileFunctions() []builtin.Extension {
 	return []builtin.Extension{
 		queryOnly(volatile(RandomUUID, datum.UUID, func() datum.Value { return datum.UUIDOf(uuid.New()) })),
+		queryOnly(volatile(Random, datum.Double, func() datum.Value { return datum.FloatOf(datum.Double, rand.Float64()) })),
 		queryOnly(volatile("pg_clock_timestamp", datum.TimestampTZ, func() datum.Value {
 			return datum.IntOf(datum.TimestampTZ, clock.Micros(clock.System{}))
 		})),

@@ -18,8 +18,13 @@ type Style struct {
 	Notation
 }
 
-// Notation holds the settings DateStyle and IntervalStyle.
-type Notation struct{ dates, order, intervals uint8 }
+// Notation holds the settings DateStyle, IntervalStyle and bytea_output.
+type Notation struct {
+	dates, order, intervals uint8
+	EscapeBytea             bool
+}
+
+const byteaEscape = "escape"
 
 const (
 	datesISO = iota
@@ -103,6 +108,8 @@ func (n Notation) Affecting(t Type, input bool) string {
 	switch isDate := t.Subtype().Definition().Category == 'D'; {
 	case t.OID == Interval && (n.intervals == intervalsSQL || !input && n.intervals != intervalsPostgres):
 		return n.IntervalStyle()
+	case t.OID == Bytea && !input && n.EscapeBytea:
+		return byteaEscape
 	case isDate && input && n.order != orderMDY, isDate && !input && n.dates != datesISO:
 		return n.DateStyle()
 	}
@@ -111,6 +118,7 @@ func (n Notation) Affecting(t Type, input bool) string {
 
 // NotationOf is the inverse of Affecting.
 func NotationOf(setting string) (n Notation) {
+	n.EscapeBytea = setting == byteaEscape
 	if strings.Contains(setting, ",") {
 		n, _ = n.WithDateStyle(setting, n)
 	} else {
@@ -153,4 +161,21 @@ func abbreviationAt(micros int64, zone *time.Location) string {
 		return strings.ToUpper(inner[1:])
 	}
 	return strings.ToUpper(strings.TrimRightFunc(name, func(r rune) bool { return !unicode.IsLetter(r) }))
+}
+
+func (n Notation) appendBytea(dst []byte, value string) []byte {
+	if !n.EscapeBytea {
+		return appendHex(append(dst, `\x`...), value)
+	}
+	for _, c := range []byte(value) {
+		switch {
+		case c < ' ' || c > '~':
+			dst = append(dst, '\\', '0'+c>>6, '0'+c>>3&7, '0'+c&7)
+		case c == '\\':
+			dst = append(dst, c, c)
+		default:
+			dst = append(dst, c)
+		}
+	}
+	return dst
 }

@@ -188,7 +188,7 @@ func (st Style) AppendText(dst []byte, v datum.Value, t *Type) []byte {
 		if isKeyed(t.OID) {
 			return st.appendKeyed(dst, v, t.OID)
 		}
-		return appendHex(append(dst, `\x`...), v.Str())
+		return st.appendBytea(dst, v.Str())
 	case datum.Date, datum.Timestamp, datum.TimestampTZ:
 		return st.appendDateTime(dst, v)
 	case datum.Time:
