@@ -80,7 +80,7 @@ func (m *Materializer) AccessFence(caller *identity.Caller) (needs log.Position,
 
 func isIrrevocable(c *identity.Caller) bool {
 	l := &c.Login
-	return c.Admin && c.Name == identity.Root.Name && l.Token == "" && l.By.Name == "" && !l.Foreign
+	return c.Admin && c.Name == identity.Root.Name && l.Token == "" && l.By.Name == "" && !l.Foreign && !l.Assumed()
 }
 
 // Progress is the part of *log.Log that AwaitAccess uses.

@@ -132,6 +132,8 @@ type Options struct {
 	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The
 	// password is empty for NULL. The function may be nil.
 	CheckOwnPassword func(caller *identity.Caller, password string) error
+	// SignupRole is granted to the users who sign up, which makes them end users. It may be empty.
+	SignupRole string
 	// CheckForeignName can reject a name without an account in EXECUTE AS USER. It may be nil.
 	CheckForeignName func(name string) error
 	// converts a payload of the schema registry to JSON; nil: there is no registry
@@ -265,7 +267,7 @@ func New(o Options) (*Engine, error) {
 func (e *Engine) connect() {
 	e.sqlSessions = &session.Manager{
 		Log: e.Log, Materializer: e.Materializer, Clock: e.Clock, Writes: e.writes, Definitions: e.definitions,
-		Activity: e.activity, Run: e.run, MaxTransactions: e.MaxTransactions, IdleTransaction: e.IdleTransaction,
+		Activity: e.activity, Run: e.run, MaxTransactions: e.MaxTransactions, IdleTransaction: e.IdleTransaction, SignupRole: e.SignupRole,
 	}
 	e.admin = &admin.Engine{Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Audit: e.Audit, Remote: e.Remote}
 	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}

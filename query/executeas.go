@@ -51,7 +51,7 @@ func actFor(r *rights.Rights, by *identity.Caller, name string, now int64) (iden
 	if role != nil && (role.Superuser || role.AllRows) && !by.Admin {
 		return none, problem.New(problem.Forbidden, "only administrators act for the user %q", name)
 	}
-	login := by.Login
+	login := by.SignedIn().Login
 	login.Claims, login.Role, login.Since, login.Epoch = "", "", 0, 0
 	login.Foreign = role == nil
 	if login.Scope == nil && !by.Admin {

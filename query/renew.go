@@ -31,7 +31,7 @@ func (e *Engine) renewalAs(by *call.Call, user string) func() (identity.Caller, 
 		return nil
 	}
 	return sync.OnceValues(func() (identity.Caller, error) {
-		actor, err := by.Renewed()
+		actor, err := by.Renew(e.Materializer)
 		if err != nil {
 			return actor, err
 		}
@@ -41,7 +41,7 @@ func (e *Engine) renewalAs(by *call.Call, user string) func() (identity.Caller, 
 
 // renewed gives an administrative statement its caller as of all acknowledged changes. A node that
 // lags may have accepted credentials that were revoked through another node.
-func renewed(st call.Statement, statement parse.Statement) (call.Statement, error) {
+func (e *Engine) renewed(st call.Statement, statement parse.Statement) (call.Statement, error) {
 	switch statement.(type) {
 	case parse.Show, parse.Describe, parse.ClearCache, parse.ClearStatistics, parse.KillQuery, parse.Subscribe: // these work without a majority
 		return st, nil
@@ -49,7 +49,7 @@ func renewed(st call.Statement, statement parse.Statement) (call.Statement, erro
 	if st.Renewed == nil {
 		return st, nil
 	}
-	caller, err := st.Renewed()
+	caller, err := st.Renew(e.Materializer)
 	if err != nil {
 		return st, err
 	}

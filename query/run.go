@@ -178,6 +178,10 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	if err := session.CheckWritable(c, piece); err != nil {
 		return err
 	}
+	c, err := e.sqlSessions.WithRole(c, piece)
+	if err != nil {
+		return err
+	}
 	ctx, c, cancel := session.WithSettings(ctx, c)
 	defer cancel()
 	const attempts = 20
@@ -194,6 +198,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil {
 		return err
 	}
+	terms.Interactive().ActAs(&c.Caller)
 	if !c.Translated && piece.IsPostgres() {
 		c = new(*c)
 		c.Postgres = true

@@ -97,7 +97,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 
 // answer runs a statement whose answer is at hand when it ends: rows, or a summary alone.
 func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.Statement, terms write.Terms) (t result.Table, sum Summary, err error) {
-	if st, err = renewed(st, statement); err != nil {
+	if st, err = e.renewed(st, statement); err != nil {
 		return t, sum, err
 	}
 	if err := cmp.Or(mayKnow(st.Catalog(e.Materializer), st, statement), checkTemporary(st, statement)); err != nil {

@@ -49,7 +49,7 @@ func (e *Engine) topicStatement(ctx context.Context, text string) (call.Statemen
 			return e.Materializer.Catalog().Rights().Caller(old.Name, old.Login, c.Now)
 		})
 	}
-	return renewed(call.Statement{Call: c, Text: text}, nil)
+	return e.renewed(call.Statement{Call: c, Text: text}, nil)
 }
 
 // SetBroker sets the Kafka server that statements about topics and consumer groups use.

@@ -202,8 +202,8 @@ func checkInTransaction(st parse.Statement, terms write.Terms) error {
 		WithHint("run it before BEGIN or after COMMIT")
 }
 
-// usesSettings reports whether x may change the session, or has timeouts that apply to each statement.
+// usesSettings reports whether x may change the session, or has settings that apply to each statement.
 func (x transaction) usesSettings() bool {
 	s := &x.call.Local.Settings
-	return x.call.Postgres || s.LockTimeout > 0 || s.StatementTimeout > 0 || slices.ContainsFunc(x.pieces[x.first:x.last], parse.Piece.UsesSession)
+	return x.call.Postgres || s.Role != "" || s.SessionUser != "" || s.Custom() != nil || s.LockTimeout > 0 || s.StatementTimeout > 0 || slices.ContainsFunc(x.pieces[x.first:x.last], parse.Piece.UsesSession)
 }

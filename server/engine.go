@@ -58,6 +58,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		SmallTable:        s.config.Storage.SmallTableRows,
 		PlaceBySchema:     !s.config.Cluster.SpreadTables,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
+		SignupRole:        s.config.Sessions.SignupRole,
 		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },
 		CheckOwnPassword:  func(c *identity.Caller, password string) error { return s.auth.CheckOwnPassword(c, password) },
 		CheckSharding:     func(name string) error { _, err := s.strategies.Strategy(name); return err },

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"
@@ -89,6 +90,12 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 	}
 	defer release()
 	s.SQL, s.Params, s.Translated, s.Timeout, s.Memory = q.SQL, q.Values, true, c.limits.Statement, c.limits.QueryMemory
+	if q.Caller.Login.Session() != caller.Login.Session() {
+		q.Caller.Login.Temporary = ""
+		tenant := c.server.Live.Callers().Watch(q.Caller)
+		defer tenant.Close()
+		ctx = callers.NewContext(ctx, tenant)
+	}
 	live, err := c.server.Live.Subscribe(ctx, s.Request)
 	if err != nil {
 		return withoutPosition(err)

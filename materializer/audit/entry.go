@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
@@ -31,6 +32,7 @@ const (
 type Entry struct {
 	At      int64 // microseconds
 	User    string
+	Role    string // as which the user acted; it is stored before Detail
 	Address string // the user's
 	Action  string // such as CREATE TABLE
 	Object  string // what the action was about
@@ -41,7 +43,11 @@ type Entry struct {
 
 // By returns an entry about something that a caller has done.
 func By(c *identity.Caller, action, object string) Entry {
-	return Entry{User: c.Name, Address: c.Login.Address, Action: action, Object: object}
+	e := Entry{User: c.SignedIn().Name, Address: c.Login.Address, Action: action, Object: object}
+	if c.Login.Assumed() {
+		e.Role = c.Name
+	}
+	return e
 }
 
 // The longest texts of an entry, in bytes.
@@ -56,10 +62,14 @@ func (e *Entry) Mutation(c *catalog.Catalog) (mutation.Mutation, error) {
 	if outcome == "" {
 		outcome = Done
 	}
+	detail := e.Detail
+	if e.Role != "" {
+		detail = fmt.Sprintf("as role %q: %s", e.Role, detail)
+	}
 	var ids drafting.IDs
 	return c.TableByID(catalog.SystemAuditLog).RowMutation(mutation.Insert, []datum.Value{
 		ids.ULID(), datum.IntOf(datum.TimestampTZ, e.At), textOf(e.User, maxName), textOf(e.Address, maxName), textOf(e.Action, maxName),
-		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(e.Detail, maxDetail), datum.IntOf(datum.BigInt, int64(e.Node)),
+		textOf(e.Object, maxName), textOf(outcome, maxName), textOf(detail, maxDetail), datum.IntOf(datum.BigInt, int64(e.Node)),
 	})
 }
 

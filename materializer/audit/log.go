@@ -105,7 +105,7 @@ func (l *Log) Count(e Entry) {
 
 func (l *Log) like(e *Entry) *tally {
 	for _, t := range l.tallies {
-		if t.User == e.User && t.Address == e.Address && t.Action == e.Action && t.Object == e.Object && t.Outcome == e.Outcome {
+		if t.User == e.User && t.Role == e.Role && t.Address == e.Address && t.Action == e.Action && t.Object == e.Object && t.Outcome == e.Outcome {
 			return t
 		}
 	}

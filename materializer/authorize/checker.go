@@ -212,7 +212,7 @@ func (k *Checker) RequireOnSchema(a identity.Access, namespace string) error {
 
 // HasPoliciesFor reports whether row policies of a table apply to a caller.
 func (k *Checker) HasPoliciesFor(t *catalog.Table) bool {
-	return k.catalog.HasRowSecurity(t) && k.catalog.Rights().IsSubject(&k.caller, t.Namespace, t.ID)
+	return k.catalog.HasRowSecurity(t) && k.catalog.Rights().IsSubject(&k.caller, t.Namespace, t.ID, k.catalog.ForcesRowSecurity(t))
 }
 
 // PoliciesFor returns the row policies of a table that apply to a caller for one of Select, Insert,
@@ -221,7 +221,7 @@ func (k *Checker) PoliciesFor(t *catalog.Table, a identity.Access) (mine []*righ
 	if !k.HasPoliciesFor(t) {
 		return nil, false
 	}
-	mine, _ = k.catalog.Rights().PoliciesFor(&k.caller, t.Namespace, t.ID, a)
+	mine, _ = k.catalog.Rights().PoliciesFor(&k.caller, t.Namespace, t.ID, k.catalog.ForcesRowSecurity(t), a)
 	return mine, true
 }
 

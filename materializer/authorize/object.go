@@ -53,11 +53,19 @@ func ViewOwner(c *catalog.Catalog, v *catalog.StoredView) identity.Caller {
 	return owner
 }
 
+// ViewReader returns the caller whose privileges apply within v when reader runs a query. v may be nil.
+func ViewReader(c *catalog.Catalog, v *catalog.StoredView, reader identity.Caller) identity.Caller {
+	if v == nil || v.Invoker {
+		return reader
+	}
+	return ViewOwner(c, v)
+}
+
 // PolicySubject is like ViewOwner for row policies. A view shows the rows that pass the policies of
 // both this caller and the reader.
 func PolicySubject(c *catalog.Catalog, v *catalog.StoredView) identity.Caller {
 	owner := ViewOwner(c, v)
-	owner.AllRows = c.Rights().BypassesPolicies(&owner)
+	owner.AllRows = v.Invoker || c.Rights().BypassesPolicies(&owner)
 	return owner
 }
 

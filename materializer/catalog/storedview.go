@@ -19,6 +19,9 @@ type StoredView struct {
 	Comment   string       `json:"comment,omitempty"`
 	Created   int64        `json:"created"` // microseconds
 
+	Invoker bool `json:"invoker,omitempty"` // security_invoker: it reads with the rights of its reader
+	Barrier bool `json:"barrier,omitempty"` // security_barrier, which every view has in effect
+
 	Table *Table `json:"-"` // the derived table that the view stands for; see Catalog.Dependents
 }
 
@@ -51,7 +54,18 @@ func (u ViewUse) String() string { return u.Namespace + "." + u.Name }
 // NamesCaller reports whether the view's own query may call a function that depends on the caller.
 func (v *StoredView) NamesCaller() bool { return callerFunction.MatchString(v.Query) }
 
-var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|session_user|jwt)\b|[^\w."']user\b`)
+var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|(pg_)?session_user|pg_current_setting|jwt)\b|[^\w."']user\b`)
+
+// Options returns the options that are set, as name=value.
+func (v *StoredView) Options() (all []string) {
+	if v.Invoker {
+		all = append(all, "security_invoker=true")
+	}
+	if v.Barrier {
+		all = append(all, "security_barrier=true")
+	}
+	return all
+}
 
 // UseOf returns what v reads of the table or view with a qualified name.
 func (v *StoredView) UseOf(name string) (use ViewUse, found bool) {

@@ -60,6 +60,8 @@ type Table struct {
 	Predecessors []Predecessor `json:"predecessors,omitempty"` // oldest first
 
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
+	// ForceRowSecurity subjects the owners of the table to its policies.
+	ForceRowSecurity bool `json:"force_row_security,omitempty"`
 	// Policies that were created at or after this time, in microseconds, apply row security in
 	// their subqueries. Earlier ones, and all if it is 0, were stored by a release that did not.
 	PoliciesSince int64 `json:"policies_since,omitempty"`

@@ -53,6 +53,9 @@ func (a *Alteration) Options() *catalog.TableOptions { return &a.table.Options }
 // SetRowSecurity sets whether the table's row policies apply.
 func (a *Alteration) SetRowSecurity(s catalog.RowSecurity) { a.table.RowSecurity = s }
 
+// ForceRowSecurity sets whether the table's row policies apply to its owners.
+func (a *Alteration) ForceRowSecurity(force bool) { a.table.ForceRowSecurity = force }
+
 // Schema returns the columns with the changes made so far.
 func (a *Alteration) Schema() *row.Schema { return a.schema }
 

@@ -269,10 +269,11 @@ func (d *Drafter) defaultValue(c *row.Column) (datum.Value, error) {
 	if def.Sequence != "" {
 		return d.Numbers.Next(def.Sequence)
 	}
-	s := expr.Session{Now: d.now, User: d.caller.Name, Role: d.caller.Role(), IDs: d.ids}
-	if def.Func == builtin.ClaimFunction {
-		s.Claim = d.caller.Login.Claim
+	s := expr.Session{User: d.caller.Name, Role: d.caller.Role()}
+	if def.Func == builtin.ClaimFunction || def.Func == row.Expression {
+		s = expr.SessionOf(&d.caller) // which allocates
 	}
+	s.Now, s.IDs = d.now, d.ids
 	n := c.DefaultCall()
 	if f, ok := n.(expr.Call); ok {
 		if v, ok, err := s.Call(f); ok {

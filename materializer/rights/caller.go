@@ -14,6 +14,9 @@ import (
 // is in microseconds.
 func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.Caller, error) {
 	c := identity.Caller{Name: name, Login: login}
+	if login.Assumed() {
+		return r.renewAssumed(c, now)
+	}
 	if err := r.checkToken(&login, now); err != nil {
 		return c, err
 	}
@@ -37,7 +40,13 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 	default:
 		c.Login.Since, c.Login.Epoch = role.Created, max(login.Epoch, lockout+1) // a ticket can be ahead of this node
 	}
-	has := r.effectiveOf(&c)
+	r.setPrivileges(&c)
+	return c, nil
+}
+
+// setPrivileges derives the privileges of c from its name and login.
+func (r *Rights) setPrivileges(c *identity.Caller) {
+	name, login, has := c.Name, &c.Login, r.effectiveOf(c)
 	super := has.super
 	c.Access, c.AllRows = has.somewhere, super || has.allRows
 	c.Admin = super && login.Scope == nil
@@ -55,11 +64,13 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 			c.Access &= identity.OnSchemas | identity.Connect | identity.Impersonate
 		}
 	}
-	return c, nil
 }
 
 // Confirm returns an error if the caller of a request in progress has been signed out or demoted.
 func (r *Rights) Confirm(caller *identity.Caller, now int64) error {
+	if caller.Login.Assumed() {
+		return r.confirmAssumed(caller, now)
+	}
 	if l := &caller.Login; l.Open || l.Since == 0 && !l.Foreign {
 		return nil
 	}
@@ -162,22 +173,25 @@ func (r *Rights) IsMember(c *identity.Caller, role string) bool {
 }
 
 // IsSubject reports whether the policies of a table apply to a caller. They do not to the table's
-// owner, nor to those who may see all rows.
-func (r *Rights) IsSubject(c *identity.Caller, schema string, table log.TableID) bool {
-	return !c.AllRows && r.On(c, schema, table)&identity.Own == 0
+// owner unless they are forced, nor to those who may see all rows.
+func (r *Rights) IsSubject(c *identity.Caller, schema string, table log.TableID, forced bool) bool {
+	return !c.AllRows && (forced && !c.Admin && !c.Maintains || r.On(c, schema, table)&identity.Own == 0)
 }
 
 // PoliciesFor returns the policies of a table that are about a caller and one of Select, Insert,
 // Update and Delete. limited reports whether the table has policies at all and the caller is subject
 // to them: one without any permissive policy then sees and writes no row.
-func (r *Rights) PoliciesFor(c *identity.Caller, schema string, table log.TableID, a identity.Access) (mine []*Policy, limited bool) {
+func (r *Rights) PoliciesFor(c *identity.Caller, schema string, table log.TableID, forced bool, a identity.Access) (mine []*Policy, limited bool) {
 	all := r.Policies(table)
-	if len(all) == 0 || !r.IsSubject(c, schema, table) {
+	if len(all) == 0 || !r.IsSubject(c, schema, table, forced) {
 		return nil, false
 	}
 	through := r.RolesOf(c)
 	for _, p := range all {
-		if p.For&a != 0 && (len(p.To) == 0 || slices.ContainsFunc(p.To, func(to string) bool { return slices.Contains(through, to) })) {
+		applies := func(to string) bool { // SET ROLE does not lift a restriction on all users
+			return slices.Contains(through, to) || to == Authenticated && p.Restrictive && c.Login.Assumed()
+		}
+		if p.For&a != 0 && (len(p.To) == 0 || slices.ContainsFunc(p.To, applies)) {
 			mine = append(mine, p)
 		}
 	}

@@ -23,6 +23,7 @@ type principal struct {
 	name    string
 	roles   string // of a foreign user, as identity.JoinRoles writes them
 	foreign bool
+	assumed bool // by SET ROLE
 }
 
 // effectiveCache holds the effectiveRights of each principal. It does not use a sync.Map, which would
@@ -42,7 +43,7 @@ func newEffectiveCache() *effectiveCache {
 
 // effectiveOf returns the effectiveRights of a caller.
 func (r *Rights) effectiveOf(c *identity.Caller) *effectiveRights {
-	a := principal{name: c.Name}
+	a := principal{name: c.Name, assumed: c.Login.Assumed() && !c.Login.Origin().Definer}
 	if c.Login.Foreign { // their number is unbounded, and their names confer no privileges
 		a = principal{foreign: true, roles: c.Login.Role}
 	}
@@ -104,11 +105,15 @@ func (r *Rights) ownRoles(a principal) (own []string) {
 // belong to, and the predefined roles that apply to everyone.
 func (r *Rights) effectiveRoles(a principal, own []string) []string {
 	all := []string{Everybody}
-	if a.foreign || a.name != "" && a.name != Anonymous {
+	isGroup := a.assumed && r.groupOf(a.name) != nil // a gateway may use it for visitors
+	if a.foreign || a.name != "" && a.name != Anonymous && !isGroup {
 		all = append(all, Authenticated)
 	}
 	all = append(all, own...)
 	for i := 0; i < len(all); i++ { // all grows during the loop
+		if role := r.Role(all[i]); role != nil && role.NoInherit {
+			continue
+		}
 		for _, g := range r.Groups(all[i]) {
 			if !slices.Contains(all, g) {
 				all = append(all, g)

@@ -154,7 +154,7 @@ func TestPoliciesFor(t *testing.T) {
 		{identity.Caller{Name: "bob"}, "app", identity.Select, 0, false}, // owns it
 		{identity.Root, "other", identity.Select, 0, false},
 	} {
-		got, limited := r.PoliciesFor(&c.caller, c.schema, 1001, c.access)
+		got, limited := r.PoliciesFor(&c.caller, c.schema, 1001, false, c.access)
 		if len(got) != c.found || limited != c.limits {
 			t.Errorf("%s, %s: %d policies, limited %v", c.caller.Name, c.access, len(got), limited)
 		}

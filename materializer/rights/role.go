@@ -28,9 +28,16 @@ type Role struct {
 	CanLogin   bool
 	Superuser  bool  // may do everything
 	AllRows    bool  // BYPASSRLS: sees the rows of all users, whatever policies say
+	NoInherit  bool  // it has the privileges of its groups only after SET ROLE
 	ValidUntil int64 // microseconds; 0: for ever
 	Limits     Limits
 	Created    int64 // microseconds
+}
+
+// RoleLimits is the column limits of system.roles.
+type RoleLimits struct {
+	Limits
+	NoInherit bool `json:"no_inherit,omitempty"`
 }
 
 // IsPredefined reports whether a role has the name without having been created.
@@ -40,7 +47,7 @@ func IsPredefined(name string) bool {
 
 // Row returns the row of system.roles.
 func (r *Role) Row() ([]datum.Value, error) {
-	limits, err := json.Marshal(r.Limits)
+	limits, err := json.Marshal(RoleLimits{r.Limits, r.NoInherit})
 	return []datum.Value{
 		datum.TextOf(r.Name), datum.BoolOf(r.CanLogin), datum.BoolOf(r.Superuser), datum.BoolOf(r.AllRows), instantOf(r.ValidUntil),
 		datum.JSONOf(string(limits)), datum.IntOf(datum.TimestampTZ, r.Created),
@@ -52,7 +59,10 @@ func roleOf(row []datum.Value) (*Role, error) {
 		Name: row[0].Str(), CanLogin: isTrue(row[1]), Superuser: isTrue(row[2]), AllRows: isTrue(row[3]),
 		ValidUntil: microsOf(row[4]), Created: microsOf(row[6]),
 	}
-	return r, decode(row[5], &r.Limits)
+	var limits RoleLimits
+	err := decode(row[5], &limits)
+	r.Limits, r.NoInherit = limits.Limits, limits.NoInherit
+	return r, err
 }
 
 // instantOf returns an instant, NULL for 0.

@@ -27,7 +27,7 @@ type Default struct {
 // NextValue is the Func of a default that takes the next value of a sequence.
 const NextValue = "nextval"
 
-// Expression is the Func of a default that computes with the time or with random values.
+// Expression is the Func of a default that computes with the time, random values or the session.
 const Expression = "expression"
 
 // Identity is the kind of an identity column, as SQL spells it. It is empty for other columns.

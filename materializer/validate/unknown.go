@@ -58,7 +58,7 @@ func unknownInRights(t *catalog.Table, row row.Row) error {
 	}
 	switch t.ID {
 	case catalog.SystemRoles:
-		return unknownField(named("limits"), new(rights.Limits))
+		return unknownField(named("limits"), new(rights.RoleLimits))
 	case catalog.SystemTokens:
 		return unknownField(named("scope"), new(rights.TokenScope))
 	case catalog.SystemGrants:

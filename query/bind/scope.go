@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -96,8 +97,11 @@ func (s *scope) hasAlias(name string) bool {
 // capturesKeyword reports whether DuckDB could read a word such as current_user as a column.
 func (s *scope) capturesKeyword(function string) bool {
 	words := []string{function}
-	if function == "current_user" {
-		words = append(words, "user", "session_user")
+	switch function {
+	case "current_user":
+		words = append(words, "user")
+	case builtin.SessionUserFunction:
+		words = append(words, "session_user")
 	}
 	for ; s != nil; s = s.parent {
 		if slices.ContainsFunc(words, s.defines) {

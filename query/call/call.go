@@ -46,7 +46,7 @@ type Call struct {
 	Types Definitions
 	// Actor is who runs the statement for Caller with EXECUTE AS, or nil.
 	Actor *identity.Caller
-	// Renewed waits for CatchUp and returns Caller as of then. It is nil if there is nothing to wait for.
+	// Renewed waits for CatchUp and returns the user as of then; see Renew. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
 
 	UserMemory size.Bytes // see query.Request

@@ -47,7 +47,9 @@ func (c *Call) FixCalls(n expr.Node) (expr.Node, error) {
 
 // Functions returns the context of the functions that depend on the caller or the clock.
 func (c *Call) Functions() expr.Session {
-	return expr.Session{Now: c.Now, User: c.Caller.Name, Role: c.Caller.Role(), Claim: c.Caller.Login.Claim, IDs: c.IDs}
+	s := expr.SessionOf(&c.Caller)
+	s.Now, s.IDs = c.Now, c.IDs
+	return s
 }
 
 // Constant evaluates an expression that reads no column.

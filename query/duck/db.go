@@ -254,10 +254,12 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		"CREATE MACRO current_user_id() AS getvariable('" + userVariable + "')",
 		// DuckDB's own current_user() always returns duckdb.
 		"CREATE MACRO current_user() AS getvariable('" + userVariable + "')",
-		"CREATE MACRO session_user() AS getvariable('" + userVariable + "')",
+		"CREATE MACRO session_user() AS getvariable('" + sessionUserVariable + "')",
+		"CREATE MACRO pg_session_user() AS getvariable('" + sessionUserVariable + "')",
 		"CREATE MACRO \"user\"() AS getvariable('" + userVariable + "')",
 		"CREATE MACRO current_role() AS getvariable('" + roleVariable + "')",
 		jwtMacro(),
+		settingMacro(),
 		hostMacro,
 		richMacros,
 		"CREATE MACRO uuid_v7() AS uuidv7()",

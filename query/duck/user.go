@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
@@ -18,25 +19,31 @@ const (
 	allVariable    = "kalam_all_users"
 	roleVariable   = "kalam_role"
 	claimsVariable = "kalam_claims"
+
+	sessionUserVariable = "kalam_session_user"
+	settingsVariable    = "kalam_settings"
 )
 
 // user is what the variables tell of a caller.
 type user struct {
 	name, role, claims string
 	allRows            bool
+	session            identity.Session
 }
 
 // SetCaller says for whom the queries that follow run. The views of user tables then show the
 // caller's rows alone, or those of every user if it may see all. Before the first call they show no
 // rows.
 func (c *Conn) SetCaller(by *identity.Caller) error {
-	u := user{name: by.Name, role: by.Role(), claims: by.Login.Claims, allRows: by.AllRows}
+	u := user{name: by.Name, role: by.Role(), claims: by.Login.Claims, allRows: by.AllRows, session: by.Login.Session()}
 	if c.user != nil && *c.user == u {
 		return nil
 	}
 	c.user = nil
 	sql := fmt.Sprintf("SET VARIABLE %s = %t; SET VARIABLE %s = %s; SET VARIABLE %s = %s; SET VARIABLE %s = %s",
-		allVariable, u.allRows, userVariable, literal(u.name), roleVariable, sqlquote.String(u.role), claimsVariable, claims(u.claims))
+		allVariable, u.allRows, userVariable, literal(u.name), roleVariable, sqlquote.String(u.role), claimsVariable, textMap(by.Login.AllClaims()))
+	sql += fmt.Sprintf("; SET VARIABLE %s = %s; SET VARIABLE %s = %s",
+		sessionUserVariable, literal(by.SessionUser()), settingsVariable, textMap(by.Login.Settings.Values()))
 	if err := c.Exec(context.Background(), sql); err != nil {
 		return err
 	}
@@ -44,9 +51,8 @@ func (c *Conn) SetCaller(by *identity.Caller) error {
 	return nil
 }
 
-// claims returns a map of the claims by their paths, as SQL.
-func claims(object string) string {
-	all := identity.Login{Claims: object}.AllClaims()
+// textMap returns a map as SQL.
+func textMap(all map[string]string) string {
 	var names, values []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		names, values = append(names, literal(name)), append(values, literal(all[name]))
@@ -67,4 +73,14 @@ func jwtMacro() string {
 	dotted := "regexp_replace(path, " + sqlquote.String(identity.PathStep) + `, '.\1\2\3', 'g')[3:]`
 	return "CREATE MACRO jwt(path) AS map_extract(getvariable('" + claimsVariable + "'), " +
 		"CASE WHEN left(path, 2) IN ('$.', '$[') THEN " + dotted + " ELSE path END)[1]"
+}
+
+// settingMacro defines builtin.SettingFunction.
+func settingMacro() string {
+	value := "map_extract(getvariable('" + settingsVariable + "'), lower(name))[1]"
+	unless := func(missingOK string) string {
+		return "CASE WHEN " + missingOK + " OR " + value + " IS NOT NULL THEN " + value +
+			` ELSE error('unrecognized configuration parameter "' || name || '"') END`
+	}
+	return "CREATE MACRO " + builtin.SettingFunction + "(name) AS " + unless("false") + ", (name, missing_ok) AS " + unless("missing_ok")
 }

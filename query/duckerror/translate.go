@@ -33,6 +33,8 @@ func Translate(e *duck.Error, scope Scope) *problem.Error {
 	case e.Type == "Out of Memory" && e.Quota.Memory > 0:
 		return problem.New(problem.OutOfMemory, "the query needs more memory than it may take: %s", e.Quota.Memory).
 			WithHint("narrow it, or raise the lowest of memory_limit in the request, query_memory of the user or token, and limits.memory_per_query")
+	case strings.HasPrefix(message, "unrecognized configuration parameter"):
+		return problem.New(problem.UnknownSetting, "%s", message)
 	case e.Subtype == "COLUMN_NOT_FOUND":
 		return problem.New(problem.UnknownColumn, "column %q does not exist", e.Name).About(e.Name).WithHint("%s", scope.Suggest(e.Name, e.Candidates))
 	case strings.Contains(message, "does not have a column named"):

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/builtin"
 )
 
 // dialect finds the words that DuckDB and PostgreSQL read differently, and replaces them with words
@@ -13,7 +15,7 @@ import (
 //   - NUMERIC without a precision has three digits after the point in DuckDB.
 //   - DuckDB does not know the precision of a TIMESTAMPTZ, and has only some precisions
 //     of a TIMESTAMP.
-//   - DuckDB calls btrim trim.
+//   - DuckDB calls btrim trim, and its current_setting has no custom settings.
 //   - Names that one of them reserves are quoted.
 type dialect struct {
 	all      tokens
@@ -57,6 +59,8 @@ func (c *dialect) add(i int, open []int) {
 	switch {
 	case t.Is("btrim") && next.IsSymbol("("):
 		c.replace(t, "trim")
+	case t.Is("current_setting") && next.IsSymbol("(") && c.at(i+2).Kind == TokenString && strings.Contains(c.at(i+2).Text, "."):
+		c.replace(t, builtin.SettingFunction)
 	case t.isReservedName(next):
 		c.replace(t, `"`+strings.ToLower(t.Text)+`"`)
 	case before.IsSymbol(":") && c.at(i-2).IsSymbol(":") && c.at(i-2).End == before.Start:

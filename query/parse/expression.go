@@ -333,8 +333,10 @@ func (t *translator) valueFunction(f *pg.SQLValueFunction) (expr.Node, error) {
 		return expr.Call{Name: "current_date"}, nil
 	case pg.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP:
 		return expr.Call{Name: "localtimestamp"}, nil
-	case pg.SQLValueFunctionOp_SVFOP_CURRENT_USER, pg.SQLValueFunctionOp_SVFOP_USER, pg.SQLValueFunctionOp_SVFOP_SESSION_USER:
+	case pg.SQLValueFunctionOp_SVFOP_CURRENT_USER, pg.SQLValueFunctionOp_SVFOP_USER:
 		return expr.Call{Name: "current_user"}, nil
+	case pg.SQLValueFunctionOp_SVFOP_SESSION_USER:
+		return expr.Call{Name: builtin.SessionUserFunction}, nil
 	case pg.SQLValueFunctionOp_SVFOP_CURRENT_ROLE:
 		return expr.Call{Name: "current_role"}, nil
 	default:

@@ -51,7 +51,7 @@ func (p Piece) UsesSession() bool {
 		return !ts.isExecuteAs()
 	case first.Is("show"):
 		name := ts[1:].peek()
-		return strings.Contains(name.Name(), "_") || slices.ContainsFunc([]string{"all", "time", "timezone", "transaction"}, name.Is)
+		return strings.Contains(name.Name(), "_") || len(ts) > 2 && ts[2].IsSymbol(".") || slices.ContainsFunc([]string{"all", "role", "time", "timezone", "transaction"}, name.Is)
 	default:
 		return first.Is("reset") || first.Is("prepare") || first.Is("deallocate")
 	}
@@ -106,9 +106,12 @@ func (n *native) settingName() string {
 		return "transaction_isolation"
 	case n.accept("schema"):
 		return "search_path"
+	case n.accept("session"), n.tok.Is("authorization"):
+		n.expect("authorization")
+		return "session_authorization"
 	}
 	name := n.nonEmptyName()
-	if n.acceptSymbol(".") {
+	for n.err == nil && n.acceptSymbol(".") {
 		name += "." + n.identifier()
 	}
 	return strings.ToLower(name)
@@ -119,9 +122,9 @@ func (n *native) set() SetSetting {
 	if !x.Local && n.accept("session") && n.accept("characteristics") {
 		return n.characteristics()
 	}
-	bare := n.tok.Is("time") || n.tok.Is("schema")
+	bare := slices.ContainsFunc([]string{"time", "schema", "role", "session", "authorization"}, n.tok.Is)
 	x.Name = n.settingName()
-	if !n.acceptSymbol("=") && !bare {
+	if !n.acceptSymbol("=") && (!bare || n.tok.Is("to")) {
 		n.expect("to")
 	}
 	if n.accept("default") {

@@ -70,7 +70,7 @@ const maskedPassword = "********"
 
 func pgRoles(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
-		r.add("oid", RoleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", true, "rolcreaterole", o.Superuser,
+		r.add("oid", RoleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", !o.NoInherit, "rolcreaterole", o.Superuser,
 			"rolcreatedb", false, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", cmp.Or(min(o.Limits.Connections, math.MaxInt32), -1), "rolbypassrls", o.AllRows,
 			"rolpassword", when(r.key == "pg_roles", maskedPassword), "rolvaliduntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 	}

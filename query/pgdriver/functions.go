@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -46,7 +47,7 @@ func plainParam(n *sqltree.Node) int {
 	return n.ParamNumber()
 }
 
-// inlineSetting translates current_setting to its value.
+// inlineSetting translates current_setting to its value. A custom setting is read when the statement runs.
 func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, err error) {
 	r.Node = sqltree.Cast.With("TEXT", sqltree.Null)
 	args := make([]datum.Value, len(c.Args))
@@ -63,7 +64,12 @@ func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result
 			return r, err
 		}
 	}
-	p.inline(strings.ToLower(args[0].Str()))
+	name := strings.ToLower(args[0].Str())
+	if setting.IsCustom(name) {
+		p.inlined, r.Node = append(p.inlined, name), customSetting(args)
+		return r, nil
+	}
+	p.inline(name)
 	v, err := p.currentSetting(args)
 	if !v.IsNull() {
 		r.Node = sqltree.Cast.With("TEXT", sqltree.String.With(v.Str()))
@@ -72,6 +78,14 @@ func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result
 		err = nil
 	}
 	return r, err
+}
+
+func customSetting(args []datum.Value) *sqltree.Node {
+	name := sqltree.String.With(args[0].Str())
+	if len(args) > 1 && args[1].Bool() {
+		return sqltree.Fill("CAST(pg_current_setting($1, TRUE) AS TEXT)", name)
+	}
+	return sqltree.Fill("CAST(pg_current_setting($1) AS TEXT)", name)
 }
 
 // effects returns the declarations of a function that runEffect computes.

@@ -58,7 +58,7 @@ func (p *processor) objectStatement(text string) (_ *object.Statement, err error
 	c := *p.Call
 	c.Host, c.Postgres, c.Translated = p.host, false, true
 	if c.Renewed != nil {
-		c.Caller, err = c.Renewed()
+		c.Caller, err = c.Renew(p.driver.Materializer)
 	}
 	return &object.Statement{
 		Definition: p.driver.Definitions.Begin(call.Statement{Call: &c, Text: text}, p.terms.Once), Kinds: objectKinds(),

@@ -97,8 +97,13 @@ func (p *processor) checkInlined(piece parse.Piece) error {
 	if err != nil || tree.GetCreateTableAsStmt().GetObjtype() == pg.ObjectType_OBJECT_TABLE {
 		return err
 	}
-	return problem.New(problem.Unsupported, "a view, default, constraint or policy cannot read %s, which depends on the session", p.inlined[0]).
-		WithHint("use current_user or jwt('claim') to identify the caller")
+	for _, name := range p.inlined {
+		if !setting.IsCustom(name) || tree.GetCreateTableAsStmt() != nil {
+			return problem.New(problem.Unsupported, "this definition cannot read %s, which depends on the session", name).
+				WithHint("policies, defaults and plain views can use current_user, jwt('claim') and custom settings such as app.tenant")
+		}
+	}
+	return nil
 }
 
 // sessionCommand returns the tree of a statement for runCommand, or nil for any other.
@@ -168,11 +173,11 @@ func (p *processor) set(s *pg.VariableSetStmt) error {
 
 func (p *processor) discard(ctx context.Context, what pg.DiscardMode) error {
 	all := what == pg.DiscardMode_DISCARD_ALL
-	if all && p.terms.Transaction != nil {
+	if all && (p.terms.Transaction != nil || p.HasFixedRole()) {
 		return problem.New(problem.WrongState, "DISCARD ALL cannot run inside a transaction block").WithState("25001")
 	}
 	if all {
-		p.Local.Settings.ResetAll()
+		p.Local.Settings.Discard()
 		p.Local.Advisory.UnlockAll(ctx)
 		p.Local.Prepared = nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
@@ -28,12 +29,13 @@ type LiveQuery struct {
 	JSONAsText bool // see pgsql.Options
 
 	*pgsql.Statement
-	Values []datum.Value // of the parameters, unless the request only describes
+	Values []datum.Value   // of the parameters, unless the request only describes
+	Caller identity.Caller // with the role and the settings of the session
 }
 
 func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ result.Sink) (err error) {
 	o := p.options(p.Catalog(p.driver.Materializer))
-	o.JSONAsText = t.JSONAsText
+	o.JSONAsText, t.Caller = t.JSONAsText, p.Caller
 	if t.Statement, err = pgsql.Translate(piece.Text(), o); err != nil {
 		return err
 	}

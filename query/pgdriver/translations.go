@@ -133,6 +133,7 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 		return nil, call.WithPendingHint(p.Catalog(p.driver.Materializer), err)
 	}
 	t.declared, t.style, t.constants = slices.Clone(p.ParamTypes), style, p.constants
+	p.volatile = p.volatile || p.inlined != nil && (classify.IsDDL(piece) || parse.Locate(text, "set_config") > 0) // their checks need inlined
 	if size := len(text) + len(t.SQL) + 64*len(t.Params); t.Analyzed && !p.volatile && size < maxTranslationBytes/4 {
 		t.source, _ = parse.SplitVerbatim(text) // piece would keep the whole request in memory
 		for i := range t.source {

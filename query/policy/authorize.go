@@ -57,7 +57,7 @@ func (e *Engine) Confirm(callers ...*identity.Caller) (err error) {
 // Authorize begins every mutation.Batch.Authorize of SQL and the row API. It is Confirm, but first
 // catches up if apply cannot detect that this node lags. actor may be nil.
 func (e *Engine) Authorize(ctx context.Context, caller, actor *identity.Caller) error {
-	if e.state.ChecksRevisions() || caller.Name == identity.Root.Name && caller.Login.Token == "" { // root cannot be demoted
+	if e.state.ChecksRevisions() || caller.Name == identity.Root.Name && caller.Login.Token == "" && !caller.Login.Assumed() { // root cannot be demoted
 		return e.Confirm(caller, actor)
 	}
 	return cmp.Or(e.RefreshCatalog(ctx, caller), e.Confirm(actor))

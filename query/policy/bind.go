@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
@@ -141,7 +142,7 @@ func (b *binding) command(t *catalog.Table, a identity.Access) (using, check exp
 // explain says which policy an error is about.
 func explain(err error, t *catalog.Table, p *rights.Policy) error {
 	q := problem.As(err)
-	if q == nil || errors.Is(err, errTooManyQueries) {
+	if q == nil || errors.Is(err, errTooManyQueries) || q.Code == problem.UnknownSetting {
 		return err
 	}
 	return problem.New(q.Code, "policy %q of %s: %s", p.Name, t.QualifiedName(), q.Message).WithHint("%s", q.Hint).Because(err)
@@ -218,6 +219,9 @@ func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.No
 		}
 		return n
 	})
+	if failed == nil && expr.CallsNamed(c.Node, builtin.SettingFunction) {
+		out = simplified(t, out)
+	}
 	return out, failed
 }
 

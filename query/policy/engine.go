@@ -63,6 +63,8 @@ type boundKey struct {
 	name, role string
 	foreign    bool
 	claims     string
+	session    identity.Session
+	maintains  bool
 	// of a limited token, which decides whether the caller counts as the owner of a table
 	privileges identity.Access
 	schemas    string
@@ -78,6 +80,9 @@ const (
 	maxBound       = 10_000
 	maxBoundValues = 1_000_000
 )
+
+// maxBoundSettings is the size of the settings up to which a Bound, which may contain them, is cached.
+const maxBoundSettings = 8 << 10
 
 // New returns an engine over the tables of a server. l has their changes.
 func New(m *materializer.Materializer, l *log.Log, c clock.Clock) *Engine {
@@ -97,6 +102,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		return Bound{}, nil
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
+	key.session, key.maintains = caller.Login.Session(), caller.Maintains
 	key.complete, key.live, key.among = e.complete, e.live, e.amongDigest
 	if e.owner != nil {
 		key.owner = e.owner.Name
@@ -125,6 +131,9 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 	b, err := e.bind(ctx, &mine, t.ID, a, old)
 	if err != nil {
 		return Bound{}, err
+	}
+	if caller.Login.Settings.Size() > maxBoundSettings {
+		return *b, nil
 	}
 	e.remember(c.Version(), key, b)
 	if e.complete && !e.live && b.values <= maxEager { // a short list is better than a lookup

@@ -69,7 +69,7 @@ func tableOf(c *catalog.Catalog, namespace string, name parse.TableName) (*catal
 func (b *binding) callerValue(n expr.Call) (v expr.Node, ok bool, err error) {
 	switch builtin.FunctionKindOf(n.Name) {
 	case funckind.Caller:
-		value, ok, err := expr.Session{User: b.caller.Name, Role: b.caller.Role(), Claim: b.caller.Login.Claim}.Call(n)
+		value, ok, err := expr.SessionOf(b.caller).Call(n)
 		return expr.Literal{Value: value}, ok, err
 	case funckind.Clock, funckind.Random:
 		return nil, true, problem.New(problem.Unsupported, "%s() gives another value each time: a policy depends on rows and on the caller alone", n.Name)

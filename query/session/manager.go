@@ -33,6 +33,7 @@ type Manager struct {
 
 	MaxTransactions int           // of each user; 0: no limit
 	IdleTransaction time.Duration // after which a transaction is rolled back; 0: never
+	SignupRole      string        // see query.Options
 
 	Snapshots isolation.Exports
 

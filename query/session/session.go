@@ -49,7 +49,7 @@ func Of(local *call.Local) *Session {
 // Configure sets a start-up parameter, to which RESET returns. It must precede Do.
 func (s *Session) Configure(name, value string) error {
 	defer s.Publish()
-	return s.block.local.Settings.Configure(name, value, &setting.Context{Postgres: true})
+	return s.block.local.Settings.Configure(name, value, s.manager.SettingContext(&call.Call{Caller: s.caller, Postgres: true}))
 }
 
 // SetRows sets the source of the relations that describe the connection, as for
@@ -77,7 +77,8 @@ func (s *Session) Publish() {
 
 func (s *Session) copySettings() {
 	state := &s.block.local.Settings
-	s.visible.Store(&visibleSettings{state.Values, state.Reported(&setting.Context{Postgres: true, User: s.caller.Name, Admin: s.caller.Admin})})
+	current, _ := s.manager.Materializer.Catalog().Rights().Assume(&s.caller, state.SessionUser, state.Role) // a lost role has no privileges
+	s.visible.Store(&visibleSettings{state.Values, state.Reported(&setting.Context{Postgres: true, User: s.caller.Name, Admin: current.Admin})})
 }
 
 // Do runs one request with exclusive access to the session's block. An error fails the transaction.

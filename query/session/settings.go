@@ -37,7 +37,8 @@ func WithSettings(ctx context.Context, c *call.Call) (context.Context, *call.Cal
 func (m *Manager) SettingContext(c *call.Call) *setting.Context {
 	return &setting.Context{
 		Values:   setting.Values{StatementTimeout: c.Timeout, IdleTransaction: m.IdleTransaction, Schema: c.Namespace},
-		Postgres: c.Postgres, User: c.Caller.Name, Admin: c.Caller.Admin,
+		Postgres: c.Postgres, User: c.Caller.SignedIn().Name, Admin: c.Caller.Admin,
+		MayAssume: func(sessionUser, role string) error { return m.mayAssume(c, sessionUser, role) },
 	}
 }
 

@@ -15,12 +15,14 @@ type Context struct {
 	Postgres bool // selects the settings of PostgreSQL's dialect
 	User     string
 	Admin    bool
+	// MayAssume checks new values of SessionUser and Role. If it is nil, the next statement does.
+	MayAssume func(sessionUser, role string) error
 }
 
 // The definitions of each dialect, by their names in lower case.
 var (
-	inKalam    = byName(commonDefinitions, kalamDefinitions)
-	inPostgres = byName(commonDefinitions, postgresDefinitions)
+	inKalam    = byName(commonDefinitions, roleDefinitions, kalamDefinitions)
+	inPostgres = byName(commonDefinitions, roleDefinitions, postgresDefinitions)
 )
 
 func byName(lists ...[]definition) map[string]*definition {
@@ -38,9 +40,10 @@ func (c *Context) definitions() map[string]*definition {
 	return inKalam
 }
 
-// Names returns the names of all settings except custom ones, in order.
+// Names returns the names of all settings except custom ones and the roles, in order.
 func (c *Context) Names() []string {
 	names := slices.Sorted(maps.Keys(c.definitions()))
+	names = slices.DeleteFunc(names, func(name string) bool { return c.definitions()[name].assumes })
 	for i, name := range names {
 		names[i] = c.Spelling(name)
 	}
@@ -60,7 +63,7 @@ func (c *Context) find(name string) (*definition, error) {
 	if d := c.definitions()[name]; d != nil {
 		return d, nil
 	}
-	if c.Postgres && customName.MatchString(name) {
+	if IsCustom(name) {
 		return custom(name), nil
 	}
 	return nil, c.errUnknown(name)

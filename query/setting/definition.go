@@ -18,6 +18,7 @@ type definition struct {
 	local      bool // it always ends with the transaction
 	partial    bool // an assignment may keep a part of the current value
 	custom     bool
+	assumes    bool                                  // it changes the current role
 	kind, unit string                                // as in pg_settings
 	set        func(s *State, values []string) error // nil if it is read-only
 	show       func(s *State, c *Context) string

@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-
-	"kalamlog.dev/kalam/internal/problem"
 )
 
 // postgresDefinitions exist only in PostgreSQL's dialect. A setting whose other values would change
@@ -25,8 +23,6 @@ var postgresDefinitions = slices.Concat([]definition{
 		show: func(s *State, _ *Context) string { return onOff(!s.CopyInSteps) },
 	},
 	{name: "is_superuser", kind: "bool", show: func(_ *State, c *Context) string { return onOff(c.Admin) }},
-	{name: "session_authorization", set: keepUser, show: func(_ *State, c *Context) string { return c.User }},
-	{name: "role", set: keepUser, show: func(*State, *Context) string { return "none" }},
 	choice("client_min_messages", "notice", "debug5 debug4 debug3 debug2 debug1 debug log info notice warning error"),
 	boolean("row_security", "on"),
 	boolean("default_transaction_deferrable", "off"),
@@ -136,13 +132,6 @@ func (v *Values) Sends(level string) bool {
 
 // RowSecurity reports whether row policies may apply. If not, a statement that is subject to them fails.
 func (v *Values) RowSecurity() bool { return v.texts.get("row_security", "on") == "on" }
-
-func keepUser(_ *State, values []string) error {
-	if len(values) == 0 || values[0] == "none" {
-		return nil
-	}
-	return problem.New(problem.Unsupported, "a session cannot change its role").WithHint("connect as that user, or use EXECUTE AS USER")
-}
 
 // UsesIndexes reports whether queries may run on keys and indexes.
 func (v *Values) UsesIndexes() bool { return v.texts.get("enable_indexscan", "on") == "on" }

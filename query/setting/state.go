@@ -16,6 +16,7 @@ type Values struct {
 	LockTimeout, StatementTimeout, IdleTransaction time.Duration
 
 	Schema, ApplicationName string
+	SessionUser, Role       string
 	CopyInSteps             bool
 	DefaultReadOnly         bool
 
@@ -40,6 +41,7 @@ type State struct {
 	initial Values              // in effect after RESET ALL
 	startup map[string][]string // the assignments that made initial
 	custom  map[string]bool     // the custom names that were ever set, which no rollback removes
+	cache   customCache
 }
 
 // Modes are the properties of a transaction.
@@ -114,8 +116,17 @@ func (s *State) End(committed bool) {
 	s.Values, s.open, s.started = s.kept, false, false
 }
 
-// ResetAll runs RESET ALL.
-func (s *State) ResetAll() { s.Values, s.kept = s.initial, s.initial }
+// ResetAll runs RESET ALL, which keeps the roles.
+func (s *State) ResetAll() {
+	for _, v := range []*Values{&s.Values, &s.kept} {
+		user, role := v.SessionUser, v.Role
+		*v = s.initial
+		v.SessionUser, v.Role = user, role
+	}
+}
+
+// Discard resets all settings, including the roles.
+func (s *State) Discard() { s.Values, s.kept = s.initial, s.initial }
 
 // Configure sets a value and makes it the default. It must precede all other changes.
 func (s *State) Configure(name, value string, c *Context) error {
@@ -145,9 +156,14 @@ func (s *State) Set(x parse.SetSetting, c *Context) (effective bool, err error) 
 	if len(x.Values) == 0 && c.Postgres {
 		x.Values = s.startup[d.name]
 	}
-	now, later := *s, State{Values: s.kept}
+	now, later := *s, State{Values: s.kept, initial: s.initial}
 	if err := d.set(&now, x.Values); err != nil {
 		return false, err
+	}
+	if d.assumes && c.MayAssume != nil {
+		if err := c.MayAssume(now.SessionUser, now.Role); err != nil {
+			return false, err
+		}
 	}
 	if x.Local || d.local {
 		if s.open {

@@ -51,6 +51,7 @@ type Interactive struct {
 	rights  *rights.Rights      // the committed ones when the catalog was locked, or at a later statement
 	epoch   string              // see ExpectEpoch
 
+	roles []identity.Caller // see ActAs
 	modes []constraint.Mode // of SET CONSTRAINTS
 
 	account        *txbudget.Account
@@ -87,9 +88,13 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 // Terms returns the terms of the next statement.
 func (x *Interactive) Terms(c *call.Call) Terms {
 	now := x.tx.state.Catalog().Rights() // before the check, so that the next one sees a concurrent revocation
-	x.demoted = !x.tx.changes.IsEmpty() && x.isDemoted(&c.Caller, x.Catalog().IsPrivate())
+	user := &c.Caller
+	if user.Login.Assumed() { // a change of role is no demotion
+		user = &x.tx.caller
+	}
+	x.demoted = !x.tx.changes.IsEmpty() && x.isDemoted(user, x.Catalog().IsPrivate())
 	x.rights, x.account.UserLimit = now, c.UserMemory
-	x.tx.caller, x.tx.catchUp, x.progress = c.Caller, c.CatchUp, c.Progress
+	x.tx.caller, x.tx.catchUp, x.progress = *user, c.CatchUp, c.Progress
 	return Terms{Transaction: x.tx}
 }
 
@@ -99,7 +104,27 @@ func (x *Interactive) isDemoted(caller *identity.Caller, defines bool) bool {
 	if x.demoted || x.tx.caller.Outranks(*caller) {
 		return true
 	}
-	return defines && !caller.Admin && x.rights != nil && x.tx.state.Catalog().Rights().Withdraws(x.rights, caller, identity.Own)
+	disowned := func(c *identity.Caller) bool {
+		return defines && !c.Admin && x.rights != nil && x.tx.state.Catalog().Rights().Withdraws(x.rights, c, identity.Own)
+	}
+	for i := range x.roles {
+		if role := &x.roles[i]; disowned(role) || x.engine.Policies.Confirm(role) != nil {
+			return true
+		}
+	}
+	return disowned(caller)
+}
+
+// ActAs makes the commit depend on the role of a statement, if that is assumed. x may be nil.
+func (x *Interactive) ActAs(c *identity.Caller) {
+	if x == nil || !c.Login.Assumed() {
+		return
+	}
+	role := *c
+	role.Login.Settings = nil
+	if !slices.Contains(x.roles, role) {
+		x.roles = append(x.roles, role)
+	}
 }
 
 // Interactive returns the transaction of a statement if it is interactive, else nil.

@@ -71,7 +71,7 @@ func (c Caller) HasColumns(other *authorize.ColumnRights) bool {
 // bind replaces the caller functions in s with their results. It also returns the encoded results,
 // because callers with equal results can share the query.
 func (c Caller) bind(s *parse.Relational) (bound *parse.Relational, results string, err error) {
-	session := expr.Session{User: c.Identity.Name, Role: c.Identity.Role(), Claim: c.Identity.Login.Claim}
+	session := expr.SessionOf(c.Identity)
 	var encoded []byte
 	bound = mapParts(s, func(n expr.Node) expr.Node {
 		if !isCallerFunction(n) {

@@ -69,10 +69,11 @@ type callerKey struct {
 	userKey
 	admin, allRows      bool
 	role, claims, scope string
+	session             identity.Session
 }
 
 func keyOf(c *identity.Caller) callerKey {
-	k := callerKey{userKey{name: c.Name, foreign: c.Login.Foreign}, c.Admin, c.AllRows, c.Login.Role, c.Login.Claims, ""}
+	k := callerKey{userKey{name: c.Name, foreign: c.Login.Foreign}, c.Admin, c.AllRows, c.Login.Role, c.Login.Claims, "", c.Login.Session()}
 	if s := c.Login.Scope; s != nil {
 		k.scope = fmt.Sprintf("%q %d", s.Schemas, s.Access)
 	}

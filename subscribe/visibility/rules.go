@@ -31,9 +31,9 @@ var ruleTables = []log.TableID{catalog.SystemRoles, catalog.SystemRoleMembers, c
 type rules struct {
 	catalog *catalog.Catalog
 	caller  identity.Caller
-	// security holds the settings of tables that were altered later. catalog has their current
-	// definitions.
-	security map[log.TableID]catalog.RowSecurity
+	// security holds the earlier definitions of tables that were altered later. catalog has their current
+	// ones.
+	security map[log.TableID]*catalog.Table
 }
 
 // rulesNow returns the current rules for the caller of vs.
@@ -115,24 +115,24 @@ func (u rules) undoDefinition(c row.Change) (rules, error) {
 	if err := json.Unmarshal([]byte(row.Column(tablesDefinition).Str()), &old); err != nil {
 		return u, fmt.Errorf("decode an earlier table definition: %w", err)
 	}
-	security := map[log.TableID]catalog.RowSecurity{}
+	security := map[log.TableID]*catalog.Table{}
 	maps.Copy(security, u.security)
-	security[old.ID] = old.RowSecurity
+	security[old.ID] = &old
 	return rules{u.catalog, u.caller, security}, nil
 }
 
 // policies returns the SELECT policies of t for the caller, and whether they limit its rows.
 func (u rules) policies(t *catalog.Table) (mine []*rights.Policy, limited bool) {
-	setting, altered := u.security[t.ID]
+	old, altered := u.security[t.ID]
 	if !altered {
 		return authorize.For(u.catalog, u.caller).PoliciesFor(t, identity.Select)
 	}
-	if setting == catalog.RowSecurityDisabled {
+	if old.RowSecurity == catalog.RowSecurityDisabled {
 		return nil, false
 	}
 	all := u.catalog.Rights()
-	mine, limited = all.PoliciesFor(&u.caller, t.Namespace, t.ID, identity.Select)
-	return mine, limited || setting == catalog.RowSecurityEnabled && all.IsSubject(&u.caller, t.Namespace, t.ID)
+	mine, limited = all.PoliciesFor(&u.caller, t.Namespace, t.ID, old.ForceRowSecurity, identity.Select)
+	return mine, limited || old.RowSecurity == catalog.RowSecurityEnabled && all.IsSubject(&u.caller, t.Namespace, t.ID, old.ForceRowSecurity)
 }
 
 // isSwitched reports whether u and the current definition of t disagree on whether policies limit

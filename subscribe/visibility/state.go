@@ -221,7 +221,7 @@ func (vs *State) isValidFor(c *catalog.Catalog, caller identity.Caller, t *catal
 	rules, limited := authorize.For(c, caller).PoliciesFor(t, identity.Select)
 	return vs.reader.HasColumns(authorize.For(c, caller).StreamedColumns(t)) && vs.Owner == ownerOf(t, caller) && limited == (vs.Policy != nil) && slices.Equal(vs.rules, rules) &&
 		(vs.catalog == 0 || vs.catalog == c.Version()) &&
-		vs.caller.Login.Claims == caller.Login.Claims && vs.caller.Login.Role == caller.Login.Role
+		vs.caller.Login.Claims == caller.Login.Claims && vs.caller.Login.Role == caller.Login.Role && vs.caller.Login.Session() == caller.Login.Session()
 }
 
 // awaitState waits until the log covers the state's position, and returns that position. The state

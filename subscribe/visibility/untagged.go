@@ -100,9 +100,9 @@ func (vs *State) rulesChanged(t *catalog.Table, from log.Position) bool {
 	return (secured || t.Kind == catalog.User) && (changed(catalog.SystemRoles) || changed(catalog.SystemRoleMembers))
 }
 
-// These expressions match possible calls of functions that read the caller's token.
+// These expressions match possible calls of functions that read the caller's token or session.
 var (
-	readsClaims = regexp.MustCompile(`(?i)\bjwt\b`)
+	readsClaims = regexp.MustCompile(`(?i)\b(jwt|pg_current_setting|(pg_)?session_user)\b`)
 	readsRole   = regexp.MustCompile(`(?i)\bcurrent_role\b`)
 )
 

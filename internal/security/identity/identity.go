@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"unique"
 )
 
 // Caller is the user of a request. The rights package makes callers; it is immutable.
@@ -21,6 +22,7 @@ type Caller struct {
 	Login  Login // how the caller has signed in; zero for the server's own work
 
 	Subscribes bool // it runs a live query
+	Maintains  bool // it alters or truncates a table, which FORCE ROW LEVEL SECURITY does not restrict
 }
 
 // Reading returns the privilege that the caller needs on the tables and views of a query.
@@ -55,6 +57,10 @@ type Login struct {
 	Key   Key     // the identity provider's key that signed the token; nil if it cannot be withdrawn
 	// Temporary is the schema of the SQL session's temporary objects; empty: there is no session
 	Temporary string
+	// Settings has the custom settings of the SQL session. It may be nil.
+	Settings *Settings
+
+	origin unique.Handle[Origin] // zero unless the caller has assumed a role
 }
 
 // Service is a caller that makes tokens for others. The tokens are valid only while it could make

@@ -16,7 +16,8 @@ import (
 type volatile struct {
 	kind  funckind.FunctionKind
 	value func(Environment) (datum.Value, error)
-	claim bool // it is jwt, which has an argument; value is nil
+	// lookUp replaces value if the function has arguments.
+	lookUp func(s Environment, arguments int, argument func(int) (datum.Value, error)) (datum.Value, error)
 
 	column string       // the catalog's name for the function as the DEFAULT of a column
 	fills  []datum.Kind // kinds of columns with this DEFAULT; nil if column names another function
@@ -24,6 +25,12 @@ type volatile struct {
 
 // ClaimFunction is the name of the function that returns a claim of the user's token.
 const ClaimFunction = "jwt"
+
+// The names of current_setting for custom settings, and of session_user. DuckDB has its own of both.
+const (
+	SettingFunction     = "pg_current_setting"
+	SessionUserFunction = "pg_session_user"
+)
 
 // Environment holds what the results of volatile functions depend on.
 type Environment struct {
@@ -36,17 +43,20 @@ type Environment struct {
 		ULID() datum.Value
 		Snowflake(now int64) int64
 	}
+
+	SessionUser string            // empty: there is no session, and only the types of results matter
+	Settings    map[string]string // the custom ones
 }
 
 // Call returns the result of a volatile function. ok is false if there is none of that name.
-// first evaluates the first of the arguments.
-func (s Environment) Call(name string, arguments int, first func() (datum.Value, error)) (v datum.Value, ok bool, err error) {
+// argument evaluates one of the arguments.
+func (s Environment) Call(name string, arguments int, argument func(int) (datum.Value, error)) (v datum.Value, ok bool, err error) {
 	f := functionOf(name)
 	switch {
 	case f == nil || f.volatile == nil:
 		return datum.Value{}, false, nil
-	case f.volatile.claim:
-		v, err = s.claim(arguments, first)
+	case f.volatile.lookUp != nil:
+		v, err = f.volatile.lookUp(s, arguments, argument)
 	case arguments > 0:
 		err = problem.New(problem.TypeMismatch, "%s takes no arguments", f.call)
 	default:
@@ -56,12 +66,12 @@ func (s Environment) Call(name string, arguments int, first func() (datum.Value,
 }
 
 // claim evaluates jwt(path).
-func (s Environment) claim(arguments int, first func() (datum.Value, error)) (datum.Value, error) {
+func (s Environment) claim(arguments int, argument func(int) (datum.Value, error)) (datum.Value, error) {
 	wrong := problem.New(problem.TypeMismatch, "jwt takes the path of a claim as a constant text").WithHint("write jwt('sub') or jwt('app.tenant')")
 	if arguments != 1 {
 		return datum.Value{}, wrong
 	}
-	path, err := first()
+	path, err := argument(0)
 	if err != nil || !path.IsNull() && path.Kind() != datum.Text {
 		return datum.Value{}, wrong.Because(err)
 	}
@@ -73,6 +83,29 @@ func (s Environment) claim(arguments int, first func() (datum.Value, error)) (da
 		return datum.Value{}, nil
 	}
 	return datum.TextOf(text), nil
+}
+
+// setting evaluates current_setting(name [, missing_ok]).
+func (s Environment) setting(arguments int, argument func(int) (datum.Value, error)) (none datum.Value, _ error) {
+	wrong := problem.New(problem.TypeMismatch, "current_setting takes a constant name, and optionally a constant boolean")
+	args := []datum.Value{datum.TextOf(""), datum.BoolOf(false)}
+	if arguments < 1 || arguments > len(args) {
+		return none, wrong
+	}
+	for i := range arguments {
+		v, err := argument(i)
+		if err != nil || v.Kind() != args[i].Kind() {
+			return none, wrong.Because(err)
+		}
+		args[i] = v
+	}
+	if text, ok := s.Settings[strings.ToLower(args[0].Str())]; ok || s.SessionUser == "" {
+		return datum.TextOf(text), nil
+	}
+	if args[1].Bool() {
+		return none, nil
+	}
+	return none, problem.New(problem.UnknownSetting, "unrecognized configuration parameter %.100q", args[0].Str())
 }
 
 func volatileFunctions() []function {
@@ -116,7 +149,15 @@ func volatileFunctions() []function {
 		},
 		{
 			call: "jwt(path)", about: "a claim of the user's token, such as `jwt('app.tenant')`, or NULL if there is no such claim", gives: "TEXT",
-			volatile: &volatile{kind: funckind.Caller, claim: true, column: ClaimFunction, fills: []datum.Kind{datum.Text, datum.UUID, datum.SmallInt, datum.Integer, datum.BigInt, datum.Bool}},
+			volatile: &volatile{kind: funckind.Caller, lookUp: Environment.claim, column: ClaimFunction, fills: []datum.Kind{datum.Text, datum.UUID, datum.SmallInt, datum.Integer, datum.BigInt, datum.Bool}},
+		},
+		{
+			call: "pg_session_user()", about: "the name of the user regardless of `SET ROLE`, usually written `session_user`", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, value: func(s Environment) (datum.Value, error) { return datum.TextOf(s.SessionUser), nil }},
+		},
+		{
+			call: "pg_current_setting(name, missing_ok)", about: "a custom setting of the session, usually written `current_setting('app.tenant')`", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, lookUp: Environment.setting},
 		},
 	}
 }

@@ -1,6 +1,9 @@
 package expr
 
 import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/funckind"
@@ -62,9 +65,18 @@ func (f Filter) Match(row datum.Row) (bool, error) {
 // Session evaluates the calls of volatile functions in one statement.
 type Session builtin.Environment
 
+// SessionOf returns the Session for the functions that depend on a caller.
+func SessionOf(c *identity.Caller) Session {
+	claims := c.Login.Claims
+	return Session{
+		User: c.Name, Role: c.Role(), SessionUser: c.SessionUser(), Settings: c.Login.Settings.Values(),
+		Claim: func(path string) (string, bool) { return identity.Login{Claims: claims}.Claim(path) },
+	}
+}
+
 // Call returns the result of a volatile function. ok is false if there is none of that name.
 func (s Session) Call(n Call) (v datum.Value, ok bool, err error) {
-	return builtin.Environment(s).Call(n.Name, len(n.Args), func() (datum.Value, error) { return Constant(n.Args[0]) })
+	return builtin.Environment(s).Call(n.Name, len(n.Args), func(i int) (datum.Value, error) { return Constant(n.Args[i]) })
 }
 
 // Calls reports whether an expression calls a function of a kind.
@@ -72,6 +84,16 @@ func Calls(n Node, kind funckind.FunctionKind) (found bool) {
 	Rewrite(n, func(n Node) Node {
 		f, ok := n.(Call)
 		found = found || ok && builtin.FunctionKindOf(f.Name) == kind
+		return n
+	})
+	return found
+}
+
+// CallsNamed reports whether an expression calls one of some functions.
+func CallsNamed(n Node, names ...string) (found bool) {
+	Rewrite(n, func(n Node) Node {
+		f, ok := n.(Call)
+		found = found || ok && slices.Contains(names, f.Name)
 		return n
 	})
 	return found

@@ -148,7 +148,7 @@ func (s *Definer) AlterRole(ctx context.Context, st parse.AlterRole) (result.Sum
 func (s *Definer) mayAlterRole(name string, o parse.RoleOptions) error {
 	login := s.Caller.Login
 	himself := name == s.Caller.Name && name != rights.Anonymous && !login.Foreign && login.Token == "" && login.Scope == nil &&
-		login.Expires == 0 && login.Signed == 0
+		login.Expires == 0 && login.Signed == 0 && !login.Assumed()
 	if himself && onlyPassword(o) {
 		return s.checkOwnPassword(o.Password.Reveal(s.Params))
 	}
@@ -172,7 +172,7 @@ func (s *Definer) checkOwnPassword(v datum.Value) error {
 
 // onlyPassword reports whether the options set a password and nothing else.
 func onlyPassword(o parse.RoleOptions) bool {
-	return o.Password != nil && o.CanLogin == nil && o.Superuser == nil && o.AllRows == nil && o.ValidUntil == nil && len(o.Limits)+len(o.In) == 0
+	return o.Password != nil && o.CanLogin == nil && o.Superuser == nil && o.AllRows == nil && o.Inherit == nil && o.ValidUntil == nil && len(o.Limits)+len(o.In) == 0
 }
 
 // setRole applies the options of a statement, but for the password, to a role.
@@ -180,6 +180,9 @@ func (s *Definer) setRole(r *rights.Role, o parse.RoleOptions) error {
 	r.CanLogin = *cmp.Or(o.CanLogin, &r.CanLogin)
 	r.Superuser = *cmp.Or(o.Superuser, &r.Superuser)
 	r.AllRows = *cmp.Or(o.AllRows, &r.AllRows)
+	if o.Inherit != nil {
+		r.NoInherit = !*o.Inherit
+	}
 	if o.ValidUntil != nil {
 		r.ValidUntil = 0
 		if *o.ValidUntil != "" {
@@ -236,7 +239,7 @@ func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summa
 			if st.IfExists && !c.Rights().Exists(name) {
 				continue
 			}
-			if name == s.Caller.Name && !s.Caller.Login.Foreign {
+			if name == s.Caller.Name && !s.Caller.Login.Foreign || s.Caller.Login.Assumed() && name == s.Caller.SessionUser() {
 				return nil, problem.New(problem.Forbidden, "the current user cannot be dropped")
 			}
 			if err := d.DropRole(name).Err(); err != nil {

@@ -71,7 +71,7 @@ func (s *Definer) mayMakeToken(c *catalog.Catalog, owner string) error {
 		return problem.New(problem.InvalidDefinition, "role %q cannot log in, so it has no use for a token", owner).WithHint("write ALTER ROLE ... LOGIN")
 	}
 	login := s.Caller.Login
-	unlimited := s.Caller.Name != rights.Anonymous && !login.Foreign && login.Scope == nil && login.Expires == 0 && login.Signed == 0
+	unlimited := s.Caller.Name != rights.Anonymous && !login.Foreign && login.Scope == nil && login.Expires == 0 && login.Signed == 0 && !login.Assumed()
 	if used := c.Rights().Token(login.Token); used != nil && used.Maker.Name != "" {
 		unlimited = false
 	}
