@@ -56,6 +56,8 @@ func subjects(statement parse.Statement) (tables []parse.TableName, schemas []st
 		}
 	case parse.Rebuild:
 		return []parse.TableName{x.View}, nil
+	case parse.AlterView:
+		return []parse.TableName{x.View}, nil
 	case parse.DropView:
 		return []parse.TableName{x.View}, nil
 	case parse.DropSchema:

@@ -37,7 +37,7 @@ func revokes(c *catalog.Catalog, statement parse.Statement) bool {
 		return x.Revoke || restrictsRoles(c)
 	case parse.AlterTable:
 		return slices.ContainsFunc(x.Actions, func(a parse.Alteration) bool { return a.Kind == parse.SetRowSecurity })
-	case parse.SetOwner, parse.AlterRole, parse.DropRole, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
+	case parse.SetOwner, parse.AlterView, parse.AlterRole, parse.DropRole, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
 		parse.DropToken, parse.RotateTokenKey:
 		return true
 	}

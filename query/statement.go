@@ -54,6 +54,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 			return err
 		}
 	}
+	st = asMaintenance(st, p.Statement)
 	switch x := p.Statement.(type) {
 	case parse.Select:
 		return e.reads.Run(ctx, st, p.Query, terms.Changes(), out)
@@ -100,7 +101,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	if st, err = e.renewed(st, statement); err != nil {
 		return t, sum, err
 	}
-	if err := cmp.Or(mayKnow(st.Catalog(e.Materializer), st, statement), checkTemporary(st, statement)); err != nil {
+	if err := cmp.Or(mayKnow(st.Catalog(e.Materializer), st, statement), checkTemporary(st, statement), e.requireTenancy(ctx, st.Text, statement)); err != nil {
 		return t, sum, err
 	}
 	once := terms.Once
@@ -135,6 +136,8 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.AlterType(ctx, st, once, x)
 	case parse.CreateView:
 		sum, err = e.definitions.Views(st, once).Create(ctx, x)
+	case parse.AlterView:
+		sum, err = e.definitions.Views(st, once).SetOptions(ctx, x)
 	case parse.CreateDerived:
 		sum, err = e.definitions.Derived(st, once).Create(ctx, x)
 	case parse.CreateSequence:

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"encoding/binary"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -10,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/callers"
+	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/profile"
 )
 
 // The codes of start-up packets other than protocol versions.
@@ -150,6 +153,9 @@ func (s startup) open(caller identity.Caller, settings []parameter) (err error) 
 	}
 	s.session.Connect(caller, s.address, s.interrupt)
 	s.session.SetRows(s.objects.rows)
+	if err := s.applyProfile(&caller); err != nil {
+		return err
+	}
 	for _, p := range settings {
 		if err := s.session.Configure(p.name, p.value); err != nil {
 			return err
@@ -159,4 +165,23 @@ func (s startup) open(caller identity.Caller, settings []parameter) (err error) 
 	s.send(&pgproto3.BackendKeyData{ProcessID: s.session.ProcessID(), SecretKey: s.secret[:]})
 	s.ready()
 	return s.flush()
+}
+
+// applyProfile checks the privilege CONNECT, and sets the defaults of the database and the role. As in
+// PostgreSQL, a default that has become invalid causes only a warning.
+func (s startup) applyProfile(caller *identity.Caller) error {
+	if err := s.server.Engine.Policies().RefreshCatalog(s.life, caller); err != nil {
+		return err
+	}
+	c := s.server.Engine.Materializer.Catalog()
+	if !profile.Allows(c, caller, profile.Connect) {
+		return problem.New(problem.Forbidden, "permission denied for database %q", databaseName).WithHint("the user does not have the privilege CONNECT")
+	}
+	for _, assignment := range profile.Defaults(c, caller) {
+		name, value, _ := strings.Cut(assignment, "=")
+		if err := s.session.Configure(name, value); err != nil {
+			s.notice(errorclass.Problem(err).Message)
+		}
+	}
+	return nil
 }

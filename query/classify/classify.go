@@ -35,7 +35,7 @@ func IsDDL(p parse.Piece) bool {
 func IsTransactionalDDL(st parse.Statement) bool {
 	switch st.(type) {
 	case parse.CreateSchema, parse.DropSchema, parse.CreateTable, parse.CreateTableAs, parse.AlterTable, parse.DropTable, parse.DropSeveral,
-		parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.DropView, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
+		parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.AlterView, parse.DropView, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
 		parse.Grant, parse.DefaultPrivileges, parse.SetOwner, parse.CreateType, parse.AlterType, parse.DropType,
 		parse.CreateSequence, parse.AlterSequence, parse.DropSequence, parse.Comment, parse.CreateDerived, parse.Rebuild,
 		parse.UndropColumn, parse.UndropRows:

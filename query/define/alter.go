@@ -261,7 +261,11 @@ func (a *alteration) applyToTable(action parse.Alteration) error {
 		}
 		return err
 	case parse.SetRowSecurity:
-		a.SetRowSecurity(catalog.RowSecurity(action.To))
+		if action.To == parse.Forced || action.To == parse.Unforced {
+			a.ForceRowSecurity(action.To == parse.Forced)
+		} else {
+			a.SetRowSecurity(catalog.RowSecurity(action.To))
+		}
 		return nil
 	case parse.SetOptions, parse.ResetOptions:
 		return a.setOptions(action)

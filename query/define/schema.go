@@ -1,6 +1,7 @@
 package define
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/profile"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -23,7 +25,9 @@ import (
 // CreateSchema runs CREATE SCHEMA.
 func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write.Once, st parse.CreateSchema) (result.Summary, error) {
 	s := e.begin(of, once)
-	if err := s.RequireAdmin("create schemas"); err != nil {
+	owner := s.Role(st.Owner)
+	st.Name = cmp.Or(st.Name, owner)
+	if err := s.mayCreateSchema(st.Name); err != nil {
 		return result.Summary{}, err
 	}
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
@@ -40,8 +44,21 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 		if err != nil {
 			return nil, err
 		}
+		if owner != "" {
+			return ddl.Edit(c).Add(all, s.MayOwn(c, owner)).SetOwner(rights.Object{Schema: st.Name}, owner, s.Caller.Name, s.Now).Result()
+		}
 		return s.OwnedByCaller(c, rights.Object{Schema: st.Name}, all)
 	})
+}
+
+// mayCreateSchema leaves to administrators the names that would capture the objects of others.
+func (s *statement) mayCreateSchema(name string) error {
+	c := s.Catalog(s.Materializer)
+	special := name == "public" || name == catalog.TopicNamespace || strings.HasPrefix(name, "pg_") || strings.HasPrefix(name, "_")
+	if !special && profile.Allows(c, &s.Caller, profile.Create) {
+		return nil
+	}
+	return s.RequireAdmin("create schemas")
 }
 
 // isPublic reports whether a statement names PostgreSQL's schema public. Tools drop and create it to

@@ -160,9 +160,12 @@ func (s *statement) spelling(c parse.ColumnDef) string {
 	return c.Spelling
 }
 
-// expressionDefault returns the default of a column if it is valid and depends on the time or on
-// random values, but not on the caller.
+// expressionDefault returns the default of a column if it is valid and depends on the time, random
+// values or the session, but not on the caller's token.
 func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
+	if expr.CallsNamed(c.Default, builtin.SettingFunction, builtin.SessionUserFunction) {
+		return s.sessionDefault(c)
+	}
 	if !expr.Calls(c.Default, funckind.Clock) && !expr.Calls(c.Default, funckind.Random) || expr.Calls(c.Default, funckind.Caller) {
 		return nil
 	}
@@ -171,6 +174,23 @@ func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
 	}
 	n, err := s.FixCalls(expr.Cast{X: c.Default, Type: c.Type.Plain()})
 	if _, failed := expr.Constant(n); err != nil || failed != nil {
+		return nil
+	}
+	return &row.Default{Func: row.Expression, Expr: expr.Encode(expr.Rewrite(c.Default, s.ResolveCast))}
+}
+
+// sessionDefault is expressionDefault for a default that reads the session. Only its type can be checked.
+func (s *statement) sessionDefault(c parse.ColumnDef) *row.Default {
+	n, err := s.FixCalls(expr.Rewrite(c.Default, func(n expr.Node) expr.Node {
+		if f, ok := n.(expr.Call); ok && builtin.FunctionKindOf(f.Name) == funckind.Caller {
+			if _, _, err := (expr.Session{}).Call(f); err == nil {
+				return expr.Cast{X: expr.Literal{}, Type: datum.Type{Kind: datum.Text}}
+			}
+		}
+		return n
+	}))
+	_, failed := expr.Compile(expr.Cast{X: n, Type: c.Type.Plain()}, nil)
+	if err != nil || failed != nil || expr.CallsNamed(c.Default, builtin.ClaimFunction, "current_role") {
 		return nil
 	}
 	return &row.Default{Func: row.Expression, Expr: expr.Encode(expr.Rewrite(c.Default, s.ResolveCast))}

@@ -24,6 +24,7 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 	case catalog.ScheduleObject:
 
 	case catalog.SettingsObject:
+		s.profile(o.Name)
 	}
 	return "", nil
 }

@@ -39,6 +39,9 @@ func (s *Script) rowSecurity(t *catalog.Table) {
 }
 
 func (s *Script) policies(t *catalog.Table) {
+	if t.ForceRowSecurity {
+		s.addf("ALTER TABLE %s FORCE ROW LEVEL SECURITY", nameOf(t))
+	}
 	byName := func(a, b *rights.Policy) int { return strings.Compare(a.Name, b.Name) }
 	for _, stored := range slices.SortedFunc(slices.Values(s.Catalog.Rights().Policies(t.ID)), byName) {
 		p, exact := policy.Standalone(s.Catalog, stored)

@@ -94,7 +94,8 @@ func (s *Script) anyView(ctx context.Context, v view) error {
 // View adds a plain view.
 func (s *Script) View(ctx context.Context, v *catalog.StoredView) error {
 	query, err := s.query(ctx, v, len(v.Columns))
-	s.addf("CREATE VIEW %s (%s) AS\n%s", qualified(v.Namespace, v.Name), sqlquote.Idents(v.ColumnNames()), query)
+	with := when(v.Options() != nil, " WITH ("+strings.Join(v.Options(), ", ")+")")
+	s.addf("CREATE VIEW %s (%s)%s AS\n%s", qualified(v.Namespace, v.Name), sqlquote.Idents(v.ColumnNames()), with, query)
 	s.comments(viewComments(v))
 	return err
 }

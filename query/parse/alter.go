@@ -44,9 +44,15 @@ const (
 	SetOptions                                   // Options
 	ResetOptions                                 // Options without values
 	RenameTable                                  // To
-	SetRowSecurity                               // To: "enabled" or "disabled"
+	SetRowSecurity                               // To: "enabled", "disabled", Forced or Unforced
 	AlterConstraint                              // Keys, of which only Deferrable and Deferred are set
 	TuneStorage                                  // has no effect
+)
+
+// The values of Alteration.To for [NO] FORCE ROW LEVEL SECURITY.
+const (
+	Forced   = "forced"
+	Unforced = "unforced"
 )
 
 // Alteration is one action of an AlterTable.
@@ -79,6 +85,9 @@ type Check struct {
 func (t *translator) alterTable(s *pg.AlterTableStmt) (Statement, error) {
 	if slices.ContainsFunc(s.Cmds, changesOwner) {
 		return t.alterOwner(s)
+	}
+	if s.Objtype == pg.ObjectType_OBJECT_VIEW && len(s.Cmds) == 1 && s.Cmds[0].GetAlterTableCmd().GetDef().GetList() != nil {
+		return t.alterView(s)
 	}
 	if s.Objtype != pg.ObjectType_OBJECT_TABLE && s.Objtype != pg.ObjectType_OBJECT_MATVIEW {
 		return nil, problem.New(problem.Unsupported, "this ALTER is not supported").At(1)
@@ -157,6 +166,10 @@ func (t *translator) constraintAlteration(a Alteration, c *pg.AlterTableCmd) (Al
 		for _, o := range c.Def.GetList().GetItems() {
 			a.Options = append(a.Options, option(o.GetDefElem()))
 		}
+	case pg.AlterTableType_AT_ForceRowSecurity:
+		a.Kind, a.To = SetRowSecurity, Forced
+	case pg.AlterTableType_AT_NoForceRowSecurity:
+		a.Kind, a.To = SetRowSecurity, Unforced
 	case pg.AlterTableType_AT_EnableRowSecurity, pg.AlterTableType_AT_DisableRowSecurity:
 		if a.Kind, a.To = SetRowSecurity, "enabled"; c.Subtype == pg.AlterTableType_AT_DisableRowSecurity {
 			a.To = "disabled"

@@ -12,10 +12,14 @@ import (
 )
 
 func (t *translator) createSchema(s *pg.CreateSchemaStmt) (Statement, error) {
-	if len(s.SchemaElts) > 0 || s.Authrole != nil || s.Schemaname == "" {
-		return nil, problem.New(problem.Unsupported, "CREATE SCHEMA takes a name alone").At(1)
+	if len(s.SchemaElts) > 0 {
+		return nil, problem.New(problem.Unsupported, "CREATE SCHEMA takes only a name and an owner").At(1)
 	}
-	return CreateSchema{Name: s.Schemaname, IfNotExists: s.IfNotExists}, nil
+	c := CreateSchema{Name: s.Schemaname, IfNotExists: s.IfNotExists}
+	if s.Authrole != nil {
+		c.Owner = roleOf(s.Authrole)
+	}
+	return c, nil
 }
 
 func (t *translator) drop(s *pg.DropStmt) (Statement, error) {

@@ -10,7 +10,7 @@ func (Postgres) statement() {}
 // The statements that begin with one of postgresCommands, or define one of postgresNouns, have
 // PostgreSQL's syntax and meaning in both dialects.
 var (
-	postgresCommands = []string{"do", "call"}
+	postgresCommands = []string{"do", "call", "listen", "unlisten", "notify"}
 	routineNouns     = []string{"function", "procedure", "routine"}
 	postgresNouns    = append([]string{"trigger", "domain", "extension"}, routineNouns...)
 )
@@ -30,6 +30,8 @@ func (ts tokens) isPostgres() bool {
 func (ts tokens) definesPostgresObject() bool {
 	rest := ts.defined()
 	switch noun := rest.next(); {
+	case ts.definesProfile():
+		return true
 	case ts.peek().Is("grant"), ts.peek().Is("revoke"):
 		return ts.granted().namesRoutines()
 	case noun.Is("default"):

@@ -245,3 +245,20 @@ func (n *native) rotateTokenKey() Statement {
 	n.expect("key", "rotate")
 	return n.finish(RotateTokenKey{Revoke: n.accept("revoke")})
 }
+
+// DefinesProfile reports whether a statement changes default settings or privileges on the database.
+func DefinesProfile(text string) bool { return scan(text).definesProfile() }
+
+func (ts tokens) definesProfile() bool {
+	verb := ts.next()
+	if verb.Is("grant") || verb.Is("revoke") {
+		on := ts.granted()
+		return on.next().Is("database") && on.peek().Name() != ""
+	}
+	if !verb.Is("alter") || !slices.ContainsFunc([]string{"role", "user", "database"}, ts.next().Is) {
+		return false
+	}
+	ts.next()
+	action, name := ts.next(), ts.next()
+	return action.Is("in") && name.Is("database") || (action.Is("set") || action.Is("reset")) && name.Name() != "" && !name.Is("password")
+}

@@ -26,6 +26,7 @@ func (t TableName) String() string {
 
 // CreateSchema is CREATE SCHEMA [IF NOT EXISTS] Name.
 type CreateSchema struct {
+	Owner       string // of AUTHORIZATION, which is also the default of Name
 	Name        string
 	IfNotExists bool
 }
@@ -90,6 +91,7 @@ type CreateView struct {
 	IfNotExists bool
 	Replace     bool
 	Columns     []string // empty: the names that the query gives
+	Options     []Option
 	Query       Select
 }
 

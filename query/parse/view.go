@@ -4,12 +4,14 @@ import (
 	"slices"
 	"strconv"
 
+	pg "github.com/pganalyze/pg_query_go/v6"
+
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
-// createView reads [OR REPLACE] VIEW [IF NOT EXISTS] name [(columns)] AS query.
+// createView reads [OR REPLACE] VIEW [IF NOT EXISTS] name [(columns)] [WITH (options)] AS query.
 func (n *native) createView() Statement {
 	v := CreateView{}
 	if n.accept("or") {
@@ -27,11 +29,8 @@ func (n *native) createView() Statement {
 	if n.tok.IsSymbol("(") {
 		v.Columns = n.nameList()
 	}
-	if n.err == nil && n.tok.Is("with") {
-		n.fail(problem.New(problem.Unsupported, "options of a view, such as security_invoker and security_barrier, are not supported").
-			At(n.position()).
-			WithHint("leave out WITH (...): a view reads with the grants of its owner, and applies the row policies of both its owner and its reader"))
-		return nil
+	if n.accept("with") {
+		v.Options = n.options()
 	}
 	n.expect("as")
 	if n.err != nil || n.tok.Kind == TokenEnd {
@@ -39,6 +38,28 @@ func (n *native) createView() Statement {
 	}
 	v.Query = parseSelect(n.rest())
 	return v
+}
+
+// AlterView is ALTER VIEW with SET or RESET of options. RESET gives them the value false.
+type AlterView struct {
+	View     TableName
+	IfExists bool
+	Options  []Option
+}
+
+func (AlterView) statement() {}
+
+func (t *translator) alterView(s *pg.AlterTableStmt) (_ Statement, err error) {
+	v, c := AlterView{IfExists: s.MissingOk}, s.Cmds[0].GetAlterTableCmd()
+	for _, n := range c.Def.GetList().GetItems() {
+		o := option(n.GetDefElem())
+		if c.Subtype == pg.AlterTableType_AT_ResetRelOptions {
+			o.Value = "false"
+		}
+		v.Options = append(v.Options, o)
+	}
+	v.View, err = t.tableName(s.Relation)
+	return v, err
 }
 
 // tableAs reads [IF NOT EXISTS] name [(columns, PRIMARY KEY (columns))] [WITH

@@ -25,7 +25,7 @@ var privileges = map[rune]struct {
 	'a': {"INSERT", identity.Insert}, 'r': {"SELECT", identity.Select}, 'w': {"UPDATE", identity.Update}, 'd': {"DELETE", identity.Delete},
 	'D': {"TRUNCATE", identity.Own}, 'x': {"REFERENCES", identity.Own}, 't': {"TRIGGER", identity.Own},
 	'U': {"USAGE", identity.Insert}, 'C': {"CREATE", identity.Create},
-	'T': {"TEMPORARY", identity.Connect}, 'c': {"CONNECT", identity.Connect}, 'X': {"EXECUTE", identity.Connect},
+	'T': {"TEMPORARY", temporaryObjects}, 'c': {"CONNECT", identity.Connect}, 'X': {"EXECUTE", identity.Connect},
 }
 
 // The privileges of each kind of object.

@@ -20,7 +20,9 @@ func pgClass(s *snapshot, r *rows) {
 			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),
 			"relacl", s.classACL(c), "relnatts", lazyOf(s.lastColumn, c))
 		if c.table != nil {
-			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table))
+			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table), "relforcerowsecurity", c.table.ForceRowSecurity)
+		} else if c.query != nil {
+			r.set("reloptions", c.query.Options())
 		}
 	}
 }

@@ -49,9 +49,9 @@ func schemata(s *snapshot, r *rows) {
 	}
 }
 
-func pgDatabase(_ *snapshot, r *rows) {
+func pgDatabase(s *snapshot, r *rows) {
 	r.add("oid", databaseOID, "datname", Database, "datdba", rootOID, "encoding", utf8Encoding, "datlocprovider", "c", "datallowconn", true,
-		"datconnlimit", -1, "dattablespace", tablespaceOID, "datcollate", "C", "datctype", "C")
+		"datconnlimit", -1, "dattablespace", tablespaceOID, "datcollate", "C", "datctype", "C", "datacl", s.databaseACL())
 }
 
 func catalogName(_ *snapshot, r *rows) { r.add("catalog_name", Database) }

@@ -51,18 +51,23 @@ func (ask inquiry) function(hasRole bool, possible string) evaluator {
 	}
 }
 
-// truncation stands for TRUNCATE in an inquiry. It requires DELETE and access to all rows.
-const truncation identity.Access = 1 << 31
+// These stand for privileges in an inquiry.
+const (
+	truncation identity.Access = 1 << (31 - iota) // requires DELETE and access to all rows
+	temporaryObjects
+	membership // regardless of NOINHERIT
+)
 
 func parsePrivileges(list, possible string) (wanted identity.Access, _ error) {
 	synonyms := map[string]string{"TEMP": "TEMPORARY", "MEMBER": "USAGE"}
+	special := map[string]identity.Access{"TRUNCATE": truncation, "MEMBER": membership}
 	for item := range strings.SplitSeq(list, ",") {
 		name, option, _ := strings.Cut(strings.ToUpper(strings.TrimSpace(item)), " WITH ")
 		i := strings.IndexFunc(possible, func(r rune) bool { return privileges[r].name == cmp.Or(synonyms[name], name) })
 		if i < 0 || !slices.Contains([]string{"", "GRANT OPTION", "ADMIN OPTION"}, option) {
 			return 0, problem.New(problem.InvalidValue, "unrecognized privilege type: %q", strings.TrimSpace(item)).WithState("22023")
 		}
-		wanted |= either(option == "", either(name == "TRUNCATE", truncation, privileges[rune(possible[i])].access), identity.Own)
+		wanted |= either(option == "", cmp.Or(special[name], privileges[rune(possible[i])].access), identity.Own)
 	}
 	return wanted, nil
 }
@@ -160,11 +165,6 @@ func isDatabase(a arguments) (bool, error) {
 	return false, problem.New(problem.UnknownNamespace, "database %q does not exist", a.text(0)).WithState("3D000")
 }
 
-func askDatabase(_ *snapshot, who identity.Caller, wanted identity.Access, a arguments) (any, error) {
-	known, err := isDatabase(a)
-	return when[any](known, who.Admin || wanted&identity.Connect != 0), err
-}
-
 // askPublic asks about a kind of object that everybody may use.
 func askPublic(kind registered) inquiry {
 	return func(s *snapshot, who identity.Caller, wanted identity.Access, a arguments) (any, error) {
@@ -175,5 +175,5 @@ func askPublic(kind registered) inquiry {
 
 func askRole(s *snapshot, who identity.Caller, wanted identity.Access, a arguments) (any, error) {
 	role, err := s.roleArgument(a)
-	return who.Admin || wanted != identity.Own && s.hasRole(who, role), err
+	return who.Admin || wanted != identity.Own && s.hasRole(who, role) || wanted&membership != 0 && s.Catalog.Rights().IsWithin(who.Name, role), err
 }

@@ -27,7 +27,8 @@ func RoleOID(name string) uint32 {
 
 // showsRole reports whether the caller may see the attributes and privileges of a role.
 func (s *snapshot) showsRole(name string) bool {
-	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name)
+	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name) ||
+		s.Catalog.Rights().IsWithin(s.Caller.SessionUser(), name)
 }
 
 // knownRoles returns the roles that showsRole accepts, and those that visible objects name.
@@ -73,6 +74,9 @@ func pgRoles(s *snapshot, r *rows) {
 		r.add("oid", RoleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", !o.NoInherit, "rolcreaterole", o.Superuser,
 			"rolcreatedb", false, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", cmp.Or(min(o.Limits.Connections, math.MaxInt32), -1), "rolbypassrls", o.AllRows,
 			"rolpassword", when(r.key == "pg_roles", maskedPassword), "rolvaliduntil", when[any](o.ValidUntil != 0, o.ValidUntil))
+		if r.key == "pg_roles" {
+			r.set("rolconfig", s.roleSettings(o.Name))
+		}
 	}
 }
 
@@ -80,7 +84,7 @@ func pgUser(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		if o.CanLogin {
 			r.add("usename", o.Name, "usesysid", RoleOID(o.Name), "usecreatedb", false, "usesuper", o.Superuser, "userepl", false,
-				"usebypassrls", o.AllRows, "passwd", maskedPassword, "valuntil", when[any](o.ValidUntil != 0, o.ValidUntil))
+				"usebypassrls", o.AllRows, "useconfig", s.roleSettings(o.Name), "passwd", maskedPassword, "valuntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 		}
 	}
 }

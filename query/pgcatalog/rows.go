@@ -27,6 +27,8 @@ type standardName struct{ schema, name string }
 
 // generators fill the relations that are not always empty.
 var generators = map[string]func(*snapshot, *rows){
+	"pg_db_role_setting": pgDBRoleSetting,
+
 	"pg_am": pgAm, "pg_attrdef": pgAttrdef, "pg_attribute": pgAttribute, "pg_auth_members": pgAuthMembers, "pg_authid": pgRoles,
 	"pg_class": pgClass, "pg_collation": pgCollation, "pg_constraint": pgConstraint, "pg_database": pgDatabase, "pg_depend": pgDepend,
 	"pg_description": pgDescription, "pg_enum": pgEnum, "pg_extension": pgExtension, "pg_group": pgGroup, "pg_index": pgIndex,

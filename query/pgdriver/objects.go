@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/database"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
@@ -15,7 +16,9 @@ import (
 
 // objectKinds lists the statements of each kind of catalog.Object.
 func objectKinds() []object.Kind {
-	return []object.Kind{}
+	return []object.Kind{
+		database.Kind(),
+	}
 }
 
 // DefineObject runs a statement of Kalam's dialect if it defines a catalog.Object.

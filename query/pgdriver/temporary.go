@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/profile"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -14,8 +15,8 @@ func (p *processor) createTemporarySchema(ctx context.Context) error {
 	switch {
 	case name == "":
 		return problem.New(problem.Unsupported, "temporary objects need a session")
-	case !p.Caller.May(identity.Create):
-		return problem.New(problem.Forbidden, "permission denied to create temporary objects").WithHint("they require CREATE on any schema")
+	case !p.Caller.May(identity.Create) && !profile.Allows(p.Catalog(p.driver.Materializer), &p.Caller, profile.Temporary):
+		return problem.New(problem.Forbidden, "permission denied to create temporary objects").WithHint("they require CREATE on any schema, or TEMPORARY on the database")
 	case p.Describe || p.Local.Settings.Modes().ReadOnly || p.Catalog(p.driver.Materializer).HasNamespace(name):
 		return nil
 	}

@@ -67,7 +67,7 @@ func (s boundPolicies) condition(of scan) (using expr.Node) {
 	if b := s[policyKey{table: of.table.ID}]; b != nil {
 		using = b.Using
 	}
-	if v := of.reads.within; v != nil {
+	if v := of.reads.within; v != nil && !v.Invoker {
 		if b := s[policyKey{of.table.ID, v.Owner}]; b != nil {
 			using = both(using, b.Using)
 		}

@@ -100,10 +100,7 @@ func (r *columnReads) check(c *catalog.Catalog, caller identity.Caller, t *catal
 // masked returns the SQL that reads source with NULL in the columns that the query does not read,
 // unless the reader may read the whole table. An empty source stands for the scan's own view.
 func (s *scan) masked(ctx context.Context, c *call.Call, snap *snapshot, source string) (string, error) {
-	reader := c.Caller
-	if v := s.reads.within; v != nil {
-		reader = authorize.ViewOwner(snap.catalog, v)
-	}
+	reader := authorize.ViewReader(snap.catalog, s.reads.within, c.Caller)
 	if s.table.ID < catalog.FirstUserTable || authorize.For(snap.catalog, reader).Require(identity.Select, s.table) == nil {
 		return source, nil
 	}

@@ -200,7 +200,7 @@ func (p *Plan) recordScans(c *call.Call, snap *snapshot, selections map[log.Tabl
 				}
 			}
 			keys := []policyKey{{table: t.ID}}
-			if v := s.reads.within; v != nil {
+			if v := s.reads.within; v != nil && !v.Invoker {
 				keys = append(keys, policyKey{t.ID, v.Owner})
 			}
 			for _, key := range keys {

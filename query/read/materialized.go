@@ -106,6 +106,9 @@ func (p *Plan) CheckDelegation(c *catalog.Catalog, reader string) error {
 	private := func(r reading) bool {
 		return r.computed != nil || r.table != nil && (r.table.Kind == catalog.User || r.table.ID < catalog.FirstUserTable)
 	}
+	if slices.ContainsFunc(p.Views, foreign) && slices.ContainsFunc(p.Views, func(v *catalog.StoredView) bool { return v.Invoker }) {
+		return problem.New(problem.Forbidden, "a refresh that uses another user's view cannot use security_invoker")
+	}
 	if slices.ContainsFunc(p.Views, foreign) && slices.ContainsFunc(p.readings, private) {
 		return problem.New(problem.Forbidden, "a refresh that uses another user's view cannot read user tables or system tables")
 	}

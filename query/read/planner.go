@@ -20,6 +20,7 @@ import (
 
 // planner makes the Plan of a query.
 type planner struct {
+	invoker *identity.Caller // who runs the whole query; nil: caller
 	*reader
 	catalog   *catalog.Catalog
 	caller    identity.Caller     // whose rights the query is read with

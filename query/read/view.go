@@ -22,7 +22,7 @@ import (
 const maxViews = 64
 
 // expand returns a view as a subquery, and the scans in it. The view's query is checked again for
-// each query that uses it. It reads its tables with the rights of the view's owner.
+// each query that uses it. It reads its tables with the rights of the view's owner or invoker.
 func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.StoredView, at *moment) (string, []scan, error) {
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
@@ -31,9 +31,10 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
-	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewOwner(p.catalog, v), within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated}
+	invoker := cmp.Or(p.invoker, &p.caller)
+	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewReader(p.catalog, v, *invoker), invoker: invoker, within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated}
 	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, Views: append(p.plan.Views, v), past: p.plan.past}
-	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) {
+	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) && !v.Invoker {
 		return "", nil, ownerDenied(v, err)
 	} else if err != nil {
 		return "", nil, inView(err, v)

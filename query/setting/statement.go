@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,4 +53,13 @@ func constantText(n *pg.Node) string {
 		return strconv.Itoa(int(c.GetIval().Ival))
 	}
 	return c.GetSval().GetSval() + c.GetFval().GetFval()
+}
+
+// Literal returns the SQL with which SET assigns a value as SHOW prints it.
+func Literal(name, value string) string {
+	if name != "search_path" {
+		return sqlquote.String(value)
+	}
+	schemas, _ := splitPath(value) // it was valid when it was set
+	return cmp.Or(sqlquote.Idents(schemas), "''")
 }

@@ -44,6 +44,9 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateView) (result.Summa
 	if err != nil {
 		return result.Summary{}, s.Inner(err, st.Query.Text)
 	}
+	if err := setOptions(def, st.Options); err != nil {
+		return result.Summary{}, err
+	}
 	var retyped []read.TypeChange
 	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && authorize.For(cat, s.Caller).RequireOwner(old.Object()) == nil {
 		retyped = s.retypedColumns(ctx, cat, old, def)
