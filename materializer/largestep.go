@@ -58,7 +58,9 @@ func (s largeStep) ReportRows(rows int64) {
 }
 
 func (s largeStep) HasChanges() bool {
-	return slices.ContainsFunc(s.applied, func(a mutation.Applied) bool { return a.Done && a.Partition.Table != catalog.SystemAuditLog })
+	return slices.ContainsFunc(s.applied, func(a mutation.Applied) bool {
+		return a.Done && a.Partition.Table != catalog.SystemAuditLog && a.Partition.Table != catalog.SystemNotifications
+	})
 }
 
 func (s largeStep) IdempotencyKey() []byte { return slices.Clone(s.reader.IdempotencyKey) }

@@ -136,6 +136,11 @@ func (m *Materializer) AwaitLarge(ctx context.Context, tables ...log.TableID) er
 	return err
 }
 
+// AwaitLargeEnd waits for one of UnfinishedLarge.
+func (m *Materializer) AwaitLargeEnd(ctx context.Context, id large.ID) error {
+	return m.board.AwaitEnd(ctx, id)
+}
+
 // AwaitFormerHolders is like AwaitLarge for the transactions that conflict with some locks on tables.
 func (m *Materializer) AwaitFormerHolders(ctx context.Context, tables []lock.Claim) error {
 	_, err := m.board.Await(ctx, func(r *large.Record) bool {

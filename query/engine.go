@@ -37,6 +37,7 @@ import (
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/maintain"
+	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/policy"
@@ -243,7 +244,7 @@ func New(o Options) (*Engine, error) {
 	o.IDs.Counters, o.IDs.Keys = e.sequences, o.Materializer
 	e.writes = write.New(write.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements,
-		Sequences: e.sequences, Budget: e.budget, Disk: disk, SpillRows: o.SpillRows,
+		Sequences: e.sequences, Budget: e.budget, Disk: disk, SpillRows: o.SpillRows, Bus: notify.NewBus(o.Log, o.Materializer, o.Registerer),
 	})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{

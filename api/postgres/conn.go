@@ -125,6 +125,9 @@ func (c *conn) loop() {
 		if idle || kind == 'H' || err != nil || len(c.out) >= flushBytes {
 			_ = c.flush()
 		}
+		if idle && c.receivesNotifications() {
+			c.notifyWhileIdle()
+		}
 	}
 }
 
@@ -172,8 +175,11 @@ func (c *conn) fail(ctx context.Context, err error) {
 	c.skipping = true
 }
 
-// ready reports changed settings, and sends ReadyForQuery.
+// ready reports notifications and changed settings, and sends ReadyForQuery.
 func (c *conn) ready() {
+	if c.receivesNotifications() {
+		c.sendNotifications()
+	}
 	c.report()
 	status := c.session.Status()
 	if c.skipping = false; status == query.Idle {

@@ -153,7 +153,7 @@ func (st *statement) isUtility() bool {
 	switch verb, object, _ := strings.Cut(st.tag, " "); verb {
 	case "", "COPY":
 		return true
-	case "CREATE", "ALTER", "DROP", "GRANT", "REVOKE", "COMMENT", "TRUNCATE", "LOCK", "SET", "RESET", "DISCARD", "VACUUM", "ANALYZE", "REFRESH":
+	case "CREATE", "ALTER", "DROP", "GRANT", "REVOKE", "COMMENT", "TRUNCATE", "LOCK", "SET", "RESET", "DISCARD", "VACUUM", "ANALYZE", "REFRESH", "LISTEN", "UNLISTEN", "NOTIFY":
 		return !st.hasParams && object != "TOKEN" && object != "CONSUMER GROUP"
 	}
 	return st.control != ""

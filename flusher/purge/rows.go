@@ -207,7 +207,28 @@ func (p *purge) cutAndNote(ctx context.Context, t *catalog.Table) error {
 	if err := p.cut(ctx, t); err != nil {
 		return err
 	}
-	return p.unpin(ctx, t.ID)
+	return cmp.Or(p.cutNotifications(ctx), p.unpin(ctx, t.ID))
+}
+
+// cutNotifications is cutAndNote for the notifications, into which triggers may have copied rows.
+func (p *purge) cutNotifications(ctx context.Context) error {
+	t := p.lookUp(catalog.SystemNotifications)
+	ends := p.endsOf(t)
+	if len(ends) == 0 {
+		return nil
+	}
+	p.Before[t.ID] = ends
+	return p.cut(ctx, t)
+}
+
+// cutUnflushed is cut for a table without data files, whose partitions may be in several Raft groups.
+func (p *purge) cutUnflushed(ctx context.Context, t *catalog.Table) error {
+	for id, end := range p.endsOf(t) {
+		if err := p.writePlanned(ctx, t.ID, p.options.Retention.PlanCut(map[log.PartitionID]log.Offset{id: end})); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *purge) endsOf(t *catalog.Table) map[log.PartitionID]log.Offset {
@@ -223,6 +244,9 @@ func (p *purge) endsOf(t *catalog.Table) map[log.PartitionID]log.Offset {
 // cut flushes t and moves the start of its log to the present end. The topic in which Kafka
 // transactions stage rows is cut only up to the first open transaction.
 func (p *purge) cut(ctx context.Context, t *catalog.Table) error {
+	if !catalog.KeepsLog(t.ID) {
+		return p.cutUnflushed(ctx, t)
+	}
 	ends := p.endsOf(t)
 	if t.Topic != nil {
 		return p.options.Retention.TrimBatches(ctx, t)
@@ -257,6 +281,9 @@ func (p *purge) flushTo(ctx context.Context, t *catalog.Table, ends map[log.Part
 // converted column.
 func (p *purge) rewriteFiles(ctx context.Context) error {
 	for id := range p.Before {
+		if !catalog.KeepsLog(id) {
+			continue
+		}
 		// The first compaction may have begun before the removal. The second cannot have.
 		for i := 0; i < 2 && p.lookUp(id) != nil; i++ {
 			files, err := host.ReadTable(p.node, id, history.Read)

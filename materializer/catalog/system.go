@@ -88,6 +88,8 @@ const (
 	SystemPurges log.TableID = 33
 	// SystemLogPositions holds the Raft indexes of the changes that purges have taken out of the log.
 	SystemLogPositions log.TableID = 34
+	// SystemNotifications has no rows. Its changes carry the notifications of NOTIFY.
+	SystemNotifications log.TableID = 54
 	// SystemSequences holds the definitions of sequences, and SystemSequenceCounters how far their
 	// values are reserved.
 	SystemSequences        log.TableID = 41
@@ -123,7 +125,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 func isPerGroup(t log.TableID) bool {
 	switch t {
 	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
-		SystemCluster, SystemDefinitions, SystemLogPositions:
+		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications:
 		return true
 	}
 	return false
@@ -138,6 +140,8 @@ func (t *Table) groupPartitionOf(key []datum.Value) log.PartitionID {
 	}
 	var about log.Partition
 	switch t.ID {
+	case SystemNotifications:
+		return log.PartitionID(key[0].Int())
 	case SystemCluster:
 		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
 	case SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLogPositions:
@@ -241,12 +245,14 @@ func systemDefinitions() []*Table {
 			col("definition", jsn)),
 		systemTable(SystemDroppedTables, "dropped_tables", 1, col("table_id", bigint), col("definition", jsn)),
 		systemTable(SystemObjects, "objects", 1, col("id", bigint), col("definition", jsn)),
+		systemTable(SystemNotifications, "notifications", 1, col("partition", integer), col("follows", datum.Type{Kind: datum.List, Elem: &bigint}),
+			col("process", bigint), col("messages", blob)),
 	}
 }
 
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool {
-	return t == SystemCredentials || t == SystemDroppedTables || t == SystemObjects
+	return t == SystemCredentials || t == SystemNotifications || t == SystemDroppedTables || t == SystemObjects
 }
 
 func col(name string, t datum.Type) row.Column { return row.Column{Name: name, Type: t} }

@@ -27,7 +27,7 @@ type Step interface {
 	Evaluate(t *catalog.Table, encoded []byte, r *row.Row) (datum.Value, error)
 	// ReportRows marks the reply of an accepted batch as that of a decision.
 	ReportRows(rows int64)
-	// HasChanges reports whether the batch has changed anything but the audit log.
+	// HasChanges reports whether the batch has changed anything but the audit log and notifications.
 	HasChanges() bool
 	// IdempotencyKey returns a copy of the key of the batch.
 	IdempotencyKey() []byte

@@ -49,6 +49,9 @@ type Call struct {
 	// Renewed waits for CatchUp and returns the user as of then; see Renew. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
 
+	// InStoredRoutine is true within a function, procedure or trigger, but not within DO alone.
+	InStoredRoutine bool
+
 	UserMemory size.Bytes // see query.Request
 
 	Local    *Local        // nil for the server's own queries

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/setting"
 )
@@ -28,6 +29,7 @@ type Local struct {
 	Advisory     *lock.Advisory
 	Temporary    string // the schema of temporary objects, which need not exist
 	DropAtCommit []log.TableID
+	Listener     *notify.Listener // nil without a connection
 }
 
 // Prepared is a statement with the types of its parameters and result.

@@ -54,7 +54,8 @@ func MayBeInTransaction(st parse.Statement) bool {
 	return false
 }
 
-// IsSessionCommand reports whether a statement begins with SET, RESET, SHOW, DISCARD or LOCK.
+// IsSessionCommand reports whether a statement begins with SET, RESET, SHOW, DISCARD, LOCK, LISTEN,
+// UNLISTEN or NOTIFY.
 func IsSessionCommand(piece parse.Piece) bool {
-	return slices.Contains([]string{"set", "reset", "show", "discard", "lock"}, piece.FirstWord())
+	return slices.Contains([]string{"set", "reset", "show", "discard", "lock", "listen", "unlisten", "notify"}, piece.FirstWord())
 }

@@ -26,6 +26,9 @@ func (p *processor) functions(name string) []pgfunc.Signature {
 	switch name {
 	case "current_setting":
 		return []pgfunc.Signature{{Declaration: currentSetting, Emit: p.inlineSetting}}
+	case "pg_listening_channels":
+		p.inline(name)
+		return p.listeningChannels()
 	case "pg_backend_pid":
 		p.inline(name)
 		return constantFunction("pg_backend_pid() int4", sqltree.Cast.With("INTEGER", sqltree.Int(p.Local.ProcessID)))
@@ -97,6 +100,8 @@ func effects(name string) []string {
 		return []string{"set_config(text, text, bool) text"}
 	case "pg_export_snapshot":
 		return []string{name + "() text"}
+	case "pg_notify":
+		return []string{"pg_notify(text, text) void"}
 	case "pg_sleep":
 		return []string{"pg_sleep(float8) void"}
 	case "pg_cancel_backend", "pg_terminate_backend":
@@ -142,6 +147,9 @@ var void = datum.TextOf("")
 func (p *processor) runEffect(ctx context.Context, name string, args []datum.Value) (datum.Value, error) {
 	if name == "set_config" {
 		return p.setConfig(args[0], args[1], args[2])
+	}
+	if name == "pg_notify" {
+		return void, p.notify(ctx, orEmpty(args[0]), orEmpty(args[1]))
 	}
 	if slices.ContainsFunc(args, datum.Value.IsNull) {
 		return datum.Value{}, nil

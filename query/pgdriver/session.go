@@ -123,7 +123,7 @@ func sessionCommand(piece parse.Piece) (*pg.Node, error) {
 	return tree.Stmts[0].Stmt, nil
 }
 
-// runCommand runs SET, RESET, SHOW, DISCARD or LOCK.
+// runCommand runs a statement for which classify.IsSessionCommand holds.
 func (p *processor) runCommand(ctx context.Context, n *pg.Node, out result.Sink) (err error) {
 	var t result.Table
 	switch {
@@ -132,6 +132,12 @@ func (p *processor) runCommand(ctx context.Context, n *pg.Node, out result.Sink)
 	case p.Describe:
 	case n.GetVariableSetStmt() != nil:
 		err = p.set(n.GetVariableSetStmt())
+	case n.GetNotifyStmt() != nil:
+		err = p.notify(ctx, n.GetNotifyStmt().Conditionname, n.GetNotifyStmt().Payload)
+	case n.GetListenStmt() != nil:
+		err = p.listen(n.GetListenStmt().Conditionname)
+	case n.GetUnlistenStmt() != nil:
+		err = p.unlisten(n.GetUnlistenStmt().Conditionname)
 	case n.GetDiscardStmt() != nil:
 		err = p.discard(ctx, n.GetDiscardStmt().Target)
 	default:
@@ -179,6 +185,7 @@ func (p *processor) discard(ctx context.Context, what pg.DiscardMode) error {
 	if all {
 		p.Local.Settings.Discard()
 		p.Local.Advisory.UnlockAll(ctx)
+		p.Local.Listener.UnlistenAll()
 		p.Local.Prepared = nil
 	}
 	if all || what == pg.DiscardMode_DISCARD_SEQUENCES {

@@ -38,7 +38,7 @@ func (a *analyzer) definition(n *pg.Node) string {
 			visit(n, func(r *pg.RangeVar) { a.relation(r) })
 		}
 		return ""
-	case *pg.Node_UnlistenStmt, *pg.Node_CheckPointStmt:
+	case *pg.Node_CheckPointStmt:
 		return ""
 	case *pg.Node_TransactionStmt, *pg.Node_GrantRoleStmt:
 		return a.text
@@ -69,8 +69,6 @@ func (a *analyzer) refuse(n *pg.Node) {
 			WithHint("use a materialized view to derive rows, or a queue to run code when rows change")
 	case *pg.Node_CompositeTypeStmt, *pg.Node_CreateRangeStmt, *pg.Node_CreateDomainStmt:
 		p = problem.New(problem.Unsupported, "user-defined types other than enums are not supported")
-	case *pg.Node_ListenStmt, *pg.Node_NotifyStmt:
-		p = p.WithHint("use SUBSCRIBE TO SELECT ... to follow changes")
 	case *pg.Node_CreatedbStmt, *pg.Node_DropdbStmt:
 		p = p.WithHint("the only database is kalam; use schemas")
 	case *pg.Node_PrepareStmt, *pg.Node_ExecuteStmt, *pg.Node_DeallocateStmt, *pg.Node_CopyStmt, *pg.Node_DeclareCursorStmt, *pg.Node_FetchStmt, *pg.Node_ClosePortalStmt:

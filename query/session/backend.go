@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/setting"
@@ -69,8 +70,12 @@ func (s *Session) Connect(caller identity.Caller, address string, interrupt func
 	s.caller, s.address, s.interrupt, s.started = caller, address, interrupt, clock.Micros(s.manager.Clock)
 	s.backend.mu.Unlock()
 	s.block.cancel = func() { interrupt(nil) }
+	s.block.local.Listener = s.manager.Writes.Bus.NewListener()
 	s.copySettings()
 }
+
+// Listener returns the channels of the connection. Only the goroutine that sends its requests may use it.
+func (s *Session) Listener() *notify.Listener { return s.block.local.Listener }
 
 // ShowingWaits returns a context whose waits for locks appear in pg_stat_activity.
 func (b *backend) ShowingWaits(ctx context.Context) context.Context {

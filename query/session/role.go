@@ -2,12 +2,12 @@ package session
 
 import (
 	"cmp"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -15,7 +15,7 @@ import (
 // choose another.
 func (m *Manager) WithRole(c *call.Call, piece parse.Piece) (*call.Call, error) {
 	current, err := c.Current(c.Catalog(m.Materializer).Rights())
-	if err != nil && classify.IsSessionCommand(piece) && piece.FirstWord() != "lock" {
+	if err != nil && slices.Contains([]string{"set", "reset", "show", "discard", "unlisten"}, piece.FirstWord()) {
 		return c, nil
 	}
 	return current, err

@@ -137,6 +137,7 @@ func (s *Session) Close(ctx context.Context) {
 	s.stopTimer()
 	s.block.End(ctx)
 	s.block.local.Advisory.UnlockAll(ctx)
+	s.Listener().UnlistenAll()
 	s.dropTemporary()
 	s.manager.backends.CompareAndDelete(s.pid, s)
 	s.closed = true

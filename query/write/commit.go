@@ -28,8 +28,18 @@ var errOvertaken = problem.New(problem.Serialization, "a row of the transaction 
 // ctx, because the locks must outlast it. Only the code Timeout leaves the outcome unknown.
 func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, err error) {
 	defer x.Rollback(ctx)
+	err = x.engine.Bus.Commit(&x.notifications, func() (err error) {
+		receipt, err = x.commit(ctx, c, once)
+		return err
+	})
+	return receipt, err
+}
+
+func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, _ error) {
 	changes := x.tx.changes
-	if p, err := changes.Preview(); err != nil || changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 {
+	p, err := changes.Preview()
+	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0
+	if err != nil || unchanged && x.notifications.Size() == 0 {
 		return receipt, err
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
@@ -40,7 +50,12 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	b.Authorize = func(ctx context.Context) error { return x.authorize(ctx, defines) }
 	write := x.writeEntry
 	x.progress = c.Progress
-	if x.isLarge() {
+	if b.Mutations, err = x.notifying(ctx, unchanged); err != nil {
+		return receipt, err
+	}
+	if unchanged {
+		write = x.writeNotifications
+	} else if x.isLarge() {
 		write = x.writeStaged
 	}
 	receipt, err = write(ctx, b)
@@ -50,20 +65,20 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 	return receipt, err
 }
 
-// writeEntry commits a transaction in memory as the batch b.
+// writeEntry commits a transaction in memory as the batch b, whose mutations follow its own.
 func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
-	changes := x.tx.changes
+	changes, last := x.tx.changes, b.Mutations
 	changes.Seal()
 	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) (err error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 		defer cancel()
-		b.Mutations = slices.Concat(checks, changes.Batch.Mutations)
-		changes.Batch.Mutations = b.Mutations[len(checks):] // frees the other copy
+		b.Mutations = slices.Concat(checks, changes.Batch.Mutations, last)
+		changes.Batch.Mutations = b.Mutations[len(checks) : len(b.Mutations)-len(last)] // frees the other copy
 		receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
 		return err
 	})
 	if err != nil {
-		return receipt, x.explain(ctx, err, len(b.Mutations)-len(changes.Batch.Mutations))
+		return receipt, x.explain(ctx, err, len(b.Mutations)-len(changes.Batch.Mutations)-len(last))
 	}
 	return receipt, nil
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
@@ -29,6 +30,7 @@ import (
 
 // Options configures an Engine. All fields are required.
 type Options struct {
+	Bus          *notify.Bus
 	Log          *log.Log
 	Materializer *materializer.Materializer
 	Writer       *materializer.Writer

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/txbudget"
@@ -40,6 +41,8 @@ type Interactive struct {
 	Revokes bool // a statement may have withdrawn privileges, so Writer.Revoke must follow Commit
 
 	Isolation *isolation.Transaction // nil at READ COMMITTED
+
+	notifications notify.Pending
 
 	engine  *Engine
 	tx      *Transaction
@@ -278,12 +281,13 @@ func (x *Interactive) answer(ctx context.Context, s *statement, r heldResult) (e
 type Savepoint struct {
 	changes                 access.Mark
 	locks, permits, written int
+	notifications           int
 	modes                   []constraint.Mode
 }
 
 // Savepoint returns the current state.
 func (x *Interactive) Savepoint() Savepoint {
-	return Savepoint{changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes}
+	return Savepoint{changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes, notifications: x.notifications.Len()}
 }
 
 // RollbackTo undoes the changes and releases the locks that followed a savepoint.
@@ -291,6 +295,7 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	x.tx.permits, x.tx.written, x.tx.preview = x.tx.permits[:s.permits], s.written, nil
 	defer x.EndStatement()
 	x.modes = s.modes
+	x.notifications.Truncate(s.notifications)
 	x.relies = x.relies && s.locks > 0
 	x.owner.ReleaseFrom(ctx, s.locks)
 	if err := x.tx.changes.Truncate(s.changes); err != nil {

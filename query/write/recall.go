@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -63,7 +64,7 @@ func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse
 	}
 	_, inserts := st.(parse.Insert)
 	_, updates := st.(parse.Update)
-	w, catalog := &writing{statement: &statement{Engine: e}}, e.Materializer.Catalog()
+	w, tables := &writing{statement: &statement{Engine: e}}, e.Materializer.Catalog()
 	if updates {
 		if r.Applied, err = w.withoutRemovals(r.Applied); err != nil {
 			return result.Summary{}, false
@@ -71,10 +72,10 @@ func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse
 	}
 	sum := result.Summary{RowCount: r.Rows, Batches: 1, Position: r.Position, PlanCache: "miss"}
 	for _, a := range r.Applied {
-		if !a.Done {
+		if !a.Done || a.Partition.Table == catalog.SystemNotifications {
 			continue
 		}
-		if t := catalog.TableByID(a.Partition.Table); inserts && (t == nil || t.Topic != nil) {
+		if t := tables.TableByID(a.Partition.Table); inserts && (t == nil || t.Topic != nil) {
 			return result.Summary{}, false // a mutation of a topic has many records
 		}
 		sum.RowCount++

@@ -1,0 +1,159 @@
+package notify
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// Notification is a message for a listener. Process is the pg_backend_pid of its sender.
+type Notification struct {
+	Process          uint32
+	Channel, Payload string
+}
+
+// Listener has the channels of one connection. It is not safe for concurrent use.
+type Listener struct {
+	bus      *Bus
+	channels []string
+	next     []log.Offset // in each Raft group
+
+	// The last Receive has read up to seen, or has stopped at the large transaction awaited.
+	seen    []log.Offset
+	awaited large.ID
+}
+
+// NewListener returns a Listener without channels. Call UnlistenAll when its connection ends.
+func (b *Bus) NewListener() *Listener { return &Listener{bus: b} }
+
+// Channels returns the channels in the order of their LISTEN. l may be nil.
+func (l *Listener) Channels() []string {
+	if l == nil {
+		return nil
+	}
+	return l.channels
+}
+
+// UnlistenAll removes all channels at once. l may be nil.
+func (l *Listener) UnlistenAll() {
+	if l != nil {
+		l.change("", false, nil)
+	}
+}
+
+// change adds or removes a channel. The first one begins at the offsets from.
+func (l *Listener) change(channel string, listens bool, from []log.Offset) {
+	had := len(l.channels) > 0
+	if !listens {
+		l.channels = slices.DeleteFunc(l.channels, func(c string) bool { return c == channel || channel == "" })
+	} else if !slices.Contains(l.channels, channel) {
+		l.channels = append(l.channels, channel)
+	}
+	switch has := len(l.channels) > 0; {
+	case has && !had:
+		l.next = from
+		l.bus.listeners.Inc()
+	case had && !has:
+		l.bus.listeners.Dec()
+	}
+}
+
+// Receive calls send for the notifications that are due, without waiting for others. l must have a
+// channel. After an error, notifications may have been lost.
+func (l *Listener) Receive(send func(Notification) error) error {
+	l.seen, l.awaited = l.bus.ends(), 0
+	for progress := true; progress; {
+		progress = false
+		for i, from := range l.next {
+			if err := l.read(i, send); err != nil {
+				return err
+			}
+			progress = progress || l.next[i] > from
+		}
+	}
+	return nil
+}
+
+// read delivers some rows of a Raft group, up to the first that must wait.
+func (l *Listener) read(i int, send func(Notification) error) error {
+	const readBytes = 16 << 10
+	if l.next[i] >= l.seen[i] {
+		return nil
+	}
+	records, err := l.bus.log.Read(partition(i), l.next[i], readBytes)
+	if problem.Is(err, problem.Trimmed) {
+		l.bus.overrun.Inc()
+		return problem.New(problem.TooExpensive, "notifications were removed before this connection could receive them").
+			WithHint("connect again; a listener receives nothing while it is in a transaction")
+	}
+	for _, r := range records {
+		if done, err := l.deliver(r, send); !done {
+			return err
+		}
+		l.next[i] = r.Offset + 1
+	}
+	return err
+}
+
+func (l *Listener) deliver(r log.Record, send func(Notification) error) (done bool, _ error) {
+	change, err := row.DecodeChange(r)
+	if err != nil || change.Op == row.Deleted {
+		return err == nil, err
+	}
+	values, err := l.bus.table().DecodeRow(change.New)
+	if err != nil || !l.isDue(r, values.Column(followsColumn).List()) {
+		return false, err
+	}
+	n := Notification{Process: uint32(values.Column(processColumn).Int())}
+	for rest := values.Column(messagesColumn).Str(); rest != "" && err == nil; {
+		n.Channel, rest, _ = strings.Cut(rest, separator)
+		n.Payload, rest, _ = strings.Cut(rest, separator)
+		if slices.Contains(l.channels, n.Channel) {
+			l.bus.delivered.Inc()
+			err = send(n)
+		}
+	}
+	return err == nil, err
+}
+
+// isDue reports whether the predecessors of a row were delivered, and its transaction is visible. A large
+// one writes its notifications before its rows.
+func (l *Listener) isDue(r log.Record, follows []datum.Value) bool {
+	for i, end := range follows {
+		if l.next[i] < log.Offset(end.Int()) {
+			return false
+		}
+	}
+	for _, open := range l.bus.state.UnfinishedLarge() {
+		if open.Decided == r.Index && open.Group == l.bus.log.GroupOf(r.Partition) {
+			l.awaited = open.ID
+			return false
+		}
+	}
+	return true
+}
+
+// Wait follows Receive. It returns when more notifications may be due, or ctx ends.
+func (l *Listener) Wait(ctx context.Context) error {
+	if l.awaited != 0 {
+		_ = l.bus.state.AwaitLargeEnd(ctx, l.awaited) // it fails only with ctx
+		return nil
+	}
+	ctx, wake := context.WithCancel(ctx)
+	defer wake()
+	for i, end := range l.seen {
+		stop, err := l.bus.log.AfterEnd(partition(i), end, wake)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	<-ctx.Done()
+	return nil
+}
