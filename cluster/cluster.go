@@ -22,7 +22,6 @@ import (
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/fetched"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -103,7 +102,6 @@ type Cluster struct {
 	locks  atomic.Pointer[lock.Manager]
 
 	sequences atomic.Pointer[sequence.Service]
-	fetched   atomic.Pointer[fetched.Tracker]
 	jobs      atomic.Pointer[Jobs] // nil until the flusher runs
 	stop      context.CancelFunc
 	owned     sync.WaitGroup

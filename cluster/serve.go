@@ -23,7 +23,6 @@ func (c *Cluster) handler() http.Handler {
 	handleCall(mux, pathErase, c.serveErase)
 	handleCall(mux, pathLocks, lockPeers{c}.serve)
 	handleCall(mux, pathSequences, sequencePeers{c}.serve)
-	handleCall(mux, pathUnread, c.serveUnread)
 	handleCall(mux, pathKill, c.serveKill)
 	handleCall(mux, pathSpread, c.files.take)
 	handleCall(mux, pathRemove, c.serveRemove)

@@ -15,7 +15,6 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/fetched"
 	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/backpressure"
 	"kalamlog.dev/kalam/materializer/kafkastate"
@@ -95,7 +94,6 @@ type Materializer struct {
 	kafka kafkastate.Reader
 
 	readiness *readiness.Tracker
-	fetched   fetched.Tracker
 
 	board           *large.Board
 	beforeLargeStep func(ctx context.Context, done, total int)
@@ -152,9 +150,6 @@ func (m *Materializer) groupOf(p log.Partition) *groupState {
 
 // Catalog returns the newest catalog that is applied here.
 func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
-
-// Fetched returns the record of the tables that Kafka consumers have read.
-func (m *Materializer) Fetched() *fetched.Tracker { return &m.fetched }
 
 // Position returns the position of the newest state.
 func (m *Materializer) Position() log.Position {

@@ -168,7 +168,7 @@ func (w *verifier) run() error {
 	if err != nil {
 		return err
 	}
-	w.expired = start.Expired
+	w.expired = max(start.Expired, w.t.FirstOffset)
 	if w.removed, err = w.h.Removed(w.t, w.p); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"maps"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -47,7 +48,17 @@ func (f *redefineFeature) Rollback() {
 	if s := f.step; len(s.replaced) > 0 {
 		s.catalog, s.watched, s.replaced = s.replaced[0], nil, nil
 		s.applier.ForgetPrograms() // the table IDs and schema versions in its keys will be reused
+		s.forgetUndefinedParts()
 	}
+}
+
+// forgetUndefinedParts forgets the offsets of the tables that a rejected batch has created. The next table
+// with such an ID can have another FirstOffset.
+func (s *step) forgetUndefinedParts() {
+	maps.DeleteFunc(s.parts, func(id log.Partition, _ *part) bool {
+		return slices.Contains(s.touched, id.Table) && s.catalog.StoredTable(id.Table) == nil
+	})
+	s.recent = recent{}
 }
 
 // installDefinitions begins the second pass of a batch that has used its own definitions.

@@ -418,11 +418,17 @@ func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Sto
 func (s *step) accept(out log.Appender) error {
 	if len(s.replaced) > 0 {
 		s.installDefinitions()
+		if err := s.beginLogs(out); err != nil {
+			return err
+		}
 	}
 	if err := s.writeDrafts(out); err != nil {
 		return err
 	}
 	s.listRedefinitions()
+	if err := s.beginLogs(out); err != nil {
+		return err
+	}
 	s.reads.Begin()
 	defer s.reads.End()
 	for i := range s.plugins {
@@ -446,7 +452,7 @@ func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &part{Partition: apply.Partition{ID: id, Next: next, New: t.IsNew() || s.m.Catalog().StoredTable(t.ID) == nil}}
+	p := &part{Partition: apply.Partition{ID: id, Next: max(next, t.FirstOffset), New: t.IsNew() || s.m.Catalog().StoredTable(t.ID) == nil}}
 	if id.ID >= log.FirstBatches {
 		p.Name = statekey.Producers(t.ID)
 	} else {

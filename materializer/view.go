@@ -109,7 +109,11 @@ func (v *View) End(p log.Partition) (log.Offset, error) {
 	if end, ok := endBeforeSpan(g.spans, p); ok && !g.physical {
 		return end, nil
 	}
-	return readEnd(g.snapshot, p)
+	end, err := readEnd(g.snapshot, p)
+	if end == 0 { // the group may not have the table yet
+		end = v.catalog.FirstOffset(p.Table)
+	}
+	return end, err
 }
 
 // Row returns the row of t with an encoded key, or a *problem.Error KeyNotFound. t is a table of

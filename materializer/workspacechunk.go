@@ -195,7 +195,7 @@ func (e *chunkEvaluator) beginWrites(t *catalog.Table) error {
 		if err != nil {
 			return err
 		}
-		at.Next = assumed.Ends[i] + log.Offset(e.store.CountIn(id))
+		at.Next = max(assumed.Ends[i], t.FirstOffset) + log.Offset(e.store.CountIn(id))
 	}
 	e.next.tables[t.ID] = assumed
 	return nil

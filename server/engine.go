@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/define/undo"
@@ -18,7 +17,6 @@ import (
 
 func (s *Server) openEngine(context.Context) (err error) {
 	s.ids = drafting.NewIDs(uint64(s.config.Cluster.NodeID))
-	s.cluster.TrackFetches(s.core.materializer.Fetched(), clock.Micros(s.clock))
 	s.engine, err = query.New(query.Options{
 		Clock:             s.clock,
 		Audit:             s.audit,

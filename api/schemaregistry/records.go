@@ -57,6 +57,23 @@ func (r *Registry) Writer(ctx context.Context, t *catalog.Table, as schema.Type)
 	return w, nil
 }
 
+// FormerKeyWriter returns what writes the keys of old, a predecessor of t, but no values. It returns nil
+// if they have no schema, because no consumer has ever received one.
+func (r *Registry) FormerKeyWriter(ctx context.Context, t, old *catalog.Table, as schema.Type) (w *RecordWriter, _ error) {
+	s := subjectOfTable(t, true, as)
+	made := func(p *registryView) *version { return p.made(s.name, old.ID, old.Schema().Version) }
+	p, err := r.viewWith(ctx, func(p *registryView) bool { return made(p) != nil })
+	if err != nil {
+		return nil, err
+	}
+	if v := made(p); v != nil {
+		s.table = old
+		columns := old.SchemaAt(v.columns)
+		w = &RecordWriter{columns: columns, keys: recordPart{payload.AppendHeader(nil, v.schema), s.encoder(columns)}}
+	}
+	return w, nil
+}
+
 func (r *Registry) part(ctx context.Context, s subject) (recordPart, error) {
 	if err := r.makeVersions(ctx, s); err != nil {
 		return recordPart{}, err

@@ -78,7 +78,7 @@ func (h *History) Walk(ctx context.Context, t *catalog.Table, m *manifest.Manife
 	if err != nil {
 		return err
 	}
-	r.moveTo(kept.Expired)
+	r.moveTo(max(kept.Expired, t.FirstOffset))
 	start := h.log.Start(r.partition)
 	for row, err := range h.files.Rows(t, m.Runs(), p) {
 		if err != nil {

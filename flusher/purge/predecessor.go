@@ -38,7 +38,7 @@ func (pg *Purger) searchPredecessors(ctx context.Context, q manifest.PurgeReques
 		}
 	}
 	lost := q.Table.Predecessor()
-	m.clean = m.clean && (lost.Copied == nil || lost.Renumbered)
+	m.clean = m.clean && (lost.Copied == nil || lost.Loaded)
 	return m, nil
 }
 
@@ -48,7 +48,7 @@ func (m *earlierMatches) add(ctx context.Context, q manifest.PurgeRequest, scan 
 	if err := s.search(ctx, scan, p); err != nil {
 		return err
 	}
-	m.clean = m.clean && s.rows == 0 && s.matching.IsEmpty() && s.seen == scan.ends[p]
+	m.clean = m.clean && s.rows == 0 && s.matching.IsEmpty() && q.Table.FirstOffset+s.seen == scan.ends[p]
 	m.rows, m.changes = m.rows+s.rows, m.changes+int64(s.offsets.GetCardinality())
 	if q.PastOnly || s.rows == 0 {
 		return nil

@@ -234,7 +234,7 @@ func (p *purge) cutUnflushed(ctx context.Context, t *catalog.Table) error {
 func (p *purge) endsOf(t *catalog.Table) map[log.PartitionID]log.Offset {
 	ends := map[log.PartitionID]log.Offset{}
 	for _, part := range t.LogPartitions() {
-		if end := p.node.Log.End(part); end > 0 {
+		if end := p.node.Log.End(part); end > t.FirstOffset {
 			ends[part.ID] = end
 		}
 	}

@@ -149,7 +149,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 		if last := s.lastDeletion(); last >= 0 {
 			needed[p] = last
 		}
-		gaps, deletions = gaps || s.seen < scan.ends[p], deletions || s.deletions
+		gaps, deletions = gaps || t.FirstOffset+s.seen < scan.ends[p], deletions || s.deletions
 		return nil
 	})
 	if err == nil {
@@ -177,8 +177,8 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 // have been removed from the history of t.
 func (pg *Purger) setScope(ctx context.Context, r *record, t *catalog.Table, earlier earlierMatches, gaps bool) (err error) {
 	earlierViews := hasEarlierViews(pg.options.Cluster.Catalog(), t)
-	// A renumbered predecessor had only the versions with which t begins.
-	r.Traceable = !earlierViews || t.Predecessor().Renumbered || earlier.clean && r.status.Rows == 0
+	// A loaded predecessor had only the versions with which t begins.
+	r.Traceable = !earlierViews || t.Predecessor().Loaded || earlier.clean && r.status.Rows == 0
 	if gaps && r.Traceable {
 		r.Traceable, err = host.ReadTable(pg.node, t.ID, gapsAreErased)
 	}

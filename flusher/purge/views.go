@@ -363,8 +363,8 @@ func readGroupOffsets(v *materializer.View, t *catalog.Table) (groupOffsets, err
 			continue
 		}
 		p, at := log.PartitionID(r.Row.Column(partition).Int()), r.Row.Column(committed).Int()
-		if other, ok := lowest[p]; at >= 0 && (!ok || at-t.BaseOffset() < other) {
-			lowest[p] = at - t.BaseOffset()
+		if other, ok := lowest[p]; at >= 0 && (!ok || at < other) {
+			lowest[p] = at
 		}
 	}
 	return lowest, nil

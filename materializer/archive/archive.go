@@ -107,7 +107,7 @@ func (a *Archive) table(id log.TableID, find func(*catalog.Catalog, log.TableID)
 		if err != nil {
 			return nil, err
 		}
-		t.expired, t.purged = append(t.expired, start.Expired), append(t.purged, purged)
+		t.expired, t.purged = append(t.expired, max(start.Expired, t.definition.FirstOffset)), append(t.purged, purged)
 	}
 	if t.history, err = manifest.HistoryStarts(v, id); err != nil {
 		return nil, err

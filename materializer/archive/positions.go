@@ -64,7 +64,7 @@ func (a *Archive) PositionAtTime(ctx context.Context, id log.TableID, micros int
 	}
 	for i, purged := range t.purged {
 		p := log.Partition{Table: id, ID: log.PartitionID(i)}
-		if purged < a.options.Log.Start(p) { // avoids reading files in vain
+		if max(purged, t.definition.FirstOffset) < a.options.Log.Start(p) { // avoids reading files in vain
 			return at, errRemoved()
 		}
 		_, before, err := t.AtTime(ctx, p.ID, a.options.Log.End(p), micros)

@@ -14,25 +14,19 @@ type Predecessor struct {
 	Until      int64       `json:"until"`       // microseconds
 	NextColumn uint32      `json:"next_column"` // exceeds the IDs of all its columns
 
-	// Ends has the number of Kafka offsets that each partition has used.
+	// Ends has the end offset of each partition.
 	Ends []log.Offset `json:"ends,omitempty"`
-	// Renumbered tells that no consumer had read its offsets, so the copy uses them again and Ends is nil.
-	// If such a table is kept, it has exactly one insertion for each copied row.
-	Renumbered bool `json:"renumbered,omitempty"`
-	// Copied has the number of insertions with which each partition of the copy begins. It is nil if
-	// there is no earlier history, so that these count as changes.
+	// Loaded tells that it has exactly one insertion for each copied row, and no other change. Kafka and
+	// CHANGES give each insertion the partition and offset of its copy.
+	Loaded bool `json:"loaded,omitempty"`
+	// Interim tells that one transaction has created and replaced it, so that no client knows its key.
+	Interim bool `json:"interim,omitempty"`
+	// Copied has the end offset of the insertions with which each partition of the copy begins. It is nil
+	// if there is no earlier history, so that these count as changes.
 	Copied []log.Offset `json:"copied,omitempty"`
 	// Index is a log entry at which the predecessor of a materialized view still existed, or 0. The view has
 	// no history up to it.
 	Index log.Index `json:"index,omitempty"`
-}
-
-// End returns the element of p.Ends for a partition, or 0.
-func (p Predecessor) End(id log.PartitionID) log.Offset {
-	if int(id) < len(p.Ends) {
-		return p.Ends[id]
-	}
-	return 0
 }
 
 // Predecessor returns the last of t.Predecessors, or the zero value.
@@ -43,13 +37,12 @@ func (t *Table) Predecessor() (p Predecessor) {
 	return p
 }
 
-// TopicOrigin returns the ID that t had when its Kafka offsets began.
+// TopicOrigin returns the ID that t had when its offsets began.
 func (t *Table) TopicOrigin() log.TableID {
-	id := t.ID
-	for i := len(t.Predecessors) - 1; i >= 0 && !t.Predecessors[i].Renumbered; i-- {
-		id = t.Predecessors[i].Table
+	if len(t.Predecessors) > 0 {
+		return t.Predecessors[0].Table
 	}
-	return id
+	return t.ID
 }
 
 // HasHadID reports whether id is that of t or of one of its predecessors.
@@ -57,15 +50,12 @@ func (t *Table) HasHadID(id log.TableID) bool {
 	return t.ID == id || slices.ContainsFunc(t.Predecessors, func(p Predecessor) bool { return p.Table == id })
 }
 
-// BaseOffset returns what Kafka and CHANGES add to the offsets of t, so that they never go back. It is
-// the same for all partitions, because the copy moves rows between them.
-func (t *Table) BaseOffset() (base int64) {
-	for _, p := range t.Predecessors {
-		if len(p.Ends) > 0 {
-			base += int64(slices.Max(p.Ends))
-		}
+// FirstOffset returns Table.FirstOffset of a stored table, or 0.
+func (c *Catalog) FirstOffset(id log.TableID) log.Offset {
+	if t := c.StoredTable(id); t != nil {
+		return t.FirstOffset
 	}
-	return base
+	return 0
 }
 
 // IsCopied reports whether a change of t only repeats a row of its predecessor.
@@ -110,6 +100,35 @@ func (c *Catalog) Earlier(t *Table) *Table {
 	for i, s := range slices.Concat(kept.Versions, t.Versions) {
 		old.Versions = append(old.Versions, &row.Schema{Version: uint32(i + 1), Columns: slices.Clone(s.Columns), Key: s.Key})
 	}
+	joinConvertedKeys(old.Versions)
 	old.Prepare()
 	return old
+}
+
+// joinConvertedKeys gives the former versions of a converted key column the ID of its last one. Their
+// values are then read with a cast, and are NULL only where that fails.
+func joinConvertedKeys(versions []*row.Schema) {
+	last := map[uint32]uint32{} // by Column.Number
+	for _, s := range versions {
+		for i, c := range s.Columns {
+			if s.IsKey(i) || last[c.Number()] != 0 {
+				last[c.Number()] = c.ID
+			}
+		}
+	}
+	for _, s := range versions {
+		for i := range s.Columns {
+			if c := &s.Columns[i]; last[c.Number()] > c.Number() {
+				c.ID, c.Replaces = last[c.Number()], c.Number()
+			}
+		}
+	}
+}
+
+// WithEarlier returns t and the results of Earlier for all its kept predecessors, the latest first.
+func (c *Catalog) WithEarlier(t *Table) (all []*Table) {
+	for ; t != nil; t = c.Earlier(t) {
+		all = append(all, t)
+	}
+	return all
 }

@@ -58,6 +58,8 @@ type Table struct {
 	KeyAdded   bool   `json:"key_added,omitempty"` // it has replaced a hidden key, so both dialects can drop it
 
 	Predecessors []Predecessor `json:"predecessors,omitempty"` // oldest first
+	// FirstOffset is where the log of each partition begins. It is above all offsets of the Predecessors.
+	FirstOffset log.Offset `json:"first_offset,omitempty"`
 
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
 	// ForceRowSecurity subjects the owners of the table to its policies.
@@ -382,6 +384,9 @@ func (t *Table) Ends(end func(log.Partition) (log.Offset, error)) (ends []log.Of
 	ends = make([]log.Offset, t.Partitions)
 	for p := 0; p < len(ends) && err == nil; p++ {
 		ends[p], err = end(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
+		if !t.IsNew() { // end may read a state from before t
+			ends[p] = max(ends[p], t.FirstOffset)
+		}
 	}
 	return ends, err
 }

@@ -52,8 +52,8 @@ func partitionKey(p log.Partition) ([]byte, error) {
 	return row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(p.Table)), datum.IntOf(datum.Integer, int64(p.ID))})
 }
 
-// Read returns the Record of p, which is zero if retention has not trimmed the partition. home is
-// the Raft group's partition of system.log_starts.
+// Read returns the Record of p, which has only the FirstOffset of its table until retention trims it.
+// home is the Raft group's partition of system.log_starts.
 func Read(r storage.Reader, c *catalog.Catalog, home, p log.Partition) (Record, error) {
 	if catalog.IsCatalogTable(p.Table) {
 		return Record{}, nil
@@ -64,7 +64,7 @@ func Read(r storage.Reader, c *catalog.Catalog, home, p log.Partition) (Record, 
 	}
 	raw, err := r.Value(statekey.Rows(home.Table, home.ID), key)
 	if errors.Is(err, storage.ErrNotFound) {
-		return Record{}, nil
+		return Record{Start: log.Start{Offset: c.FirstOffset(p.Table)}}, nil
 	}
 	if err != nil {
 		return Record{}, fmt.Errorf("read start of table %d, partition %d: %w", p.Table, p.ID, err)

@@ -117,6 +117,7 @@ func (c *Commit) flushed(v *materializer.View) ([]mutation.Mutation, error) {
 			}
 			flush = max(flush, row.Row.Column(flushedFlush).Int())
 		}
+		end = max(end, c.Table.FirstOffset)
 		m, err := put(v, catalog.SystemFlushed, row, bigint(int64(c.Table.ID)), integer(int64(p)), bigint(int64(end)), bigint(flush))
 		if err != nil {
 			return nil, err

@@ -88,7 +88,7 @@ const (
 
 // Read loads t's manifest from a view.
 func Read(v *materializer.View, t *catalog.Table) (*Manifest, error) {
-	m := &Manifest{Table: t.ID, Flushed: map[log.PartitionID]log.Offset{}}
+	m := &Manifest{Table: t.ID, Flushed: firstOffsets(t)}
 	err := scan(v, catalog.SystemFlushed, t.ID, func(r materializer.KeyedRow) error {
 		m.Flushed[log.PartitionID(r.Row.Column(flushedPartition).Int())] = log.Offset(r.Row.Column(flushedEnd).Int())
 		m.Flush = r.Row.Column(flushedFlush).Int()
@@ -130,12 +130,21 @@ func Version(v *materializer.View, t log.TableID) (int64, error) {
 
 // Ends reads only up to where each partition is flushed.
 func Ends(v *materializer.View, t *catalog.Table) (map[log.PartitionID]log.Offset, error) {
-	ends := map[log.PartitionID]log.Offset{}
+	ends := firstOffsets(t)
 	err := scan(v, catalog.SystemFlushed, t.ID, func(r materializer.KeyedRow) error {
 		ends[log.PartitionID(r.Row.Column(flushedPartition).Int())] = log.Offset(r.Row.Column(flushedEnd).Int())
 		return nil
 	})
 	return ends, err
+}
+
+// firstOffsets returns Ends for a table that has never been flushed.
+func firstOffsets(t *catalog.Table) map[log.PartitionID]log.Offset {
+	ends := map[log.PartitionID]log.Offset{}
+	for p := 0; t.FirstOffset > 0 && p < t.Partitions; p++ {
+		ends[log.PartitionID(p)] = t.FirstOffset
+	}
+	return ends
 }
 
 // scan calls each for the rows of a system table whose first key column is t.

@@ -90,7 +90,7 @@ func Casts(versions []*Schema, column uint32) (casts []Cast) {
 	return casts
 }
 
-// Widen applies casts to v. The catalog allows only type changes whose casts cannot fail.
+// Widen applies casts to v. They can fail only in the history of a converted key, and then give NULL.
 func Widen(v datum.Value, casts []Cast) datum.Value {
 	for _, c := range casts {
 		var err error

@@ -13,7 +13,8 @@ import (
 // Replacement verifies that t is a valid successor of old. Its schema versions must extend
 // those of old, and the properties on which stored rows depend must be unchanged.
 func Replacement(old, t *catalog.Table) error {
-	if t.ID != old.ID || t.Kind != old.Kind || t.Partitions != old.Partitions || !slices.Equal(t.Options.PartitionBy, old.Options.PartitionBy) {
+	if t.ID != old.ID || t.Kind != old.Kind || t.Partitions != old.Partitions || t.FirstOffset != old.FirstOffset ||
+		!slices.Equal(t.Options.PartitionBy, old.Options.PartitionBy) {
 		return invalid("the id, type, partitions and partitioning of %s cannot be changed", old.QualifiedName())
 	}
 	if err := checkTopicReplacement(old, t); err != nil {

@@ -56,7 +56,7 @@ func (s *System) activity(c *catalog.Catalog) (rows [][]datum.Value) {
 		}
 		var changes log.Offset
 		for p := range t.Partitions {
-			changes += s.Log.End(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
+			changes += max(s.Log.End(log.Partition{Table: t.ID, ID: log.PartitionID(p)}), t.FirstOffset) - t.FirstOffset
 		}
 		rows = append(rows, append(textsOf(t.Namespace, t.Name, kind), bigint(int64(changes))))
 	}

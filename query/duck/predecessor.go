@@ -58,16 +58,15 @@ func (p *past) hasChanged(ctx context.Context) (bool, error) {
 // allChanges is like ownChanges, but has the changes of the predecessors in place of the copied rows.
 func (p *past) allChanges(ctx context.Context, s *Snapshot) (string, error) {
 	sql, err := p.ownChanges(ctx, s)
-	if err != nil || p.Table.Predecessors == nil {
+	if err != nil {
 		return sql, err
 	}
-	sql = "SELECT * REPLACE (_offset + " + strconv.FormatInt(p.Table.BaseOffset(), 10) + " AS _offset) FROM (" + sql + ") c"
 	earlier := p.earlier()
 	if earlier == nil {
 		return sql, nil
 	}
 	before, err := earlier.allChanges(ctx, s)
-	if err == nil && p.Table.Predecessor().Renumbered {
+	if err == nil && p.Table.Predecessor().Loaded {
 		before, err = p.renumbered(ctx, s, before)
 	}
 	return before + " UNION ALL " + sql + p.uncopied(), err

@@ -205,6 +205,9 @@ func projectColumn(t *catalog.Table, then *row.Schema, name string) string {
 	value := sqlquote.Ident(then.Columns[place].Name)
 	for _, c := range row.Casts(versions, column.ID) {
 		value = "CAST(" + value + " AS " + c.To.String() + ")"
+		if t.IsReplaced() { // see catalog.Catalog.Earlier
+			value = "TRY_" + value
+		}
 		if c.To.Kind == datum.JSONB && !c.KeepsScales {
 			value = comparableFunction + "(" + value + ")"
 		}

@@ -4,6 +4,7 @@
 package changelog
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -130,7 +131,7 @@ func (l *Log) positionInLog(ctx context.Context, t *catalog.Table, offset log.Of
 		return at, problem.New(problem.PositionInvalid, "an offset is not a position in %s, which has %d partitions", t.QualifiedName(), t.Partitions).
 			WithHint("start at a position or a time")
 	}
-	if offset > l.End(p) { // another node may have acknowledged it
+	if offset = cmp.Or(offset, t.FirstOffset); offset > l.End(p) { // another node may have acknowledged it
 		if _, err := l.Barrier(ctx); err != nil {
 			return at, err
 		}

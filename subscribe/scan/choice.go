@@ -77,7 +77,7 @@ func (c *Choice) Cheapest() []*access.Path {
 func (c *Choice) maxRows() (n int) {
 	ends, _ := c.view.Ends(c.rows.Table) // any number leads to a valid path
 	for _, end := range ends {
-		n += int(end)
+		n += int(end - min(end, c.rows.Table.FirstOffset))
 	}
 	return n
 }

@@ -46,7 +46,7 @@ func (s *Service) Groups(ctx context.Context) ([]broker.Group, error) {
 // withBounds adds the table and the range of the partition to o.
 func (s *Service) withBounds(t *topic.Topic, o broker.Offset) broker.Offset {
 	at := t.Partition(o.Partition)
-	o.Table, o.Start, o.End = t.Table, t.Shown(int64(s.o.Offsets.Start(t, at))), t.Shown(int64(s.o.Log.End(at)))
+	o.Table, o.Start, o.End = t.Table, int64(s.o.Offsets.Start(t, at)), int64(s.o.Log.End(at))
 	return o
 }
 
@@ -106,7 +106,7 @@ func (s *Service) target(t *topic.Topic, o broker.Offset, r broker.Reset) (int64
 	case broker.ToTimestamp:
 		offset, _, err := s.o.Offsets.AtTime(t, t.Partition(o.Partition), max(0, protocol.Millis(r.Value)), false)
 		if err != nil || offset >= 0 {
-			return t.Shown(offset), err
+			return offset, err
 		}
 	case broker.ToLatest:
 	}

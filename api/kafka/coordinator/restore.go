@@ -48,11 +48,10 @@ func rewindOffsetsIn(v *materializer.View, offsets *catalog.Table, topics *topic
 		if err != nil {
 			return nil, err
 		}
-		shown := t.Shown(int64(end))
-		if values[offset].Int() <= shown {
+		if values[offset].Int() <= int64(end) {
 			continue
 		}
-		values[offset] = datum.IntOf(datum.BigInt, shown)
+		values[offset] = datum.IntOf(datum.BigInt, int64(end))
 		m, err := offsets.RowMutation(mutation.Upsert, values)
 		if err != nil {
 			return nil, err

@@ -18,6 +18,9 @@ const commitHeader = "kalam.commit"
 // further changes, which invalidates the bytes of c.
 func (f *fetcher) passChange(p *fetchPartition, c *row.Change) (_ []recordbatch.RecordHeader, err error) {
 	p.scan.left = p.scan.left[1:]
+	if p.succession != nil && p.succession.interim { // the copy follows in the same commit
+		return nil, nil
+	}
 	commit := c.Index
 	if index := c.Index; p.span.To < index {
 		if p.span, err = f.s.o.Materializer.Readiness().FirstSpan(c.Partition.Table, func(s matview.Span) bool { return s.To >= index }); err != nil {
@@ -45,7 +48,7 @@ func (f *fetcher) commitTimes(p *fetchPartition, files *archive.Table, changes [
 	if len(changes) == 0 {
 		return nil, nil
 	}
-	at := p.topic.Partition(p.request.Partition)
+	at := p.source()
 	following, err := files.Read(f.s.ctx, at.ID, changes[len(changes)-1].Offset+1, p.stable, archive.Timestamps, 1)
 	commits := make([]int64, len(changes))
 	for i := 0; i < len(changes) && err == nil; i++ {

@@ -107,8 +107,9 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 		return p
 	}
 	at := t.Partition(r.Partition)
-	p.beforeCopy = r.FetchOffset < t.Shown(0)
-	r.FetchOffset = t.Stored(r.FetchOffset)
+	if first := int64(t.Table.FirstOffset); r.FetchOffset >= 0 && r.FetchOffset < first {
+		p.beforeCopy, r.FetchOffset = true, first
+	}
 	f.ahead = f.ahead || r.FetchOffset > int64(f.s.o.Log.End(at))
 	p.start = f.s.o.Offsets.Start(t, at)
 	if r.FetchOffset < 0 || log.Offset(r.FetchOffset) < p.start || log.Offset(r.FetchOffset) > f.s.o.Log.End(at) {
@@ -118,8 +119,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 	if t.HoldsBatches() {
 		p.batch = &packedBatches{next: log.Offset(r.FetchOffset)}
 	} else {
-		f.s.o.Materializer.Fetched().Note(t.Table)
-		p.batch = newRowBatches(log.Offset(r.FetchOffset), t.Shown(0), &f.s.shared)
+		p.batch = newRowBatches(log.Offset(r.FetchOffset), 0, &f.s.shared)
 	}
 	return p
 }
@@ -128,7 +128,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 // whether it is out of range.
 func (f *fetcher) failBeyondEnd(code errcode.Code) {
 	for _, p := range f.partitions {
-		if p.code == errcode.OffsetOutOfRange && p.topic != nil && p.request.FetchOffset > int64(f.s.o.Log.End(p.topic.Partition(p.request.Partition))) {
+		if p.code == errcode.OffsetOutOfRange && p.topic != nil && p.request.FetchOffset > int64(f.s.o.Log.End(p.source())) {
 			p.code = code
 		}
 	}
@@ -161,13 +161,13 @@ func (f *fetcher) fillPartition(p *fetchPartition) {
 	if !p.wantsMore() {
 		return
 	}
-	p.seen = f.s.o.Log.End(p.topic.Partition(p.request.Partition))
+	p.seen = f.s.o.Log.End(p.source())
 	switch b := p.batch.(type) {
 	case *packedBatches:
 		f.fillPacked(p, b)
 	case *rowBatches:
 		f.fillRows(p, b)
-		p.full = p.full || p.succession != nil && b.next >= p.succession.end
+		f.endStretch(p, b)
 	}
 	if p.batch.size() < minReadAhead { // what many partitions have read would be much more than the response
 		p.scan = partitionScan{}
@@ -244,7 +244,7 @@ func (f *fetcher) watch(p *fetchPartition) bool {
 		f.set.poll(p.slot)
 		return true
 	}
-	err := f.set.watch(f.s.o.Log, p.slot, p.topic.Partition(p.request.Partition), p.seen)
+	err := f.set.watch(f.s.o.Log, p.slot, p.source(), p.seen)
 	if err != nil {
 		f.fail(p, err)
 	}
@@ -303,7 +303,7 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 		}
 		return r
 	}
-	at := p.topic.Partition(p.request.Partition)
+	at := p.source()
 	r.HighWatermark = int64(f.s.o.Log.End(at)) // read after the records: it never lies below them
 	if p.batch != nil && !p.topic.HoldsBatches() && f.s.o.Materializer.Readiness().HasSpans(p.topic.Table) {
 		r.HighWatermark = int64(max(p.stable, p.batch.nextOffset()))
@@ -316,8 +316,6 @@ func (f *fetcher) partitionResponse(p *fetchPartition) kmsg.FetchResponseTopicPa
 	if p.topic.HoldsBatches() {
 		r.LastStableOffset = int64(max(p.stable, p.start))
 	}
-	base := p.topic.Shown(0)
-	r.HighWatermark, r.LastStableOffset, r.LogStartOffset = base+r.HighWatermark, base+r.LastStableOffset, base+r.LogStartOffset
 	if p.succession != nil {
 		r.HighWatermark, r.LastStableOffset = p.succession.watermark, p.succession.watermark
 	}

@@ -136,7 +136,7 @@ func (f *fetcher) nextRequest() (*kmsg.FetchRequest, []partitionScan) {
 		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && p.succession == nil &&
 			!f.s.o.Offsets.InFiles(p.topic, p.request.Partition, p.batch.nextOffset()) {
 			part := p.request
-			part.FetchOffset = p.topic.Shown(int64(p.batch.nextOffset()))
+			part.FetchOffset = int64(p.batch.nextOffset())
 			q.Topics = append(q.Topics, kmsg.FetchRequestTopic{
 				Topic: p.slot.topic, Partitions: []kmsg.FetchRequestTopicPartition{part},
 			})

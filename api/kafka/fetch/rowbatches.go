@@ -23,7 +23,7 @@ type rowBatches struct {
 	shared  *sharedBatches // is offered each completed batch, unless it is nil
 	next    log.Offset     // the offset after the last record
 	key     batchKey       // of the current batch; set before its first record is added
-	base    int64          // is added to offsets; see topic.Topic.Shown
+	base    int64          // is added to offsets; see stretch.shift
 	lastTS  int64          // the timestamp of the last record
 }
 

@@ -18,7 +18,7 @@ const rowsPerFetch = 1 << 20
 
 // fillRows makes records of the changes of a table, or takes those that were made for others.
 func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
-	end, err := f.s.o.Offsets.End(p.topic, p.topic.Partition(p.request.Partition))
+	end, err := f.s.o.Offsets.End(p.topic, p.source())
 	if err != nil {
 		f.fail(p, err)
 		return
@@ -33,12 +33,12 @@ func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
 			p.full = true
 			return
 		}
-		add, inFiles := f.addRows, f.s.o.Offsets.InFiles(p.topic, p.request.Partition, b.next)
+		add, inFiles := f.addRows, f.s.o.Offsets.InFiles(p.topic, int32(p.source().ID), b.next)
 		if inFiles {
 			add = f.addFromFiles
 		}
 		more, err := add(p, b)
-		if !inFiles && problem.Is(err, problem.Trimmed) && f.s.o.Offsets.InFiles(p.topic, p.request.Partition, b.next) {
+		if !inFiles && problem.Is(err, problem.Trimmed) && f.s.o.Offsets.InFiles(p.topic, int32(p.source().ID), b.next) {
 			continue
 		}
 		if err != nil {
@@ -52,7 +52,7 @@ func (f *fetcher) fillRows(p *fetchPartition, b *rowBatches) {
 
 // addRows adds records up to the end of a batch at most. It returns false if the log has none.
 func (f *fetcher) addRows(p *fetchPartition, b *rowBatches) (bool, error) {
-	at := p.topic.Partition(p.request.Partition)
+	at := p.source()
 	t, err := f.newest(p)
 	if t == nil {
 		return false, err
@@ -82,7 +82,8 @@ func (f *fetcher) newest(p *fetchPartition) (*topic.Topic, error) {
 		return nil, nil //nolint:nilnil // the code tells the client
 	}
 	if p.succession != nil {
-		t = p.topic
+		f.encoder.writer = p.succession.writer
+		return p.topic, nil
 	}
 	if err := f.s.useSchemas(&f.encoder, t); err != nil {
 		return nil, err
@@ -134,6 +135,10 @@ func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, r
 // addChange adds the record of a change, and reports whether it fitted. It then removes a change of the
 // log from the partition's scan. commit is from commitTimes for a change of a data file.
 func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c *row.Change, commit int64) (bool, error) {
+	if p.succession != nil && !p.delivers(c) {
+		p.skip(b, c)
+		return true, nil
+	}
 	key, value, err := f.encoder.encode(t, c)
 	if err != nil {
 		return false, err
@@ -176,7 +181,7 @@ func bytesOf(records []log.Record) int {
 // the response has MinBytes. If all remaining changes before the log have been removed, it skips to the
 // log. These batches are neither shared nor read ahead, because their changes can be removed at any time.
 func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
-	at, detail := p.topic.Partition(p.request.Partition), archive.NewRows
+	at, detail := p.source(), archive.NewRows
 	if p.topic.Changes {
 		detail = archive.BothRows
 	}

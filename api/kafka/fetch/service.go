@@ -20,7 +20,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/fetched"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/readiness"
 )
@@ -41,7 +40,6 @@ type Materializer interface {
 	OnCatalogChange(f func(*catalog.Catalog))
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
-	Fetched() *fetched.Tracker
 	Readiness() *readiness.Tracker
 	End(p log.Partition) (log.Offset, error)
 	StableEnd(p log.Partition) (log.Offset, error)
@@ -50,6 +48,7 @@ type Materializer interface {
 
 // Schemas encodes rows in the formats of the schema registry.
 type Schemas interface {
+	FormerKeyWriter(ctx context.Context, t, old *catalog.Table, as schema.Type) (*schemaregistry.RecordWriter, error)
 	Writer(ctx context.Context, t *catalog.Table, as schema.Type) (*schemaregistry.RecordWriter, error)
 }
 

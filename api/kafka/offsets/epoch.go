@@ -62,7 +62,7 @@ func (s *Service) epochEnd(
 		r.ErrorCode = errcode.Storage
 		return
 	}
-	r.LeaderEpoch, r.EndOffset = min(q.LeaderEpoch, now), t.Shown(int64(end))
+	r.LeaderEpoch, r.EndOffset = min(q.LeaderEpoch, now), int64(max(end, t.Table.FirstOffset))
 }
 
 // endOf returns the offset up to which the partition still has the records that it had in an epoch.

@@ -68,7 +68,7 @@ func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 		r.ErrorCode = errcode.UnsupportedVersion
 		return r
 	}
-	r.Offset, r.Timestamp = t.Shown(offset), millis
+	r.Offset, r.Timestamp = offset, millis
 	if offset >= 0 {
 		r.LeaderEpoch = s.o.Node.LeaderEpoch()
 	}
@@ -138,7 +138,7 @@ func (s *Service) tableOffsetAt(ctx context.Context, t *topic.Topic, at log.Part
 		offset, timestamp, err = s.loggedAt(at, end, micros)
 	}
 	start := s.o.Log.Start(at)
-	if err != nil || !s.InFiles(t, int32(at.ID), 0) || offset > int64(start) || millis == timeMax && offset >= 0 {
+	if err != nil || !s.InFiles(t, int32(at.ID), t.Table.FirstOffset) || offset > int64(start) || millis == timeMax && offset >= 0 {
 		return offset, timestamp, err
 	}
 	files, err := s.o.Archive.Table(at.Table)

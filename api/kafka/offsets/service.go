@@ -99,7 +99,7 @@ func (s *Service) InFiles(t *topic.Topic, partition int32, offset log.Offset) bo
 // topic, that offset may have no record.
 func (s *Service) startOfFiles(t *catalog.Table, at log.Partition) (log.Offset, error) {
 	if t.Kind != catalog.Stream {
-		return 0, nil
+		return t.FirstOffset, nil
 	}
 	starts := s.o.Materializer.Catalog().TableByID(catalog.SystemLogStarts)
 	values := []datum.Value{datum.IntOf(datum.BigInt, int64(at.Table)), datum.IntOf(datum.Integer, int64(at.ID))}

@@ -63,7 +63,7 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 		p.memory.acknowledge(p.at(), &p.header)
 	}
 	start := p.s.o.Offsets.Start(p.topic, p.topic.Partition(p.part.Partition))
-	r.BaseOffset, r.LogStartOffset = p.topic.Shown(offset), p.topic.Shown(int64(start))
+	r.BaseOffset, r.LogStartOffset = offset, int64(start)
 	if p.topic.HoldsBatches() && topicconfig.Value(p.topic.Table, topicconfig.TimestampType) == topicconfig.LogAppendTime {
 		r.LogAppendTime = clock.Micros(p.s.o.Clock) / 1000
 	}

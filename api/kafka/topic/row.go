@@ -75,7 +75,7 @@ func (s *RowShape) AppendEnvelope(dst []byte, c *row.Change) ([]byte, error) {
 	dst = append(append(dst, `,"op":"`...), opLetter(c.Op))
 	dst = append(append(dst, `","source":{"table":`...), s.source...)
 	dst = strconv.AppendUint(append(dst, `,"partition":`...), uint64(c.Partition.ID), 10)
-	dst = strconv.AppendInt(append(dst, `,"offset":`...), s.table.BaseOffset()+int64(c.Offset), 10)
+	dst = strconv.AppendInt(append(dst, `,"offset":`...), int64(c.Offset), 10)
 	if c.Index == 0 { // data files do not record it
 		dst = append(dst, `,"position":null`...)
 	} else {

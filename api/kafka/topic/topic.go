@@ -56,29 +56,13 @@ func (t *Topic) Partition(number int32) log.Partition {
 	return log.Partition{Table: t.Table.ID, ID: log.PartitionID(number)}
 }
 
-// Shown converts an offset of the log to the one that clients see. A negative one remains.
-func (t *Topic) Shown(offset int64) int64 {
-	if offset < 0 {
-		return offset
-	}
-	return offset + t.Table.BaseOffset()
-}
-
-// Stored is the inverse of Shown. An offset from before a change of the primary key becomes 0.
-func (t *Topic) Stored(offset int64) int64 {
-	return min(offset, max(0, offset-t.Shown(0)))
-}
-
-// Earlier returns t as the topic of its table's predecessor, or nil if that is not kept. Its records have
-// the former key and the current columns.
-func (t *Topic) Earlier(c *catalog.Catalog) *Topic {
-	old := *t
-	if old.Table = c.Earlier(t.Table); old.Table == nil {
-		return nil
-	}
-	old.Rows = newRowShape(old.Table, t.Rows.group)
-	old.Rows.schema = c.DroppedTable(old.Table.ID).Schema()
-	return &old
+// Earlier returns t as the topic of old, which is from catalog.Catalog.Earlier. Its records have the current
+// columns, and the key of the table keyed.
+func (t *Topic) Earlier(old, keyed *catalog.Table) *Topic {
+	earlier := *t
+	earlier.Table, earlier.Rows = old, newRowShape(old, t.Rows.group)
+	earlier.Rows.schema = keyed.Schema()
+	return &earlier
 }
 
 // NameOf is the name under which the rows of a table are listed.

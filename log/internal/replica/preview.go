@@ -65,4 +65,6 @@ func (c *offsetCounter) AppendUnpacked(p types.Partition, b types.BatchAt) types
 	return c.add(p, b.Count)
 }
 
-func (c *offsetCounter) DeletePrefix(p types.Partition, _ types.Start) { c.add(p, 0) }
+func (c *offsetCounter) DeletePrefix(p types.Partition, s types.Start) {
+	c.ends[p] = max(c.add(p, 0), s.Offset)
+}

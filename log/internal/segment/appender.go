@@ -89,6 +89,11 @@ func (a *Appender) DeletePrefix(id types.Partition, s types.Start) {
 	if p == nil {
 		return
 	}
+	if p.next == 0 && s.Offset > 0 && s.Index == 0 {
+		p.next = s.Offset
+		p.part.beginAt(s)
+		return
+	}
 	if s.Offset > p.next {
 		a.fail(fmt.Errorf("delete what lies before offset %d of partition %d of table %d, which ends at %d", s.Offset, id.ID, id.Table, p.next))
 		return

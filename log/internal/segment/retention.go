@@ -30,6 +30,16 @@ func (p *Partition) startAt(s types.Start) bool {
 	return moved
 }
 
+// beginAt moves both bounds of a partition that has never had a change. It remains empty, so readers
+// need not wait for the commit. Only the appender calls it.
+func (p *Partition) beginAt(s types.Start) {
+	p.store.writing.Lock()
+	defer p.store.writing.Unlock()
+	p.moveStart(s)
+	p.next = s.Offset
+	p.end.Store(uint64(s.Offset))
+}
+
 // moveStart returns the segment that is to be sealed, nil if none is.
 func (p *Partition) moveStart(s types.Start) (open *segment, moved bool) {
 	p.mu.Lock()

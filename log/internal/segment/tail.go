@@ -153,9 +153,14 @@ func (t *Tail) least() (*cursor, error) {
 	for i := range t.cursors {
 		c := &t.cursors[i]
 		if !c.has {
-			p := c.reader.part
+			p, end := c.reader.part, c.reader.part.End()
+			if c.reader.want == 0 { // the tail may be older than a call of beginAt
+				if start := p.Start(); start.Index == 0 {
+					c.reader.want = start.Offset
+				}
+			}
 			var err error
-			if c.head, c.has, err = c.reader.next(p.End()); err != nil {
+			if c.head, c.has, err = c.reader.next(end); err != nil {
 				return nil, p.readError(err)
 			}
 		}

@@ -116,7 +116,7 @@ type Appender interface {
 	// DeletePrefix takes the changes before s from readers, once the Step is committed. The Fold's
 	// Start says so from then on: their files go when the Fold has that durably, and it is what
 	// tells a deleted file from a lost one. A start that lies before the present one changes
-	// nothing.
+	// nothing. A partition that has never had a change begins at s, whose Index must then be 0.
 	DeletePrefix(p Partition, s Start)
 }
 

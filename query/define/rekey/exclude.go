@@ -2,8 +2,10 @@ package rekey
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
@@ -18,7 +20,26 @@ import (
 // This file keeps writers out of a table that is copied outside a transaction. They wait for a lock.
 // Locks can be lost, so the log also verifies that nothing was written.
 
-func (r *Change) runAlone(ctx context.Context) (none log.Position, _ error) {
+// errOvertaken reports that the old table had passed the first offset of its copy when it was locked.
+var errOvertaken = errors.New("rekey: the copy begins too low")
+
+// minMargin is the least Change.margin for a table that is being written.
+const minMargin = 1 << 16
+
+func (r *Change) runAlone(ctx context.Context) (log.Position, error) {
+	for {
+		at, err := r.lockAndCopy(ctx)
+		if !errors.Is(err, errOvertaken) {
+			return at, err
+		}
+		r.margin = max(minMargin, 2*(r.margin+slices.Max(r.ends)-r.hidden.FirstOffset))
+		if err := r.step(ctx, func(d *ddl.Editor) error { return d.DropTable(r.hidden, false).Err() }); err != nil {
+			return at, err
+		}
+	}
+}
+
+func (r *Change) lockAndCopy(ctx context.Context) (none log.Position, _ error) {
 	if err := r.step(ctx, r.create); err != nil { // first, or it would keep the lock of the catalog
 		return none, err
 	}
@@ -34,6 +55,9 @@ func (r *Change) runAlone(ctx context.Context) (none log.Position, _ error) {
 	err := r.catchUp(ctx)
 	if err == nil {
 		r.ends, err = r.endsOf(r.Old)
+	}
+	if err == nil && slices.Max(r.ends) > r.hidden.FirstOffset && r.Writer.Has(feature.Recovery) {
+		err = errOvertaken
 	}
 	if err == nil {
 		err = r.checkHistory(ctx)
@@ -58,10 +82,10 @@ func (r *Change) catchUp(ctx context.Context) error {
 	return r.Materializer.AwaitLarge(ctx, r.Old.ID)
 }
 
-// endsOf returns the committed end offsets of t, or nil if the transaction has created it.
+// endsOf returns the committed end offsets of t.
 func (r *Change) endsOf(t *catalog.Table) ([]log.Offset, error) {
 	if t.IsNew() {
-		return nil, nil
+		return startsOf(t), nil
 	}
 	v, err := r.Materializer.View()
 	if err != nil {

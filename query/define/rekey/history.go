@@ -1,7 +1,6 @@
 package rekey
 
 import (
-	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -15,54 +14,61 @@ import (
 // restored dump would otherwise take twice its space.
 const maxKeptLoad = 100_000
 
-// succeed makes the copy continue the history and the Kafka offsets of the old table.
+// isInterim implements catalog.Predecessor.Interim.
+func (r *Change) isInterim() bool { return r.Old.IsNew() && r.Old.Predecessor().Copied != nil }
+
+// finalEnds returns the end offsets of the old table, with the changes of the transaction.
+func (r *Change) finalEnds() ([]log.Offset, error) {
+	ends, err := r.endsOf(r.Old)
+	for i := 0; err == nil && i < len(r.pending); i++ {
+		ends[i] += r.pending[i]
+	}
+	return ends, err
+}
+
+// firstOffset returns the offset at which the copy can begin, so that no version of a row recurs. It is
+// the same for all partitions, because the copy moves rows between them.
+func (r *Change) firstOffset() (log.Offset, error) {
+	if !r.Writer.Has(feature.Recovery) || r.Old.IsNew() && !r.isInterim() {
+		return r.Old.FirstOffset, nil
+	}
+	ends, err := r.finalEnds()
+	if err != nil {
+		return 0, err
+	}
+	if copied := r.Old.Predecessor().Copied; r.isInterim() && r.pending != nil { // Kafka reads its partitions one after another
+		return slices.Max(copied) + sum(ends) - sum(copied), nil
+	}
+	return slices.Max(ends) + r.margin, nil
+}
+
+// succeed makes the copy continue the history of the old table.
 func (r *Change) succeed(s *ddl.Substitution, now int64) error {
 	if !r.Writer.Has(feature.Recovery) {
 		return nil
 	}
-	ends, err := r.endsOf(r.Old)
+	ends, err := r.finalEnds()
 	if err != nil {
 		return err
 	}
-	p := catalog.Predecessor{Until: now, Ends: ends}
-	inherited := r.Old.Predecessor().Copied != nil
+	p, changes := catalog.Predecessor{Until: now}, changesUpTo(r.Old, ends)
+	inherited, committed := r.Old.Predecessor().Copied != nil, changes-sum(r.pending)
 	needed := inherited || !r.Old.IsNew() && r.Transaction() != nil && len(s.Continued) > 0 // for the writes of the transaction
-	if needed || sum(ends) > 0 && !identity.IsTemporary(r.Old.Namespace) {
-		p.Copied, s.KeepsOld = r.copied, needed || !r.Lossless || sum(ends) <= maxKeptLoad
-	}
-	if s.KeepsOld && r.pending != nil {
-		p.Ends = slices.Clone(r.pending)
-		for i, end := range ends {
-			p.Ends[i] += end
-		}
-	}
-	if !inherited && sum(p.Ends) > 0 && sum(ends)+sum(r.pending) == sum(r.copied) { // only insertions
-		r.renumber(r.Old, &p)
+	if needed || committed > 0 && !identity.IsTemporary(r.Old.Namespace) {
+		p.Ends, p.Copied, p.Interim = ends, r.copied, r.isInterim()
+		p.Loaded = r.Lossless && !inherited && changes == changesUpTo(r.hidden, r.copied)
+		s.KeepsOld = needed || !r.Lossless || committed <= maxKeptLoad
 	}
 	ddl.Succeed(r.Old, s.Next, p)
 	return nil
 }
 
-// findUnread lists the tables to be replaced whose Kafka offsets no consumer can hold. Consumer groups are
-// an Obstacle, and a consumer that starts before the commit sees the ID of the topic change.
-func (r *Change) findUnread(ctx context.Context) {
-	if !r.Lossless {
-		return
-	}
-	_, restarted := r.readers(r.Catalog(r.Materializer))
-	for _, t := range append(restarted, r.Old) {
-		if !t.IsNew() && t.BaseOffset() == 0 && r.Materializer.Fetched().Unread(ctx, t) {
-			r.unread = append(r.unread, t.ID)
-		}
-	}
+// startsOf returns the first offset of each partition of t.
+func startsOf(t *catalog.Table) []log.Offset {
+	return slices.Repeat([]log.Offset{t.FirstOffset}, t.Partitions)
 }
 
-// renumber makes the successor of t start at offset 0 if t is unread. Its offsets then equal its versions.
-func (r *Change) renumber(t *catalog.Table, p *catalog.Predecessor) {
-	if slices.Contains(r.unread, t.ID) {
-		p.Ends, p.Renumbered = nil, true
-	}
-}
+func changesUpTo(t *catalog.Table, ends []log.Offset) log.Offset { return sum(ends) - sum(startsOf(t)) }
 
 func sum(offsets []log.Offset) (n log.Offset) {
 	for _, o := range offsets {

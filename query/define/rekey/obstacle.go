@@ -152,7 +152,7 @@ func (r *Change) checkHistory(ctx context.Context) error {
 	}
 	ends, err := r.endsOf(r.Old)
 	switch {
-	case err != nil || slices.Max(ends) == 0:
+	case err != nil || slices.Max(ends) == r.Old.FirstOffset:
 		return err
 	case r.Now-max(r.Old.Created, r.Old.Predecessor().Until) > loadTime.Microseconds():
 		return Obstacle("it has more than a day of history")
@@ -167,7 +167,7 @@ func (r *Change) checkHistory(ctx context.Context) error {
 			}
 			changes, from = changes-rows, next
 		}
-		if changes > 0 {
+		if changes > r.Old.FirstOffset {
 			return Obstacle("it has a history of updates or deletes")
 		}
 	}

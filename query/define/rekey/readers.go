@@ -118,14 +118,14 @@ func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Tabl
 		return nil, err
 	}
 	ends, err := r.endsOf(view)
-	for i := range ends {
-		ends[i] += viewOffsetGap
+	if err != nil {
+		return nil, err
 	}
-	p := catalog.Predecessor{Until: clock.Micros(r.Clock), Ends: ends, Index: view.Predecessor().Index}
+	p := catalog.Predecessor{Until: clock.Micros(r.Clock), Index: view.Predecessor().Index}
 	if !view.IsNew() {
+		def.FirstOffset = slices.Max(ends) + viewOffsetGap
 		p.Index = r.Log.Position().Part(c.GroupOf(log.Partition{Table: view.ID})).Index
 	}
-	r.renumber(view, &p)
 	ddl.Succeed(view, def, p)
-	return def, err
+	return def, nil
 }

@@ -1,7 +1,7 @@
 // Package rekey changes the key by which the rows of a table are stored. Every change in the log and
 // in data files carries that key, so the table is replaced with a copy:
 //
-//  1. A hidden table is created, with the indexes.
+//  1. A hidden table is created, with the indexes. Its log begins above the offsets of the old table.
 //  2. The old table is locked, and its rows are copied in key order.
 //  3. The copy gets the unique constraints and foreign keys.
 //  4. One change of the catalog gives the name and dependents to the copy. The old table remains as
@@ -47,10 +47,10 @@ type Change struct {
 	Whole bool
 
 	hidden  *catalog.Table
-	copied  []log.Offset  // rows in each of its partitions
-	ends    []log.Offset  // of Old when it was locked; nil in a transaction
-	pending []log.Offset  // changes of the transaction in each partition of Old
-	unread  []log.TableID // see findUnread
+	copied  []log.Offset // its end offsets
+	ends    []log.Offset // of Old when it was locked; nil in a transaction
+	pending []log.Offset // changes of the transaction in each partition of Old
+	margin  log.Offset   // offsets that are left for writes to Old before it is locked
 }
 
 // Plan returns the catalog that the change would make of c, or an Obstacle.
@@ -99,10 +99,6 @@ func (r *Change) warning(c *catalog.Catalog) string {
 	if _, restarted := r.readers(c); restarted != nil {
 		text += ", and materialized views that depend on the key are created again"
 	}
-	text += "; UNDROP can no longer restore its deleted rows"
-	if hasFormerColumns(r.Old) {
-		text += ", or its dropped or converted columns"
-	}
 	return text
 }
 
@@ -114,12 +110,12 @@ func (r *Change) runIn(ctx context.Context, c *catalog.Catalog, x *write.Interac
 		return err
 	}
 	before := x.Savepoint()
-	err := r.step(ctx, r.create)
-	if err == nil {
-		err = r.copyIn(ctx, x)
+	var err error
+	if r.pending, err = x.Changes().CountByPartition(r.Old); err == nil {
+		err = r.step(ctx, r.create)
 	}
 	if err == nil {
-		r.pending, err = x.Changes().CountByPartition(r.Old)
+		err = r.copyIn(ctx, x)
 	}
 	if err == nil {
 		_, err = r.finish(ctx)
@@ -152,7 +148,10 @@ func (r *Change) create(d *ddl.Editor) (err error) {
 	def := ddl.Renewed(r.Next)
 	def.Name, def.FilledBy, def.Group = r.Name, r.Log.Node(), d.Catalog.GroupOf(log.Partition{Table: r.Old.ID})
 	def.Checks, def.Keys, def.KeyName, def.Predecessors = nil, nil, "", nil
-	r.copied = make([]log.Offset, def.Partitions)
+	if def.FirstOffset, err = r.firstOffset(); err != nil {
+		return err
+	}
+	r.copied = startsOf(def)
 	for _, ix := range def.Indexes {
 		ix.Name = r.interimName(ix.ID)
 	}
@@ -199,7 +198,6 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 	if err := r.seal(ctx); err != nil {
 		return none, err
 	}
-	r.findUnread(ctx)
 	once, change := write.Once{}, r.unaltered(func(d *ddl.Editor) error {
 		if err := d.Add(nil, r.checkDependents(d.Catalog)).Add(nil, r.checkUnwritten()).Err(); err != nil {
 			return err
@@ -234,6 +232,7 @@ func (r *Change) substitute(d *ddl.Editor) error {
 		return duck.ErrCatalogChanged
 	}
 	next.ID, next.Name, next.Revision, next.Created, next.FormerNames = hidden.ID, hidden.Name, hidden.Revision, hidden.Created, nil
+	next.FirstOffset = hidden.FirstOffset
 	s, now := ddl.Substitution{Old: r.Old, Next: next, Restart: r.restart}, clock.Micros(r.Clock)
 	s.Continued, _ = r.readers(d.Catalog)
 	if err := r.succeed(&s, now); err != nil {
