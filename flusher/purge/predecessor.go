@@ -4,14 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -21,30 +20,78 @@ import (
 type earlierMatches struct {
 	rows, changes int64 // beyond those that the table itself has
 	clean         bool  // they hold no match, no dropped column and nothing that the search cannot see
+	copies        *copies
+}
+
+// copies identifies the copies of rows that had matched in a predecessor, but no longer did at its end.
+// A nil value has none.
+type copies struct {
+	table     *catalog.Table  // has the copies
+	forward   *catalog.KeyMap // to table; nil if its key was generated
+	backward  *catalog.KeyMap // to the predecessor
+	addresses map[mutation.Address]bool
+}
+
+func newCopies(c *catalog.Catalog, old *catalog.Table) *copies {
+	t := c.StoredTable(old.Dropped.Successor)
+	return &copies{table: t, forward: catalog.NewKeyMap(old, t), backward: catalog.NewKeyMap(t, old), addresses: map[mutation.Address]bool{}}
+}
+
+// add records the last version of a row of the predecessor.
+func (k *copies) add(last *row.Change) {
+	at, ok := k.forward.Address(last.New)
+	if !ok {
+		at = addressOf(last)
+	}
+	k.addresses[at] = true
+}
+
+// include reports whether c inserts one of the copies.
+func (k *copies) include(c *row.Change) (bool, error) {
+	if k == nil || len(k.addresses) == 0 || !k.table.IsCopied(c) {
+		return false, nil
+	}
+	if k.forward != nil {
+		return k.addresses[addressOf(c)], nil
+	}
+	at, ok := k.backward.Address(c.New)
+	if !ok { // a flush has omitted the columns
+		return false, problem.New(problem.Unsupported, "some rows of %s had stopped matching the condition when the columns of its primary key were dropped",
+			k.table.QualifiedName()).WithHint("find their last values with CHANGES, and add them to the condition with OR")
+	}
+	return k.addresses[at], nil
+}
+
+func addressOf(c *row.Change) mutation.Address {
+	return mutation.Address{Partition: c.Partition, Key: string(c.Key)}
 }
 
 func (pg *Purger) searchPredecessors(ctx context.Context, q manifest.PurgeRequest) (earlierMatches, error) {
 	c, m := pg.options.Cluster.Catalog(), earlierMatches{clean: true}
-	for old := c.Earlier(q.Table); old != nil; old = c.Earlier(old) {
-		q.Table, m.clean = old, m.clean && len(outdatedSchemas(old)) == 0
+	all := c.WithEarlier(q.Table)
+	for _, old := range slices.Backward(all[1:]) {
+		stored := c.DroppedTable(old.ID)
+		next := newCopies(c, stored)
+		q.Table, m.clean = old, m.clean && len(outdatedSchemas(old))+len(outdatedSchemas(stored)) == 0
 		scan, err := host.Read(pg.node, func(v *materializer.View) (*changeScan, error) {
-			return pg.newChangeScan(ctx, v, c.DroppedTable(old.ID))
+			return pg.newChangeScan(ctx, v, stored)
 		})
 		for p := log.PartitionID(0); err == nil && int(p) < old.Partitions; p++ {
-			err = m.add(ctx, q, scan, p)
+			err = m.add(ctx, q, scan, p, next)
 		}
 		if err != nil {
 			return m, err
 		}
+		m.copies = next
 	}
-	lost := q.Table.Predecessor()
+	lost := all[len(all)-1].Predecessor()
 	m.clean = m.clean && (lost.Copied == nil || lost.Loaded)
 	return m, nil
 }
 
-// add searches one partition of a predecessor.
-func (m *earlierMatches) add(ctx context.Context, q manifest.PurgeRequest, scan *changeScan, p log.PartitionID) error {
-	s := newSelection(q)
+// add searches one partition of a predecessor, and adds to next what its successor must select.
+func (m *earlierMatches) add(ctx context.Context, q manifest.PurgeRequest, scan *changeScan, p log.PartitionID, next *copies) error {
+	s := newSelection(q, m.copies)
 	if err := s.search(ctx, scan, p); err != nil {
 		return err
 	}
@@ -60,34 +107,30 @@ func (m *earlierMatches) add(ctx context.Context, q manifest.PurgeRequest, scan 
 		}
 	}
 	m.rows, m.changes = m.rows-copied, m.changes-copied
-	return newSelection(q).checkLastVersions(ctx, scan, p)
+	return s.findUnmatched(ctx, scan, p, next)
 }
 
-// checkLastVersions fails if a row has matched in a predecessor, but no longer did when it was copied.
-// Nothing links it to its copy, which would therefore remain.
-func (s *selection) checkLastVersions(ctx context.Context, scan *changeScan, p log.PartitionID) error {
-	unmatched := roaring64.New() // the last versions of selected rows
-	err := scan.each(ctx, p, 0, func(c *row.Change) error {
-		follows := addSuccessor(s.offsets, c)
-		if follows {
-			unmatched.Remove(uint64(c.Previous))
+// findUnmatched adds the selected rows whose last version does not match to next.
+func (s *selection) findUnmatched(ctx context.Context, scan *changeScan, p log.PartitionID, next *copies) error {
+	last, from := s.offsets.Clone(), log.Offset(s.offsets.Minimum())
+	if err := scan.each(ctx, p, from, func(c *row.Change) error {
+		if c.HasPrevious {
+			last.Remove(uint64(c.Previous))
 		}
-		if c.Op == row.Deleted {
+		return nil
+	}); err != nil {
+		return err
+	}
+	return scan.each(ctx, p, from, func(c *row.Change) error {
+		if c.Op == row.Deleted || !last.Contains(uint64(c.Offset)) {
 			return nil
 		}
-		matches, err := s.matches(c)
-		if matches {
-			s.offsets.Add(uint64(c.Offset))
-		} else if follows {
-			unmatched.Add(uint64(c.Offset))
+		matches, err := s.satisfies(c)
+		if !matches {
+			next.add(c)
 		}
 		return err
 	})
-	if err != nil || unmatched.IsEmpty() {
-		return err
-	}
-	return problem.New(problem.Unsupported, "some rows of %s had stopped matching the condition when its primary key changed", s.table.QualifiedName()).
-		WithHint("find their keys with CHANGES, and add them to the condition with OR")
 }
 
 // wasCopied reports whether a change of its primary key has replaced the purged table.

@@ -59,6 +59,7 @@ func (s *changeScan) each(ctx context.Context, p log.PartitionID, from log.Offse
 			continue
 		}
 		c := row.Change{Op: r.Op, Offset: r.Offset, Timestamp: r.Timestamp, Previous: r.Previous, HasPrevious: r.HasPrevious}
+		c.Partition = log.Partition{Table: s.Definition.ID, ID: p}
 		if c.Key, err = row.AppendKey(nil, r.Schema, r.Values); err == nil && c.Op != row.Deleted {
 			c.New, err = row.Encode(nil, r.Schema, r.Values)
 		}
@@ -137,7 +138,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 	needed := map[log.PartitionID]int64{}
 	counterparts, gaps, deletions, current := map[keyChange]bool{}, false, false, uint64(0)
 	err = pg.scanPartitions(ctx, t, func(scan *changeScan, p log.PartitionID) error {
-		s := newSelection(q)
+		s := newSelection(q, earlier.copies)
 		if err := s.search(ctx, scan, p); err != nil {
 			return err
 		}
@@ -257,6 +258,7 @@ func (pg *Purger) checkLinks(r *record) error {
 type selection struct {
 	table   *catalog.Table
 	match   func(datum.Row) (bool, error)
+	copies  *copies // match too
 	offsets *roaring64.Bitmap
 	rows    int64
 
@@ -272,10 +274,10 @@ type selection struct {
 	counterparts map[log.Offset]keyChange // of the selected insertions and deletions
 }
 
-func newSelection(q manifest.PurgeRequest) *selection {
+func newSelection(q manifest.PurgeRequest, copied *copies) *selection {
 	return &selection{
 		table: q.Table, match: q.Match, pastOnly: q.PastOnly, offsets: roaring64.New(), matching: roaring64.New(), counted: roaring64.New(),
-		incomplete: map[uint64]bool{}, chains: map[log.Offset][]uint64{}, counterparts: map[log.Offset]keyChange{},
+		incomplete: map[uint64]bool{}, chains: map[log.Offset][]uint64{}, counterparts: map[log.Offset]keyChange{}, copies: copied,
 	}
 }
 
@@ -356,6 +358,13 @@ func (s *selection) addPast(c *row.Change) error {
 }
 
 func (s *selection) matches(c *row.Change) (bool, error) {
+	if ok, err := s.satisfies(c); ok || err != nil {
+		return ok, err
+	}
+	return s.copies.include(c)
+}
+
+func (s *selection) satisfies(c *row.Change) (bool, error) {
 	r, err := s.table.DecodeRow(c.New)
 	if err != nil {
 		return false, err

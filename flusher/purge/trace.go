@@ -112,7 +112,7 @@ func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copy
 		return slices.ContainsFunc(paths, func(c copyPath) bool { return c.purged[hashColumns(r, c.to)] }), nil
 	}
 	return trace, p.scanPartitions(ctx, d, func(scan *changeScan, part log.PartitionID) error {
-		s := newSelection(manifest.PurgeRequest{Table: d, Match: match, PastOnly: true})
+		s := newSelection(manifest.PurgeRequest{Table: d, Match: match, PastOnly: true}, nil)
 		err := s.search(ctx, scan, part)
 		trace.Changes[part] = s.offsets
 		// The earlier versions of a key may stem from other rows, which a consumer may still hold.

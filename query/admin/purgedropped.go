@@ -59,7 +59,7 @@ func (d *droppedCopies) warnings(c *catalog.Catalog) (all []string) {
 		switch {
 		case t.Dropped.Successor == d.purged.ID && !d.spared:
 			all = append(all, "the purge also erases the history from before the last change of the primary key; "+
-				"Kafka consumers skip what they have not read of it, including deletes")
+				"Kafka consumers that have not read all of it get OFFSET_OUT_OF_RANGE")
 		case t.IsReplaced():
 		case d.includes(c, t):
 			erased = append(erased, t.QualifiedName())
