@@ -102,7 +102,7 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 	if !ok || schema.IsKey(place) || schema.Columns[place].Generated != nil {
 		return 0, problem.New(problem.UnknownColumn, "%s has no column %q that is neither generated nor part of its key", t.QualifiedName(), name)
 	}
-	former := &catalog.Table{Versions: t.Versions[:old.Version]}
+	former := &catalog.Table{Versions: old.Table.Versions[:old.Version]}
 	decoder, from := row.NewDecoder(former.Versions), former.Schema().ColumnByID(old.ID)
 	return s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		m := mutation.Mutation{Op: mutation.Patch, Schema: schema.Version, Version: mutation.AnyVersion}
@@ -120,7 +120,11 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 		}
 		for p := 0; err == nil && p < t.Partitions; p++ {
 			m.Partition = log.Partition{Table: t.ID, ID: log.PartitionID(p)}
-			err = s.formerRows(ctx, v, t, m.Partition, old.Version, patch)
+			if old.Table.ID == t.ID {
+				err = s.formerRows(ctx, v, t, m.Partition, old.Version, patch)
+			} else {
+				err = s.originalRows(ctx, v, t, m.Partition.ID, old, patch)
+			}
 		}
 		if problem.Is(err, problem.Trimmed) {
 			return errErased
@@ -154,6 +158,8 @@ func (s *Undoer) formerRows(ctx context.Context, v *materializer.View, t *catalo
 	return nil
 }
 
+const laterRows = "rows that were inserted after the drop got no value; if UNDROP ROWS inserted them, delete them and repeat it with UNTIL"
+
 // traceWindow is the number of changes that traceBack reads at a time.
 const traceWindow = 4096
 
@@ -185,7 +191,7 @@ func (s *Undoer) traceBack(ctx context.Context, p log.Partition, newer *roaring6
 		case l.updates:
 			newer.Add(uint64(l.previous))
 		default:
-			s.warnf("rows that were inserted after the drop got no value; if UNDROP ROWS inserted them, delete them and repeat it with UNTIL")
+			s.warnf(laterRows)
 		}
 	}
 	return s.eachChange(ctx, p, from, end, func(c *row.Change) error {

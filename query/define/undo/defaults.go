@@ -13,11 +13,11 @@ import (
 // defaulter returns the value of a column that reads as NULL in a deleted row.
 type defaulter func(column row.Column, deletion *row.Change) (datum.Value, error)
 
-func (s *Undoer) defaulterOf(v *materializer.View, t *catalog.Table) defaulter {
+func (s *Undoer) defaulterOf(v *materializer.View, t, from *catalog.Table) defaulter {
 	d := drafting.NewDrafter(t, s.Caller, s.Now, s.IDs)
 	d.Numbers.Catalog, d.Numbers.Drawn, d.Defaults = s.Transaction().Catalog(), s.Drawn, s.Defaults
 	return func(column row.Column, deletion *row.Change) (null datum.Value, _ error) {
-		if missed, err := missedDefault(v, t, &column, deletion); err != nil || !missed {
+		if missed, err := missedDefault(v, from, &column, deletion); err != nil || !missed {
 			return null, err
 		}
 		s.warnf("column %q of %s was added after the deletion, and got its default", column.Name, t.QualifiedName())

@@ -110,18 +110,43 @@ func (s *Undoer) warnOfClearedReferences(c *catalog.Catalog, t *catalog.Table) {
 // reinsert emits an insert for each row of t that was deleted in a period and whose key is free.
 func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.Table, in period, emit emitter) error {
 	s.warnOfClearedReferences(v.Catalog(), t)
-	defaults := s.defaulterOf(v, t)
-	former, err := lineages(v, t)
-	err, taken := cmp.Or(err, checkNoPurge(v, t), s.checkHistory(v, t, in.since)), 0
+	if err := checkNoPurge(v, t); err != nil {
+		return err
+	}
+	for _, from := range v.Catalog().WithEarlier(t) {
+		last := from.Predecessor()
+		if err := s.reinsertFrom(ctx, v, t, from, in, emit); err != nil {
+			return err
+		}
+		if last.Copied == nil || last.Loaded {
+			break
+		}
+		if v.Catalog().DroppedTable(last.Table) == nil && in.since < last.Until {
+			s.warnf("the history of %s from before the change of its primary key is gone; rows that were deleted then need a backup", t.QualifiedName())
+		}
+	}
+	return nil
+}
+
+// reinsertFrom is reinsert for the deletions of from, which is t or one of its predecessors.
+func (s *Undoer) reinsertFrom(ctx context.Context, v *materializer.View, t, from *catalog.Table, in period, emit emitter) error {
+	defaults, stored := s.defaulterOf(v, t, from), cmp.Or(v.Catalog().DroppedTable(from.ID), t)
+	converted := hasConvertedKey(stored, from)
+	former, err := lineages(v, from)
+	err, taken := cmp.Or(err, s.checkHistory(v, from, in.since)), 0
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions; p++ {
-		err = s.lastDeletions(ctx, log.Partition{Table: t.ID, ID: p}, in, func(c *row.Change) error {
-			if _, err := v.Row(t, p, c.Key); !problem.Is(err, problem.KeyNotFound) {
+		err = s.lastDeletions(ctx, log.Partition{Table: from.ID, ID: p}, in, func(c *row.Change) error {
+			if free, err := isFree(v, stored, p, c.Key); !free {
 				taken++
 				return err
 			}
-			m, err := s.insertOf(ctx, t, former, defaults, c)
-			if err != nil {
+			m, err := s.insertOf(ctx, t, from, former, defaults, c)
+			if err != nil || m.Key == nil {
 				return err
+			}
+			if converted {
+				converted = false
+				s.warnf("the primary key of %s was converted after the deletion; its former values were cast, without any USING", t.QualifiedName())
 			}
 			return emit(m)
 		})
@@ -132,18 +157,19 @@ func (s *Undoer) reinsert(ctx context.Context, v *materializer.View, t *catalog.
 	return err
 }
 
-func (s *Undoer) insertOf(ctx context.Context, t *catalog.Table, former [][]predecessor, defaults defaulter, deletion *row.Change) (m mutation.Mutation, err error) {
-	r, err := t.DecodeRow(deletion.Old)
+// insertOf returns the insertion into t that undoes a deletion of from. Its Key is nil if there is none.
+func (s *Undoer) insertOf(ctx context.Context, t, from *catalog.Table, former [][]predecessor, defaults defaulter, deletion *row.Change) (m mutation.Mutation, err error) {
+	r, err := from.DecodeRow(deletion.Old)
 	if err != nil {
 		return m, err
 	}
-	values, keeps := r.Values(), s.Period > 0 && s.Writer.Has(feature.Recovery) && hasDroppedColumn(t, deletion.Old)
+	values, keeps := r.Values(), from == t && s.Period > 0 && s.Writer.Has(feature.Recovery) && hasDroppedColumn(t, deletion.Old)
 	for i, column := range t.Schema().Columns {
 		stored, p := values[i], predecessorAt(former[i], deletion)
 		switch {
 		case p != nil:
-			err = s.inherit(ctx, t, column, p, deletion, &values[i])
-		case stored.IsNull() && column.Default != nil:
+			err = s.inherit(ctx, from, column, p, deletion, &values[i])
+		case stored.IsNull() && column.Default != nil && !column.Hidden:
 			values[i], err = defaults(column, deletion)
 		case column.Type.Width > 0 && !stored.IsNull(): // it may have become shorter since
 			values[i], err = drafting.AssignColumn(column, values[i])
@@ -153,7 +179,13 @@ func (s *Undoer) insertOf(ctx context.Context, t *catalog.Table, former [][]pred
 		}
 		keeps = keeps && p == nil && column.Trim(values[i]) == stored
 	}
-	m, err = t.RowMutation(mutation.Insert, values)
+	if from != t && !completeKey(t, values, deletion) {
+		s.warnf("some rows of %s were not restored, because they have no value for its new primary key", t.QualifiedName())
+		return m, nil
+	}
+	if m, err = t.RowMutation(mutation.Insert, values); from != t { // the new key need not be free, or unique among these rows
+		m.Miss = mutation.Skip
+	}
 	if keeps { // for a later UNDROP COLUMN
 		m.Row, m.Version = deletion.Old, mutation.KeepEncoding
 	}
@@ -169,10 +201,6 @@ func hasDroppedColumn(t *catalog.Table, raw []byte) bool {
 
 // checkHistory fails if rows that were deleted since a time may have left the history.
 func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int64) error {
-	if last := t.Predecessor(); last.Copied != nil && since < last.Until {
-		s.warnf("if rows were deleted before the primary key of %s changed, they are not restored; "+
-			"CHANGES shows them, but with NULL in converted columns, whose values need a backup", t.QualifiedName())
-	}
 	starts, err := manifest.HistoryStarts(v, t.ID)
 	for _, start := range starts {
 		if start.Time != 0 && s.Log.Corrected(start.Time) >= since {
@@ -228,7 +256,7 @@ func (s *Undoer) eachDeletion(ctx context.Context, p log.Partition, in period, v
 		return visit(c)
 	}
 	from, _, err := s.Log.OffsetAtTime(p, in.since)
-	if err == nil && from > 0 && from <= s.Log.Start(p) {
+	if err == nil && from > s.Materializer.Catalog().FirstOffset(p.Table) && from <= s.Log.Start(p) {
 		err = s.eachInFiles(ctx, p, in.since, from, within)
 	}
 	if err == nil {
@@ -247,7 +275,7 @@ func (s *Undoer) eachInFiles(ctx context.Context, p log.Partition, since int64, 
 	if s.Archive == nil {
 		return problem.New(problem.Trimmed, "the log does not reach back to that time")
 	}
-	files, err := s.Archive.Table(p.Table)
+	files, err := s.Archive.StoredTable(p.Table)
 	if err != nil {
 		return err
 	}
