@@ -16,7 +16,7 @@ func (c *Catalog) UsesHiddenKey(t *Table) bool {
 		return false
 	}
 	return slices.ContainsFunc(t.Keys, func(k *Key) bool { return k.Mentions(s, place) }) ||
-		slices.ContainsFunc(t.Indexes, func(ix *Index) bool { return t.Declaration(ix).Mentions(s, place) }) ||
+		slices.ContainsFunc(t.ListedIndexes(), func(ix *Index) bool { return t.Declaration(ix).Mentions(s, place) }) ||
 		slices.ContainsFunc(t.Checks, func(k Constraint) bool { return slices.Contains(k.Columns(s), KeyColumn) }) ||
 		slices.ContainsFunc(c.textsOn(t), namesKeyColumn)
 }
@@ -48,4 +48,9 @@ func (t *Table) FormerKey() (place int, ok bool) {
 		return 0, false
 	}
 	return t.Schema().Column(KeyColumn)
+}
+
+// ListedIndexes returns the indexes of t that are not Implicit.
+func (t *Table) ListedIndexes() []*Index {
+	return slices.DeleteFunc(slices.Clone(t.Indexes), func(ix *Index) bool { return ix.Implicit })
 }

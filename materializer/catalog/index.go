@@ -27,6 +27,8 @@ type Index struct {
 	Ready   bool     `json:"ready,omitempty"`   // the backfill is complete
 	Created int64    `json:"created"`           // microseconds
 	Primary bool     `json:"primary,omitempty"` // see SyncPrimaryIndex
+	// Implicit marks the index of Table.FormerKey, which is not listed. It needs feature.Recovery.
+	Implicit bool `json:"implicit,omitempty"`
 
 	// Unique marks an index of a materialized view whose query returns no duplicates for it. It needs feature.Pipelines.
 	Unique bool `json:"unique,omitempty"`

@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -19,7 +20,7 @@ func Renewed(t *catalog.Table) *catalog.Table {
 }
 
 // StoredByPrimaryKey is Renewed for a table with an added primary key, which replaces the hidden key.
-// That remains as an ordinary hidden column, unless dropsColumn is set.
+// That remains as a hidden column with an index, unless dropsColumn is set.
 func StoredByPrimaryKey(t *catalog.Table, dropsColumn bool) *catalog.Table {
 	next, k := Renewed(t), t.AddedPrimaryKey()
 	s := next.Schema()
@@ -33,6 +34,14 @@ func StoredByPrimaryKey(t *catalog.Table, dropsColumn bool) *catalog.Table {
 	next.Keys, next.KeyAdded, next.KeyComment = redirected(next.Keys, t, next), true, k.Comment
 	if k.Name != next.PrimaryKeyName() {
 		next.KeyName = k.Name
+	}
+	if !dropsColumn && len(next.Indexes) < catalog.MaxIndexes {
+		next.LastIndex++
+		ix := &catalog.Index{ID: next.LastIndex, Name: fmt.Sprint("_key_", t.ID), Created: k.Created, Ready: true, Implicit: true}
+		for _, place := range t.Schema().Key {
+			ix.Columns = append(ix.Columns, t.Schema().Columns[place].ID)
+		}
+		next.Indexes = append(next.Indexes, ix)
 	}
 	return next
 }
@@ -49,6 +58,7 @@ func StoredByHiddenKey(t *catalog.Table) *catalog.Table {
 	if _, ok := t.FormerKey(); !ok {
 		s.Columns = slices.Insert(s.Columns, len(s.Key)-1, hidden)
 	}
+	next.Indexes = next.ListedIndexes()
 	next.LastIndex++
 	k.ID, k.Primary = next.LastIndex, true
 	next.Keys = append([]*catalog.Key{k}, t.Keys...)

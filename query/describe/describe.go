@@ -88,7 +88,7 @@ func (e *Engine) showIndexes(st call.Statement, name parse.TableName) (result.Ta
 	for _, unique := range uniqueIndexes(t) {
 		rows = append(rows, unique[2:5])
 	}
-	for _, ix := range t.Indexes {
+	for _, ix := range t.ListedIndexes() {
 		rows = append(rows, []datum.Value{datum.TextOf(ix.Name), datum.TextOf(indexedColumns(t, ix)), datum.TextOf(indexState(ix))})
 	}
 	return result.Table{Columns: textColumns("name", "columns", "state"), Rows: rows}, nil

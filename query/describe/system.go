@@ -72,7 +72,7 @@ func systemColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 func systemIndexes(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		rows = append(rows, uniqueIndexes(t)...)
-		for _, ix := range t.Indexes {
+		for _, ix := range t.ListedIndexes() {
 			rows = append(rows, append(textsOf(t.Namespace, t.Name, ix.Name, indexedColumns(t, ix), indexState(ix)), datum.IntOf(datum.TimestampTZ, ix.Created)))
 		}
 	}

@@ -50,7 +50,7 @@ func tableComments(t *catalog.Table) (all []Comment) {
 	for _, k := range t.DeclaredKeys() {
 		add(cmp.Or(when(k.IsIndex, "index"), "constraint"), k.Name, k.Comment)
 	}
-	for _, ix := range t.Indexes {
+	for _, ix := range t.ListedIndexes() {
 		add("index", ix.Name, ix.Comment)
 	}
 	return withText(all...)

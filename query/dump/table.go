@@ -173,7 +173,7 @@ func operands(op string, n expr.Node) []expr.Node {
 
 func (s *Script) indexes(t *catalog.Table) {
 	s.keys(t, true)
-	for _, ix := range t.Indexes {
+	for _, ix := range t.ListedIndexes() {
 		if !ix.Primary {
 			s.Index(t, ix)
 		}

@@ -26,7 +26,7 @@ func (s *snapshot) addIndex(id uint32, name, comment string, ix *index) *class {
 }
 
 func (s *snapshot) loadIndexes(c *class) {
-	for _, stored := range c.table.Indexes {
+	for _, stored := range c.table.ListedIndexes() {
 		k := c.table.Declaration(stored)
 		ix := &index{of: c, parts: k.Parts, declared: k, key: when(stored.Unique, k)}
 		if !stored.Primary {

@@ -41,7 +41,7 @@ func (s *Handler) locate(ctx context.Context, t *catalog.Table, user, former dat
 }
 
 // formerKeyIn returns the arguments of locate if a path may have a _key. A primary key that is a UUID
-// takes precedence, because each of its misses would otherwise cost a scan.
+// takes precedence, because each of its misses would otherwise cost a query.
 func formerKeyIn(t *catalog.Table, segments []string) (user, former datum.Value, ok bool) {
 	key := t.Schema().Key
 	if t.Kind == catalog.User {

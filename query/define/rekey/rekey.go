@@ -202,28 +202,12 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 		if err := d.Add(nil, r.checkDependents(d.Catalog)).Add(nil, r.checkUnwritten()).Err(); err != nil {
 			return err
 		}
-		_, restarted := r.readers(d.Catalog)
-		if err := r.substitute(d); err != nil {
-			return asObstacle(err)
-		}
-		return r.endLiveQueries(d, append(restarted, r.Old))
+		return asObstacle(r.substitute(d))
 	})
 	if r.Whole {
 		once, change = r.Once, r.Audited(change)
 	}
 	return r.Propose(ctx, once, log.ProposeOptions{}, r.expecting(change))
-}
-
-// endLiveQueries removes the stored live queries whose positions the change makes void.
-func (r *Change) endLiveQueries(d *ddl.Editor, replaced []*catalog.Table) error {
-	for _, t := range replaced {
-		ids, err := r.LiveQueriesOf(t)
-		if err != nil {
-			return err
-		}
-		d.Add(proposal.RemoveLiveQueries(d.Catalog, ids))
-	}
-	return d.Err()
 }
 
 func (r *Change) substitute(d *ddl.Editor) error {
