@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/spill"
@@ -58,6 +59,12 @@ type Chunk struct {
 
 	// Lock, if set, is called before the statement first uses a table in some way, and may wait.
 	Lock func(log.TableID, Use) error
+
+	// LockParent, if set, locks a referenced row in place of UseParent, and reports whether it needed a lock.
+	LockParent func(lock.Claim) (bool, error)
+
+	// Progress, if set, receives the number of changes of the statement while its actions run.
+	Progress func(changes int64)
 }
 
 // Use is a way in which a statement depends on a table.
@@ -65,11 +72,12 @@ type Use = constraint.Use
 
 // The uses that Chunk.Lock receives.
 const (
-	UseWrite    = constraint.UseWrite
-	UseParent   = constraint.UseParent
-	UseChildren = constraint.UseChildren
-	UseRemoval  = constraint.UseRemoval
-	UseSettled  = constraint.UseSettled
+	UseWrite     = constraint.UseWrite
+	UseParent    = constraint.UseParent
+	UseChildren  = constraint.UseChildren
+	UseRemoval   = constraint.UseRemoval
+	UseSettled   = constraint.UseSettled
+	UseReference = constraint.UseReference
 )
 
 // ErrOutgrown reports that mutations exceed Preview.Limit. A Workspace can evaluate them.
@@ -140,11 +148,11 @@ func (w *Workspace) statement() *chunkEvaluator {
 }
 
 // Finish runs the deferred checks, and returns the transaction without its Header. It is valid until w
-// changes. lock is as in Chunk.
-func (w *Workspace) Finish(ctx context.Context, lock func(log.TableID, Use) error) (*large.Transaction, error) {
+// changes. locker is Chunk.Lock.
+func (w *Workspace) Finish(ctx context.Context, locker func(log.TableID, Use) error) (*large.Transaction, error) {
 	w.Preview.Commits = true
 	defer func() { w.Preview.Commits = false }()
-	if err := w.Write(ctx, Chunk{Lock: lock}); err != nil {
+	if err := w.Write(ctx, Chunk{Lock: locker}); err != nil {
 		return nil, err
 	}
 	m, c := w.settled, w.Preview.Catalog()

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/internal/overlay"
 	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/workspace"
@@ -22,6 +23,7 @@ type chunkEvaluator struct {
 	step    *step         // nil before the first chunk
 	next    WorkspaceMark // the state that the statement will leave
 	used    map[tableUse]bool
+	changes int64
 
 	chunk    Chunk
 	recorded int         // the number of the step's drafts that store has
@@ -168,7 +170,7 @@ func (e *chunkEvaluator) Use(id log.TableID, use Use) {
 		e.forgetLookups() // the tables may change during the wait
 		file.Fail(e.chunk.Lock(id, use))
 	}
-	if _, known := e.next.tables[id]; !known && use != UseParent && use != UseSettled {
+	if _, known := e.next.tables[id]; !known && use != UseParent && use != UseSettled && use != UseReference {
 		e.next.tables[id] = large.Table{ID: id, Definition: s.candidate.Committed().TableByID(id), Catalog: s.candidate, KeepsKeys: true}
 	}
 	if assumed := e.next.tables[id]; use == UseRemoval {
@@ -178,6 +180,24 @@ func (e *chunkEvaluator) Use(id log.TableID, use Use) {
 	if use == UseWrite {
 		file.Fail(e.beginWrites(t))
 	}
+}
+
+// HoldParent implements constraint.Workspace.
+func (e *chunkEvaluator) HoldParent(at mutation.Address) bool {
+	id, file := at.Partition.Table, e.store.File
+	whole := tableUse{id, UseParent}
+	if e.used[whole] || file.Err() != nil {
+		return false
+	}
+	if e.chunk.LockParent == nil {
+		e.Use(id, UseParent)
+		return e.used[whole]
+	}
+	locked, err := e.chunk.LockParent(lock.Claim{Address: at, Mode: lock.KeyShare})
+	if file.Fail(err); locked {
+		e.forgetLookups()
+	}
+	return locked
 }
 
 // beginWrites notes where t ends before its first change, and continues its offsets from there.
@@ -210,7 +230,9 @@ func (e *chunkEvaluator) Relieve() {
 		size += o.Memory()
 	}
 	if size > buffers*e.store.File.BufferBytes() {
-		e.flush()
+		if e.flush(); !e.chunk.More && e.chunk.Progress != nil {
+			e.chunk.Progress(e.changes)
+		}
 	}
 }
 
@@ -221,6 +243,7 @@ func (e *chunkEvaluator) record() {
 		c.Timestamp = e.preview.now
 		id := c.Partition.Table
 		e.store.Record(s.table(id), c)
+		e.changes++
 		if id != e.written && id >= catalog.FirstUserTable {
 			t := e.next.tables[id]
 			t.Written = true

@@ -185,7 +185,11 @@ func (f *Enforcer) hasParent(at catalog.TableKey, v catalog.KeyValue) (bool, err
 	if to.Key == nil {
 		return false, nil
 	}
-	f.use(to.Table, UseParent)
+	if f.built == 0 {
+		f.use(to.Table, UseReference)
+	} else {
+		f.use(to.Table, UseParent)
+	}
 	parent, err := f.findParent(to, v)
 	if err != nil {
 		return false, err
@@ -197,7 +201,9 @@ func (f *Enforcer) hasParent(at catalog.TableKey, v catalog.KeyValue) (bool, err
 	}
 	found := parent != mutation.Address{}
 	if found && f.built == 0 { // a build would lock every parent
-		f.step.ClaimParent(parent)
+		if f.step.ClaimParent(parent); err == nil && f.workspace != nil && f.workspace.HoldParent(parent) {
+			return f.hasParent(at, v)
+		}
 	}
 	return found, err
 }

@@ -16,12 +16,13 @@ type Use uint8
 
 // The uses of a table.
 const (
-	UseWrite    Use = iota // its rows are changed
-	UseParent              // the referenced values that it has must remain
-	UseChildren            // it must get no references to removed values
-	UseBuild               // it is on either side of a key that is being built
-	UseRemoval             // it loses rows or values that foreign keys can reference
-	UseSettled             // no large transaction may be committing to it
+	UseWrite     Use = iota // its rows are changed
+	UseParent               // the referenced values that it has must remain
+	UseChildren             // it must get no references to removed values
+	UseBuild                // it is on either side of a key that is being built
+	UseRemoval              // it loses rows or values that foreign keys can reference
+	UseSettled              // no large transaction may be committing to it
+	UseReference            // rows of it are referenced; see Workspace.HoldParent
 )
 
 // Workspace is a transaction on disk, whose statements consist of several batches and have no size
@@ -31,6 +32,9 @@ type Workspace interface {
 	Use(table log.TableID, use Use)
 	// Relieve moves the writes of the step to disk if they are many. It calls Enforcer.Stored then.
 	Relieve()
+	// HoldParent keeps others from removing a referenced row. It reports whether they can have changed the
+	// row since it was read.
+	HoldParent(mutation.Address) bool
 }
 
 // mode is the part of an Enforcer that outlasts a batch.

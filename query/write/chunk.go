@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -66,16 +65,16 @@ func continuesRow(earlier []mutation.Mutation, m *mutation.Mutation) bool {
 
 // writeChunk evaluates the mutations that stand for c.
 func (x *Interactive) writeChunk(ctx context.Context, c *chunk, mutations []mutation.Mutation) error {
-	return x.tx.changes.Write(ctx, materializer.Chunk{
-		Mutations: mutations, More: !c.last, Successors: c.successors, Lock: x.tableLocker(ctx),
-		Changed: func(i int, change *row.Change) error {
-			c.volume += len(change.Old) + len(change.New)
-			if c.changed == nil {
-				return nil
-			}
-			return c.changed(i, change)
-		},
-	})
+	next := x.newChunk(ctx, mutations)
+	next.More, next.Successors = !c.last, c.successors
+	next.Changed = func(i int, change *row.Change) error {
+		c.volume += len(change.Old) + len(change.New)
+		if c.changed == nil {
+			return nil
+		}
+		return c.changed(i, change)
+	}
+	return x.tx.changes.Write(ctx, next)
 }
 
 // inChunks adds the mutations of a spool as one statement, or nothing if it fails. write must pass each

@@ -55,6 +55,37 @@ func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 	return x.account.Reserve(x.memory())
 }
 
+// newChunk returns the last chunk of a statement.
+func (x *Interactive) newChunk(ctx context.Context, mutations []mutation.Mutation) materializer.Chunk {
+	return materializer.Chunk{
+		Mutations: mutations, Lock: x.tableLocker(ctx),
+		LockParent: func(c lock.Claim) (bool, error) { return x.lockParent(ctx, c) },
+		Progress:   func(changes int64) { x.progress.Report(phaseChecking, changes) },
+	}
+}
+
+// maxParentLocks is the number of referenced rows of a table that a large transaction locks one by one.
+const maxParentLocks = 1024
+
+// lockParent implements materializer.Chunk.LockParent.
+func (x *Interactive) lockParent(ctx context.Context, c lock.Claim) (bool, error) {
+	id := c.Partition.Table
+	all := lock.KeepingKeys(id)
+	isNew := !x.owner.Holds(lock.OnTable(id, lock.Reference)) // see tableLocker
+	if isNew || x.owner.Holds(all) || x.owner.Holds(c) || x.owner.Holds(lock.OnTable(id, lock.Bulk)) {
+		return false, nil
+	}
+	if x.parentLocks == nil {
+		x.parentLocks = map[log.TableID]int{}
+	}
+	if x.parentLocks[id]++; x.parentLocks[id] <= maxParentLocks {
+		if err := x.Lock(ctx, c); !isOversized(err) {
+			return true, err
+		}
+	}
+	return true, x.Lock(ctx, all)
+}
+
 // tableLocker returns the materializer.Chunk.Lock of the transaction.
 func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materializer.Use) error {
 	return func(id log.TableID, use materializer.Use) error {
@@ -65,6 +96,8 @@ func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materia
 		switch use {
 		case materializer.UseParent:
 			return x.Lock(ctx, lock.OnTable(id, lock.Reference), lock.KeepingKeys(id))
+		case materializer.UseReference:
+			return x.Lock(ctx, lock.OnTable(id, lock.Reference))
 		case materializer.UseSettled:
 			return x.Lock(ctx, lock.OnTable(id, lock.KeyShare))
 		case materializer.UseRemoval:
@@ -137,7 +170,7 @@ func (x *Interactive) apply(ctx context.Context, mutations ...mutation.Mutation)
 			return err
 		}
 	}
-	if err := x.tx.changes.Write(ctx, materializer.Chunk{Mutations: mutations, Lock: x.tableLocker(ctx)}); err != nil {
+	if err := x.tx.changes.Write(ctx, x.newChunk(ctx, mutations)); err != nil {
 		return err
 	}
 	return x.account.Reserve(x.memory())

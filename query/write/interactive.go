@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
@@ -62,6 +63,8 @@ type Interactive struct {
 
 	progress *call.Progress // of the current statement
 	rows     int64          // the count with which a repetition of its only statement is answered
+
+	parentLocks map[log.TableID]int // see lockParent
 }
 
 // errUnlocked stops an evaluation that needs more locks.

@@ -40,6 +40,7 @@ type lockedTable struct {
 	table *catalog.Table
 	ends  []log.Offset // of its partitions before the query; a later version is a concurrent change
 	may   policy.Bound
+	busy  bool // a large transaction has locked all its rows, and the query does not wait
 }
 
 // candidate is a row of the query, with the rows of tables from which it comes.
@@ -86,28 +87,49 @@ func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
 		if t.Kind == catalog.Stream {
 			return 0, problem.New(problem.Unsupported, "%s is a stream: its rows cannot be locked", t.QualifiedName()).At(item.Table.Position)
 		}
-		if err := l.lockTable(ctx, t, lock.Mode(item.Strength)); err != nil {
+		locked := lockedTable{LockedTable: item, table: t}
+		if err := l.lockTable(ctx, &locked); err != nil {
 			return 0, err
 		}
 		if altered(l.Catalog(l.Materializer), t) {
 			return 0, duck.ErrCatalogChanged
 		}
-		l.tables = append(l.tables, lockedTable{LockedTable: item, table: t})
+		l.tables = append(l.tables, locked)
 	}
 	if offset, err = l.rowCount(l.Offset, 0); err == nil {
 		l.wanted, err = l.rowCount(l.Limit, noLimit)
 	}
-	l.wanted = min(l.wanted+offset, noLimit)
+	if l.wanted = min(l.wanted+offset, noLimit); slices.ContainsFunc(l.tables, func(t lockedTable) bool { return t.busy && t.SkipLocked }) {
+		l.wanted = 0
+	}
 	return offset, err
 }
 
-// lockTable precedes row locks in a mode. A large transaction does not lock the rows that it references.
-func (l *rowLocker) lockTable(ctx context.Context, t *catalog.Table, rows lock.Mode) error {
-	claims := []lock.Claim{lock.OnTable(t.ID, lock.KeyShare)}
-	if rows == lock.Update && l.x.engine.canSpill() {
-		claims = append(claims, l.x.owner.LockingKeys(t.ID))
+// lockTable precedes the row locks of t. With NOWAIT or SKIP LOCKED, it waits only for an exclusive lock.
+func (l *rowLocker) lockTable(ctx context.Context, t *lockedTable) error {
+	table := lock.OnTable(t.table.ID, lock.KeyShare)
+	if !t.NoWait && !t.SkipLocked || !l.x.engine.canSpill() {
+		return l.x.Lock(ctx, table)
 	}
-	return l.x.Lock(ctx, claims...)
+	claims, former := append([]lock.Claim{table}, l.keyClaims(t)...), l.x.owner.Missing([]lock.Claim{table})
+	err := l.x.owner.Try(ctx, claims...)
+	if err == nil && !l.x.owner.Holds(table) {
+		if err = l.x.Lock(ctx, lock.OnTable(t.table.ID, lock.Reference)); err == nil {
+			err = l.x.owner.Try(ctx, claims...)
+		}
+	}
+	if t.busy = len(l.x.owner.Missing(claims)) > 0; err != nil || t.busy {
+		return err
+	}
+	return l.Materializer.AwaitFormerHolders(ctx, former)
+}
+
+// keyClaims returns what excludes a large transaction that references more rows of t than it locks.
+func (l *rowLocker) keyClaims(t *lockedTable) []lock.Claim {
+	if lock.Mode(t.Strength) != lock.Update || !l.x.engine.canSpill() {
+		return nil
+	}
+	return []lock.Claim{l.x.owner.LockingKeys(t.table.ID)}
 }
 
 func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
@@ -165,8 +187,10 @@ func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Colum
 }
 
 func (l *rowLocker) observe(ctx context.Context, t *lockedTable) (err error) {
-	if err := l.Materializer.Readiness().AwaitCommit(ctx, t.table.ID); err != nil {
-		return err
+	if !t.busy {
+		if err := l.Materializer.Readiness().AwaitCommit(ctx, t.table.ID); err != nil {
+			return err
+		}
 	}
 	t.ends = make([]log.Offset, t.table.Partitions)
 	for p := range t.ends {
@@ -246,11 +270,18 @@ func (l *rowLocker) lockSome(ctx context.Context, candidates []candidate) error 
 	var wait, try []lock.Claim
 	for _, c := range candidates {
 		for _, r := range c.rows {
-			if r.of.NoWait || r.of.SkipLocked {
+			switch {
+			case r.of.busy:
+			case r.of.NoWait || r.of.SkipLocked:
 				try = append(try, r.claim)
-			} else {
+			default:
 				wait = append(wait, r.claim)
 			}
+		}
+	}
+	for i := range l.tables { // after the rows, or a large transaction that holds one could not go on to lock all
+		if t := &l.tables[i]; !t.busy {
+			wait = append(wait, l.keyClaims(t)...)
 		}
 	}
 	if err := l.x.Lock(ctx, wait...); err != nil {
@@ -259,7 +290,7 @@ func (l *rowLocker) lockSome(ctx context.Context, candidates []candidate) error 
 	return l.x.owner.Try(ctx, try...)
 }
 
-func (l *rowLocker) unlocked(r lockedRow) bool { return !l.x.owner.Holds(r.claim) }
+func (l *rowLocker) unlocked(r lockedRow) bool { return r.of.busy || !l.x.owner.Holds(r.claim) }
 
 // excluded reports whether a candidate is new since the first run, or the policies for UPDATE hide it.
 func (l *rowLocker) excluded(c candidate) bool {
