@@ -32,6 +32,8 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader, sweep *storage.Swee
 		return nil
 	}
 	r, rows := from.Clone(), lookups{}
+	var keyed *catalog.Table // that has the keys
+	var keys []*catalog.Key
 	for i := 0; ; i++ {
 		m, err := r.Next()
 		if err != nil {
@@ -46,7 +48,10 @@ func (p *prefetch) load(s *step, from *mutation.BatchReader, sweep *storage.Swee
 			continue
 		}
 		if len(t.Keys) > 0 && (m.Op == mutation.Insert || m.Op == mutation.Upsert) && from == &s.reader { // a staged chunk has no checks
-			constraint.Lookups(s.catalog, t, checkedSoon(t, s.isOnDisk()), m.Row, s.store.want)
+			if t != keyed {
+				keyed, keys = t, checkedSoon(t, s.isOnDisk())
+			}
+			constraint.Lookups(s.catalog, t, keys, m.Row, s.store.want)
 		}
 		at, err := s.partOf(t, m.Partition)
 		if err != nil {
