@@ -174,7 +174,7 @@ func (s *tableQuery) Advance(ctx context.Context) error {
 // advance brings the source up to date with the caller's visibility and the table's columns, and
 // advances it.
 func (s *tableQuery) advance(ctx context.Context) (err error) {
-	for err == nil {
+	for refreshed := false; err == nil; {
 		if s.subscribedDue {
 			q := s.source.Query()
 			s.out.Batch().AddSubscribed(livequery.Name(s.entry.Key), q.SQL, q.Table.QualifiedName(), q.Columns)
@@ -192,6 +192,10 @@ func (s *tableQuery) advance(ctx context.Context) (err error) {
 		}
 		if errors.Is(err, compiled.ErrAltered) {
 			err = s.followAlteration()
+		}
+		if problem.Is(err, problem.UnknownTable) && s.guard.HasSuccessor() && !refreshed {
+			s.guard.MarkStale() // the source has noticed it before the guard
+			err, refreshed = nil, true
 		}
 	}
 	return err

@@ -208,6 +208,9 @@ func (g *Guard) isReplaced(c *catalog.Catalog, current log.TableID) bool {
 	return err == nil
 }
 
+// HasSuccessor reports whether Refresh will move g to another table, as after a change of the primary key.
+func (g *Guard) HasSuccessor() bool { return g.isReplaced(g.node.Materializer.Catalog(), g.Table()) }
+
 // followName moves g to the table that has taken the name of its table.
 func (g *Guard) followName(ctx context.Context, c *catalog.Catalog) (Change, error) {
 	caller := g.caller.Caller()
