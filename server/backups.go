@@ -52,7 +52,7 @@ func (s *Server) openArchiver(context.Context) error {
 		Archive: a, Log: s.core.log, State: s.core.materializer, Features: s.peers.features, Backups: s.backups,
 		Files: s.store, Ensure: s.cluster.Files().Ensure, Lost: s.repairs.Report, Held: s.timekeeper.Holds,
 		Cluster: s.cluster.ID(), Lineage: lineage, Dir: s.config.Server.Data,
-		Interval: settings.Interval, BackupInterval: settings.BackupInterval, Retention: settings.Retention,
+		Interval: settings.Interval, BackupInterval: settings.BackupInterval, Retention: settings.Retention, ShutdownTimeout: settings.ShutdownTimeout,
 		Clock: s.clock, Logger: s.logger.With("part", "archive"),
 	})
 	s.stores.add(s.archiver.Close)

@@ -34,6 +34,7 @@ type Options struct {
 	Dir                                 string        // the data directory
 	Cluster, Lineage                    string        // see cluster.Cluster
 	Interval, BackupInterval, Retention time.Duration // see config.Archive
+	ShutdownTimeout                     time.Duration
 
 	Clock  clock.Clock
 	Logger *slog.Logger
@@ -42,11 +43,7 @@ type Options struct {
 // heartbeat is how often an idle leader advances the time of the archive.
 func (o *Options) heartbeat() time.Duration { return min(5*o.Interval, 5*time.Second) }
 
-const (
-	// closeTimeout bounds the last upload of a server that shuts down.
-	closeTimeout    = 5 * time.Second
-	warningInterval = time.Minute
-)
+const warningInterval = time.Minute
 
 // Archiver writes the archive while its node leads. On other nodes it follows the archive's progress, so
 // that they keep what they would need to take over. Writes never wait for it.
@@ -93,7 +90,7 @@ func (a *Archiver) Close() error {
 	a.cancel()
 	a.owned.Wait()
 	if a.writer.shipper != nil && a.o.Log.Leads() && a.o.Log.Err() == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), a.o.ShutdownTimeout)
 		defer cancel()
 		if err := a.writer.step(ctx, 0); err != nil {
 			a.o.Logger.Warn("the last writes are not archived yet", "error", err)

@@ -16,6 +16,8 @@ type Archive struct {
 	BackupInterval time.Duration `koanf:"backup_interval" doc:"Time between base backups. A restore replays the log since the preceding one."`
 	Interval       time.Duration `koanf:"interval" doc:"Pause between uploads of the log, up to 5s."`
 	MaxBacklog     size.Bytes    `koanf:"max_backlog" doc:"Maximum disk space for log entries that are not archived yet. It applies separately to deleted data files. Beyond it, the archive gets a gap."`
+
+	ShutdownTimeout time.Duration `koanf:"shutdown_timeout" doc:"Maximum time for the last upload of a server that shuts down."`
 }
 
 var archiveBucket = regexp.MustCompile(`^s3://[a-z0-9._-]+(/\w[\w.:=-]*)*/?$`)
@@ -36,6 +38,7 @@ func (a Archive) faults() []error {
 		within("archive.backup_interval", a.BackupInterval, time.Second, century),
 		within("archive.interval", a.Interval, 10*time.Millisecond, 5*time.Second),
 		within("archive.max_backlog", a.MaxBacklog, 1<<20, 1<<50),
+		within("archive.shutdown_timeout", a.ShutdownTimeout, time.Nanosecond, century),
 	}
 	if a.URL != a.directory() && !archiveBucket.MatchString(a.URL) {
 		faults = append(faults, errors.New("archive.url: want a directory or s3://bucket/prefix; the endpoint and the keys come from the AWS_* variables"))

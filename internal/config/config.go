@@ -275,7 +275,7 @@ func Default() Config {
 		Compaction:   Compaction{History: limit.Unlimited, Bandwidth: 64 << 20},
 		Lake:         Lake{SnapshotAge: time.Hour},
 		S3:           S3{CacheBytes: 4 << 30, Timeout: 20 * time.Second, MetadataLookup: true},
-		Archive:      Archive{Retention: 7 * 24 * time.Hour, BackupInterval: 24 * time.Hour, Interval: time.Second, MaxBacklog: 4 << 30},
+		Archive:      Archive{Retention: 7 * 24 * time.Hour, BackupInterval: 24 * time.Hour, Interval: time.Second, MaxBacklog: 4 << 30, ShutdownTimeout: 5 * time.Second},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
 		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/test/fixture"
 )
 
 // archivedRanges returns the fields of the restorable ranges.
@@ -82,6 +83,15 @@ func backlogSettings(t *testing.T) []setting {
 			point(dir)
 			s.until("a range follows the gap", func() bool { return len(s.archivedRanges(dir)) == 2 })
 		}},
+		{"archive.shutdown_timeout", `"1ns"`, func(s *served) {
+			dir := t.TempDir()
+			beside := startWith(s.t, []setting{
+				{"archive.url", strconv.Quote(dir), nil}, {"archive.interval", `"20ms"`, nil}, {"archive.shutdown_timeout", `"1ns"`, nil},
+			})
+			beside.awaitRange(dir)
+			beside.stop()
+			s.want(beside.output.String(), "not archived yet")
+		}},
 	}
 }
 
@@ -117,14 +127,11 @@ func TestShutdownArchivesLastWrites(t *testing.T) {
 	s.stop()
 	end := s.awaitRange(dir)[2]
 
-	c.Archive.Interval = 5 * time.Second
+	c.Archive.Interval, c.Archive.ShutdownTimeout = 5*time.Second, fixture.Patience
 	s = start(t, c)
 	s.until("the range has grown", func() bool { return s.awaitRange(dir)[2] != end })
 	s.sql(`CREATE TABLE t (n INT); INSERT INTO t VALUES (7)`)
 	s.stop()
-	if regexp.MustCompile(`not archived yet.*deadline exceeded`).MatchString(s.output.String()) {
-		t.Skip("the disk is too slow for the time limit of the upload")
-	}
 	c = testConfig(t.TempDir())
 	s.exits(0, "restore", dir, "--data", c.Server.Data)
 	start(t, c).wantAnswer(`SELECT n FROM t`, `[[7]]`)
