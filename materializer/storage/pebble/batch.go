@@ -71,7 +71,7 @@ func (t *batch) leave() {
 
 // Put implements storage.Batch.
 func (t *batch) Put(p storage.PartitionName, key, value []byte) {
-	if !t.enter(p, len(key)+len(value)) {
+	if !t.enter(p, entryBytes+len(key)+len(value)) {
 		return
 	}
 	op := t.writes.SetDeferred(len(p)+1+len(key), len(value))
@@ -82,7 +82,7 @@ func (t *batch) Put(p storage.PartitionName, key, value []byte) {
 
 // Delete implements storage.Batch.
 func (t *batch) Delete(p storage.PartitionName, key []byte) {
-	if !t.enter(p, len(key)) {
+	if !t.enter(p, entryBytes+len(key)) {
 		return
 	}
 	op := t.writes.DeleteDeferred(len(p) + 1 + len(key))

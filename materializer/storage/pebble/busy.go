@@ -26,6 +26,10 @@ type busyPartitions struct {
 // many can be.
 const busyBytes = 512 << 10
 
+// entryBytes is about what an entry takes in a memtable besides its key and value. Without it, deletions
+// could fill a memtable and make no partition busy, and each compaction would rewrite their whole table.
+const entryBytes = 48
+
 // add notes how many bytes a batch has written to each partition.
 func (b *busyPartitions) add(written map[storage.PartitionName]int) {
 	b.mu.Lock()

@@ -67,6 +67,29 @@ func TestBusyPartitionsHaveFilesOfTheirOwn(t *testing.T) {
 	}
 }
 
+// Deletions that take turns among partitions, as those of TRUNCATE do, must not overlap the remaining rows.
+func TestDeletionsMakePartitionsBusy(t *testing.T) {
+	b, err := Open(Options{Dir: "state", FS: vfs.NewMem()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	if err := errors.Join(b.CreatePartition("a"), b.CreatePartition("b"), b.Sync()); err != nil {
+		t.Fatal(err)
+	}
+	batch := b.NewBatch()
+	for i := range uint64(20_000) {
+		batch.Delete("a", binary.BigEndian.AppendUint64(nil, i))
+		batch.Delete("b", binary.BigEndian.AppendUint64(nil, i))
+	}
+	if err := errors.Join(batch.Commit(), b.Sync()); err != nil {
+		t.Fatal(err)
+	}
+	if _, end, _ := b.busy.span(appendKey(nil, "a", nil)); end == nil || bytes.Compare(end, appendKey(nil, "b", nil)) > 0 {
+		t.Errorf("a file with deletions of a ends at %q", end)
+	}
+}
+
 // fileSpans returns the first and the last partition of each file, by its number.
 func fileSpans(t *testing.T, b *Backend) map[uint64]string {
 	t.Helper()
