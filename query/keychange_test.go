@@ -206,3 +206,18 @@ func TestKeyChangeKeepsTheHiddenColumn(t *testing.T) {
 		t.Errorf("the dropped column gives %v", err)
 	}
 }
+
+func TestVersionsAscendAcrossKeyChanges(t *testing.T) {
+	t.Parallel()
+	eachKeyMode(t, func(k *keyTwins, _ string) {
+		s := k.stacks[0]
+		s.exec("CREATE TABLE t (id INT, v INT); INSERT INTO t SELECT i, i FROM range(9) r(i)")
+		for _, change := range []string{"ADD PRIMARY KEY (id)", "DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id)", "DROP CONSTRAINT t_pkey"} {
+			last := strings.TrimSpace(s.exec("SELECT max(_offset) FROM t").lines())
+			s.exec("ALTER TABLE t " + change)
+			s.wantResult("SELECT count(*) FROM t WHERE _offset > "+last, "9\n")
+			s.exec("UPDATE t SET v = v + 1")
+			s.wantResult("SELECT count(*) FROM t JOIN CHANGES(t) c ON c._partition = t._partition AND c._offset = t._offset AND c.v = t.v", "9\n")
+		}
+	}, "small", "large", "groups")
+}

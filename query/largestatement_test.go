@@ -378,3 +378,22 @@ func TestLargeAppendsKeepTheirOrder(t *testing.T) {
 	s.wantResult("SELECT count(*) FROM e WHERE version = 1 + n // 2", "21\n")
 	s.wantResult("SELECT count(*) FROM log WHERE _offset = n", "20\n")
 }
+
+func TestLargeLoadLocksFewParentsOneByOne(t *testing.T) {
+	t.Parallel()
+	s := openStack(t).spillAt(500)
+	s.exec("CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p SELECT * FROM range(1200); CREATE TABLE c (p INT REFERENCES p ON DELETE CASCADE)")
+	load, other, done := s.dialog("root"), s.dialog("root"), make(chan string, 1)
+	got := other("BEGIN; SELECT id FROM p WHERE id = 0 FOR UPDATE")
+	go func() { done <- load("INSERT INTO c SELECT 0 FROM range(600)") }()
+	s.awaitResult("SELECT count(*) FROM system.lock_waits", "1\n")
+	if got += other("DELETE FROM p WHERE id = 0; COMMIT") + <-done; got != "0\n"+string(problem.ForeignKey) {
+		t.Errorf("a load that waits for a deleted parent: got %q", got)
+	}
+	const last = "SELECT id FROM p WHERE id = 1199 FOR UPDATE "
+	got = load("BEGIN; INSERT INTO c SELECT * FROM range(1, 600)") + other(last+"NOWAIT") + other("DELETE FROM p WHERE id = 1198")
+	got += load("INSERT INTO c SELECT * FROM range(600, 1198); INSERT INTO c VALUES (1199)") + other(last+"SKIP LOCKED") + other(last+"NOWAIT")
+	if got += load("COMMIT"); got != "1199\n"+string(problem.LockNotAvailable) {
+		t.Errorf("got %q", got)
+	}
+}

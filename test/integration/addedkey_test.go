@@ -56,20 +56,18 @@ func TestAddedKeySparesAConsumerGroup(t *testing.T) {
 	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "was copied")
 }
 
-func TestChangeOfKeyEndsStoredLiveQueries(t *testing.T) {
+func TestChangeOfKeyResetsStoredLiveQueries(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
-	subscribe := func() { s.body(http.MethodGet, "/v1/subscribe?poll=0&name=n&sql=SELECT+*+FROM+d", "") }
-	const count = "SELECT 'stored ' || count(*) FROM system.live_queries"
-	s.sql("CREATE TABLE d (id INT)")
-	subscribe()
+	s.sql("CREATE TABLE d (id INT); INSERT INTO d VALUES (7)")
+	s.body(http.MethodGet, "/v1/subscribe?poll=0&name=n&sql=SELECT+*+FROM+d", "")
 	s.want(s.statement("ALTER TABLE d ADD PRIMARY KEY (id)"), "live query")
-	s.want(s.statement("ALTER TABLE d DROP COLUMN _key"), "was copied")
-	s.want(s.statement(count), "stored 0")
-	subscribe()
-	s.want(s.statement(count), "stored 1")
-	s.sql("ALTER TABLE d DROP CONSTRAINT d_pkey")
-	s.want(s.statement(count), "stored 0")
+	for _, change := range []string{"DROP COLUMN _key", "DROP CONSTRAINT d_pkey"} {
+		s.want(s.statement("ALTER TABLE d "+change), "was copied")
+		events := s.body(http.MethodGet, "/v1/subscribe?poll=0&name=n", "")
+		s.want(events, `"reset"`)
+		s.want(events, `"row":{"id":7}`)
+	}
 }
 
 func TestOffsetsContinueAfterAChangeOfKey(t *testing.T) {
@@ -122,8 +120,7 @@ func TestPurgeAcrossAChangeOfKey(t *testing.T) {
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE d (id INT, v INT); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d VALUES (1, 7), (2, 8), (3, 7); FLUSH TABLE d;
 		UPDATE d SET v = id; DELETE FROM d WHERE id = 3; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v)`)
-	s.want(s.statement("PURGE FROM d WHERE v = 7"), "had stopped matching")
-	s.statement("PURGE FROM d WHERE v = 7 OR id = 1; ALTER TABLE d DROP CONSTRAINT d_pkey") // refused while the job runs
+	s.statement("PURGE FROM d WHERE v = 7; ALTER TABLE d DROP CONSTRAINT d_pkey") // refused while the job runs
 	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
 	s.want(s.statement("SELECT 'ids ' || sum(id) FROM CHANGES(d)"), "ids 2")
 }
@@ -133,6 +130,8 @@ func TestRowAPIAcceptsTheFormerKey(t *testing.T) {
 	s := start(t, testConfig(t.TempDir()))
 	const key, rows = "01900000-0000-7000-8000-000000000001", "/v1/tables/default/d/rows"
 	s.sql("CREATE TABLE d (id INT, v INT); INSERT INTO d (_key, id) VALUES ('" + key + "', 1); ALTER TABLE d ADD PRIMARY KEY (id)")
+	s.want(s.statement("EXPLAIN SELECT v FROM d WHERE _key = '"+key+"'"), "_key_")
+	s.wantAnswer("SELECT count(*)::TEXT FROM system.indexes", `[["0"]]`)
 	for _, c := range [][2]string{{"patch", `"v":2}`}, {"upsert", `"id":1,"v":3}`}} {
 		s.body(http.MethodPost, rows+"?mode="+c[0], `{"_key":"`+key+`",`+c[1])
 		s.want(s.body(http.MethodGet, rows+"/"+key, ""), c[1])

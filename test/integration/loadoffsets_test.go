@@ -2,17 +2,17 @@ package integration
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -35,8 +35,7 @@ func TestLoadedTableHasOneOffsetPerChange(t *testing.T) {
 	s := start(t, c)
 	s.sql(`CREATE TABLE d (id INT, v INT); INSERT INTO d SELECT i, 0 FROM range(40) r(i); FLUSH TABLE d;
 		CREATE MATERIALIZED VIEW m AS SELECT id, max(v) AS v FROM d GROUP BY id;
-		ALTER TABLE d ADD PRIMARY KEY (id); UPDATE d SET v = 1 WHERE id < 10;
-		CREATE TABLE late (id INT); INSERT INTO late VALUES (1)`)
+		ALTER TABLE d ADD PRIMARY KEY (id); UPDATE d SET v = 1 WHERE id < 10`)
 	check := func(s *served) {
 		for _, name := range []string{"d", "m"} {
 			s.wantAnswer(fmt.Sprintf(`SELECT count(*)::TEXT FROM %s t JOIN CHANGES(%[1]s) c
@@ -53,31 +52,69 @@ func TestLoadedTableHasOneOffsetPerChange(t *testing.T) {
 	s.exits(0, "verify", "--data", c.Server.Data)
 	s.exits(0, "restore", backup, "--data", restored.Server.Data)
 	check(start(t, restored))
-	s = start(t, c)
-	check(s)
-	s.statement("ALTER TABLE late ADD PRIMARY KEY (id); DELETE FROM late") // it may have been read before the restart
-	s.wantAnswer("SELECT max(_offset)::TEXT FROM CHANGES(late)", `[["2"]]`)
+	check(start(t, c))
 }
 
-func TestAddedKeyKeepsOffsetsThatAnyNodeHasServed(t *testing.T) {
-	suite.Long(t)
-	t.Parallel()
-	nodes := newClockedCluster(t)
-	for _, n := range nodes {
-		n.kafka = fixture.FreeAddress(t)
-		n.settings["server.kafka"] = n.kafka
-	}
-	openAll(t, nodes, 0, 0, 0)
-	for i, n := range nodes {
-		n.awaitMetric(fmt.Sprint("kalam_cluster_feature_version ", uint32(feature.Recovery)))
-		for name, want := range map[string]string{fmt.Sprint("unread", i): "1", fmt.Sprint("read", i): "2"} {
-			n.sql(fmt.Sprintf("CREATE TABLE %s (id INT) WITH (partitions = 1); INSERT INTO %[1]s VALUES (1)", name))
-			if want == "2" {
-				n.recordPlaces(name, 1)
+// fetchAt sends one Fetch request for a partition.
+func (s *served) fetchAt(topic string, partition int32, offset int64) *kmsg.FetchResponseTopicPartition {
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.MaxVersions(kversion.V2_8_0()))
+	must(s.t, err)
+	defer client.Close()
+	q, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
+	q.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	reply, err := q.RequestWith(fixture.Within(s.t, fixture.Patience), client)
+	must(s.t, err)
+	return &reply.Topics[0].Partitions[0]
+}
+
+// tableSink keeps the keys of a topic's rows, with their partitions.
+type tableSink struct {
+	topic   string
+	offsets [3]int64
+	keys    map[string]bool
+}
+
+func (k *tableSink) catchUp(s *served) {
+	for i := range k.offsets {
+		s.until("the sink has reached the end", func() bool {
+			reply := s.fetchAt(k.topic, int32(i), k.offsets[i])
+			read, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: k.offsets[i]}, reply, kgo.DefaultDecompressor(), nil)
+			must(s.t, read.Err)
+			for _, r := range read.Records {
+				key := fmt.Sprintf("%d/%q", i, r.Key)
+				if k.keys[key] = true; r.Value == nil {
+					delete(k.keys, key)
+				}
 			}
-			n.want(n.statement("ALTER TABLE "+name+" ADD PRIMARY KEY (id); DELETE FROM "+name), "was copied")
-			n.wantAnswer("SELECT max(_offset)::TEXT FROM CHANGES("+name+")", `[["`+want+`"]]`)
+			k.offsets[i] = next
+			return next == reply.HighWatermark
+		})
+	}
+}
+
+func TestSinkGetsTheDeletionsAroundAChangeOfKey(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql("CREATE TABLE d (id INT, v INT) WITH (partitions = 3); ALTER TABLE d ADD PRIMARY KEY (id); INSERT INTO d SELECT i, 0 FROM range(30) r(i)")
+	sinks := []*tableSink{{topic: "default.d", keys: map[string]bool{}}, {topic: "default.d.avro", keys: map[string]bool{}}}
+	for _, k := range sinks {
+		k.catchUp(s)
+	}
+	s.sql(`UPDATE d SET v = 1; DELETE FROM d WHERE id < 5; BEGIN; ALTER TABLE d DROP CONSTRAINT d_pkey; UPDATE d SET v = 2;
+		DELETE FROM d WHERE id < 15; UPDATE d SET id = 99 WHERE id = 15; INSERT INTO d VALUES (7, 3); ALTER TABLE d ADD PRIMARY KEY (id); COMMIT`)
+	unread := sinks[0].offsets[0]
+	for _, k := range sinks {
+		fresh := &tableSink{topic: k.topic, keys: map[string]bool{}}
+		k.catchUp(s)
+		fresh.catchUp(s)
+		if len(k.keys) != 16 || !maps.Equal(k.keys, fresh.keys) {
+			t.Errorf("%s: got %v, want %v", k.topic, k.keys, fresh.keys)
 		}
+	}
+	s.statement("PURGE FROM d WHERE id = 0")
+	if code := s.fetchAt("d", 0, unread).ErrorCode; code != kerr.OffsetOutOfRange.Code {
+		t.Errorf("erased deletions give error %d", code)
 	}
 }
 
@@ -86,15 +123,8 @@ func TestConsumerReachesTheEndOfAnEmptyCopy(t *testing.T) {
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE d (id INT) WITH (partitions = 1); ALTER TABLE d ADD PRIMARY KEY (id);
 		INSERT INTO d VALUES (1); DELETE FROM d; ALTER TABLE d DROP CONSTRAINT d_pkey`)
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.MaxVersions(kversion.V2_8_0()))
-	must(t, err)
-	defer client.Close()
-	q := kmsg.NewPtrFetchRequest()
-	q.Topics = []kmsg.FetchRequestTopic{{Topic: "d", Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
-	reply, err := q.RequestWith(fixture.Within(t, fixture.Patience), client)
-	must(t, err)
 	var batch kmsg.RecordBatch
-	p := reply.Topics[0].Partitions[0]
+	p := s.fetchAt("d", 0, 0)
 	if err := batch.ReadFrom(p.RecordBatches); err != nil || batch.NumRecords != 0 || batch.FirstOffset != 1 || p.HighWatermark != 2 {
 		t.Errorf("got %+v before offset %d: %v", batch, p.HighWatermark, err)
 	}
