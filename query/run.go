@@ -201,7 +201,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 	terms.Interactive().ActAs(&c.Caller)
 	if !c.Translated && piece.IsPostgres() {
 		c = new(*c)
-		c.Postgres = true
+		c.Postgres, c.Native = true, !c.Postgres
 	}
 	if c.Postgres {
 		return e.postgres.Run(ctx, c, piece, terms, out)

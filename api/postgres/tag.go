@@ -62,7 +62,7 @@ func mainCommand(sql string) string {
 	return "SELECT"
 }
 
-var objectModifiers = strings.Fields("or replace unique temp temporary unlogged global local recursive")
+var objectModifiers = strings.Fields("or replace unique temp temporary unlogged global local recursive constraint")
 
 func definitionTag(verb, rest string) string {
 	t := parse.TokenAt(rest, 0)

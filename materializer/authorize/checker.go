@@ -168,7 +168,7 @@ func (k *Checker) SeesPartOf(namespace string) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(k.catalog.StoredViews(), func(v *catalog.StoredView) bool {
+	return k.hasRoutineIn(namespace) || slices.ContainsFunc(k.catalog.StoredViews(), func(v *catalog.StoredView) bool {
 		return v.Namespace == namespace && k.catalog.Rights().OnView(&k.caller, namespace, v.Name) != 0
 	})
 }

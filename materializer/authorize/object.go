@@ -112,6 +112,12 @@ func (k *Checker) allowsSequence(a identity.Access, q *catalog.Sequence) bool {
 
 // Privileges names the privileges of a grant as GRANT does.
 func Privileges(c *catalog.Catalog, g *rights.Grant) string {
+	if g.Withholds() {
+		return "NO EXECUTE"
+	}
+	if g.Table == rights.FutureRoutines {
+		return "EXECUTE"
+	}
 	if g.Table == rights.FutureSequences || g.Table == 0 && c.Sequence(g.Schema, g.View) != nil {
 		return sequencePrivileges(g.Access)
 	}

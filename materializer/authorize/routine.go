@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
 )
 
 // reaches reports whether the caller's session and token may use a namespace at all.
@@ -36,7 +37,7 @@ func (k *Checker) RequireObjectOwner(o *catalog.Object) error {
 	return problem.New(problem.Forbidden, "must be owner of %s %s", o.Kind, o.Name)
 }
 
-// SeesObject reports whether the caller may know an object and its definition.
+// SeesObject reports whether the caller may know that an object exists.
 func (k *Checker) SeesObject(o *catalog.Object) bool {
 	switch {
 	case o.Table != 0:
@@ -45,13 +46,40 @@ func (k *Checker) SeesObject(o *catalog.Object) bool {
 	case o.View != "":
 		return k.SeesName(o.Namespace, o.View)
 	}
-	return o.Kind == catalog.ExtensionObject || k.OwnsObject(o) || k.MayExecute(o) || o.Namespace != "" && k.SeesPartOf(o.Namespace)
+	return o.Kind == catalog.ExtensionObject || k.OwnsObject(o) || k.MayExecute(o) ||
+		o.Namespace != "" && (k.isUserOf(o.Namespace) || o.Kind != catalog.RoutineObject && k.SeesPartOf(o.Namespace))
 }
 
-// MayExecute reports whether the caller may call a routine.
+// ListsObject reports whether the caller may read the definition of an object. Unlike SeesObject, it is
+// false for a routine of a hidden schema that everybody may call.
+func (k *Checker) ListsObject(o *catalog.Object) bool {
+	return k.SeesObject(o) && (o.Kind != catalog.RoutineObject || k.isUserOf(o.Namespace) || k.SeesPartOf(o.Namespace))
+}
+
+// MayExecute reports whether the caller may call a routine. PUBLIC has that privilege by default, so
+// for a routine that acts as its owner, PUBLIC stands only for the users who know its schema.
 func (k *Checker) MayExecute(o *catalog.Object) bool {
-	isMember := func(role string) bool { return k.catalog.Rights().IsMember(&k.caller, role) }
-	return k.reaches(o.Namespace) && (k.caller.Admin || isMember(o.Owner) || slices.ContainsFunc(o.Grantees, isMember))
+	return k.reaches(o.Namespace) && (k.caller.Admin || k.isNamedBy(o) ||
+		slices.Contains(o.Grantees, rights.Everybody) && (!o.ActsAsOwner || k.isUserOf(o.Namespace)))
+}
+
+// isNamedBy reports whether a role of the caller other than PUBLIC owns or may execute an object.
+func (k *Checker) isNamedBy(o *catalog.Object) bool {
+	return slices.ContainsFunc(o.Roles(), func(role string) bool {
+		return role != rights.Everybody && k.catalog.Rights().IsMember(&k.caller, role)
+	})
+}
+
+// isUserOf reports whether the caller has signed in and knows a namespace.
+func (k *Checker) isUserOf(namespace string) bool {
+	return k.catalog.Rights().IsMember(&k.caller, rights.Authenticated) && k.reaches(namespace) &&
+		(namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
+}
+
+// hasRoutineIn reports whether isNamedBy is true for a routine of a namespace.
+func (k *Checker) hasRoutineIn(namespace string) bool {
+	return k.catalog.HasObjects() && k.reaches(namespace) &&
+		slices.ContainsFunc(k.catalog.Objects(catalog.RoutineObject), func(o *catalog.Object) bool { return o.Namespace == namespace && k.isNamedBy(o) })
 }
 
 // RequireExecute returns an error unless MayExecute is true.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -22,6 +23,7 @@ const (
 	ExtensionObject ObjectKind = "extension"
 	ScheduleObject  ObjectKind = "schedule"
 	SettingsObject  ObjectKind = "settings" // of the role with its name
+	SchemaObject    ObjectKind = "schema"   // has the comment of its namespace, and no name
 )
 
 // The IDs of objects are multiples of ObjectIDStep from FirstObjectID to before twice that.
@@ -31,7 +33,7 @@ const (
 )
 
 // Object is a definition that only the query engine interprets; apply never depends on it. It is
-// immutable, is stored as JSON in system.objects, and requires feature.Routines.
+// immutable, is stored as JSON in SystemObjects, and requires feature.Routines.
 type Object struct {
 	// ID is also the OID. The numbers up to the next possible ID belong to the object's parts.
 	ID        uint32     `json:"id"`
@@ -49,6 +51,9 @@ type Object struct {
 	Comment  string   `json:"comment,omitempty"`
 	Uses     []Use    `json:"uses,omitempty"` // they keep their positions
 	Revision uint64   `json:"revision"`       // 0 until it is stored
+
+	ActsAsOwner bool `json:"acts_as_owner,omitempty"` // it runs with the privileges of Owner
+	NamesUses   bool `json:"names_uses,omitempty"`    // Definition has the names of Uses, so they cannot be renamed
 
 	Definition json.RawMessage `json:"definition"`
 
@@ -82,6 +87,14 @@ func (o *Object) QualifiedName() string {
 
 // String describes o in a message.
 func (o *Object) String() string { return string(o.Kind) + " " + o.QualifiedName() }
+
+// AddUse adds a dependency to an object that is being built, and returns its position.
+func (o *Object) AddUse(u Use) int {
+	if !slices.Contains(o.Uses, u) {
+		o.Uses = append(slices.Clip(o.Uses), u)
+	}
+	return slices.Index(o.Uses, u)
+}
 
 // IsAttached reports whether o belongs to a table or a view.
 func (o *Object) IsAttached() bool { return o.Table != 0 || o.View != "" }

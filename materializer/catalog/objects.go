@@ -136,3 +136,17 @@ func (c *Catalog) Used(u Use) (namespace, name string, exists bool) {
 	namespace, name, _ = strings.Cut(u.View+u.Enum, ".")
 	return namespace, name, c.StoredView(namespace, name) != nil || c.Enum(namespace, name) != nil
 }
+
+// UseNamed returns the dependency on the type or relation with a name, or zero if there is none.
+func (c *Catalog) UseNamed(namespace, name string) Use {
+	if o := cmp.Or(c.Object(DomainObject, namespace, name), c.Object(CompositeObject, namespace, name)); o != nil {
+		return Use{Object: o.ID}
+	}
+	if e := c.Enum(namespace, name); e != nil {
+		return EnumUse(e)
+	}
+	if v := c.StoredView(namespace, name); v != nil {
+		return Use{View: v.QualifiedName()}
+	}
+	return Use{Table: cmp.Or(c.TableNamed(namespace, name), new(Table)).ID}
+}

@@ -244,9 +244,9 @@ func systemDefinitions() []*Table {
 		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", datum.Type{Kind: datum.List, Elem: &text}),
 			col("definition", jsn)),
 		systemTable(SystemDroppedTables, "dropped_tables", 1, col("table_id", bigint), col("definition", jsn)),
-		systemTable(SystemObjects, "objects", 1, col("id", bigint), col("definition", jsn)),
 		systemTable(SystemNotifications, "notifications", 1, col("partition", integer), col("follows", datum.Type{Kind: datum.List, Elem: &bigint}),
 			col("process", bigint), col("messages", blob)),
+		systemTable(SystemObjects, "stored_objects", 1, col("id", bigint), col("definition", jsn)),
 	}
 }
 

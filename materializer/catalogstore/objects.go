@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/validate"
 )
 
-// applyObject applies a change of system.objects.
+// applyObject applies a change of system.stored_objects.
 func applyObject(b catalog.Builder, id uint32, raw []byte) error {
 	if raw == nil {
 		b.RemoveObject(id)

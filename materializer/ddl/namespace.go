@@ -43,6 +43,7 @@ func (e *Editor) ClearNamespace(name string, cascade bool) *Editor {
 		}
 	}
 	e.check(contents.err).DropForeignKeys(referrersOutside(c, name), cascade).Add(contents.Result())
+	e.removeObjects(c.ObjectsNamed(catalog.SchemaObject, name, "")...)
 	return e.removeRightsOn(rights.Object{Schema: name})
 }
 

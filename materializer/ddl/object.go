@@ -138,3 +138,29 @@ func (e *Editor) removeFromObjects(role string) *Editor {
 	}
 	return e.removeObjects(e.Catalog.ObjectsNamed(catalog.SettingsObject, "", role)...)
 }
+
+// CheckRename returns an error if the definition of an object has the name of u.
+func CheckRename(c *catalog.Catalog, u catalog.Use) error {
+	for _, o := range c.ObjectsUsing(u) {
+		if o.NamesUses {
+			_, name, _ := c.Used(u)
+			return problem.New(problem.DependentObjects, "the body of a %s depends on %s", o.Kind, name).
+				WithHint("drop the %s first, and create it again with the new name", o.Kind)
+		}
+	}
+	return nil
+}
+
+// checkColumnUsers returns an error if next drops or retypes a column of old on which an object depends.
+func checkColumnUsers(c *catalog.Catalog, old, next *catalog.Table) error {
+	for _, column := range old.Schema().Columns {
+		if i := next.Schema().ColumnByID(column.ID); i >= 0 && next.Schema().Columns[i].Type.Plain().Equal(column.Type.Plain()) {
+			continue
+		}
+		if users := c.ObjectsUsing(catalog.Use{Table: old.ID, Column: column.Number()}); len(users) > 0 {
+			return problem.New(problem.DependentObjects, "%s depends on column %q of %s", users[0], column.Name, old.QualifiedName()).
+				WithHint("drop the %s first", users[0].Kind)
+		}
+	}
+	return nil
+}

@@ -149,7 +149,7 @@ func (e *Editor) ReplaceTable(t *catalog.Table, now int64) *Editor {
 			kept = append(kept, column.Name)
 		}
 	}
-	e.check(validate.ViewColumns(c, t.QualifiedName(), kept), validate.SourceTypes(c, old, t))
+	e.check(validate.ViewColumns(c, t.QualifiedName(), kept), validate.SourceTypes(c, old, t), checkColumnUsers(c, old, t))
 	e.putTable(mutation.Upsert, t, t.Versions[len(old.Versions):], now)
 	for _, g := range c.Rights().GrantsOn(t.Object()) {
 		if g.Column != 0 && g.Column != rights.ColumnMarker && t.Schema().ColumnByID(g.Column) < 0 {
@@ -171,7 +171,7 @@ func checkAlterable(old, next *catalog.Table) error {
 func (e *Editor) RenameTable(t *catalog.Table, name string, now int64) *Editor {
 	next := t.Copy()
 	next.Name, next.Revision, next.FilledBy, next.FormerNames = name, t.Revision+1, 0, namesUntil(t, now)
-	e.check(checkAlterable(t, next))
+	e.check(checkAlterable(t, next), CheckRename(e.Catalog, catalog.Use{Table: t.ID}))
 	if e.Catalog.HasName(next.Namespace, next.Name) {
 		return e.check(problem.New(problem.DuplicateTable, "table %s already exists", next.QualifiedName()))
 	}

@@ -66,13 +66,16 @@ func (e *Editor) removeViews(views ...*catalog.StoredView) *Editor {
 	return e
 }
 
-// DropColumnReaders drops the views of any kind that depend on a column.
+// DropColumnReaders drops the views of any kind and the objects that depend on a column.
 func (e *Editor) DropColumnReaders(t *catalog.Table, column string) *Editor {
 	var all []*catalog.StoredView
 	for _, v := range e.Catalog.Dependents() {
 		if use, _ := v.UseOf(t.QualifiedName()); slices.Contains(use.Columns, column) && !slices.Contains(all, v) {
 			all = append(e.Catalog.DependentViews(v.QualifiedName(), all), v)
 		}
+	}
+	if i, ok := t.Schema().Column(column); ok {
+		e.DropUsers(catalog.Use{Table: t.ID, Column: t.Schema().Columns[i].Number()}, true)
 	}
 	return e.dropViews(all...)
 }
@@ -85,5 +88,5 @@ func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
 		return problem.New(problem.DuplicateTable, "%s already exists", next.QualifiedName())
 	}
 	e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object())
-	return e.ReplaceUse(useOf(v), useOf(&next)).DropView(v, false).Apply()
+	return e.check(CheckRename(e.Catalog, useOf(v))).ReplaceUse(useOf(v), useOf(&next)).DropView(v, false).Apply()
 }

@@ -13,21 +13,32 @@ import (
 const (
 	FutureTables    log.TableID = 2 // also views, materialized views and queues
 	FutureSequences log.TableID = 41
+	FutureRoutines  log.TableID = 51 // identity.Connect stands for EXECUTE; see also Grant.Withholds
 )
 
 // Future returns the object of default privileges. An empty schema stands for all schemas.
 func Future(kind log.TableID, creator, schema string) Object { return ObjectOf(schema, kind, creator) }
 
 // IsFuture reports whether o is a result of Future.
-func (o Object) IsFuture() bool { return o.Table == FutureTables || o.Table == FutureSequences }
+func (o Object) IsFuture() bool {
+	return o.Table == FutureTables || o.Table == FutureSequences || o.Table == FutureRoutines
+}
 
 // Creator returns the role to whose new objects a default privilege applies.
 func (g *Grant) Creator() string { return g.On().Part() }
+
+// Withholds reports whether g records that new routines do not get their usual grant to PUBLIC.
+func (g *Grant) Withholds() bool {
+	return g.Table == FutureRoutines && g.Role == Everybody && g.Schema == ""
+}
 
 // FutureKind returns the keyword for the objects of a default privilege.
 func (g *Grant) FutureKind() string {
 	if g.Table == FutureSequences {
 		return "SEQUENCES"
+	}
+	if g.Table == FutureRoutines {
+		return "FUNCTIONS"
 	}
 	return "TABLES"
 }

@@ -59,6 +59,7 @@ type Call struct {
 	Describe bool          // the statements are described instead of run
 
 	Postgres     bool             // the statements have yet to be translated from PostgreSQL's dialect
+	Native       bool             // Postgres is set only because the statement has no form in Kalam's dialect
 	Translated   bool             // the statement was translated, and has PostgreSQL's meaning
 	Built        *parse.Built     // the query of a translated SELECT, or nil
 	ParamTypes   []uint32         // see query.Request

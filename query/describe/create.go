@@ -20,6 +20,10 @@ func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.Show
 	switch {
 	case x.Noun == "index":
 		err = addIndex(s, st, x.Name)
+	case x.Noun == "function", x.Noun == "procedure":
+		err = addObjects(s, st, catalog.RoutineObject, x)
+	case x.Noun == "domain":
+		err = addObjects(s, st, catalog.DomainObject, x)
 	case x.Noun == "sequence":
 		var q *catalog.Sequence
 		if q, err = authorize.For(s.Catalog, st.Caller).SequenceFor(identity.Select|identity.Insert|identity.Update, st.NamespaceOf(x.Name), x.Name.Name); err == nil {
@@ -37,6 +41,19 @@ func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.Show
 		out.Rows = append(out.Rows, textsOf(statement))
 	}
 	return out, result.Summary{Warnings: s.Warnings}, call.At(err, x.Name.Position)
+}
+
+// addObjects adds all overloads of a name that the caller may know.
+func addObjects(s *dump.Script, st call.Statement, kind catalog.ObjectKind, x parse.ShowCreate) error {
+	for _, o := range s.Catalog.ObjectsNamed(kind, st.NamespaceOf(x.Name), x.Name.Name) {
+		if authorize.For(s.Catalog, st.Caller).ListsObject(o) {
+			s.Object(o)
+		}
+	}
+	if s.Statements == nil {
+		return problem.New(problem.UnknownTable, "%s %q does not exist in schema %q", x.Noun, x.Name.Name, st.NamespaceOf(x.Name))
+	}
+	return nil
 }
 
 func addIndex(s *dump.Script, st call.Statement, name parse.TableName) error {

@@ -12,6 +12,8 @@ import (
 // or "" if the object has no such statements.
 func (s *Script) define(o *catalog.Object) (name string, _ error) {
 	switch o.Kind {
+	case catalog.SchemaObject:
+		return "SCHEMA " + sqlquote.Ident(o.Namespace), nil
 	case catalog.RoutineObject:
 		return s.routine(o)
 

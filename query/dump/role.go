@@ -86,6 +86,10 @@ func (s *Script) privileges() {
 	}
 	for _, g := range s.Catalog.Rights().Defaults(func(*rights.Grant) bool { return true }) {
 		scope := sqlquote.Ident(g.Creator()) + when(g.Schema != "", " IN SCHEMA "+sqlquote.Ident(g.Schema))
+		if g.Withholds() {
+			s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC", scope)
+			continue
+		}
 		s.addf("ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT %s ON %s TO %s", scope, authorize.Privileges(s.Catalog, g), g.FutureKind(), sqlquote.Ident(g.Role))
 	}
 }

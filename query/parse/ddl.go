@@ -34,7 +34,7 @@ func (t *translator) drop(s *pg.DropStmt) (Statement, error) {
 	case pg.ObjectType_OBJECT_SCHEMA:
 		return DropSchema{Name: s.Objects[0].GetString_().GetSval(), IfExists: s.MissingOk, Cascade: cascade}, nil
 	case pg.ObjectType_OBJECT_TYPE:
-		return DropType{Type: t.enumName(s.Objects[0].GetTypeName().GetNames()), IfExists: s.MissingOk}, nil
+		return DropType{Type: t.enumName(s.Objects[0].GetTypeName().GetNames()), IfExists: s.MissingOk, Cascade: s.Behavior == pg.DropBehavior_DROP_CASCADE}, nil
 	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_VIEW:
 		path := names(s.Objects[0].GetList().GetItems())
 		whole, err := t.lastTableIn(path[0], path[len(path)-1])

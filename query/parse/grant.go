@@ -174,6 +174,7 @@ type DefaultPrivileges struct {
 	Creators []string // empty: the caller
 	Schemas  []string // empty: all
 	Action   Grant
+	Routines bool // ON FUNCTIONS
 }
 
 func (DefaultPrivileges) statement() {}
@@ -191,10 +192,14 @@ func (t *translator) defaultPrivileges(s *pg.AlterDefaultPrivilegesStmt) (Statem
 	}
 	switch s.Action.Objtype {
 	case pg.ObjectType_OBJECT_TABLE, pg.ObjectType_OBJECT_SEQUENCE:
-	case pg.ObjectType_OBJECT_FUNCTION: // none can be created, so there is nothing to store
+	case pg.ObjectType_OBJECT_FUNCTION:
+		d.Routines, d.Action = true, Grant{Revoke: !s.Action.IsGrant, Access: identity.Connect, Roles: roles(s.Action.Grantees)}
+		if s.Action.GrantOption && d.Action.Revoke { // nobody has that option
+			d.Action.Roles = nil
+		}
 		return d, nil
 	default:
-		return nil, problem.New(problem.Unsupported, "default privileges apply only to tables and sequences").At(1).
+		return nil, problem.New(problem.Unsupported, "default privileges apply only to tables, sequences and functions").At(1).
 			WithHint("USAGE of schemas and types needs no grant")
 	}
 	action, err := t.grant(s.Action)

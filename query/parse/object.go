@@ -34,8 +34,8 @@ func (ts tokens) definesPostgresObject() bool {
 		return true
 	case ts.peek().Is("grant"), ts.peek().Is("revoke"):
 		return ts.granted().namesRoutines()
-	case noun.Is("default"):
-		return slices.ContainsFunc([]string{"functions", "routines"}, ts.granted().peek().Is)
+	case noun.Is("schema"):
+		return ts.peek().Is("comment")
 	case !noun.Is("type"):
 		return slices.ContainsFunc(postgresNouns, noun.Is)
 	}

@@ -84,7 +84,7 @@ func (n *native) showCreate() ShowCreate {
 		n.expect("view")
 		noun += " view"
 	default:
-		n.expectOne("table", "view", "queue", "index", "sequence")
+		n.expectOne("table", "view", "queue", "index", "sequence", "function", "procedure", "domain")
 	}
 	return ShowCreate{Noun: noun, Name: n.tableName()}
 }

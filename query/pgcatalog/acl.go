@@ -216,7 +216,7 @@ func columnPrivileges(s *snapshot, r *rows) {
 // defaultPrivileges returns the default privileges that PostgreSQL has and the caller may see.
 func (s *snapshot) defaultPrivileges() []*rights.Grant {
 	return s.Catalog.Rights().Defaults(func(g *rights.Grant) bool {
-		return g.Access&(identity.Select|identity.Write) != 0 && g.Role != g.Creator() &&
+		return g.Access&(identity.Select|identity.Write|identity.Connect) != 0 && g.Role != g.Creator() &&
 			(s.showsRole(g.Role) || s.showsRole(g.Creator())) && (g.Schema == "" || s.knows(g.Schema))
 	})
 }
@@ -234,5 +234,8 @@ func pgDefaultACL(s *snapshot, r *rows) {
 		}
 		r.add("oid", hashedOID("default privileges", creator, on.Schema, sequences), "defaclrole", RoleOID(creator),
 			"defaclnamespace", schema, "defaclobjtype", either(sequences, "S", "r"), "defaclacl", items)
+		if on.Table == rights.FutureRoutines {
+			r.set("oid", hashedOID("default privileges", creator, on.Schema), "defaclobjtype", "f", "defaclacl", futureRoutinesACL(on, granted))
+		}
 	}
 }

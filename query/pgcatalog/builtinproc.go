@@ -41,6 +41,11 @@ var libraryProcs = sync.OnceValue(func() (all []builtinProc) {
 	return all
 })
 
+// IsBuiltinFunction reports whether pg_catalog has a function with a name.
+func IsBuiltinFunction(name string) bool {
+	return slices.ContainsFunc(libraryProcs(), func(f builtinProc) bool { return f.name == name })
+}
+
 func addLibraryProcs(r *rows) {
 	for _, f := range libraryProcs() {
 		r.add("oid", f.oid, "proname", f.name, "pronamespace", catalogSchemaOID, "proowner", rootOID, "prolang", internalOID, "procost", 1,

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -66,6 +67,9 @@ func pgTablespace(_ *snapshot, r *rows) {
 
 func pgLanguage(_ *snapshot, r *rows) {
 	r.add("oid", internalOID, "lanname", "internal", "lanowner", rootOID)
+	for _, name := range []string{"sql", "plpgsql"} {
+		r.add("oid", languageOIDs[name], "lanname", name, "lanowner", rootOID, "lanispl", name != "sql", "lanpltrusted", true)
+	}
 }
 
 func pgAm(_ *snapshot, r *rows) {
@@ -105,6 +109,14 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 			}
 		}
 	}
+	if f := s.routine(oid); f != nil {
+		return when(column == 0, f.Comment), "pg_proc"
+	}
+	for _, o := range s.visibleObjects(catalog.SchemaObject) {
+		if oid == s.schemaOID(o.Namespace) {
+			return when(column == 0, o.Comment), "pg_namespace"
+		}
+	}
 	return when(oid == schemaOIDs[public] && column == 0, "standard public schema"), "pg_namespace"
 }
 
@@ -114,7 +126,12 @@ func pgDescription(s *snapshot, r *rows) {
 			r.add("objoid", oid, "classoid", catalogOID(table), "objsubid", column, "description", text)
 		}
 	}
-	add(schemaOIDs[public], 0)
+	for _, n := range s.namespaces {
+		add(s.schemaOID(n), 0)
+	}
+	for _, o := range s.Catalog.Objects(catalog.RoutineObject) {
+		add(o.ID, 0)
+	}
 	for _, k := range s.constraints {
 		add(k.oid, 0)
 	}

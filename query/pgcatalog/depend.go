@@ -32,6 +32,7 @@ func pgDepend(s *snapshot, r *rows) {
 			}
 		}
 	}
+	s.routineDependencies(r)
 	for _, k := range s.constraints {
 		own := address{"pg_constraint", k.oid, 0}
 		for _, column := range partNumbers(k.of.table, k.parts()) {

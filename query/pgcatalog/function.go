@@ -74,6 +74,7 @@ var functions = sync.OnceValue(func() library {
 	l := library{}
 	l.addRegistered()
 	l.addInquiries()
+	l.addRoutineFunctions()
 	l.addDefinitions()
 	l.addLookups()
 	l.addSizes()

@@ -20,35 +20,30 @@ var templates = sync.OnceValue(func() map[string][]pgfunc.Signature {
 	const null, yes = "CAST(NULL AS TEXT)", "(CASE WHEN $1 IS NOT NULL THEN true END)"
 	all := map[string][]pgfunc.Signature{}
 	for declaration, template := range map[string]string{
-		"version() text":                               literal("PostgreSQL 15.0 on " + runtime.GOARCH + "-" + runtime.GOOS + ", compiled by Kalam, 64-bit"),
-		"current_database() name":                      literal(Database),
-		"current_catalog() name":                       literal(Database),
-		"getdatabaseencoding() name":                   "'UTF8'",
-		"pg_encoding_to_char(int4) name":               "(CASE WHEN $1 = 6 THEN 'UTF8' WHEN $1 <> 6 THEN '' END)",
-		"pg_char_to_encoding(name) int4":               "(CASE upper($1) IN ('UTF8', 'UTF-8') WHEN true THEN 6 WHEN false THEN -1 END)",
-		"pg_is_in_recovery() bool":                     "false",
-		"pg_is_other_temp_schema(oid) bool":            "($1 < 0)",
-		"pg_relation_is_publishable(regclass) bool":    "($1 < 0)",
-		"pg_tablespace_location(oid) text":             "''",
-		"pg_stat_get_numscans(oid) int8":               "CAST(NULL AS BIGINT)",
-		"pg_stat_get_live_tuples(oid) int8":            "CAST(NULL AS BIGINT)",
-		"shobj_description(oid, name) text":            null,
-		"pg_get_functiondef(oid) text":                 null,
-		"pg_get_function_arguments(oid) text":          null,
-		"pg_get_function_identity_arguments(oid) text": null,
-		"pg_get_function_result(oid) text":             null,
-		"pg_get_function_sqlbody(oid) text":            null,
-		"pg_get_partkeydef(oid) text":                  null,
-		"pg_get_partition_constraintdef(oid) text":     null,
-		"pg_get_ruledef(oid, bool?) text":              null,
-		"pg_get_statisticsobjdef(oid) text":            null,
-		"pg_get_statisticsobjdef_columns(oid) text":    null,
-		"pg_get_triggerdef(oid, bool?) text":           null,
+		"version() text":                            literal("PostgreSQL 15.0 on " + runtime.GOARCH + "-" + runtime.GOOS + ", compiled by Kalam, 64-bit"),
+		"current_database() name":                   literal(Database),
+		"current_catalog() name":                    literal(Database),
+		"getdatabaseencoding() name":                "'UTF8'",
+		"pg_encoding_to_char(int4) name":            "(CASE WHEN $1 = 6 THEN 'UTF8' WHEN $1 <> 6 THEN '' END)",
+		"pg_char_to_encoding(name) int4":            "(CASE upper($1) IN ('UTF8', 'UTF-8') WHEN true THEN 6 WHEN false THEN -1 END)",
+		"pg_is_in_recovery() bool":                  "false",
+		"pg_is_other_temp_schema(oid) bool":         "($1 < 0)",
+		"pg_relation_is_publishable(regclass) bool": "($1 < 0)",
+		"pg_tablespace_location(oid) text":          "''",
+		"pg_stat_get_numscans(oid) int8":            "CAST(NULL AS BIGINT)",
+		"pg_stat_get_live_tuples(oid) int8":         "CAST(NULL AS BIGINT)",
+		"shobj_description(oid, name) text":         null,
+		"pg_get_partkeydef(oid) text":               null,
+		"pg_get_partition_constraintdef(oid) text":  null,
+		"pg_get_ruledef(oid, bool?) text":           null,
+		"pg_get_statisticsobjdef(oid) text":         null,
+		"pg_get_statisticsobjdef_columns(oid) text": null,
+		"pg_get_triggerdef(oid, bool?) text":        null,
 	} {
 		name, _, _ := strings.Cut(declaration, "(")
 		all[name] = []pgfunc.Signature{{Declaration: declaration, Template: template}}
 	}
-	for kind := range strings.FieldsSeq("collation conversion function opclass operator opfamily statistics_obj ts_config ts_dict ts_parser ts_template") {
+	for kind := range strings.FieldsSeq("collation conversion opclass operator opfamily statistics_obj ts_config ts_dict ts_parser ts_template") {
 		name := "pg_" + kind + "_is_visible"
 		all[name] = []pgfunc.Signature{{Declaration: name + "(oid) bool", Template: yes}}
 	}

@@ -33,7 +33,7 @@ func (v *View) hides(o *catalog.Object) bool {
 
 // visibleObjects returns the objects of a kind that the caller may know.
 func (v *View) visibleObjects(kind catalog.ObjectKind) []*catalog.Object {
-	return slices.DeleteFunc(v.Catalog.Objects(kind), v.hides)
+	return slices.DeleteFunc(v.Catalog.Objects(kind), func(o *catalog.Object) bool { return !authorize.For(v.Catalog, v.Caller).ListsObject(o) })
 }
 
 // Routines returns the overloads of a name, except for those that an earlier schema shadows.

@@ -32,7 +32,7 @@ func (l library) addInquiries() {
 	add("has_schema_privilege", onSchemas, askSchema)
 	add("has_database_privilege", onDatabases, askDatabase)
 	add("has_type_privilege", "U", askPublic(regType))
-	add("has_function_privilege", "X", askPublic(regProc))
+	add("has_function_privilege", "X", askRoutine)
 	add("pg_has_role", "U", askRole)
 }
 

@@ -36,12 +36,12 @@ var regType = registered{
 }
 
 var (
-	regProc      = registered{findProc, func(s *snapshot, oid uint32) string { return s.builtinProcName(oid, false) }}
-	regProcedure = registered{findProc, func(s *snapshot, oid uint32) string { return s.builtinProcName(oid, true) }}
+	regProc      = registered{findProc, func(s *snapshot, oid uint32) string { return s.routineName(oid, false) }}
+	regProcedure = registered{findProc, func(s *snapshot, oid uint32) string { return s.routineName(oid, true) }}
 )
 
 func findProc(s *snapshot, text string) (uint32, error) {
-	if oid := s.findBuiltinProc(text); oid != 0 {
+	if oid := cmp.Or(s.findBuiltinProc(text), s.parseRoutine(text)); oid != 0 {
 		return oid, nil
 	}
 	return 0, problem.New(problem.UnknownFunction, "function %q does not exist", text)

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -47,6 +48,9 @@ func (s *snapshot) knownRoles() map[uint32]string {
 		for _, p := range s.Catalog.Rights().Policies(c.object.Table) {
 			names = append(names, p.To...)
 		}
+	}
+	for _, o := range s.visibleObjects(catalog.RoutineObject) {
+		names = append(names, s.executors(o)...)
 	}
 	for _, g := range s.defaultPrivileges() {
 		names = append(names, g.Role, g.Creator())

@@ -49,6 +49,7 @@ var generators = map[string]func(*snapshot, *rows){
 	"key_column_usage": keyColumnUsage, "referential_constraints": referentialConstraints, "role_table_grants": tablePrivileges,
 	"schemata": schemata, "sequences": standardSequences, "table_constraints": tableConstraints, "table_privileges": tablePrivileges,
 	"tables": standardTables, "view_table_usage": viewTableUsage, "views": standardViews,
+	"routines": standardRoutines, "parameters": standardParameters,
 }
 
 // Table implements duck.Host. A translation quotes all column names and has no stars.

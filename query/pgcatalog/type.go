@@ -147,8 +147,9 @@ func procName(oid uint32) string {
 	return ""
 }
 
-func pgProc(_ *snapshot, r *rows) {
+func pgProc(s *snapshot, r *rows) {
 	addLibraryProcs(r)
+	s.addRoutines(r)
 	for i, name := range procs() {
 		r.add("oid", firstProcOID+i, "proname", name, "pronamespace", catalogSchemaOID, "proowner", rootOID, "prolang", internalOID, "procost", 1,
 			"prokind", "f", "proisstrict", true, "provolatile", "i", "proparallel", "s", "prosrc", name)

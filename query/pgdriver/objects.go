@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/database"
+	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
@@ -18,6 +19,7 @@ import (
 func objectKinds() []object.Kind {
 	return []object.Kind{
 		database.Kind(),
+		function.Kind(),
 	}
 }
 
@@ -66,6 +68,7 @@ func (p *processor) objectStatement(text string) (_ *object.Statement, err error
 	return &object.Statement{
 		Definition: p.driver.Definitions.Begin(call.Statement{Call: &c, Text: text}, p.terms.Once), Kinds: objectKinds(),
 		Options: p.options(p.Catalog(p.driver.Materializer)), Run: p.runPart, CreateTemporarySchema: p.createTemporarySchema,
+		Settings: p.driver.Sessions.SettingContext(p.Call),
 	}, err
 }
 

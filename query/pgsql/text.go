@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -71,3 +72,6 @@ func (s nameSet) add(name string) string {
 	s[strings.ToLower(name)]++
 	return name
 }
+
+// Visit calls f for each part of a parse tree that has the type T.
+func Visit[T proto.Message](tree proto.Message, f func(T)) { visit(tree, f) }

@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/query/define/proposal"
 )
 
 // common returns the action for a statement that all kinds have, or nil.
@@ -20,6 +19,9 @@ func (s *Statement) common(n *pg.Node) Action {
 	case *pg.Node_DropStmt:
 		return s.drop(x.DropStmt)
 	case *pg.Node_CommentStmt:
+		if x.CommentStmt.Objtype == pg.ObjectType_OBJECT_SCHEMA {
+			return func(ctx context.Context) error { return s.commentOnSchema(ctx, x.CommentStmt) }
+		}
 		return s.alter(x.CommentStmt.Objtype, x.CommentStmt.Object, func(o *catalog.Object) error {
 			o.Comment = x.CommentStmt.Comment
 			return nil
@@ -34,6 +36,9 @@ func (s *Statement) common(n *pg.Node) Action {
 		})
 	case *pg.Node_AlterOwnerStmt:
 		return s.alter(x.AlterOwnerStmt.ObjectType, x.AlterOwnerStmt.Object, func(o *catalog.Object) error {
+			if o.ActsAsOwner && s.Caller.Login.Scope != nil {
+				return problem.New(problem.Forbidden, "a limited token cannot change the owner of %s", o)
+			}
 			o.Owner, s.Revokes = s.RoleOf(x.AlterOwnerStmt.Newowner), true
 			return s.MayOwn(s.View().Catalog, o.Owner)
 		})
@@ -61,7 +66,7 @@ func (s *Statement) move(o *catalog.Object, namespace, name string) error {
 	if o.IsAttached() {
 		return nil
 	}
-	return s.MayCreateIn(s.View().Catalog, namespace)
+	return cmp.Or(s.MayCreateIn(s.View().Catalog, namespace), ddl.CheckRename(s.View().Catalog, catalog.Use{Object: o.ID}))
 }
 
 // find returns nil and no error if no kind knows the name.
@@ -130,7 +135,7 @@ func (s *Statement) drop(st *pg.DropStmt) Action {
 func (s *Statement) dropped(st *pg.DropStmt) (all []*catalog.Object, _ error) {
 	for _, name := range st.Objects {
 		o, err := s.existing(st.RemoveType, name)
-		if st.MissingOk && (proposal.IsUnknownTable(err) || problem.Is(err, problem.UnknownFunction) || problem.Is(err, problem.UnknownType)) {
+		if st.MissingOk && IsMissing(err) {
 			s.Noticef("%s, skipping", problem.As(err).Message)
 			continue
 		}
@@ -143,4 +148,13 @@ func (s *Statement) dropped(st *pg.DropStmt) (all []*catalog.Object, _ error) {
 		all = append(all, o)
 	}
 	return all, nil
+}
+
+func (s *Statement) commentOnSchema(ctx context.Context, st *pg.CommentStmt) error {
+	namespace := s.View().Namespace(st.Object.GetString_().GetSval())
+	return s.Edit(ctx, func(d *ddl.Editor) error {
+		o := *cmp.Or(d.Catalog.Object(catalog.SchemaObject, namespace, ""), &catalog.Object{Kind: catalog.SchemaObject, Namespace: namespace})
+		o.Comment = st.Comment
+		return cmp.Or(s.Checker().RequireOwner(o.Parent()), d.PutObject(o, struct{}{}, s.Now).Err())
+	})
 }

@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/setting"
 )
 
 // Action runs a statement.
@@ -51,6 +52,8 @@ type Statement struct {
 	Kinds []Kind
 	// Options has the catalog against which the statement is being planned.
 	Options pgsql.Options
+	// Settings is the context of the session's settings.
+	Settings *setting.Context
 	// Run runs a statement in PostgreSQL's dialect, in the same transaction if there is one.
 	Run func(ctx context.Context, sql string, out result.Sink) error
 	// CreateTemporarySchema creates the session's schema unless it exists.
@@ -197,4 +200,9 @@ func (s *Statement) RoleOf(r *pg.RoleSpec) string {
 // Missing returns the error for an object that does not exist. IF EXISTS turns it into a notice.
 func Missing(format string, args ...any) *problem.Error {
 	return problem.New(problem.UnknownTable, format, args...).WithState(proposal.UndefinedObject)
+}
+
+// IsMissing reports whether err is about a schema, relation, type or routine that does not exist.
+func IsMissing(err error) bool {
+	return proposal.IsUnknownTable(err) || problem.Is(err, problem.UnknownFunction) || problem.Is(err, problem.UnknownType)
 }

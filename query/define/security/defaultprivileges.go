@@ -23,12 +23,12 @@ func (s *Definer) DefaultPrivileges(ctx context.Context, st parse.DefaultPrivile
 	}
 	return s.Edit(ctx, func(d *ddl.Editor) error {
 		objects, err := s.futureObjects(d.Catalog, st)
-		if err != nil {
+		if err != nil || st.Routines && !s.Writer.Has(feature.Routines) { // earlier versions ignore these
 			return err
 		}
 		for _, on := range objects {
 			for _, role := range distinct(s.Roles(st.Action.Roles)) {
-				if st.Action.Revoke {
+				if st.Action.Revoke != rights.NewGrant(role, on, 0, "", 0).Withholds() {
 					d.Revoke(role, on, s.withStreaming(st.Action.Access), s.Caller.Name)
 				} else {
 					d.Grant(role, on, st.Action.Access, s.Caller.Name, s.Now)
@@ -46,6 +46,8 @@ func (s *Definer) futureObjects(c *catalog.Catalog, st parse.DefaultPrivileges) 
 	kind, creators, schemas := rights.FutureTables, distinct(s.Roles(st.Creators)), distinct(st.Schemas)
 	if st.Action.Sequences {
 		kind = rights.FutureSequences
+	} else if st.Routines {
+		kind = rights.FutureRoutines
 	}
 	if len(creators) == 0 {
 		owner, err := s.Owner()
