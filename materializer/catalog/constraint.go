@@ -26,6 +26,14 @@ type Constraint struct {
 	Unproven bool `json:"unproven,omitempty"` // older rows may violate the constraint
 
 	Guard *Guard `json:"guard,omitempty"` // not nil if it exists only while a statement runs
+
+	Domain *DomainRule `json:"domain,omitempty"` // not nil if it belongs to the domain of a column
+}
+
+// DomainRule identifies a constraint of a domain in messages. Name is empty for NOT NULL.
+type DomainRule struct {
+	Domain string `json:"domain"`
+	Name   string `json:"name,omitempty"`
 }
 
 // Guard marks a temporary constraint that rejects new rows while ALTER TABLE checks the existing

@@ -3,6 +3,8 @@ package catalog
 import (
 	"regexp"
 	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
 // StoredView is a named query, as defined by CREATE VIEW. It is unrelated to materializer.View,
@@ -36,6 +38,8 @@ type ViewColumn struct {
 	// Char marks PostgreSQL's type bpchar. Width is its length, or 0 if it has none.
 	Char  bool   `json:"char,omitempty"`
 	Width uint32 `json:"width,omitempty"`
+	// Aliased is the type for which TEXT stands, if that has a datum.Alias.
+	Aliased *datum.Type `json:"aliased,omitempty"`
 }
 
 // ViewUse is a table or view that a StoredView reads, together with the columns that it needs.

@@ -209,6 +209,9 @@ func (a *Alteration) checkRetypable(place int) error {
 }
 
 func convertedDefault(c *row.Column, t datum.Type) (*row.Default, error) {
+	if c.Default != nil && c.Default.OfDomain {
+		return nil, nil //nolint:nilnil // the new type has its own
+	}
 	if c.Default == nil || c.Default.Func != "" {
 		return c.Default, nil
 	}

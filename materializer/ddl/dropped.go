@@ -53,6 +53,7 @@ func (e *Editor) RestoreTable(t *catalog.Table, now int64) (lost []string, _ err
 	}
 	lost = dropDefaults(a.schema, func(id string) bool { return c.SequenceByID(id) == nil })
 	a.columns = lost != nil
+	a.forgetDroppedTypes(c)
 	next := a.Table()
 	for _, own := range t.Enums() {
 		switch enum := c.Enum(own.Namespace, own.Name); {

@@ -17,7 +17,10 @@ func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 	if old != nil {
 		op = mutation.Upsert
 	}
-	for _, t := range e.Catalog.TablesWith(enum) {
+	for _, t := range e.Catalog.AllTables() {
+		if !slices.ContainsFunc(t.EnumCopies(), enum.Is) && !mentions(t.Schema(), enum) {
+			continue
+		}
 		next := withEnum(t, old, enum)
 		e.putTable(mutation.Upsert, next, next.Versions[len(t.Versions):], now)
 	}
@@ -25,6 +28,7 @@ func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 	for i, label := range enum.Labels {
 		labels[i] = datum.TextOf(label)
 	}
+	e.retypeDefinitions(Renaming{Type: replacing(enum, enum)}, now)
 	return e.put(op, catalog.SystemTypes, datum.TextOf(enum.Namespace), datum.TextOf(enum.Name), datum.ListOf(labels), e.encode(enum))
 }
 
@@ -38,14 +42,12 @@ func withEnum(t *catalog.Table, old, e *datum.Enum) *catalog.Table {
 	replaced := func(columns []row.Column) []row.Column {
 		columns = slices.Clone(columns)
 		for i, c := range columns {
-			if e.Is(c.Type.BaseEnum()) {
-				columns[i].Type = c.Type.WithEnum(e)
-			}
+			columns[i].Type = c.Type.Map(replacing(e, e))
 		}
 		return columns
 	}
 	a := Alter(t)
-	a.schema.Columns, a.columns = replaced(a.schema.Columns), slices.ContainsFunc(t.Enums(), e.Is)
+	a.schema.Columns, a.columns = replaced(a.schema.Columns), mentions(t.Schema(), e)
 	next := a.Table()
 	next.Revision++
 	if t.Derived == nil {
@@ -59,4 +61,18 @@ func withEnum(t *catalog.Table, old, e *datum.Enum) *catalog.Table {
 func enumJSON(e *datum.Enum) []byte {
 	raw, _ := json.Marshal(e) //nolint:errchkjson // the ranks are finite
 	return raw
+}
+
+func mentions(s *row.Schema, e *datum.Enum) bool {
+	return slices.ContainsFunc(s.Columns, func(c row.Column) bool { return c.Type.Mentions(e.Namespace, e.Name) })
+}
+
+// replacing returns the argument of datum.Type.Map that replaces an enum.
+func replacing(old, next *datum.Enum) func(datum.Type) datum.Type {
+	return func(t datum.Type) datum.Type {
+		if old.Is(t.Enum) {
+			t.Enum = next
+		}
+		return t
+	}
 }

@@ -48,6 +48,7 @@ func (a *Alteration) replaceColumn(place int, typ datum.Type) error {
 		t.Comments[id] = t.Comments[old.ID]
 		delete(t.Comments, old.ID)
 	}
+	a.dropDomainChecks(old.Name)
 	checks := len(t.Checks)
 	a.schema.Columns[place], a.columns = row.Column{ID: id, Name: old.Name, Type: typ, Replaces: old.Number()}, true
 	if old.NotNull {

@@ -64,6 +64,11 @@ func CheckViolation(c catalog.Constraint, t *catalog.Table, values []datum.Value
 	if c.NotNull != "" {
 		return NotNull(t, c.NotNull, values)
 	}
+	if d := c.Domain; d != nil && d.Name == "" {
+		return problem.New(problem.NotNull, "domain %s does not allow null values", d.Domain)
+	} else if d != nil {
+		return problem.New(problem.CheckViolation, "value for domain %s violates check constraint %q", d.Domain, d.Name).On(problem.Object{Constraint: d.Name})
+	}
 	p := problem.New(problem.CheckViolation, "the row breaks constraint %q of %s", c.Name, t.QualifiedName())
 	p.Object, p.Reason, p.Err = ConstraintObject(t, c.Name), problem.CheckFailed, rowEvidence(t, values)
 	if n, err := c.Node(); err == nil {

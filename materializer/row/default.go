@@ -22,6 +22,8 @@ type Default struct {
 	Identity Identity `json:"identity,omitempty"`
 
 	Source *expr.Source `json:"source,omitempty"`
+
+	OfDomain bool `json:"of_domain,omitempty"` // the column has no default of its own
 }
 
 // NextValue is the Func of a default that takes the next value of a sequence.

@@ -38,6 +38,7 @@ type Column struct {
 
 	// Spelling is "varchar" or "bpchar" if a text was declared with that type in PostgreSQL's dialect.
 	// It is "numeric" for a decimal of a view that this dialect shows without trailing zeros.
+	// It is datum.Microseconds for a time that was declared with six digits.
 	Spelling string `json:"spelling,omitempty"`
 	// Trimmed marks a char(n) column in which no current value ends with a space.
 	Trimmed bool `json:"trimmed,omitempty"`

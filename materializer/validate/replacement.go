@@ -79,7 +79,7 @@ func checkKeyTypes(old, t *catalog.Table) (err error) {
 func SameEntries(k *catalog.Key, before, after *row.Schema) error {
 	for place, c := range after.Columns {
 		i := before.ColumnByID(c.ID)
-		if i >= 0 && before.Columns[i].Type.Plain().Equal(c.Type.Plain()) || !k.Uses(after, place) {
+		if i >= 0 && c.Type.HoldsAs(before.Columns[i].Type) || !k.Uses(after, place) {
 			continue
 		}
 		if i < 0 || k.ComputesWith(after, c.Name) || !KeepsKeys(before.Columns[i].Type, c.Type) {
@@ -134,7 +134,7 @@ func KeepsKeys(from, to datum.Type) bool { return Widening("", from, to, true) =
 // the change must also preserve the encoding.
 func Widening(name string, from, to datum.Type, key bool) error {
 	from, to = from.Plain(), to.Plain() // a width applies only to future writes
-	if from.Equal(to) {
+	if to.HoldsAs(from) {
 		return nil
 	}
 	ok := false

@@ -24,10 +24,11 @@ func (a *alteration) addColumn(action parse.Alteration) error {
 	if err != nil {
 		return err
 	}
-	if err := a.AddColumn(row.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull && def != nil, Default: first, Spelling: a.spelling(c), Trimmed: a.trims(c)}); err != nil {
+	filled := def != nil && !bytes.Equal(def.Literal, datum.AppendValue(nil, datum.Value{}))
+	if err := a.AddColumn(row.Column{Name: c.Name, Type: c.Type, NotNull: c.NotNull && filled, Default: first, Spelling: a.spelling(c), Trimmed: a.trims(c)}); err != nil {
 		return err
 	}
-	if c.NotNull && def == nil {
+	if c.NotNull && !filled {
 		if err := a.setNotNull(c.Name); err != nil {
 			return err
 		}
@@ -55,7 +56,7 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 	if def == nil {
 		return def, nil
 	}
-	if def.Func != "" && (!a.Translated || expr.Calls(c.Default, funckind.Random)) {
+	if def.Func != "" && (!a.Translated || expr.Calls(def.Call(), funckind.Random)) {
 		a.warnings = append(a.warnings, fmt.Sprintf("existing rows have NULL in column %q, because its default is not a constant; UPDATE can fill them", c.Name))
 		return def, nil
 	}
@@ -72,7 +73,7 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 	if err != nil {
 		return nil, datum.InColumn(c.Name, err)
 	}
-	return &row.Default{Literal: a.literal(column.Trim(v)), Source: def.Source}, nil
+	return &row.Default{Literal: a.literal(column.Trim(v)), Source: def.Source, OfDomain: def.OfDomain}, nil
 }
 
 // maxAddedBytes bounds addedBytes. Older rows do not store these defaults, so no limit on writes has

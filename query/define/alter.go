@@ -111,6 +111,9 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 			return nil, call.At(err, action.Position)
 		}
 	}
+	if err := a.followDomains(ctx, c); err != nil {
+		return nil, err
+	}
 	// An invalid definition is refused before any row is read. The checks below may still change it.
 	if err := ddl.Edit(c).ReplaceTable(a.Table(), a.Now).Err(); err != nil {
 		return nil, err
@@ -206,11 +209,11 @@ type alteration struct {
 }
 
 func (a *alteration) apply(action parse.Alteration) (err error) {
-	if action.Column.Type, err = a.ResolveType(action.Column.Type); err != nil {
+	if action.Column.Type, err = a.columnType(action.Column.Type); err != nil {
 		return err
 	}
 	name := action.Name
-	_, exists := a.Schema().Column(name)
+	place, exists := a.Schema().Column(name)
 	switch action.Kind {
 	case parse.AddColumn:
 		if exists && action.Lenient {
@@ -227,6 +230,9 @@ func (a *alteration) apply(action parse.Alteration) (err error) {
 	case parse.SetType:
 		if action.Using != nil {
 			return problem.New(problem.Unsupported, "USING can only convert the rows of shared and user tables")
+		}
+		if exists && !a.fills && reformats(a.Schema().Columns[place].Type, action.Column.Type) {
+			return problem.New(problem.InvalidDefinition, "column %q cannot change to %s without USING", name, action.Column.Type.Declared())
 		}
 		a.SetSpelling(name, a.spelling(action.Column), a.trims(action.Column) && (a.fills || !a.mustTrim(a.Schema(), action)))
 		a.KeepsScales = a.Writer.Has(feature.Safeguards)

@@ -24,7 +24,7 @@ import (
 // widens reports whether a type change keeps all values, and all entries of keys and indexes.
 func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Alteration) bool {
 	column, _, missing := visibleColumn(t.Schema(), action.Name)
-	to, err := s.ResolveType(action.Column.Type)
+	to, err := s.columnType(action.Column.Type)
 	if err != nil || missing != nil {
 		return true // alterTable reports it
 	}
@@ -32,7 +32,7 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 	if err = a.SetType(action.Name, to); err == nil {
 		err = ddl.Edit(c).ReplaceTable(a.Table(), s.Now).Err()
 	}
-	return err == nil && !narrows(column.Type, to)
+	return err == nil && !narrows(column.Type, to) && !reformats(column.Type, to)
 }
 
 func narrows(from, to datum.Type) bool {
@@ -89,7 +89,7 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 	if err != nil || a.Using == nil && !p.mustTrim(t.Schema(), a) && p.widens(p.x.Catalog(), t, a) {
 		return err
 	}
-	if a.Column.Type, err = p.ResolveType(a.Column.Type); err != nil {
+	if a.Column.Type, err = p.columnType(a.Column.Type); err != nil {
 		return err
 	}
 	if !t.Schema().Columns[place].Type.Plain().Equal(a.Column.Type.Plain()) {

@@ -23,13 +23,14 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 	s := e.begin(of, once)
 	namespace, name := cmp.Or(st.Type.Namespace, s.Namespace), st.Type.Name
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		other, _ := c.UserType(namespace, name)
 		enum, err := datum.NewEnum(namespace, name, st.Labels)
 		switch err := cmp.Or(s.MayCreateIn(c, namespace), err, s.Writer.Require(ctx, feature.Transactions, "CREATE TYPE")); {
 		case err != nil:
 			return nil, err
 		case namespace == catalog.SystemNamespace:
 			return nil, problem.New(problem.Forbidden, "the schema %q belongs to the server", namespace)
-		case c.Enum(namespace, name) != nil || datum.IsBuiltinType(name):
+		case c.Enum(namespace, name) != nil || other != nil || datum.IsBuiltinType(name):
 			return nil, problem.New(problem.DuplicateObject, "type %q already exists", name).At(st.Type.Position)
 		case len(st.Labels) == 0:
 			return nil, problem.New(problem.Unsupported, "an enum needs at least one label")
@@ -111,6 +112,9 @@ func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *datum.Enum, except
 	}
 	for _, t := range c.TablesWith(enum) {
 		uses(t.Namespace, t.Name)
+	}
+	for _, r := range c.RelationsOfType(enum.Namespace, enum.Name) {
+		uses(r.Namespace, r.Name)
 	}
 	for _, v := range c.StoredQueries() {
 		for _, use := range parse.TypeUses(v.Query) {

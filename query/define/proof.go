@@ -181,6 +181,11 @@ func brokenBy(t *catalog.Table, c catalog.Constraint) error {
 	if c.Name == emptyCheck {
 		return errNotEmpty(t)
 	}
+	if d := c.Domain; d != nil && d.Name == "" {
+		return problem.New(problem.NotNull, "a column of table %q contains null values, which domain %s does not allow", t.Name, d.Domain)
+	} else if d != nil {
+		return problem.New(problem.CheckViolation, "a column of table %q contains values that violate constraint %q of domain %s", t.Name, d.Name, d.Domain)
+	}
 	if c.NotNull != "" {
 		return problem.New(problem.NotNull, "column %q of %s holds NULL in rows that exist", c.NotNull, t.QualifiedName()).
 			On(rejection.ColumnObject(t, c.NotNull)).WithReason(problem.ExistingNull)

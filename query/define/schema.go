@@ -77,6 +77,14 @@ func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutat
 	if err := checkPoliciesOn(c, st.Name); err != nil {
 		return nil, err
 	}
+	for _, o := range c.UserTypes() {
+		if o.Namespace != st.Name {
+			continue
+		}
+		if err := s.CheckTypeUnused(c, o, st.Name); err != nil {
+			return nil, err
+		}
+	}
 	for _, enum := range c.EnumsIn(st.Name) {
 		if err := s.checkEnumUnused(c, enum, st.Name); err != nil {
 			return nil, err

@@ -61,7 +61,14 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 		return nil, err
 	}
 	s.place(c, def)
-	t, all, err := ddl.Edit(c).CreateTable(def, s.Now)
+	a := ddl.Alter(def)
+	if _, err := s.inheritChecks(ctx, c, a); err != nil {
+		return nil, err
+	}
+	if o, _ := c.UserType(def.Namespace, def.Name); o != nil {
+		return nil, problem.New(problem.DuplicateObject, "type %q already exists", def.Name)
+	}
+	t, all, err := ddl.Edit(c).CreateTable(a.Table(), s.Now)
 	if err != nil {
 		return nil, call.At(err, name.Position)
 	}
@@ -131,7 +138,7 @@ func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {
 			return nil, problem.New(problem.DuplicateColumn, "column %q appears twice", c.Name).At(c.Position)
 		}
 		var err error
-		if c.Type, err = s.ResolveType(c.Type); err != nil {
+		if c.Type, err = s.columnType(c.Type); err != nil {
 			return nil, err
 		}
 		def, err := s.columnDefault(c)
@@ -154,7 +161,10 @@ func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {
 
 // spelling returns the row.Column.Spelling of a column.
 func (s *statement) spelling(c parse.ColumnDef) string {
-	if !s.Translated || !s.Writer.Has(feature.Transactions) {
+	if c.Type.WithoutDomain().Alias.Is(&datum.Alias{Name: "bpchar"}) {
+		return "bpchar"
+	}
+	if !s.Translated || !s.Writer.Has(feature.Transactions) || c.Spelling == datum.Microseconds && !s.Writer.Has(feature.Routines) {
 		return ""
 	}
 	return c.Spelling
@@ -196,8 +206,8 @@ func (s *statement) sessionDefault(c parse.ColumnDef) *row.Default {
 	return &row.Default{Func: row.Expression, Expr: expr.Encode(expr.Rewrite(c.Default, s.ResolveCast))}
 }
 
-// columnDefault reads a DEFAULT: a constant expression, or one that the proposer evaluates for each row.
-func (s *statement) columnDefault(c parse.ColumnDef) (*row.Default, error) {
+// ownDefault reads a DEFAULT: a constant expression, or one that the proposer evaluates for each row.
+func (s *statement) ownDefault(c parse.ColumnDef) (*row.Default, error) {
 	if c.Default == nil || isGenerated(c) { // see generator
 		return nil, nil //nolint:nilnil // no default is not an error
 	}

@@ -136,6 +136,11 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 		column := &st.Table.Columns[i]
 		column.Spelling, column.Type.Width = "bpchar", max(c.Width, column.Type.Width)
 	}
+	for i, t := range s.Aliases {
+		if column := &st.Table.Columns[i]; !column.Type.HasAlias() && !t.Contains(s.Catalog(s.Materializer).Lacks) {
+			column.Type = t
+		}
+	}
 	for _, i := range s.Unscaled {
 		st.Table.Columns[i].Type = st.Table.Columns[i].Type.AsColumn()
 	}

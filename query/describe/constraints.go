@@ -19,7 +19,7 @@ import (
 func checksText(t *catalog.Table, column string) datum.Value {
 	var all []string
 	for _, c := range t.Checks {
-		if c.NotNull != "" && !c.Unproven || c.Guard != nil || !slices.Contains(c.Columns(t.Schema()), column) {
+		if c.NotNull != "" && !c.Unproven || c.Guard != nil || c.Domain != nil || !slices.Contains(c.Columns(t.Schema()), column) {
 			continue
 		}
 		all = append(all, c.Name+": "+Condition(c)+either(c.Unproven, " NOT VALID", ""))
@@ -90,7 +90,7 @@ func keyConstraints(c *catalog.Catalog) iter.Seq2[*catalog.Table, *catalog.Key] 
 }
 
 func declaredChecks(t *catalog.Table) []catalog.Constraint {
-	return slices.DeleteFunc(slices.Clone(t.Checks), func(k catalog.Constraint) bool { return k.Guard != nil || k.NotNull != "" })
+	return slices.DeleteFunc(slices.Clone(t.Checks), func(k catalog.Constraint) bool { return k.Guard != nil || k.Domain != nil || k.NotNull != "" })
 }
 
 func constraintRow(t *catalog.Table, name string, more ...string) []datum.Value {

@@ -20,6 +20,7 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 	case catalog.TriggerObject:
 
 	case catalog.DomainObject, catalog.CompositeObject:
+		return s.userType(o)
 
 	case catalog.ExtensionObject:
 

@@ -48,7 +48,7 @@ func (s *Script) columnSource(t *catalog.Table, c row.Column) string {
 	switch q := s.Catalog.SequenceByID(c.Sequence()); {
 	case c.Generated != nil:
 		return " " + Generated(c)
-	case c.Default == nil, s.isLateDefault(c):
+	case c.Default == nil, c.Default.OfDomain, s.isLateDefault(c):
 		return ""
 	case q == nil:
 		return " DEFAULT " + s.columnDefault(t, c)

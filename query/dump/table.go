@@ -54,7 +54,7 @@ func (s *Script) baseTable(t *catalog.Table) {
 	}
 	for _, c := range t.Checks {
 		switch {
-		case c.Guard != nil: // belongs to a running statement
+		case c.Guard != nil, c.Domain != nil: // belongs to a running statement or a domain
 		case c.NotNull == "" && c.Unproven:
 			s.addf("ALTER TABLE %s ADD %s NOT VALID", nameOf(t), s.check(t, c))
 		case t.Topic == nil: // part of CREATE TABLE
@@ -80,7 +80,7 @@ func (s *Script) createTable(t *catalog.Table) {
 		lines = append(lines, when(t.KeyName != "", "CONSTRAINT "+sqlquote.Ident(t.KeyName)+" ")+"PRIMARY KEY ("+sqlquote.Idents(key)+")")
 	}
 	for _, c := range t.Checks {
-		if c.Guard == nil && c.NotNull == "" && !c.Unproven {
+		if c.Guard == nil && c.Domain == nil && c.NotNull == "" && !c.Unproven {
 			lines = append(lines, s.check(t, c))
 		}
 	}

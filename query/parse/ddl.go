@@ -223,6 +223,9 @@ func optionValue(n *pg.Node) string {
 
 // columnType translates the type of a column, with the length or digits in parentheses after it.
 func (t *translator) columnType(n *pg.TypeName) (datum.Type, error) {
+	if typ, ok := aliasedType(n); ok {
+		return typ, nil
+	}
 	typ, err := t.typeName(n)
 	if err != nil {
 		return typ, err
@@ -241,10 +244,34 @@ func (t *translator) columnType(n *pg.TypeName) (datum.Type, error) {
 }
 
 func textSpelling(n *pg.TypeName) string {
-	if name := strings.TrimPrefix(strings.Join(names(n.GetNames()), "."), "pg_catalog."); name == "varchar" || name == "bpchar" {
+	switch name, modifiers := builtinName(n); {
+	case name == "varchar" || name == "bpchar":
 		return name
+	case strings.HasPrefix(name, "time") && len(modifiers) == 1 && modifiers[0] >= 6:
+		return datum.Microseconds
 	}
 	return ""
+}
+
+func builtinName(n *pg.TypeName) (name string, modifiers []int) {
+	for _, m := range n.GetTypmods() {
+		modifiers = append(modifiers, int(m.GetAConst().GetIval().GetIval()))
+	}
+	return strings.TrimPrefix(strings.Join(names(n.GetNames()), "."), "pg_catalog."), modifiers
+}
+
+// aliasedType translates the types of columns whose modifiers need a datum.Alias.
+func aliasedType(n *pg.TypeName) (typ datum.Type, ok bool) {
+	switch name, modifiers := builtinName(n); {
+	case name == "numeric" && (len(modifiers) == 1 || len(modifiers) == 2):
+		typ, ok = datum.WideDecimal(modifiers[0], append(modifiers, 0)[1])
+	case (name == "bit" || name == "varbit") && (modifiers == nil || len(modifiers) == 1 && modifiers[0] > 0):
+		typ, ok = datum.Type{Kind: datum.Text, Alias: &datum.Alias{Name: name, Modifiers: modifiers}}, true
+	}
+	for range n.GetArrayBounds() {
+		typ = datum.ListType(typ)
+	}
+	return typ, ok
 }
 
 // typeName translates a type in PostgreSQL's or DuckDB's spelling.

@@ -6,7 +6,6 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
@@ -47,10 +46,6 @@ func (t *translator) enumName(list []*pg.Node) *datum.Enum {
 
 func (t *translator) alterType(s *pg.AlterEnumStmt) (Statement, error) {
 	keyword := t.tokens[len(t.tokens)-2]
-	if keyword.Is("to") {
-		return nil, problem.New(problem.Unsupported, "ALTER TYPE ... RENAME VALUE is not supported").At(1).
-			WithHint("rows store the label: add the new one, and update them")
-	}
 	a := AlterType{Type: t.enumName(s.TypeName), Label: s.NewVal, After: s.NewValIsAfter, IfNotExists: s.SkipIfNewValExists}
 	if keyword.Is("before") || keyword.Is("after") {
 		a.Neighbor = &s.NewValNeighbor

@@ -41,7 +41,7 @@ func (ts tokens) definesPostgresObject() bool {
 	}
 	rest = rest[len(rest.qualifiedName()):]
 	verb := rest.next()
-	return !ts.peek().Is("drop") && !verb.Is("owner") && !rest.peek().Is("enum") && !rest.peek().Is("value") // enums have those
+	return !ts.peek().Is("drop") && !verb.Is("owner") && !rest.peek().Is("enum") && (!verb.Is("add") || !rest.peek().Is("value")) // enums have those
 }
 
 // defined returns the tokens of CREATE, ALTER, DROP or COMMENT from the kind of the object on.

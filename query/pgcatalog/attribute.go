@@ -20,8 +20,9 @@ func pgAttribute(s *snapshot, r *rows) {
 			}
 			next++
 			d, stored := a.Type.Definition(), c.stored(a)
-			r.add("attrelid", c.oid, "attname", a.Name, "atttypid", d.OID, "attstattarget", -1, "attlen", d.Length, "attnum", a.Number,
-				"attndims", when(a.Type.IsArray(), 1), "attcacheoff", -1, "atttypmod", a.Type.Modifier(), "attbyval", byValue(d),
+			declared, modifier := c.declared(a)
+			r.add("attrelid", c.oid, "attname", a.Name, "atttypid", declared.DeclaredOID(), "attstattarget", -1, "attlen", d.Length, "attnum", a.Number,
+				"attndims", when(a.Type.IsArray(), 1), "attcacheoff", -1, "atttypmod", modifier, "attbyval", byValue(d),
 				"attalign", alignment(d), "attstorage", storage(d), "attnotnull", a.NotNull && c.query == nil, "atthasdef", c.hasDefault(stored),
 				"attidentity", when(stored.Identity() != "", either(stored.Identity() == "ALWAYS", "a", "d")),
 				"attgenerated", when(stored.Generated != nil, "s"), "attislocal", true, "attcollation", collation(d), "attacl", s.columnACL(c, stored))
@@ -31,7 +32,7 @@ func pgAttribute(s *snapshot, r *rows) {
 
 // hasDefault reports whether a column has a row in pg_attrdef.
 func (c *class) hasDefault(stored *row.Column) bool {
-	return c.query == nil && (stored.Generated != nil || stored.Default != nil && stored.Identity() == "")
+	return c.query == nil && (stored.Generated != nil || stored.Default != nil && !stored.Default.OfDomain && stored.Identity() == "")
 }
 
 func defaultOID(c *class, a Column) uint32 { return hashedOID("default", c.oid, a.Number) }
@@ -58,6 +59,10 @@ func standardColumns(s *snapshot, r *rows) {
 				"dtd_identifier", a.Number, "is_self_referencing", false, "is_identity", stored.Identity() != "", "identity_cycle", false,
 				"is_generated", either(stored.Generated != nil, "ALWAYS", "NEVER"), "is_updatable", c.table != nil,
 				"udt", standardName{s.Schema(typeNamespace(a.Type)), a.Type.Definition().Name})
+			if domains := stored.Type.Domains(); domains != nil {
+				_, u := s.Catalog.UserType(domains[0].Namespace, domains[0].Name)
+				r.set("domain", standardName{s.Schema(domains[0].Namespace), domains[0].Name}, "is_nullable", !a.NotNull && (u == nil || !u.NotNull))
+			}
 			if setStandardType(r, a.Type); c.hasDefault(stored) {
 				r.set(either(stored.Generated != nil, "generation_expression", "column_default"), s.columnDefault(c, a, false))
 			} else if q := s.Catalog.SequenceByID(stored.Sequence()); q != nil {
@@ -70,7 +75,7 @@ func standardColumns(s *snapshot, r *rows) {
 
 // setStandardType sets the columns with which information_schema describes a type.
 func setStandardType(r *rows, t pgvalue.Type) {
-	r.set("data_type", either(t.IsArray(), "ARRAY", either(t.Held.Enum != nil, "USER-DEFINED", t.String())))
+	r.set("data_type", either(t.IsArray(), "ARRAY", either(t.UserName() != nil, "USER-DEFINED", t.String())))
 	switch limited := t.Modifier() >= 0; t.OID {
 	case pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar:
 		r.set("character_maximum_length", when[any](limited, t.Held.Width), "character_octet_length", either(limited, utf8.UTFMax*t.Held.Width, 1<<30))
@@ -78,8 +83,11 @@ func setStandardType(r *rows, t pgvalue.Type) {
 		r.set("numeric_precision", 8*t.Definition().Length, "numeric_precision_radix", 2, "numeric_scale", 0)
 	case pgvalue.Float4, pgvalue.Float8:
 		r.set("numeric_precision", either(t.OID == pgvalue.Float4, 24, 53), "numeric_precision_radix", 2)
+	case pgvalue.Bit, pgvalue.VarBit:
+		r.set("character_maximum_length", when[any](limited, t.Modifier()))
 	case pgvalue.Numeric:
-		r.set("numeric_precision", when[any](limited, t.Held.Precision), "numeric_precision_radix", 10, "numeric_scale", when[any](limited, t.Held.Scale))
+		digits := t.Modifier() - 4 // without its header
+		r.set("numeric_precision", when[any](limited, digits>>16), "numeric_precision_radix", 10, "numeric_scale", when[any](limited, uint16(digits)))
 	case pgvalue.Date:
 		r.set("datetime_precision", 0)
 	case pgvalue.Time, pgvalue.Timestamp, pgvalue.TimestampTZ, pgvalue.Interval:

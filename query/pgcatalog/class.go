@@ -18,7 +18,7 @@ func pgClass(s *snapshot, r *rows) {
 			"relam", either(heap, heapOID, c.index.methodOID()), "relfilenode", when(c.kind != "v", c.oid), "reltuples", -1,
 			"relhasindex", c.indexed, "relpersistence", either(c.namespace == s.Temporary, "t", "p"), "relchecks", c.checks,
 			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),
-			"relacl", s.classACL(c), "relnatts", lazyOf(s.lastColumn, c))
+			"reltype", c.rowType, "relacl", s.classACL(c), "relnatts", lazyOf(s.lastColumn, c))
 		if c.table != nil {
 			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table), "relforcerowsecurity", c.table.ForceRowSecurity)
 		} else if c.query != nil {

@@ -45,7 +45,7 @@ func (s *snapshot) loadConstraints(c *class) {
 		}
 	}
 	for _, check := range t.Checks {
-		if check.Guard == nil && check.NotNull == "" {
+		if check.Guard == nil && check.Domain == nil && check.NotNull == "" {
 			c.checks++
 			add(&constraint{name: check.Name, kind: "c", comment: check.Comment, key: &catalog.Key{Unproven: check.Unproven}, check: &check}, check.Name)
 		}
@@ -92,6 +92,7 @@ func (s *snapshot) supportingIndex(k *constraint) *class {
 }
 
 func pgConstraint(s *snapshot, r *rows) {
+	s.domainConstraints(r)
 	for _, k := range s.constraints {
 		r.add("oid", k.oid, "conname", k.name, "connamespace", s.schemaOID(k.of.namespace), "contype", k.kind, "condeferrable", k.key.Deferrable,
 			"condeferred", k.key.Deferred, "convalidated", !k.key.Unproven, "conrelid", k.of.oid, "confupdtype", " ", "confdeltype", " ",

@@ -97,6 +97,8 @@ func pgExtension(_ *snapshot, r *rows) {
 // description returns the comment on an object, or on one of its columns.
 func (s *snapshot) description(oid uint32, column int16) (text, catalogTable string) {
 	switch o := s.objects[oid].(type) {
+	case *definedType:
+		return when(column == 0, o.comment), "pg_type"
 	case *constraint:
 		return when(column == 0, o.comment), "pg_constraint"
 	case *class:
@@ -131,6 +133,9 @@ func pgDescription(s *snapshot, r *rows) {
 	}
 	for _, o := range s.Catalog.Objects(catalog.RoutineObject) {
 		add(o.ID, 0)
+	}
+	for _, t := range s.defined {
+		add(t.DeclaredOID(), 0)
 	}
 	for _, k := range s.constraints {
 		add(k.oid, 0)

@@ -47,6 +47,7 @@ func pgDepend(s *snapshot, r *rows) {
 			}
 		}
 	}
+	s.typeDependencies(r)
 	for _, e := range s.enums {
 		own := address{"pg_type", enumType(e).OID, 0}
 		r.depends(own, address{"pg_namespace", s.schemaOID(e.Namespace), 0}, "n")
@@ -115,8 +116,8 @@ func (s *snapshot) neededKeys(c *class) (all []*constraint) {
 
 func (s *snapshot) columnDependencies(r *rows, c *class) {
 	for _, a := range s.columnsOf(c) {
-		if a.Type.Held.BaseEnum() != nil {
-			r.depends(c.address(a.Number), address{"pg_type", a.Type.OID, 0}, "n")
+		if t, _ := c.declared(a); t.UserName() != nil {
+			r.depends(c.address(a.Number), address{"pg_type", t.DeclaredOID(), 0}, "n")
 		}
 		if stored := c.stored(a); c.hasDefault(stored) {
 			own := address{"pg_attrdef", defaultOID(c, a), 0}

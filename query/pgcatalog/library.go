@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
 
@@ -72,6 +73,9 @@ func (l library) addDefinitions() {
 		return s.indexDefinition(c, int(number(a.text(1))), a.isTrue(2)), nil
 	})
 	l.addTotal("pg_get_constraintdef(oid, bool?) text", func(s *snapshot, a arguments) any {
+		if k, ok := s.objects[a.oid(0)].(catalog.DomainExpression); ok {
+			return domainConstraint(k, a.isTrue(1))
+		}
 		if k, ok := s.objects[a.oid(0)].(*constraint); ok {
 			return s.constraintDefinition(k, a.isTrue(1))
 		}

@@ -30,7 +30,7 @@ var regClass = registered{
 var regType = registered{
 	func(s *snapshot, text string) (uint32, error) {
 		t, err := s.parseType(text)
-		return t.OID, err
+		return t.DeclaredOID(), err
 	},
 	func(s *snapshot, oid uint32) string { return s.FormatType(s.typeOf(oid), -1) },
 }

@@ -83,7 +83,7 @@ func columnType(c *row.Column) pgvalue.Type {
 		return pgvalue.Of(unscaled(c.Type))
 	}
 	t := pgvalue.Of(c.Type.WithoutDomain())
-	if c.Spelling != "" {
+	if c.Spelling != "" && c.Spelling != datum.Microseconds {
 		t.OID = pgvalue.Named(when(t.IsArray(), "_") + c.Spelling).OID
 	}
 	return t
@@ -123,6 +123,9 @@ func (v *View) viewColumns(stored *catalog.StoredView) (all []Column) {
 	oid := hashedOID("view", stored.QualifiedName())
 	for i, c := range stored.Columns {
 		t := pgvalue.OfName(c.Type)
+		if c.Aliased != nil {
+			t = pgvalue.Of(*c.Aliased)
+		}
 		if c.Char {
 			t.OID, t.Held.Width = pgvalue.BPChar, c.Width
 		}

@@ -47,7 +47,7 @@ var generators = map[string]func(*snapshot, *rows){
 	"character_sets": characterSets, "check_constraints": checkConstraints, "column_privileges": columnPrivileges, "columns": standardColumns,
 	"constraint_column_usage": constraintColumnUsage, "enabled_roles": enabledRoles, "information_schema_catalog_name": catalogName,
 	"key_column_usage": keyColumnUsage, "referential_constraints": referentialConstraints, "role_table_grants": tablePrivileges,
-	"schemata": schemata, "sequences": standardSequences, "table_constraints": tableConstraints, "table_privileges": tablePrivileges,
+	"schemata": schemata, "domains": standardDomainRows, "sequences": standardSequences, "table_constraints": tableConstraints, "table_privileges": tablePrivileges,
 	"tables": standardTables, "view_table_usage": viewTableUsage, "views": standardViews,
 	"routines": standardRoutines, "parameters": standardParameters,
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -46,6 +47,7 @@ type snapshot struct {
 	classes     []*class
 	constraints []*constraint
 	enums       []*datum.Enum
+	defined     []*definedType
 	objects     map[uint32]any
 	named       map[[2]string]*class
 	grants      map[rights.Object][]*rights.Grant
@@ -66,9 +68,11 @@ type class struct {
 	query    *catalog.StoredView // of a view, materialized view or queue
 	sequence *catalog.Sequence
 	index    *index
+	fields   []pgvalue.Column // of a composite type
 
 	indexed bool
 	checks  int
+	rowType uint32
 }
 
 // The OIDs of tables follow firstUserOID. Other objects have no numbers in Kalam, so their OIDs are
@@ -114,6 +118,7 @@ func (v *View) open(server Server) *snapshot {
 		})
 	}
 	s.loadEnums()
+	s.loadTypes()
 	return s
 }
 
@@ -218,6 +223,10 @@ func (s *snapshot) columnsOf(c *class) (all []Column) {
 		all = s.viewColumns(c.query)
 	case c.sequence != nil:
 		all = sequenceColumns()
+	case c.fields != nil:
+		for i, f := range c.fields {
+			all = append(all, Column{Column: pgvalue.Column{Name: f.Name, Type: f.Type, Number: int16(i + 1)}})
+		}
 	default:
 		all = c.index.columns()
 	}

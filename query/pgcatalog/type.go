@@ -2,7 +2,6 @@ package pgcatalog
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -25,11 +24,17 @@ func (s *snapshot) types() (all []pgvalue.Type) {
 	for _, e := range s.enums {
 		all = append(all, enumType(e), enumType(e).Array())
 	}
+	for _, t := range s.defined {
+		all = append(append(all, t.Type), when(t.domain == nil, []pgvalue.Type{t.Array()})...)
+	}
 	return all
 }
 
 // typeOf returns the zero Type for an unknown OID.
 func (s *snapshot) typeOf(oid uint32) pgvalue.Type {
+	if t, ok := s.objects[oid].(*definedType); ok {
+		return t.Type
+	}
 	t, ok := s.objects[oid].(pgvalue.Type)
 	return either(ok, t, pgvalue.Builtin(oid))
 }
@@ -44,20 +49,23 @@ func typeNamespace(t pgvalue.Type) string {
 func pgType(s *snapshot, r *rows) {
 	preferred := []uint32{pgvalue.Bool, pgvalue.Text, pgvalue.OID, pgvalue.Float8, pgvalue.TimestampTZ, pgvalue.Interval, pgvalue.Inet}
 	for _, t := range s.types() {
-		d, namespace := t.Definition(), typeNamespace(t)
+		d, namespace := definitionOf(t), typeNamespace(t)
 		r.add("oid", d.OID, "typname", d.Name, "typnamespace", s.schemaOID(namespace), "typowner", RoleOID(s.ownerOf(rights.Object{Schema: namespace})),
 			"typlen", d.Length, "typbyval", byValue(d), "typtype", cmp.Or(typeKinds[d.Category], "b"),
 			"typcategory", string(d.Category), "typispreferred", slices.Contains(preferred, d.OID), "typisdefined", true, "typdelim", ",",
-			"typelem", d.Element, "typarray", d.Array, "typalign", alignment(d), "typstorage", storage(d), "typtypmod", -1, "typcollation", collation(d),
+			"typelem", d.Element, "typarray", d.Array, "typalign", alignment(d), "typstorage", storage(d), "typtypmod", -1, "typcollation", collation(t.Definition()),
 			"typsubscript", when(d.Element != 0, procOID(subscriptHandler)))
-		for i, name := range procsOf(d) {
+		for i, name := range procsOf(t.Definition()) {
 			r.set([]string{"typinput", "typoutput", "typreceive", "typsend"}[i], procOID(name))
+		}
+		if defined, ok := s.objects[d.OID].(*definedType); ok {
+			s.setDefinedType(r, defined)
 		}
 	}
 }
 
 // typeKinds has the typtype of the categories that are not base types.
-var typeKinds = map[byte]string{'E': "e", 'P': "p", 'X': "p", 'R': "r"}
+var typeKinds = map[byte]string{'C': "c", 'E': "e", 'P': "p", 'X': "p", 'R': "r"}
 
 func pgRange(_ *snapshot, r *rows) {
 	for _, d := range pgvalue.Definitions {
@@ -67,7 +75,9 @@ func pgRange(_ *snapshot, r *rows) {
 	}
 }
 
-func byValue(d pgvalue.Definition) bool { return d.Length > 0 && d.Length <= 8 }
+func byValue(d pgvalue.Definition) bool {
+	return d.Length > 0 && d.Length <= 8 && d.OID != pgvalue.MACAddr
+}
 
 func alignment(d pgvalue.Definition) string {
 	switch {
@@ -75,7 +85,7 @@ func alignment(d pgvalue.Definition) string {
 		return either(d.Element < firstUserOID && alignment(pgvalue.Builtin(d.Element).Definition()) == "d", "d", "i")
 	case d.Category == 'R':
 		return alignment(pgvalue.Builtin(d.OID).Subtype().Definition())
-	case d.Length == 8 || d.OID == pgvalue.Interval || d.OID == pgvalue.Record:
+	case d.Length == 8 || d.OID == pgvalue.Interval || d.OID == pgvalue.Record || d.Category == 'C':
 		return "d"
 	case d.Length == 1 || d.Length >= 16 || d.OID == pgvalue.Unknown:
 		return "c"
@@ -107,13 +117,13 @@ func pgEnum(s *snapshot, r *rows) {
 
 // family returns the name that the support functions and the operator class of a type begin with.
 func family(d pgvalue.Definition) string {
-	return either(d.Category == 'E', "enum", either(d.Element != 0 && d.Array == 0, "array", d.Name))
+	return either(d.Category == 'E', "enum", either(d.Element != 0 && d.Array == 0, "array", either(d.Category == 'C', "record", d.Name)))
 }
 
 // procsOf returns the input, output, receive and send functions, by which drivers classify a type.
 func procsOf(d pgvalue.Definition) []string {
 	name := either(d.Category == 'R', "range", family(d))
-	if strings.IndexByte("DTPEIR", d.Category) >= 0 || slices.Contains([]string{"array", "numeric", "uuid", "json", "jsonb", "pg_node_tree"}, name) {
+	if strings.IndexByte("CDTPEIRV", d.Category) >= 0 || slices.Contains([]string{"array", "macaddr", "numeric", "uuid", "json", "jsonb", "pg_node_tree"}, name) {
 		name += "_"
 	}
 	return []string{name + "in", name + "out", name + "recv", name + "send"}
@@ -131,7 +141,7 @@ var procs = sync.OnceValue(func() []string {
 			all = append(all, names...)
 		}
 	}
-	return all
+	return append(all, "domain_in", "domain_recv")
 })
 
 // procOID returns 0 for an unknown name.
@@ -182,22 +192,13 @@ func pgOpclass(s *snapshot, r *rows) {
 
 // FormatType returns the SQL name of a type with a modifier, which may be -1.
 func (v *View) FormatType(t pgvalue.Type, modifier int32) string {
-	const header = 4
 	switch d := definitionOf(t); {
 	case d.Element != 0 && d.Array == 0 && t.Domain == nil:
 		return v.FormatType(t.Element(), modifier) + when(t.Element().OID != t.OID, "[]")
 	case t.UserName() != nil:
 		return either(v.isTypeVisible(t), Identifier(d.Name), v.Qualified(typeNamespace(t), d.Name))
-	case t.OID == pgvalue.Numeric && modifier >= header:
-		return fmt.Sprintf("numeric(%d,%d)", (modifier-header)>>16, uint16(modifier-header))
-	case (t.OID == pgvalue.Varchar || t.OID == pgvalue.BPChar) && modifier > header:
-		return fmt.Sprintf("%s(%d)", d.SQL, modifier-header)
-	case d.Category == 'V' && modifier > 0:
-		return fmt.Sprintf("%s(%d)", d.SQL, modifier)
-	case d.Category == 'D' && modifier >= 0:
-		return strings.Replace(d.SQL, " ", fmt.Sprintf("(%d) ", modifier), 1)
 	default:
-		return d.SQL
+		return t.Spell(modifier)
 	}
 }
 

@@ -23,6 +23,9 @@ func (v *View) userType(namespace, name string) pgvalue.Type {
 	if e := v.Catalog.Enum(namespace, name); e != nil && v.seesEnum(e) {
 		return enumType(e)
 	}
+	if o, u := v.Catalog.UserType(namespace, name); o != nil && !v.hides(o) {
+		return pgvalue.Of(u.Type)
+	}
 	columns := v.columns(namespace, name)
 	return when(columns != nil, rowType(namespace, name, columns))
 }
@@ -32,6 +35,9 @@ func (v *View) userTypeNames() (all []pgvalue.TypeName) {
 	add := func(namespace, name string) { all = append(all, pgvalue.TypeName{Namespace: namespace, Name: name}) }
 	for _, e := range v.Catalog.Enums() {
 		add(e.Namespace, e.Name)
+	}
+	for _, o := range v.Catalog.UserTypes() {
+		add(o.Namespace, o.Name)
 	}
 	for _, t := range v.Catalog.Tables() {
 		add(t.Namespace, t.Name)

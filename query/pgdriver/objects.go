@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/query/define/database"
 	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/define/usertype"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
@@ -18,6 +19,7 @@ import (
 // objectKinds lists the statements of each kind of catalog.Object.
 func objectKinds() []object.Kind {
 	return []object.Kind{
+		usertype.Kind(),
 		database.Kind(),
 		function.Kind(),
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -80,6 +81,11 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	}
 	c := *p.Call
 	c.Host, c.Translated, c.Built, c.Unscaled, c.Chars = p.host, true, st.built, st.Unscaled, st.Chars
+	if c.Aliases = st.Aliases; len(c.Aliases) > 0 {
+		if err := p.driver.Writer.Require(ctx, feature.Routines, "a column of this type"); err != nil {
+			return err
+		}
+	}
 	if st.Analyzed {
 		c.Defaults = p.localDefaults()
 	}

@@ -67,8 +67,8 @@ func (a *analyzer) refuse(n *pg.Node) {
 	case *pg.Node_CreateTrigStmt, *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt, *pg.Node_CreateFunctionStmt, *pg.Node_DoStmt, *pg.Node_CallStmt, *pg.Node_CreateExtensionStmt:
 		p = problem.New(problem.Unsupported, "triggers, rules, stored routines and extensions are not supported").
 			WithHint("use a materialized view to derive rows, or a queue to run code when rows change")
-	case *pg.Node_CompositeTypeStmt, *pg.Node_CreateRangeStmt, *pg.Node_CreateDomainStmt:
-		p = problem.New(problem.Unsupported, "user-defined types other than enums are not supported")
+	case *pg.Node_CreateRangeStmt:
+		p = problem.New(problem.Unsupported, "user-defined range types are not supported")
 	case *pg.Node_CreatedbStmt, *pg.Node_DropdbStmt:
 		p = p.WithHint("the only database is kalam; use schemas")
 	case *pg.Node_PrepareStmt, *pg.Node_ExecuteStmt, *pg.Node_DeallocateStmt, *pg.Node_CopyStmt, *pg.Node_DeclareCursorStmt, *pg.Node_FetchStmt, *pg.Node_ClosePortalStmt:

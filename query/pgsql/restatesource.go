@@ -32,8 +32,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 		require(!readsHistory(n))
 		nameColumns(n.GetSelectStmt(), q, words(names))
 		a.qualifyNames(n)
-		source := strings.NewReplacer("*/", `*\x2f`, "/*/", `\x2f*\x2f`, "/*", `\x2f*`).Replace(strconv.Quote(deparsed(n)))
-		sql = strings.Replace(sql, " ", sourceBegin+source+sourceEnd+" ", 1)
+		sql = strings.Replace(sql, " ", sourceBegin+quoteSource(deparsed(n))+sourceEnd+" ", 1)
 	})
 	return "", sql
 }
@@ -48,7 +47,7 @@ func (a *analyzer) qualifyNames(tree *pg.Node) {
 		}
 	})
 	visit(tree, func(t *pg.TypeName) {
-		if e := a.typeName(t).Held.BaseEnum(); e != nil {
+		if e := a.typeName(t).UserName(); e != nil {
 			t.Names = each([]string{e.Namespace, lastWord(t.Names)}, pg.MakeStrNode)
 		}
 	})
@@ -86,6 +85,20 @@ func cutSource(stored string) (sql, source string) {
 		return stored, ""
 	}
 	return first + rest, source
+}
+
+func quoteSource(source string) string {
+	return strings.NewReplacer("*/", `*\x2f`, "/*/", `\x2f*\x2f`, "/*", `\x2f*`).Replace(strconv.Quote(source))
+}
+
+// EditSource changes the source in the stored query of a view, if it has one.
+func EditSource(stored string, edit func(string) string) string {
+	_, quoted := cutSource(stored)
+	source, err := strconv.Unquote(quoted)
+	if err != nil {
+		return stored
+	}
+	return strings.Replace(stored, quoted, quoteSource(edit(source)), 1)
 }
 
 func withoutSource(stored string) string {

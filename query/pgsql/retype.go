@@ -40,7 +40,7 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 		digits := of(pgvalue.Text, sqltree.Call.With("pg_float_digits", old.Node, sqltree.Bool(from.Kind == datum.Real)))
 		using = d.must(def.Location)(d.env.Coerce(digits, to, pgfunc.Explicit))
 	}
-	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || old.Type.OID == pgvalue.BPChar {
+	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || old.Type.OID == pgvalue.BPChar || old.Type.IsAliased() && old.Type.OID != to.OID {
 		def.RawDefault = d.placeholder(using.Node)
 	}
 	d.setColumn(name, def)
@@ -79,7 +79,7 @@ func (d *definer) adaptToTypes(s *pg.AlterTableStmt, changes []typeChange) {
 		r.adaptDefault(c)
 	}
 	for _, k := range t.Checks {
-		if k.NotNull == "" && k.Guard == nil && !hasAction(s, pg.AlterTableType_AT_DropConstraint, k.Name) {
+		if k.NotNull == "" && k.Guard == nil && k.Domain == nil && !hasAction(s, pg.AlterTableType_AT_DropConstraint, k.Name) {
 			r.adaptCheck(k)
 		}
 	}
@@ -130,7 +130,7 @@ func (r *retyper) adaptDefault(c typeChange) {
 		return
 	}
 	old := r.stored.Schema().Columns[place].Default
-	if old == nil || old.Source == nil && old.Func != "" && (old.Func != row.Expression || c.from.OID == c.to.OID) {
+	if old == nil || old.OfDomain || old.Source == nil && old.Func != "" && (old.Func != row.Expression || c.from.OID == c.to.OID) {
 		return
 	}
 	var def *pg.Node

@@ -115,6 +115,7 @@ func newAnalyzer(text string, o Options) *analyzer {
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
+	a.env.Constrain = a.constrain
 	return a
 }
 

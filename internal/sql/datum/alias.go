@@ -87,6 +87,30 @@ func (t Type) Map(f func(Type) Type) Type {
 	return f(t)
 }
 
+// Contains reports whether t or a type within it satisfies a test.
+func (t Type) Contains(test func(Type) bool) (found bool) {
+	t.Map(func(t Type) Type {
+		found = found || test(t)
+		return t
+	})
+	return found
+}
+
+// Mentions reports whether t or a type within it is the user-defined type with a name.
+func (t Type) Mentions(namespace, name string) bool {
+	return t.Contains(func(t Type) bool {
+		return t.Enum.Is(&Enum{Namespace: namespace, Name: name}) || t.Alias.Is(&Alias{Namespace: namespace, Name: name})
+	})
+}
+
+// Format returns the alias that determines the canonical texts of t or of its elements, or nil.
+func (t Type) Format() *Alias {
+	if t = t.Base().WithoutDomain(); t.Kind != Text || t.Alias == nil || t.Alias.Is(&Alias{Name: "varchar"}) || t.Alias.Is(&Alias{Name: "bpchar"}) {
+		return nil
+	}
+	return t.Alias
+}
+
 // FineScale is enough for the 17 digits of a floating-point number that is at least 1e-5.
 const FineScale = 21
 

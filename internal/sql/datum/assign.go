@@ -93,7 +93,7 @@ func fitWidth(v Value, t Type) (Value, error) {
 			}
 		}
 		return ListOf(out), nil
-	case v.kind == Text && t.Width == 0 && t.WithoutDomain().Alias != nil:
+	case v.kind == Text && t.Alias != nil && t.Format() != nil:
 		return Normalize(v.str, t)
 	case v.kind == Null || t.Width == 0:
 		return v, nil

@@ -30,7 +30,7 @@ func CastInput(v Value, t Type) (Value, error) {
 	if err != nil {
 		return Value{}, err
 	}
-	if r.kind == Text && t.WithoutDomain().Alias != nil && t.Width == 0 {
+	if r.kind == Text && t.Alias != nil && t.Format() != nil {
 		return Normalize(r.str, t)
 	}
 	return r, checkDigits(v, r, t)

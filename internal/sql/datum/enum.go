@@ -27,6 +27,8 @@ type Enum struct {
 	Labels    []string  `json:"labels"` // in sort order
 	Ranks     []float64 `json:"ranks"`  // ascending; a label keeps its rank when others are added
 
+	RenamedFrom string `json:"renamed_from,omitempty"` // its previous qualified name
+
 	Position int `json:"-"` // of an unresolved name in its statement
 }
 
@@ -80,6 +82,14 @@ func (e *Enum) DuckName() string {
 // Is reports whether e and o, which may be nil, are versions of the same type.
 func (e *Enum) Is(o *Enum) bool {
 	return e == o || e != nil && o != nil && e.Name == o.Name && e.Namespace == o.Namespace
+}
+
+// HoldsAs reports whether t has the same values as old, apart from widths, aliases and a renamed enum.
+func (t Type) HoldsAs(old Type) bool {
+	if e, o := t.BaseEnum(), old.BaseEnum(); e != nil && o != nil && e.RenamedFrom == o.String() && slices.Equal(e.Labels, o.Labels) && slices.Equal(e.Ranks, o.Ranks) {
+		t = t.WithEnum(o)
+	}
+	return t.Plain().Equal(old.Plain())
 }
 
 // Unknown returns the error for a name that cannot be resolved.

@@ -91,6 +91,9 @@ func (t Type) Declared() string {
 	return t.String() + "(" + strconv.Itoa(int(t.Width-1)) + ")"
 }
 
+// Microseconds is the spelling of a column whose time was declared with six digits, which need no Width.
+const Microseconds = "(6)"
+
 // maxWidth is the greatest n of VARCHAR(n), as in PostgreSQL.
 const maxWidth = 10_485_760
 

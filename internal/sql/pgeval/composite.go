@@ -49,6 +49,12 @@ func Describe(t pgvalue.Type) string {
 	return string(raw)
 }
 
+// CheckComposite returns an error if the values of a type could grow too much.
+func CheckComposite(t pgvalue.Type) error {
+	_, _, err := describedType(Describe(t))
+	return err
+}
+
 // describedType is the inverse of Describe. It also returns how deeply the type is nested.
 func describedType(text string) (_ pgvalue.Type, depth int, _ error) {
 	const maxDepth, maxWidth = 8, 10 << 20 // each level doubles the quotes in a value
@@ -63,7 +69,7 @@ func describedType(text string) (_ pgvalue.Type, depth int, _ error) {
 		return t
 	})
 	if depth = nesting(stored); !valid || width > maxWidth || depth > maxDepth {
-		return pgvalue.Type{}, 0, unsupported("this composite type")
+		return pgvalue.Type{}, 0, unsupported("a composite type that is invalid, too wide or nested more than %d deep", maxDepth)
 	}
 	return pgvalue.Of(stored), depth, nil
 }

@@ -3,7 +3,9 @@
 package pgvalue
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
@@ -148,4 +150,21 @@ func (t Type) Modifier() int32 {
 		return int32(h.Width) + header
 	}
 	return int32(t.Held.Width) - 1
+}
+
+// Spell returns the SQL name of a built-in type that is not an array, with a modifier, which may be -1.
+func (t Type) Spell(modifier int32) string {
+	const header = 4
+	switch d := t.Definition(); {
+	case t.OID == Numeric && modifier >= header:
+		return fmt.Sprintf("numeric(%d,%d)", (modifier-header)>>16, uint16(modifier-header))
+	case (t.OID == Varchar || t.OID == BPChar) && modifier > header:
+		return fmt.Sprintf("%s(%d)", d.SQL, modifier-header)
+	case d.Category == 'V' && modifier > 0:
+		return fmt.Sprintf("%s(%d)", d.SQL, modifier)
+	case d.Category == 'D' && modifier >= 0:
+		return strings.Replace(d.SQL, " ", fmt.Sprintf("(%d) ", modifier), 1)
+	default:
+		return d.SQL
+	}
 }

@@ -190,6 +190,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 		} else if c.Type, err = resultcolumn.Type(d.catalog, shown[place]); err != nil {
 			return err
 		}
+		c.Type = *cmp.Or(d.AliasedColumn(place), &c.Type)
 		if char, ok := d.CharColumns()[place]; ok { // without the length, which its source may outgrow
 			c.Spelling, c.Trimmed = "bpchar", char.Trimmed
 		} else if slices.Contains(d.Unscaled, place) && c.Type.Base().Kind == datum.Decimal && d.Writer.Has(feature.Pipelines) {

@@ -31,7 +31,7 @@ func (s *Definer) FollowTableChange(ctx context.Context, c *catalog.Catalog, t *
 			continue
 		}
 		change := read.TypeChange{Namespace: t.Namespace, Name: t.Name, Column: old.Name, From: old.Type}
-		if !s.Translated { // PostgreSQL refuses every change under a view or policy
+		if !s.Translated && old.Type.Format().Is(next.Columns[i].Type.Format()) { // PostgreSQL refuses every change under a view or policy
 			change.To = next.Columns[i].Type
 		}
 		affects := func(condition string) bool { return s.Reads.AffectsCondition(ctx, change, condition) }
@@ -66,6 +66,9 @@ func (s *Definer) retypeViews(ctx context.Context, c *catalog.Catalog, changes [
 // keepsReaders reports whether views and policies may use a column that changes. In PostgreSQL's dialect
 // only its length may change, because their translations have casts for the old type.
 func (s *Definer) keepsReaders(old, next row.Column) bool {
+	if !old.Type.Format().Is(next.Type.Format()) {
+		return false
+	}
 	if !s.Translated {
 		return keepsMeaning(old.Type, next.Type)
 	}

@@ -114,7 +114,7 @@ func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st par
 	}
 	for i := range shown {
 		char, ok := s.CharColumns()[i]
-		shown[i].Char, shown[i].Width = ok, char.Width
+		shown[i].Char, shown[i].Width, shown[i].Aliased = ok, char.Width, cmp.Or(shown[i].Aliased, s.AliasedColumn(i))
 	}
 	columns, err := resultcolumn.Named(shown, st.Columns)
 	if err != nil {
@@ -135,8 +135,12 @@ func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st par
 func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
 	types := resultcolumn.DeclaredTypes(items, s)
 	for i := range shown {
-		if len(types) == len(shown) && types[i].Kind != datum.Null {
-			shown[i].Type = types[i].Declared()
+		switch {
+		case len(types) != len(shown) || types[i].Kind == datum.Null:
+		case types[i].WithoutDomain().HasAlias():
+			shown[i].Aliased = new(types[i].WithoutDomain())
+		default:
+			shown[i].Type = types[i].WithoutDomain().Declared()
 		}
 	}
 }

@@ -1,0 +1,84 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// UserType is the definition of a DomainObject or CompositeObject. Columns have copies of all that
+// they need from it, so apply never reads it.
+type UserType struct {
+	Type datum.Type `json:"type"` // its Alias names the object
+
+	NotNull bool               `json:"not_null,omitempty"`
+	Default *DomainExpression  `json:"default,omitempty"`
+	Checks  []DomainExpression `json:"checks,omitempty"` // sorted by name
+}
+
+// DomainValue is the column by which a constraint of a domain refers to its value.
+const DomainValue = "value"
+
+// DomainExpression is a constraint or the default of a domain.
+type DomainExpression struct {
+	Name     string       `json:"name,omitempty"`
+	SQL      string       `json:"sql"`              // in PostgreSQL's dialect
+	Expr     []byte       `json:"expr"`             // its translation, from expr.Encode
+	Source   *expr.Source `json:"source,omitempty"` // of a default
+	NotValid bool         `json:"not_valid,omitempty"`
+}
+
+// Base returns the type on which a domain is based.
+func (u *UserType) Base() datum.Type {
+	t := u.Type
+	t.Alias = t.Alias.Base
+	return t
+}
+
+// UserType returns a domain or composite type. Both results are nil if there is none.
+func (c *Catalog) UserType(namespace, name string) (*Object, *UserType) {
+	if o := cmp.Or(c.Object(DomainObject, namespace, name), c.Object(CompositeObject, namespace, name)); o != nil {
+		if u, err := DefinitionOf[UserType](o); err == nil {
+			return o, u
+		}
+	}
+	return nil, nil
+}
+
+// UserTypes returns all domains and composite types.
+func (c *Catalog) UserTypes() []*Object {
+	return slices.Concat(c.Objects(DomainObject), c.Objects(CompositeObject))
+}
+
+// TablesOfType returns the tables with a column whose type mentions a user-defined type.
+func (c *Catalog) TablesOfType(namespace, name string) []*Table {
+	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool {
+		return !slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool { return column.Type.Mentions(namespace, name) })
+	})
+}
+
+// RelationsOfType is like TablesOfType, but also includes views.
+func (c *Catalog) RelationsOfType(namespace, name string) (all []ViewUse) {
+	for _, t := range c.TablesOfType(namespace, name) {
+		all = append(all, ViewUse{Namespace: t.Namespace, Name: t.Name})
+	}
+	for _, v := range c.StoredViews() {
+		if slices.ContainsFunc(v.Columns, func(c ViewColumn) bool { return c.Aliased != nil && c.Aliased.Mentions(namespace, name) }) {
+			all = append(all, ViewUse{Namespace: v.Namespace, Name: v.Name})
+		}
+	}
+	return all
+}
+
+// Lacks reports whether the alias of t names a type that has been dropped.
+func (c *Catalog) Lacks(t datum.Type) bool {
+	if t.Alias == nil || t.Alias.Namespace == "" {
+		return false
+	}
+	_, u := c.UserType(t.Alias.Namespace, t.Alias.Name)
+	return u == nil || !u.Type.Equal(t) || !u.Type.Format().Is(t.Format()) ||
+		!slices.EqualFunc(u.Type.Alias.Fields, t.Alias.Fields, func(a, b datum.AliasField) bool { return a.Name == b.Name && a.Type.Equal(b.Type) })
+}

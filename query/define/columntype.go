@@ -1,0 +1,111 @@
+package define
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// columnType resolves the name of a column's type. Unlike that of a cast, it may need a datum.Alias.
+func (s *statement) columnType(t datum.Type) (datum.Type, error) {
+	resolved, err := s.ResolveType(t)
+	if err == nil {
+		return resolved, nil
+	}
+	c, name := s.Catalog(s.Materializer), t.BaseEnum()
+	namespace := cmp.Or(name.Namespace, s.Namespace)
+	o, defined := c.UserType(namespace, name.Name)
+	switch builtin := pgvalue.Named(name.Name); {
+	case o != nil && authorize.For(c, s.Caller).SeesObject(o):
+		resolved = defined.Type
+	case builtin.IsAliased() && (name.Namespace == "" || name.Namespace == "pg_catalog"):
+		resolved = builtin.Stored()
+	case c.HasName(namespace, name.Name) && authorize.For(c, s.Caller).SeesName(namespace, name.Name):
+		return t, problem.New(problem.Unsupported, "a column cannot have the row type of a relation").At(name.Position).WithHint("use CREATE TYPE ... AS")
+	default:
+		return t, err
+	}
+	if t.Elem != nil && resolved.Domains() != nil {
+		return t, problem.New(problem.Unsupported, "an array of a domain is not supported").At(name.Position)
+	}
+	for ; t.Elem != nil; t = *t.Elem {
+		resolved = datum.ListType(resolved)
+	}
+	return resolved, nil
+}
+
+// reformats reports whether a type change needs other canonical texts.
+func reformats(from, to datum.Type) bool { return to.Format() != nil && !to.Format().Is(from.Format()) }
+
+// columnDefault returns the default of a column, or else that of its domain.
+func (s *statement) columnDefault(c parse.ColumnDef) (d *row.Default, err error) {
+	domains := c.Type.Domains()
+	if domains == nil || isGenerated(c) {
+		return s.ownDefault(c)
+	}
+	if c.Default != nil { // even NULL overrides the domain
+		d, err = s.ownDefault(c)
+		return cmp.Or(d, &row.Default{Literal: datum.AppendValue(nil, datum.Value{})}), err
+	}
+	if _, u := s.Catalog(s.Materializer).UserType(domains[0].Namespace, domains[0].Name); u != nil && u.Default != nil {
+		c.Default, _ = expr.Decode(u.Default.Expr) // the server has encoded it
+		if d, err = s.ownDefault(c); d != nil {
+			d.OfDomain, d.Source = true, u.Default.Source
+		}
+	}
+	return d, err
+}
+
+// inheritChecks is ddl.Alteration.InheritChecks, if the table may have the types of its columns.
+func (s *statement) inheritChecks(ctx context.Context, c *catalog.Catalog, a *ddl.Alteration) (unproven []string, _ error) {
+	t := a.Table()
+	if t.Derived != nil {
+		return nil, nil
+	}
+	temporary := func(part datum.Type) bool {
+		return part.Alias != nil && identity.IsTemporary(part.Alias.Namespace) && part.Alias.Namespace != t.Namespace
+	}
+	for _, column := range t.Schema().Columns {
+		if !column.Type.HasAlias() {
+			continue
+		}
+		if column.Type.Contains(temporary) {
+			return nil, problem.New(problem.Unsupported, "a permanent table cannot use a temporary type")
+		}
+		if err := s.Writer.Require(ctx, feature.Routines, "a column of type "+column.Type.Declared()); err != nil {
+			return nil, err
+		}
+	}
+	return a.InheritChecks(c)
+}
+
+// followDomains gives the columns the current constraints and defaults of their domains.
+func (a *alteration) followDomains(ctx context.Context, c *catalog.Catalog) error {
+	for _, column := range a.Schema().Columns {
+		if column.Type.Domains() == nil || column.Generated != nil || column.Default != nil && !column.Default.OfDomain {
+			continue
+		}
+		d, err := a.columnDefault(parse.ColumnDef{Name: column.Name, Type: column.Type})
+		if err == nil && !reflect.DeepEqual(d, column.Default) {
+			err = a.SetDefault(column.Name, d)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	unproven, err := a.inheritChecks(ctx, c, a.Alteration)
+	a.unproven = append(a.unproven, unproven...)
+	return err
+}

@@ -1,0 +1,145 @@
+package usertype
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// enum resolves the name of an enum that the caller may change, and that no materialized view uses.
+func (s definer) enum(names []*pg.Node) (*datum.Enum, error) {
+	t, err := s.View().Type(object.Name(names))
+	if err != nil {
+		return nil, err
+	}
+	c, e := s.View().Catalog, t.Held.Enum
+	if _, name := object.Name(names); e == nil || t.Domain != nil {
+		return nil, problem.New(problem.InvalidDefinition, "%s is not an enum", name).WithState(proposal.WrongObjectType)
+	}
+	_, err = s.ownedTables(e.Namespace, e.Name)
+	for _, t := range c.DerivedTables() {
+		if slices.ContainsFunc(t.EnumCopies(), e.Is) || castsTo(t.AsView().Query, t.AsView().Home, e) {
+			err = cmp.Or[error](err, t.AsView().Prevents("uses type %s", e).WithHint("drop the %s first", t.Noun()))
+		}
+	}
+	return e, cmp.Or(s.MayCreateIn(c, e.Namespace), err)
+}
+
+func castsTo(sql, home string, e *datum.Enum) bool {
+	return slices.ContainsFunc(parse.TypeUses(sql), func(use parse.TypeUse) bool {
+		return use.Name.Name == e.Name && cmp.Or(use.Name.Namespace, home) == e.Namespace
+	})
+}
+
+// planEnumMove returns nil for a domain or composite type. An empty namespace or name stays the same.
+func (s definer) planEnumMove(old *pg.Node, namespace, name string) object.Action {
+	if o, _ := s.existing(namesOf(old), ""); o != nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		return s.Edit(ctx, func(d *ddl.Editor) error {
+			e, err := s.enum(namesOf(old))
+			if err != nil || namespace == e.Namespace {
+				return err
+			}
+			return s.moveEnum(d, e, cmp.Or(namespace, e.Namespace), cmp.Or(name, e.Name))
+		})
+	}
+}
+
+func (s definer) moveEnum(d *ddl.Editor, e *datum.Enum, namespace, name string) error {
+	if namespace == catalog.SystemNamespace || identity.IsTemporary(namespace) != identity.IsTemporary(e.Namespace) {
+		return problem.New(problem.Unsupported, "type %s cannot be moved to schema %q", e, namespace)
+	}
+	if err := cmp.Or(s.MayCreateIn(d.Catalog, namespace), checkFree(d.Catalog, namespace, name, 0)); err != nil {
+		return err
+	}
+	return d.RenameEnum(e, namespace, name, s.renaming(pgvalue.TypeName{Namespace: e.Namespace, Name: e.Name}, namespace, name), s.Now)
+}
+
+// renameLabel replaces the enum and converts its columns, because rows store their labels.
+func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt) error {
+	if s.Transaction() == nil {
+		return write.ErrNeedsTransaction
+	}
+	const replaced = "enum_before_rename_value"
+	var next *datum.Enum
+	err := s.Edit(ctx, func(d *ddl.Editor) error {
+		e, err := s.enum(st.TypeName)
+		if err == nil {
+			next, err = relabeled(d.Catalog, e, st)
+		}
+		if err != nil {
+			return err
+		}
+		return cmp.Or(s.moveEnum(d, e, e.Namespace, replaced), d.PutEnum(next, s.Now).Err())
+	})
+	if err != nil {
+		return err
+	}
+	old := s.View().Catalog.Enum(next.Namespace, replaced)
+	for _, t := range s.View().Catalog.TablesWith(old) {
+		if err := s.alterTable(ctx, t, conversions(t, old, next, st)); err != nil {
+			return err
+		}
+	}
+	return s.Edit(ctx, func(d *ddl.Editor) error {
+		return d.ReplaceUse(catalog.EnumUse(old), catalog.EnumUse(next)).DropEnum(old).Apply()
+	})
+}
+
+func relabeled(c *catalog.Catalog, e *datum.Enum, st *pg.AlterEnumStmt) (*datum.Enum, error) {
+	labels, i := slices.Clone(e.Labels), slices.Index(e.Labels, st.OldVal)
+	if i < 0 {
+		return nil, problem.New(problem.InvalidValue, "%q is not an existing enum label", st.OldVal).WithState("22023")
+	}
+	inType := func(o *catalog.Object) bool { return slices.Contains(o.Uses, catalog.EnumUse(e)) }
+	inView := func(v *catalog.StoredView) bool { return castsTo(v.Query, v.Home, e) }
+	if slices.ContainsFunc(c.UserTypes(), inType) || slices.ContainsFunc(c.StoredViews(), inView) {
+		return nil, problem.New(problem.DependentObjects, "a view or another type uses the labels of type %s", e).WithHint("drop it first")
+	}
+	labels[i] = st.NewVal
+	return datum.NewEnum(e.Namespace, e.Name, labels)
+}
+
+// conversions returns the actions of ALTER TABLE that convert the columns of an enum and their defaults.
+func conversions(t *catalog.Table, old, next *datum.Enum, st *pg.AlterEnumStmt) string {
+	var actions []string
+	from, to := sqlquote.String(st.OldVal), sqlquote.String(st.NewVal)
+	for _, c := range t.Schema().Columns {
+		if !old.Is(c.Type.BaseEnum()) {
+			continue
+		}
+		name, typ := sqlquote.Ident(c.Name), c.Type.WithEnum(next).Declared()
+		convert := func(x string) string {
+			if c.Type.Elem != nil {
+				return fmt.Sprintf("array_replace(%s::text[], %s, %s)::%s", x, from, to, typ)
+			}
+			return fmt.Sprintf("(CASE %s::text WHEN %s THEN %s ELSE %s::text END)::%s", x, from, to, x, typ)
+		}
+		actions = append(actions, fmt.Sprintf("ALTER %s TYPE %s USING %s", name, typ, convert(name)))
+		if v, _, err := datum.DecodeValue(cmp.Or(c.Default, new(row.Default)).Literal); err == nil {
+			text := pgvalue.AppendText(nil, v, new(pgvalue.Of(c.Type)), time.UTC)
+			actions = append(actions, fmt.Sprintf("ALTER %s SET DEFAULT %s", name, convert(sqlquote.String(string(text)))))
+		}
+	}
+	return strings.Join(actions, ", ")
+}
