@@ -214,7 +214,6 @@ UPDATE system.namespaces SET name = 'x'
 INSERT INTO system.views (namespace, name) VALUES ('default', 'x')
 DO $$ BEGIN END $$
 LISTEN x
-NOTIFY x
 LOCK TABLE t
 SELECT * INTO x FROM t
 SELECT 1 FOR UPDATE NOWAIT; ATTACH 'x'

@@ -21,30 +21,43 @@ func TestSessions(t *testing.T) {
 	runDialogs(t, start(t).url(), "settings", "locks", "snapshots", "temporary", "differences")
 }
 
+func TestRolesAndNotifications(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s := start(t)
+	runDialogs(t, s.url(), "notifications", "roles", "roledifferences")
+	mustExec(t, s.connect(t), "REVOKE CONNECT ON DATABASE kalam FROM pool")
+	s.refuses(t, "user=pool password='a long password'", "42501")
+}
+
 // TestSessionsOfPostgreSQL checks the expected answers.
 func TestSessionsOfPostgreSQL(t *testing.T) {
 	suite.Needs(t, "PostgreSQL")
 	t.Parallel()
-	runDialogs(t, pgtest.Start(t).URL(), "settings", "locks", "snapshots", "temporary")
+	runDialogs(t, pgtest.Start(t).URL(), "settings", "locks", "snapshots", "temporary", "notifications", "roles")
 }
 
 // runDialogs runs files whose lines are "connection: SQL", optionally followed by " => " and the rows
-// of the last statement or the SQLSTATE. The connection "ann" logs in as that user.
+// of the last statement or the SQLSTATE, and the notifications that have arrived. The connections "ann",
+// "pool" and "pool2" log in as the user ann or pool.
 func runDialogs(t *testing.T, url string, files ...string) {
 	for _, file := range files {
 		text, err := os.ReadFile("testdata/session/" + file + ".txt")
 		noError(t, err)
 		connections := map[string]*pgconn.PgConn{}
+		heard := ""
+		onNotification := func(_ *pgconn.PgConn, n *pgconn.Notification) { heard += " <" + n.Channel + " " + n.Payload + ">" }
 		for line := range strings.Lines(string(text)) {
 			name, rest, ok := strings.Cut(strings.TrimSpace(line), ": ")
 			if !ok {
 				continue
 			}
 			if connections[name] == nil {
-				connections[name] = openDialog(t, url, name)
+				connections[name] = openDialog(t, url, name, onNotification)
 			}
 			sql, want, checked := strings.Cut(rest, " => ")
 			got, err := lastRows(t, connections[name], sql)
+			got, heard = strings.TrimSpace(got+heard), ""
 			if checked && got != want || !checked && err != nil {
 				t.Errorf("%s: %sgot %s (%v)", file, line, got, err)
 			}
@@ -52,11 +65,12 @@ func runDialogs(t *testing.T, url string, files ...string) {
 	}
 }
 
-func openDialog(t *testing.T, url, name string) *pgconn.PgConn {
+func openDialog(t *testing.T, url, name string, onNotification pgconn.NotificationHandler) *pgconn.PgConn {
 	config, err := pgconn.ParseConfig(url)
 	noError(t, err)
-	if name == "ann" {
-		config.User, config.Password = name, "a long password"
+	config.OnNotification = onNotification
+	if user := strings.TrimSuffix(name, "2"); user == "ann" || user == "pool" {
+		config.User, config.Password = user, "a long password"
 	}
 	config.RuntimeParams = map[string]string{"TimeZone": "Asia/Tokyo", "app.start": "first"}
 	c, err := pgconn.ConnectConfig(t.Context(), config)
