@@ -220,7 +220,7 @@ func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.No
 		return n
 	})
 	if failed == nil && expr.CallsNamed(c.Node, builtin.SettingFunction) {
-		out = simplified(t, out)
+		return simplified(t, out)
 	}
 	return out, failed
 }

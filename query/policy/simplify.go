@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"cmp"
+
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -8,14 +10,28 @@ import (
 
 // simplified evaluates the constant parts of a condition. A setting is text, so policies convert it, as in
 // trim(current_setting('app.tenant'))::uuid. Only the result can select a range of an index.
-func simplified(t *catalog.Table, n expr.Node) expr.Node {
-	if b, ok := n.(expr.Binary); ok && (b.Op == "AND" || b.Op == "OR") {
-		return join(b.Op, b.Op == "AND", []expr.Node{simplified(t, b.L), simplified(t, b.R)})
+// As in PostgreSQL, it fails for an invalid setting that the result depends on.
+func simplified(t *catalog.Table, n expr.Node) (expr.Node, error) {
+	b, binary := n.(expr.Binary)
+	if b.Op == "AND" || b.Op == "OR" {
+		l, errLeft := simplified(t, b.L)
+		r, errRight := simplified(t, b.R)
+		joined := join(b.Op, b.Op == "AND", []expr.Node{l, r})
+		if isTruth(joined, b.Op == "OR") {
+			return joined, nil
+		}
+		return joined, cmp.Or(errLeft, errRight)
 	}
-	if v, of, ok := constantOf(t, n); ok && of.Kind == datum.Bool {
-		return truth(!v.IsNull() && v.Bool())
+	v, of, err := constantOf(t, n)
+	if of.Kind == datum.Bool {
+		return truth(!v.IsNull() && v.Bool()), nil
 	}
-	return folded(t, n)
+	if binary {
+		_, _, errLeft := constantOf(t, b.L)
+		_, _, errRight := constantOf(t, b.R)
+		err = cmp.Or(err, errLeft, errRight)
+	}
+	return folded(t, n), err
 }
 
 // folded replaces the constant operands of n that have the usual types of keys with their values.
@@ -23,8 +39,8 @@ func folded(t *catalog.Table, n expr.Node) expr.Node {
 	if _, ok := n.(expr.Literal); ok {
 		return n
 	}
-	v, of, ok := constantOf(t, n)
-	if !ok {
+	v, of, _ := constantOf(t, n) // it may be in a branch that is not taken
+	if of.Kind == datum.Null {
 		return expr.MapChildren(n, func(n expr.Node) expr.Node { return folded(t, n) })
 	}
 	if of.Kind.IsInteger() || of.Kind == datum.UUID || of.Kind == datum.Text && of.Enum == nil {
@@ -33,17 +49,19 @@ func folded(t *catalog.Table, n expr.Node) expr.Node {
 	return n
 }
 
-// constantOf evaluates n. ok is false if it depends on the row or fails.
-func constantOf(t *catalog.Table, n expr.Node) (v datum.Value, of datum.Type, ok bool) {
+// constantOf evaluates n. Its type is zero if it depends on the row or fails.
+func constantOf(t *catalog.Table, n expr.Node) (v datum.Value, of datum.Type, _ error) {
 	if contains(n, readsRows) {
-		return v, of, false
+		return v, of, nil
 	}
 	p, err := expr.Compile(n, t.Fields())
 	if err != nil {
-		return v, of, false
+		return v, of, err
 	}
-	v, err = p.Eval(datum.Values(nil))
-	return v.Clone(), p.Type(), err == nil
+	if v, err = p.Eval(datum.Values(nil)); err != nil {
+		return v, of, err
+	}
+	return v.Clone(), p.Type(), nil
 }
 
 func readsRows(n expr.Node) bool {

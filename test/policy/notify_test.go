@@ -30,8 +30,8 @@ func TestNotificationsAcrossFailovers(t *testing.T) {
 	const each = 10
 	tables := []string{"earlier", "far.t"}
 	for victim := range c.servers {
-		writer := dial(t, c.servers[(victim+1)%3].Postgres, "root", rootPassword)
-		listener := dial(t, c.servers[(victim+2)%3].Postgres, "root", rootPassword)
+		writer := login(t, c.servers[(victim+1)%3].Postgres, "root", rootPassword)
+		listener := login(t, c.servers[(victim+2)%3].Postgres, "root", rootPassword)
 		retry(t, listener, "LISTEN jobs", "LISTEN")
 		if victim == 0 { // it then finds the notifications of both groups at once
 			retry(t, listener, "BEGIN", "BEGIN")
@@ -69,7 +69,7 @@ func TestNotificationFollowsLargeCommit(t *testing.T) {
 	h := &heldCommit{data: t.TempDir()}
 	h.start(t)
 	h.admin("CREATE TABLE a (id INT PRIMARY KEY)")
-	c := h.dial("root", rootPassword)
+	c := h.login("root", rootPassword)
 	wantAnswer(t, c, "LISTEN jobs", "LISTEN")
 	h.hold("INSERT INTO a SELECT range FROM range(3000); NOTIFY jobs, 'loaded'")
 	wantAnswer(t, c, "SHOW role", "none") // a notification that is due would precede the end of this answer
@@ -89,7 +89,7 @@ func TestNotificationsOfEndUsers(t *testing.T) {
 	n.postgres("", `CREATE TABLE job (id int PRIMARY KEY); GRANT INSERT ON job TO editor;
 		CREATE FUNCTION announce() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_notify('jobs', NEW.id::text); RETURN NULL; END $$;
 		CREATE TRIGGER announce AFTER INSERT ON job FOR EACH ROW EXECUTE FUNCTION announce()`, "")
-	worker, late, user := n.dial("root", rootPassword), n.dial("root", rootPassword), n.dial("token", token(""))
+	worker, late, user := n.login("root", rootPassword), n.login("root", rootPassword), n.login("token", token(""))
 	wantAnswer(t, worker, "LISTEN jobs", "LISTEN")
 	wantAnswer(t, late, "BEGIN; LISTEN jobs; COMMIT; BEGIN", "BEGIN")
 	for _, sql := range []string{"LISTEN jobs", "NOTIFY jobs", "SELECT pg_notify('jobs', '')", "DO $$ BEGIN NOTIFY jobs; END $$"} {

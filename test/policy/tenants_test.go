@@ -25,8 +25,8 @@ const tenantSchema = `
 	ALTER ROLE pool SET search_path = public, "Other"; GRANT TEMP ON DATABASE kalam TO pool;
 	INSERT INTO docs VALUES (1, 1, '10'), (1, 2, '20'); INSERT INTO notes VALUES (1), (3)`
 
-// dial opens a PostgreSQL connection.
-func dial(t *testing.T, address, user, password string) *pgx.Conn {
+// login opens a PostgreSQL connection.
+func login(t *testing.T, address, user, password string) *pgx.Conn {
 	t.Helper()
 	c, err := pgx.Connect(t.Context(), fmt.Sprintf("postgres://%s@%s/kalam?sslmode=disable", url.UserPassword(user, password), address))
 	must(t, err)
@@ -34,8 +34,8 @@ func dial(t *testing.T, address, user, password string) *pgx.Conn {
 	return c
 }
 
-func (n *node) dial(user, password string) *pgx.Conn {
-	return dial(n.t, n.PostgresAddr().String(), user, password)
+func (n *node) login(user, password string) *pgx.Conn {
+	return login(n.t, n.PostgresAddr().String(), user, password)
 }
 
 // answerOf returns the rows and the tag of the last statement, or the error.
@@ -62,7 +62,7 @@ func TestTenantsDoNotInterfere(t *testing.T) {
 		alone, shared := start(), start()
 		alone.admin(tenantSchema)
 		shared.admin(tenantSchema + "; INSERT INTO docs VALUES (2, 1, 'secret'), (2, 3, 'secret')")
-		a, b := alone.dial("pool", rootPassword), shared.dial("pool", rootPassword)
+		a, b := alone.login("pool", rootPassword), shared.login("pool", rootPassword)
 		const first, second = "SET LOCAL ROLE editor; SET LOCAL app.tenant = 1; ", "SET LOCAL ROLE editor; SET LOCAL app.tenant = 2; "
 		for sql := range strings.Lines(`SELECT * FROM docs WHERE id = 1
 			SELECT * FROM docs WHERE tenant = 2 AND id = 3
@@ -87,7 +87,7 @@ func TestTenantsOnOtherInterfaces(t *testing.T) {
 	n := startNode(t)
 	n.admin(tenantSchema + "; INSERT INTO docs VALUES (2, 3, '30')")
 	for tenant, want := range map[string]string{"1": "snapshot 10", "2": "snapshot 30"} {
-		c := n.dial("pool", rootPassword)
+		c := n.login("pool", rootPassword)
 		wantAnswer(t, c, "BEGIN; SET ROLE editor; SET app.tenant = "+tenant, "SET")
 		wantAnswer(t, c, "DECLARE a CURSOR FOR SUBSCRIBE SELECT body FROM docs WHERE id <> 2; FETCH 1 a", want)
 		wantAnswer(t, c, "DECLARE b CURSOR FOR SUBSCRIBE SELECT body FROM invoked JOIN notes ON doc = id; FETCH 1 b", want)
@@ -100,13 +100,13 @@ func TestTenantsOnOtherInterfaces(t *testing.T) {
 		t.Error("EXECUTE AS USER has changed the role")
 	}
 
-	secret := regexp.MustCompile(`kalam_[\w-]+`).FindString(answerOf(t, n.dial("root", rootPassword), "CREATE TOKEN FOR pool WITH (privileges = 'SELECT')"))
-	restricted := n.dial("token", secret)
+	secret := regexp.MustCompile(`kalam_[\w-]+`).FindString(answerOf(t, n.login("root", rootPassword), "CREATE TOKEN FOR pool WITH (privileges = 'SELECT')"))
+	restricted := n.login("token", secret)
 	wantAnswer(t, restricted, "SET ROLE editor; SET app.tenant = 2; SELECT id FROM docs", "[[3]]")
 	wantAnswer(t, restricted, "DELETE FROM docs", "42501")
 	wantAnswer(t, restricted, "LISTEN jobs", "42501")
 
 	for _, want := range []string{"NOINHERIT", "FORCE ROW", "security_invoker=true", "GRANT TEMPORARY ON DATABASE", `= "public", "Other"`} {
-		wantAnswer(t, n.dial("root", rootPassword), "SHOW CREATE ALL", want)
+		wantAnswer(t, n.login("root", rootPassword), "SHOW CREATE ALL", want)
 	}
 }
