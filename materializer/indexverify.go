@@ -68,6 +68,12 @@ func (w *verifier) dueEntries(ix *catalog.IndexPlan) (entryTotal, error) {
 		if err != nil {
 			return entryTotal{}, err
 		}
+		if ix.IsInverted() {
+			for _, entry := range ix.Postings(&row.Row, row.Key) {
+				s.add(entry, catalog.PostingValue)
+			}
+			continue
+		}
 		both, split, err := ix.AppendEntry(buf[:0], &row.Row, row.Key)
 		if err != nil {
 			return entryTotal{}, err

@@ -43,6 +43,10 @@ type Index struct {
 	Further  int  `json:"further,omitempty"`
 	Partial  bool `json:"partial,omitempty"` // only the rows that satisfy Declared.Where have entries
 
+	// Inverted lists the parts of Declared that are text search vectors. If there are any, a row has an
+	// entry for each of their lexemes, and no other. It requires feature.Routines.
+	Inverted []int `json:"inverted,omitempty"`
+
 	lagging bool // see markLagging
 }
 
@@ -50,7 +54,9 @@ type Index struct {
 func (ix *Index) Usable() bool { return ix.Ready && !ix.lagging && !ix.IsUnused() }
 
 // IsUnused reports whether ix is only a definition, without entries.
-func (ix *Index) IsUnused() bool { return ix.Declared != nil && len(ix.Columns) == 0 && !ix.Computed }
+func (ix *Index) IsUnused() bool {
+	return ix.Declared != nil && len(ix.Columns) == 0 && !ix.Computed && !ix.IsInverted()
+}
 
 // Declaration describes an index of t in the form of a key.
 func (t *Table) Declaration(ix *Index) *Key {
@@ -98,7 +104,7 @@ func (t *Table) IndexedColumns(ix *Index) []int {
 type IndexPlan struct {
 	*Index
 	positions  []int
-	programs   []*expr.Program         // of a Computed index
+	programs   []*expr.Program         // of a Computed or Inverted index
 	condition  *expr.Program           // of a Partial index
 	Partitions []storage.PartitionName // by partition of the table
 }

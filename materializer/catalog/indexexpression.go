@@ -30,6 +30,9 @@ func (ix *Index) Computation() *Key {
 	if ix.Computed {
 		k.Parts = ix.Declared.Parts[slices.IndexFunc(ix.Declared.Parts, KeyPart.isExpression):][:1+ix.Further]
 	}
+	for _, i := range ix.Inverted {
+		k.Parts = append(k.Parts, ix.Declared.Parts[i])
+	}
 	if ix.Partial {
 		k.Where = ix.Declared.Where
 	}
@@ -40,12 +43,18 @@ func (ix *Index) Computation() *Key {
 func (ix *Index) IsConsistent() bool {
 	k := cmp.Or(ix.Declared, new(Key))
 	first := slices.IndexFunc(k.Parts, KeyPart.isExpression)
+	if slices.ContainsFunc(ix.Inverted, func(i int) bool { return i < 0 || i >= len(k.Parts) || ix.Computed }) {
+		return false
+	}
 	return (!ix.Partial || k.Where != nil) && (!ix.Computed || first >= 0 && ix.Further >= 0 && ix.Further < len(k.Parts)-first)
 }
 
 // WithComputation returns a copy of a declared index that computes as much as it can.
 func (t *Table) WithComputation(ix Index) *Index {
 	k, parts := ix.Declared, 0
+	if k.Method == "gin" || k.Method == "gist" {
+		return t.inverted(ix)
+	}
 	if cmp.Or(k.Method, "hash") != "hash" || t.Derived != nil {
 		return &ix
 	}
@@ -154,11 +163,11 @@ func (ix *IndexPlan) appendComputed(dst []byte, r *row.Row) (entry []byte, flags
 // IsDormant reports whether an index is unused only because it predates feature.Safeguards.
 func (t *Table) IsDormant(ix *Index) bool { return ix.IsUnused() && t.WithComputation(*ix).Computed }
 
-// ComputingIndexes returns the usable indexes and keys of t that are Computed or Partial. The keys lack
-// the rows with NULL.
+// ComputingIndexes returns the usable indexes and keys of t that are Computed, Partial or Inverted.
+// The keys lack the rows with NULL.
 func (t *Table) ComputingIndexes() (all []*Index) {
 	for _, ix := range t.Indexes {
-		if ix.Usable() && (ix.Computed || ix.Partial) {
+		if ix.Usable() && (ix.Computed || ix.Partial || ix.IsInverted()) {
 			all = append(all, ix)
 		}
 	}

@@ -72,6 +72,12 @@ func (f *feature) Redefine() {
 // during its backfill.
 func (f *feature) index(t *catalog.Table, c *row.Change) error {
 	for _, ix := range t.IndexPlans() {
+		if ix.IsInverted() {
+			if err := f.post(t, ix, c.Partition.ID, c.Key, c.Old, c.New); err != nil {
+				return err
+			}
+			continue
+		}
 		old, _, err := entryOf(&f.old, t, ix, c.Key, c.Old)
 		if err != nil {
 			return err
@@ -140,6 +146,9 @@ func (f *feature) fillIndex(t *catalog.Table, ix *catalog.IndexPlan, r Range) er
 		row, _, err := row.DecodeStored(state)
 		if err != nil {
 			return err
+		}
+		if ix.IsInverted() {
+			return f.post(t, ix, r.Partition.ID, key, nil, row.Raw)
 		}
 		entry, value, err := entryOf(&f.new, t, ix, key, row.Raw)
 		if entry != nil {

@@ -65,14 +65,17 @@ func (s *staging) run(ctx context.Context) error {
 
 // space estimates the bytes for the changes in the log, and for rows and indexes in the state.
 func (s *staging) space() int64 {
-	const perChange, perEntry = 64, 32
-	entries := 0
+	const perChange, perEntry, copiesWithPostings = 64, 32, 5
+	entries, copies := 0, int64(2)
 	for _, t := range s.tx.Tables {
 		if t.Written && t.Definition != nil {
 			entries = max(entries, len(t.Definition.Indexes)+len(t.Definition.Keys)+min(1, len(s.Catalog().Referrers(t.ID)))) // see markKey
+			if slices.ContainsFunc(t.Definition.Indexes, (*catalog.Index).IsInverted) {
+				copies = copiesWithPostings
+			}
 		}
 	}
-	return 2*max(s.tx.Volume, s.bytes) + int64(perChange+perEntry*entries)*s.staged
+	return copies*max(s.tx.Volume, s.bytes) + int64(perChange+perEntry*entries)*s.staged
 }
 
 // checkRoom fails unless the steps of this and all other transactions fit on the disk.

@@ -92,7 +92,7 @@ func pathsOf(t *catalog.Table) (all []path) {
 		all = append(all, p)
 	}
 	for _, ix := range t.Indexes {
-		if ix.Ready && !ix.IsUnused() && !ix.Computed && !ix.Partial {
+		if ix.Ready && !ix.IsUnused() && !ix.Computed && !ix.Partial && !ix.IsInverted() {
 			all = append(all, path{index: ix, columns: t.IndexedColumns(ix)})
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/query/postings"
 	"kalamlog.dev/kalam/query/predicate"
 )
 
@@ -24,6 +25,7 @@ type Path struct {
 	Partitions []log.PartitionID // that hold the ranges
 	Ordered    bool              // rows come in the order asked for
 	User       string            // only this user's rows of a user table; empty: those of all
+	Search     *postings.Search  // see Searching
 
 	// The caller may set these two fields.
 	Covering bool // rows may lack Raw and Row; see Covers and DecodeEntry
@@ -36,7 +38,7 @@ type Path struct {
 }
 
 // Limited reports whether the condition leaves out a part of the table.
-func (p *Path) Limited() bool { return p.listed > 0 || p.ranged || p.isPartial() }
+func (p *Path) Limited() bool { return p.listed > 0 || p.ranged || p.isPartial() || p.Search != nil }
 
 func (p *Path) isPartial() bool { return len(p.layout.Requires) > 0 }
 
@@ -47,6 +49,8 @@ func (p *Path) String() string {
 		return "key read"
 	case p.Index != nil:
 		return "index " + p.Index.Name
+	case p.Search != nil:
+		return "inverted index " + p.Search.Index.Name
 	case p.Limited():
 		return "key range"
 	}
@@ -154,10 +158,10 @@ func compareBools(a, b bool) int {
 }
 
 // Contains returns a test that holds for the rows that satisfy the condition of p, and only for rows
-// that p leads to. It returns nil for a list of keys, and for a constraint that is not plain.
+// that p leads to. It returns nil for a list of keys, a search, and a constraint that is not plain.
 func (p *Path) Contains() func(*Row) bool {
 	switch {
-	case p.Keys != nil:
+	case p.Keys != nil, p.Search != nil:
 		return nil
 	case p.Index == nil:
 		return func(r *Row) bool { return p.isInRanges(r, r.Key) }
@@ -225,6 +229,10 @@ func Count(v *materializer.View, paths []*Path, most int) (n int) {
 		n += len(p.Keys) + len(p.Ranges)*len(p.Partitions)
 	}
 	for _, p := range paths {
+		if p.Search != nil {
+			n += p.countMatches(v, most-n)
+			continue
+		}
 		for i := 0; i < len(p.Ranges) && n <= most; i++ {
 			heads = p.appendHeads(heads[:0], p.Ranges[i])
 			for j := range heads {

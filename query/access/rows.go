@@ -34,6 +34,9 @@ func (p *Path) Rows(v *materializer.View, sorted bool) Rows {
 	if p.Keys != nil {
 		return p.byKey(v)
 	}
+	if p.Search != nil {
+		return p.bySearch(v)
+	}
 	return func(yield func(Row, error) bool) {
 		for _, r := range p.Ranges {
 			if sorted || p.isShared() {

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/textsearch"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -75,6 +76,10 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 		}
 	case expr.Binary:
 		all, branches = b.binaryBounds(n)
+	case expr.Call:
+		if n.Name == textsearch.MatchFunction && len(n.Args) == 2 {
+			all = b.comparison(n.Args[0], "@@", n.Args[1])
+		}
 	case expr.Case:
 		all = b.boundsOfAll(b.chosen(n))
 	}
@@ -131,6 +136,7 @@ func (b *binder) comparison(x expr.Node, op string, values ...expr.Node) []*plan
 
 var relations = map[string]plan.Relation{
 	"=": plan.Equal, "= ANY": plan.Equal, "<": plan.AtMost, "<=": plan.AtMost, ">": plan.AtLeast, ">=": plan.AtLeast,
+	"@@": plan.Matches,
 }
 
 func (b *binder) boundOf(t datum.Type, op string, values []expr.Node) *plan.Bound {

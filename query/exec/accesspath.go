@@ -30,6 +30,7 @@ type route struct {
 	order  []access.Order // on which other operators rely
 	key    []*plan.Scalar // if the bounds give one value to each column of the key
 	sample *access.Path   // a path of the same shape
+	search *textSearch    // narrows a route through the key; may be nil
 }
 
 // below returns the need for the input of a projection, whose value an index may have.
@@ -89,8 +90,16 @@ func (p *planner) newScan(op *plan.Scan, routes ...route) *scan {
 }
 
 // through returns the best single route for some bounds.
-func (p *planner) through(op *plan.Scan, want need, bounds []*plan.Bound) (e estimate) {
+func (p *planner) through(op *plan.Scan, want need, bounds []*plan.Bound) estimate {
 	bounds = p.withoutRefuted(bounds)
+	if slices.ContainsFunc(bounds, isMatch) {
+		return p.throughSearch(op, want, bounds)
+	}
+	return p.throughSorted(op, want, bounds)
+}
+
+// throughSorted is through for the key and the sorted indexes.
+func (p *planner) throughSorted(op *plan.Scan, want need, bounds []*plan.Bound) (e estimate) {
 	rows := p.assume(op, bounds)
 	r := route{}
 	e.ordered = r.choose(op, rows, want)

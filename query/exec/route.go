@@ -31,6 +31,9 @@ func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
 		limit := limitOf(b, values)
 		rows.Narrow(place, &limit)
 	}
+	if r.search != nil {
+		return r.search.path(x, rows)
+	}
 	switch path := access.Through(r.index, rows, r.order); {
 	case path != nil && len(path.Keys)+len(path.Ranges) == 0:
 		return nil, nil
@@ -89,4 +92,9 @@ func compareKeys(a, b datum.Value) int {
 	return datum.Compare(a, b)
 }
 
-func (r *route) String() string { return r.sample.String() }
+func (r *route) String() string {
+	if r.search != nil {
+		return "inverted index " + r.search.index.Name
+	}
+	return r.sample.String()
+}

@@ -65,6 +65,7 @@ type run struct {
 	own, cursor  *materializer.View
 	steps, bytes int
 	extraSteps   int
+	searches     bool // see searchFactor
 	result       Result
 }
 
@@ -167,6 +168,9 @@ func (x *run) holds(conditions ...*plan.Scalar) (bool, error) {
 
 // scaled returns a limit of rows or steps for this execution.
 func (x *run) scaled(most int) int {
+	if x.searches {
+		return searchFactor * most
+	}
 	if x.Serializable {
 		return serializableFactor * most
 	}

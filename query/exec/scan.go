@@ -102,9 +102,13 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 		case seen != nil:
 			seen[string(row.Key)] = true
 		}
+		before := x.bytes
 		if err := cmp.Or(s.yield(x, path, &row, emit), x.step(fetch)); err != nil {
 			x.Reads[s.Scan].AddPath(path, row.ExactEntry())
 			return err
+		}
+		if path.Search != nil && seen == nil && x.bytes == before+len(row.Raw) { // no operator has buffered the row
+			x.bytes = before
 		}
 	}
 	x.Reads[s.Scan].AddPath(path, nil)

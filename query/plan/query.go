@@ -112,6 +112,7 @@ const (
 	AtLeast                  // the least value
 	IsNull                   // there are no values
 	Constant                 // Limit replaces the values
+	Matches                  // the text search query that is the only value
 )
 
 // Bound restricts the values of a column, so that a key or an index can find the rows. It never

@@ -52,10 +52,10 @@ func (r *Rows) Field(place int) Field {
 	}
 }
 
-// Indexes returns the indexes and keys that readers can use.
+// Indexes returns the sorted indexes and keys that readers can use.
 func (r *Rows) Indexes() (all []*catalog.Index) {
 	for _, ix := range r.Table.Indexes {
-		if ix.Usable() {
+		if ix.Usable() && !ix.IsInverted() {
 			all = append(all, ix)
 		}
 	}

@@ -83,7 +83,7 @@ func (c *Choice) maxRows() (n int) {
 }
 
 func usesIndex(paths []*access.Path) bool {
-	return slices.ContainsFunc(paths, func(p *access.Path) bool { return p.Index != nil })
+	return slices.ContainsFunc(paths, func(p *access.Path) bool { return p.Index != nil || p.Search != nil })
 }
 
 // rowsPaths returns the paths to the initial rows of q. It keeps the events of a stream in the order

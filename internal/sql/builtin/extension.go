@@ -35,6 +35,8 @@ type Extension struct {
 	// Volatile makes DuckDB call the function, which has no parameters, for each row. If it is also
 	// QueryOnly, it is of kind Random: the node that proposes a write calls it.
 	Volatile bool
+	// Recent marks a function that a stored expression may call only with feature.Routines.
+	Recent bool
 	// Construct, if not empty, names a QueryOnly function in errors.
 	Construct string
 
@@ -70,6 +72,11 @@ func Register(fs ...Extension) {
 
 // Extensions returns the registered functions. The caller must not modify them.
 func Extensions() []*Extension { return extensions.all }
+
+// IsRecent reports whether a name is that of an Extension that is Recent.
+func IsRecent(name string) bool {
+	return slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.Recent && f.Name == name })
+}
 
 func (f *Extension) accepts(arguments int) bool {
 	return arguments >= len(f.Parameters)-f.Optional && (f.Variadic || arguments <= len(f.Parameters))

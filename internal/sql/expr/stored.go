@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/operand"
@@ -124,4 +125,14 @@ func EncodedWithoutExactCasts(encoded []byte) []byte {
 		return Encode(WithoutExactCasts(n))
 	}
 	return encoded
+}
+
+// CallsRecent reports whether storing n, which may be nil, needs feature.Routines.
+func CallsRecent(n Node) (found bool) {
+	Rewrite(n, func(n Node) Node {
+		call, ok := n.(Call)
+		found = found || ok && builtin.IsRecent(call.Name)
+		return n
+	})
+	return found
 }

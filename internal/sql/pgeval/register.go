@@ -15,6 +15,7 @@ func init() {
 		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
+		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions()),
 	)...)
 }
 
@@ -48,6 +49,15 @@ func declaredType(name string) datum.Type {
 func calledOnNull(f builtin.Extension) builtin.Extension {
 	f.CalledOnNull = true
 	return f
+}
+
+// recent marks the functions that came with feature.Routines.
+func recent(lists ...[]builtin.Extension) []builtin.Extension {
+	all := slices.Concat(lists...)
+	for i := range all {
+		all[i].Recent = true
+	}
+	return all
 }
 
 func queryOnly(f builtin.Extension) builtin.Extension {

@@ -14,3 +14,6 @@ type Meter func(steps int) bool
 func invalid(state, format string, args ...any) error {
 	return problem.New(problem.InvalidValue, format, args...).WithState(state)
 }
+
+// MatchFunction is the SQL function behind the operator @@. It takes a vector and a query.
+const MatchFunction = "ts_match_vq"

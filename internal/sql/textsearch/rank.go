@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/sql/portable"
 )
@@ -33,7 +34,20 @@ const (
 	bySuccessor
 )
 
-var ln = portable.Unary("ln")
+// logarithms caches the results of ln, because portable ones are slow.
+var logarithms [1 << 14]atomic.Uint64
+
+// ln returns the natural logarithm of a positive integer.
+func ln(n float64) float64 {
+	if int(n) >= len(logarithms) {
+		return portable.Unary("ln")(n)
+	}
+	slot := &logarithms[int(n)]
+	if slot.Load() == 0 {
+		slot.Store(math.Float64bits(portable.Unary("ln")(n)))
+	}
+	return math.Float64frombits(slot.Load())
+}
 
 func (s *Search) ranked(vector string, r Ranking) (Vector, error) {
 	if r.Normalization&^(byCoverDistance|bySuccessor) == 0 {
@@ -44,7 +58,7 @@ func (s *Search) ranked(vector string, r Ranking) (Vector, error) {
 
 // divisors returns those that r selects. The logarithm of the length is in the given unit.
 func (r Ranking) divisors(v Vector, unit, coverDistance float64) (all []float64) {
-	if r.Normalization == 0 {
+	if r.Normalization == 0 || len(v) == 0 {
 		return nil
 	}
 	length, lexemes := 0.0, float64(len(v))

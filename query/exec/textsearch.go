@@ -1,0 +1,89 @@
+package exec
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/textsearch"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/postings"
+	"kalamlog.dev/kalam/query/predicate"
+)
+
+// searchFactor multiplies the rows and steps of an execution that uses an inverted index. DuckDB would
+// have to parse each document of the table.
+const searchFactor = 100
+
+var errUnsearchable = &Fallback{Reason: "an inverted index cannot narrow its text search"}
+
+// textSearch has the queries that one part of an inverted index must match.
+type textSearch struct {
+	index   *catalog.Index
+	part    int
+	queries []*plan.Scalar
+}
+
+func isMatch(b *plan.Bound) bool { return b.Relation == plan.Matches }
+
+// throughSearch prefers an inverted index to any route that does not look up single rows.
+func (p *planner) throughSearch(op *plan.Scan, want need, bounds []*plan.Bound) estimate {
+	others := slices.DeleteFunc(slices.Clone(bounds), isMatch)
+	rows := p.assume(op, others)
+	r := route{search: searchFor(op, rows, bounds), sample: access.Through(nil, rows, nil)}
+	if _, _, unique := access.To(rows, nil).Shape(); unique || r.search == nil {
+		return p.throughSorted(op, want, others)
+	}
+	r.keep(op, predicate.Index{}, others)
+	s := p.newScan(op, r)
+	s.wide = true
+	e := estimate{op: s, rows: listRows, cost: prefixRows, path: indexPath}
+	p.evaluates(&e, r.search.queries...)
+	for _, b := range r.bounds {
+		p.evaluates(&e, b.Values...)
+	}
+	return e
+}
+
+// searchFor returns nil if no inverted index serves one of the bounds.
+func searchFor(op *plan.Scan, rows *predicate.Rows, bounds []*plan.Bound) *textSearch {
+	for _, ix := range op.Extension.Indexes {
+		if !ix.IsInverted() || slices.ContainsFunc(ix.Requires, func(place int) bool { return rows.Column(place) == nil }) {
+			continue
+		}
+		for part, indexed := range ix.Places {
+			s := &textSearch{index: ix.Index, part: part}
+			for _, b := range bounds {
+				if place, ok := op.ExtendedPlace(b.Column); ok && place == indexed && isMatch(b) {
+					s.queries = append(s.queries, b.Values...)
+				}
+			}
+			if s.queries != nil {
+				return s
+			}
+		}
+	}
+	return nil
+}
+
+// path is route.path.
+func (s *textSearch) path(x *run, rows *predicate.Rows) (*access.Path, error) {
+	var all *textsearch.Query
+	for _, value := range s.queries {
+		v, err := x.eval(value)
+		if v.IsNull() || v.Str() == "" {
+			return nil, err
+		}
+		q, err := textsearch.ParseQuery(v.Str())
+		if err != nil {
+			return nil, errExpression
+		}
+		all = textsearch.Join(all, textsearch.And, 0, q)
+	}
+	search := postings.New(s.index, s.part, all)
+	if search == nil {
+		return nil, errUnsearchable
+	}
+	x.searches = true
+	return access.Through(nil, rows, nil).Searching(search), nil
+}
