@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"slices"
 	"strings"
 
@@ -13,11 +14,10 @@ import (
 
 // The key of an entry of an inverted index has the position of a part in Index.Inverted, a lexeme, a
 // zero byte and the key of a row. A row whose vector fails or exceeds a limit has the empty lexeme
-// instead, which every search reads.
-const (
-	maxPostedKey   = 1024
-	maxPostedBytes = 16 << 20 // of the copies of a row's key
-)
+// and a hash of its key instead. Searches then read all rows of its partition.
+
+// maxPostedBytes limits the copies of a row's key.
+const maxPostedBytes = 32 << 20
 
 // PostingValue is the value of each entry of an inverted index.
 var PostingValue = []byte{0}
@@ -74,8 +74,9 @@ func (ix *IndexPlan) Postings(r *row.Row, key []byte) (all [][]byte) {
 	for part, p := range ix.programs {
 		v, ok := evalIndexed(p, *r)
 		vector, err := textsearch.ParseVector(v.RawString())
-		if !ok || err != nil || !v.IsNull() && v.Kind() != datum.Text || len(key) > maxPostedKey || len(key)*len(vector) > maxPostedBytes {
-			vector = textsearch.Vector{{}}
+		if !ok || err != nil || !v.IsNull() && v.Kind() != datum.Text || len(key) > MaxIndexedKey || len(key)*len(vector) > maxPostedBytes {
+			sum := sha256.Sum256(key)
+			all, vector = append(all, append(PostingPrefix(part, ""), sum[:]...)), nil
 		}
 		for _, l := range vector {
 			all = append(all, append(PostingPrefix(part, l.Text), key...))

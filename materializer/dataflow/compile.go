@@ -38,6 +38,7 @@ type Program struct {
 
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
+	CallsRecent   bool // see expr.CallsRecent
 }
 
 // operator is a compiled Node. It has either push or drain, unless it is a source.
@@ -202,6 +203,7 @@ func (c *compiler) expression(raw []byte, fields []datum.Field) (p *expr.Program
 		p, err = expr.CompileStored(n, fields)
 	}
 	c.UsesRichTypes = c.UsesRichTypes || err == nil && p.UsesRichTypes()
+	c.CallsRecent = c.CallsRecent || err == nil && p.UsesRecentFunctions()
 	c.err = cmp.Or(c.err, err)
 	return p
 }

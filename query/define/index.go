@@ -67,10 +67,21 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 		err = s.engine.builder.wait(ctx, s.NamespaceOf(st.Table), name)
 		sum.Position = s.Log.Position()
 	}
-	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists && ix.IsUnused() {
-		sum.Warnings = []string{fmt.Sprintf("index %q is recorded but not used: only the leading columns and expressions of a btree or hash index speed up queries", name)}
+	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists {
+		sum.Warnings = indexWarnings(ix)
 	}
 	return sum, err
+}
+
+// indexWarnings tells what a new index does not speed up.
+func indexWarnings(ix *catalog.Index) []string {
+	switch {
+	case ix.IsUnused():
+		return []string{fmt.Sprintf("index %q is recorded but not used: only a btree or hash index, or a gin or gist index on a tsvector, speeds up queries", ix.Name)}
+	case ix.IsInverted() && len(ix.Inverted) < len(ix.Declared.Parts):
+		return []string{fmt.Sprintf("index %q is used only for text search, and not for its other columns", ix.Name)}
+	}
+	return nil
 }
 
 func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name string, st parse.Key) ([]mutation.Mutation, error) {

@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"cmp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -23,6 +24,8 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 		return s.userType(o)
 
 	case catalog.ExtensionObject:
+		s.addf("CREATE EXTENSION IF NOT EXISTS %s WITH SCHEMA %s", sqlquote.Ident(o.Name), sqlquote.Ident(cmp.Or(o.Namespace, "pg_catalog")))
+		return "EXTENSION " + sqlquote.Ident(o.Name), nil
 
 	case catalog.ScheduleObject:
 
@@ -66,7 +69,7 @@ func (s *Script) precedesTables(o *catalog.Object) bool {
 
 // precedesViews reports whether an object can be created before any view.
 func (s *Script) precedesViews(o *catalog.Object) bool {
-	return o.Namespace != "" && !o.IsAttached() && !slices.ContainsFunc(o.Uses, func(u catalog.Use) bool {
+	return (o.Namespace != "" || o.Kind == catalog.ExtensionObject) && !o.IsAttached() && !slices.ContainsFunc(o.Uses, func(u catalog.Use) bool {
 		t := s.Catalog.TableByID(u.Table)
 		return u.View != "" || t != nil && t.Derived != nil
 	})

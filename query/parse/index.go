@@ -71,10 +71,11 @@ func checkIndexMethod(s *pg.IndexStmt) error {
 }
 
 // builtinClass matches the operator classes of PostgreSQL whose equality is that of their type.
-var builtinClass = regexp.MustCompile(`^((text|varchar|bpchar)(_pattern)?|jsonb(_path)?|int[248]|float[48]|numeric|bool|bytea|date|time|timestamp(tz)?|interval|uuid|enum|array)_ops$`)
+var builtinClass = regexp.MustCompile(`^((text|varchar|bpchar)(_pattern)?|jsonb(_path)?|int[248]|float[48]|numeric|bool|bytea|date|time|timestamp(tz)?|interval|uuid|enum|array|inet|range|tsvector|tsquery|gin_trgm|gist_trgm)(_minmax)?_ops$`)
 
 func operatorClass(e *pg.IndexElem) string {
-	return strings.TrimPrefix(strings.Join(names(e.Opclass), "."), "pg_catalog.")
+	name := strings.Join(names(e.Opclass), ".")
+	return name[strings.LastIndexByte(name, '.')+1:]
 }
 
 // IsStorageParameter reports whether an option only tunes PostgreSQL's storage. Kalam ignores those.

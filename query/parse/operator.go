@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/textsearch"
 )
 
 // operator translates A_Expr, the grammar's node for operators, IN, LIKE, BETWEEN, IS DISTINCT FROM
@@ -46,6 +47,8 @@ func (t *translator) operator(e *pg.A_Expr) (expr.Node, error) {
 	switch {
 	case e.Kind == pg.A_Expr_Kind_AEXPR_NULLIF:
 		return expr.Call{Name: "nullif", Args: sides}, nil
+	case op == "@@":
+		return expr.Call{Name: textsearch.MatchFunction, Args: sides}, nil
 	case op == "&&":
 		return expr.Call{Name: "list_has_any", Args: sides}, nil
 	case op == "@>":
@@ -107,7 +110,7 @@ func (t *translator) symbol(e *pg.A_Expr, symbol string) (string, error) {
 		return pattern("LIKE", symbol), nil
 	case "~~*", "!~~*":
 		return pattern("ILIKE", symbol), nil
-	case "+", "-", "*", "/", "//", "%", "||", "=", "<>", "<", "<=", ">", ">=", "->", "->>", "&", "|", "<<", ">>", "~", "!~", "~*", "!~*", "&&", "@>", "<@":
+	case "+", "-", "*", "/", "//", "%", "||", "=", "<>", "<", "<=", ">", ">=", "->", "->>", "&", "|", "<<", ">>", "~", "!~", "~*", "!~*", "&&", "@>", "<@", "@@":
 		return symbol, nil
 	}
 	return "", t.unknownOperator(e, symbol)

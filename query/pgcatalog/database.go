@@ -87,13 +87,6 @@ func pgCollation(_ *snapshot, r *rows) {
 	}
 }
 
-// pgExtension includes an extension that owns topics and queues, so that pg_dump does not turn them
-// into tables and materialized views.
-func pgExtension(_ *snapshot, r *rows) {
-	r.add("oid", extensionOID, "extname", Database, "extowner", rootOID, "extnamespace", catalogSchemaOID, "extversion", "1.0")
-	r.add("oid", statementsOID, "extname", StatementsExtension, "extowner", rootOID, "extnamespace", catalogSchemaOID, "extversion", statementsVersion)
-}
-
 // description returns the comment on an object, or on one of its columns.
 func (s *snapshot) description(oid uint32, column int16) (text, catalogTable string) {
 	switch o := s.objects[oid].(type) {

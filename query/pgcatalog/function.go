@@ -85,7 +85,7 @@ var functions = sync.OnceValue(func() library {
 func (v *View) Functions(name string) []pgfunc.Signature {
 	return append(each(functions()[name], func(f *function) pgfunc.Signature {
 		return pgfunc.Signature{Declaration: f.declaration, Emit: f.emit, Kind: when(f.set != nil, pgfunc.SetReturning)}
-	}), templates()[name]...)
+	}), slices.Concat(templates()[name], v.extensionFunctions(name), pgfunc.DefaultSearch(name, v.Search))...)
 }
 
 func hostCall(declaration string, args ...*sqltree.Node) *sqltree.Node {

@@ -148,6 +148,9 @@ func (s *snapshot) indexDefinition(c *class, column int, pretty bool) string {
 	}
 	for i, p := range ix.parts {
 		p.Class = when(slices.Contains(specialClasses, p.Class), p.Class)
+		if schema := s.ExtensionQualifier(when(isTrigramClass(p.Class), "pg_trgm")); schema != "" {
+			p.Class = Identifier(schema) + "." + p.Class
+		}
 		parts[i] += p.Modifiers()
 	}
 	sql := "CREATE " + when(ix.key != nil, "UNIQUE ") + "INDEX " + Identifier(c.name) + " ON " + either(pretty, s.relationName, s.Qualified)(c.namespace, ix.of.name) +

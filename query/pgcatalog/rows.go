@@ -43,6 +43,7 @@ var generators = map[string]func(*snapshot, *rows){
 
 	"pg_cursors": sessionRows, "pg_locks": sessionRows, "pg_prepared_statements": sessionRows, "pg_settings": sessionRows,
 	"pg_stat_activity": sessionRows, "pg_stat_statements": pgStatStatements, "pg_available_extensions": pgAvailableExtensions,
+	"pg_available_extension_versions": pgExtensionVersions, "pg_ts_config": pgTSConfig,
 
 	"character_sets": characterSets, "check_constraints": checkConstraints, "column_privileges": columnPrivileges, "columns": standardColumns,
 	"constraint_column_usage": constraintColumnUsage, "enabled_roles": enabledRoles, "information_schema_catalog_name": catalogName,

@@ -6,18 +6,6 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// StatementsExtension is the extension that is always installed.
-const StatementsExtension = "pg_stat_statements"
-
-const (
-	statementsOID     = 16381
-	statementsVersion = "1.10"
-)
-
-func pgAvailableExtensions(_ *snapshot, r *rows) {
-	r.add("name", StatementsExtension, "default_version", statementsVersion, "installed_version", statementsVersion)
-}
-
 func pgStatStatements(s *snapshot, r *rows) {
 	if s.Activity == nil {
 		return

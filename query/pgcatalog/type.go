@@ -173,12 +173,18 @@ func opclass(t pgvalue.Type) (oid uint32, name string) {
 }
 
 // specialClasses are the operator classes that are not the default of their type.
-var specialClasses = []string{"text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops", "varchar_ops", "jsonb_path_ops"}
+var specialClasses = []string{"text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops", "varchar_ops", "jsonb_path_ops", "gin_trgm_ops", "gist_trgm_ops"}
+
+func isTrigramClass(name string) bool { return strings.HasSuffix(name, "_trgm_ops") }
 
 func pgOpclass(s *snapshot, r *rows) {
 	for _, name := range specialClasses {
 		of, _, _ := strings.Cut(name, "_")
-		r.add("oid", hashedOID("opclass", name), "opcmethod", indexMethods[either(of == "jsonb", "gin", "btree")], "opcname", name,
+		method := either(of == "jsonb", "gin", "btree")
+		if isTrigramClass(name) {
+			method, of = of, "text"
+		}
+		r.add("oid", hashedOID("opclass", name), "opcmethod", indexMethods[method], "opcname", name,
 			"opcnamespace", catalogSchemaOID, "opcowner", rootOID, "opcintype", pgvalue.Named(of).OID)
 	}
 	seen := map[uint32]bool{}

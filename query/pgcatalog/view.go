@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/setting"
 )
 
 // Database is the name of the only database.
@@ -23,6 +24,7 @@ type View struct {
 	Temporary string
 	// Dumping is set while row_security is off, as in the sessions of pg_dump.
 	Dumping bool
+	Search  setting.Search
 	// Computed returns one of the server's computed tables, or nil.
 	Computed func(namespace, name string) *duck.Computed
 	// SessionRows returns the rows of a relation that describes the session, such as pg_settings, in

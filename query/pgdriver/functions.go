@@ -102,6 +102,8 @@ func effects(name string) []string {
 		return []string{name + "() text"}
 	case "pg_notify":
 		return []string{"pg_notify(text, text) void"}
+	case "set_limit":
+		return []string{"set_limit(float4) float4"}
 	case "pg_sleep":
 		return []string{"pg_sleep(float8) void"}
 	case "pg_cancel_backend", "pg_terminate_backend":
@@ -157,6 +159,9 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 	switch name {
 	case "current_setting":
 		return p.currentSetting(args)
+	case "set_limit":
+		_, err := p.setConfig(datum.TextOf(setting.SearchNames[setting.SimilarityThreshold]), datum.TextOf(args[0].String()), datum.BoolOf(false))
+		return args[0], err
 	case "pg_sleep":
 		if seconds := args[0].Float(); seconds > 0 {
 			clock.Sleep(ctx, time.Duration(min(seconds, math.MaxInt32)*float64(time.Second)))

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/database"
+	"kalamlog.dev/kalam/query/define/extension"
 	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/usertype"
@@ -22,6 +23,7 @@ func objectKinds() []object.Kind {
 		usertype.Kind(),
 		database.Kind(),
 		function.Kind(),
+		extension.Kind(),
 	}
 }
 

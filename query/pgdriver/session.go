@@ -59,12 +59,13 @@ func (p *processor) view(c *catalog.Catalog) *pgcatalog.View {
 	return &pgcatalog.View{
 		Catalog: c, Caller: p.Caller, Path: p.Local.Settings.Path(p.Namespace), Temporary: p.Caller.Login.Temporary,
 		Computed: p.driver.Reads.Computed, SessionRows: p.sessionRows, Dumping: !p.Local.Settings.RowSecurity(),
+		Search: p.Local.Settings.Search(),
 	}
 }
 
 // context identifies the settings on which translations depend.
 func (p *processor) context() string {
-	return p.zone().String() + "\x00" + p.Local.Settings.PathText(p.Namespace)
+	return p.zone().String() + "\x00" + p.Local.Settings.PathText(p.Namespace) + p.Local.Settings.Search().Key()
 }
 
 func (p *processor) style() pgvalue.Style { return p.Local.Settings.Style() }

@@ -66,6 +66,9 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 	if t.IsKeyed() {
 		t = keyedComparison(op, t, l.Type, r.Type)
 	}
+	if err := CheckOrdered(t); err != nil && op != "=" && op != "<>" {
+		return l, r, err
+	}
 	if l, err = e.comparand(l, t); err != nil {
 		return l, r, err
 	}

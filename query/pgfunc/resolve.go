@@ -47,7 +47,7 @@ func (e *Env) overloads(name string) []overload {
 	b.once.Do(func() {
 		b.byName = map[string][]overload{}
 		for _, s := range slices.Concat(arithmeticSignatures(), mathSignatures(), aggregateSignatures(),
-			statisticsSignatures(), windowSignatures(), systemSignatures(), librarySignatures()) {
+			statisticsSignatures(), searchSignatures(), windowSignatures(), systemSignatures(), librarySignatures()) {
 			o := parseOverload(s)
 			b.byName[o.name] = append(b.byName[o.name], o)
 		}
@@ -181,6 +181,9 @@ func unresolved(c Call, candidates int) error {
 	p := problem.New(problem.UnknownFunction, "function %s(%s) %s", c.Name, strings.Join(types, ", "), reason)
 	if isOperatorName(c.Name) && len(types) > 0 {
 		p = problem.New(problem.UnknownFunction, "operator %s: %s", reason, strings.Join(slices.Insert(types, len(types)-1, c.Name), " "))
+	}
+	if extension := ExtensionOf(c.Name); extension != "" && !isOperatorName(c.Name) {
+		return p.WithHint("it needs CREATE EXTENSION %q, and an argument may need an explicit cast", extension).WithState(state)
 	}
 	return p.WithHint("an argument may need an explicit cast").WithState(state)
 }

@@ -34,7 +34,7 @@ func (a *analyzer) callValue(f *pg.FuncCall, s *scope) typed {
 func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	schema, name := qualified(f.Funcname)
 	switch {
-	case schema != "" && schema != "pg_catalog" && schema != "information_schema":
+	case schema != "" && schema != "pg_catalog" && schema != "information_schema" && !a.Catalog.HasExtensionFunction(schema, name):
 		a.fail(f.Location, problem.UnknownFunction, "function %s.%s does not exist", schema, name)
 	case parse.IsSequenceFunction(name) && name != serialSequence:
 		return pgfunc.Result{Expr: a.sequenceCall(name, f, s)}

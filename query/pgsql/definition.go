@@ -43,9 +43,6 @@ func (a *analyzer) definition(n *pg.Node) string {
 	case *pg.Node_TransactionStmt, *pg.Node_GrantRoleStmt:
 		return a.text
 	}
-	if installsStatements(n) {
-		return ""
-	}
 	if !d.translateExpressions(n) && !d.resolveObjects(n) {
 		a.refuse(n)
 	}

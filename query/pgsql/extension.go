@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	pg "github.com/pganalyze/pg_query_go/v6"
-
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
@@ -65,15 +63,6 @@ func withoutReplace(text string) string {
 		text = text[:t.Start] + strings.Repeat(" ", t.End-t.Start) + text[t.End:]
 	}
 	return text
-}
-
-// installsStatements reports whether a statement creates the built-in extension pg_stat_statements, or
-// comments on it as pg_dump's output does.
-func installsStatements(n *pg.Node) bool {
-	if c := n.GetCommentStmt(); c.GetObjtype() == pg.ObjectType_OBJECT_EXTENSION {
-		return c.GetObject().GetString_().GetSval() == pgcatalog.StatementsExtension
-	}
-	return n.GetCreateExtensionStmt().GetExtname() == pgcatalog.StatementsExtension
 }
 
 // withNamespaces replaces the schema public in qualified names.

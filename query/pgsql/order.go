@@ -134,6 +134,7 @@ func (a *analyzer) sorted(by *pg.SortBy, x typed) pgfunc.Sort {
 	if op != "" && op != "<" && op != ">" {
 		a.unsupported(by.Location, "this ordering operator")
 	}
+	a.check(location(by.Node), pgfunc.CheckOrdered(x.Type))
 	desc := by.SortbyDir == pg.SortByDir_SORTBY_DESC || op == ">"
 	first := by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST || desc && by.SortbyNulls != pg.SortByNulls_SORTBY_NULLS_LAST
 	return pgfunc.Sort{Expr: x, Direction: pgfunc.Direction{Desc: desc, NullsFirst: first}}

@@ -11,6 +11,8 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"kalamlog.dev/kalam/query/pgfunc"
 )
 
 // origins has the operators and functions that are translated to one of another name, which is
@@ -23,6 +25,8 @@ var origins = map[string]string{
 	"jsonb_get_path_text": "#>>", "jsonb_contains": "@>", "jsonb_contained": "<@", "jsonb_exists": "?", "jsonb_delete": "-",
 	"strlen": "octet_length", "bytea_length": "length", "trim": "btrim", "float_round": "round", "json_array_length": "jsonb_array_length",
 	"date_part": "extract",
+
+	"ts_match_vq": "@@", "tsvector_concat": "||", "tsquery_and": "&&", "tsquery_or": "||", "tsvector_length": "length", "json_to_tsvector": "jsonb_to_tsvector",
 }
 
 // valueFunctions has the keywords for functions without arguments.
@@ -55,7 +59,18 @@ func (r *restater) guesses(n *pg.Node, s *scope) (all []*pg.Node) {
 	for _, form := range []*pg.Node{mapOperands(bare, asText), bare, restated} {
 		all = append(all, respellings(form)...)
 	}
+	for _, g := range all {
+		r.qualifyExtension(g.GetFuncCall())
+	}
 	return slices.CompactFunc(all, func(a, b *pg.Node) bool { return proto.Equal(a, b) })
+}
+
+// qualifyExtension adds the schema to a call, which may be nil, of an extension outside search_path.
+func (r *restater) qualifyExtension(f *pg.FuncCall) {
+	name := lastWord(f.GetFuncname())
+	if schema := r.Catalog.ExtensionQualifier(pgfunc.ExtensionOf(name)); schema != "" && name != "gen_random_uuid" {
+		f.Funcname = each([]string{schema, name}, pg.MakeStrNode)
+	}
 }
 
 // operand restates a part of an expression. If it has no meaning by itself, the translator has probably
@@ -102,7 +117,7 @@ func respellings(n *pg.Node) (all []*pg.Node) {
 			all = append(all, infix(origin, args[0], args[1]))
 			continue
 		}
-		for count := max(min(1, len(args)), len(args)-1); count <= len(n.GetFuncCall().GetArgs()); count++ {
+		for count := when(pgfunc.ExtensionOf(origin) == "", max(min(1, len(args)), len(args)-1)); count <= len(n.GetFuncCall().GetArgs()); count++ {
 			g := proto.CloneOf(n)
 			f := g.GetFuncCall()
 			f.Funcname, f.Args, f.Funcformat = []*pg.Node{pg.MakeStrNode(origin)}, f.Args[:count], pg.CoercionForm_COERCE_EXPLICIT_CALL

@@ -36,8 +36,7 @@ func New(ix *catalog.Index, part int, q *textsearch.Query) *Search {
 	if q == nil || len(q.Terms()) > maxTerms {
 		return nil
 	}
-	unindexed := &textsearch.Query{Op: textsearch.Term}
-	return &Search{Index: ix, part: part, query: textsearch.Join(q, textsearch.Or, 0, unindexed)}
+	return &Search{Index: ix, part: part, query: q}
 }
 
 // Cursor reads the keys of one partition in ascending order. It keeps no iterator open.
@@ -66,7 +65,7 @@ func (s *Search) Open(v *materializer.View, t *catalog.Table, p log.PartitionID)
 		}
 	}
 	c.root = c.seeker(s.query)
-	if c.root == nil {
+	if c.root == nil || c.list(s.Index, catalog.PostingPrefix(s.part, "")).seek(nil) != nil { // a row is not indexed
 		c.root = c.list(nil, nil).seek
 	}
 	return c

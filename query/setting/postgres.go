@@ -59,7 +59,7 @@ var postgresDefinitions = slices.Concat([]definition{
 	constant("server_version_num", "150000").ofKind("integer"),
 }, each("lc_messages lc_monetary lc_numeric lc_time", func(name string) definition {
 	return fixed(name, "C", "POSIX", "C.UTF-8")
-}), styleDefinitions, ignoredDefinitions)
+}), styleDefinitions, searchDefinitions(), ignoredDefinitions)
 
 // ignoredDefinitions are checked and shown, but have no effect.
 var ignoredDefinitions = slices.Concat([]definition{

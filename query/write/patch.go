@@ -158,6 +158,9 @@ func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position i
 
 // checkRichTypes refuses expressions that some nodes could not apply. UPDATE and DELETE then become searches.
 func (s *statement) checkRichTypes(programs ...*expr.Program) error {
+	if slices.ContainsFunc(programs, (*expr.Program).UsesRecentFunctions) && !s.Writer.Has(feature.Routines) {
+		return problem.New(problem.Unsupported, "this use of a function needs feature version %d on all nodes", feature.Routines)
+	}
 	if !slices.ContainsFunc(programs, (*expr.Program).UsesRichTypes) || s.Writer.Has(feature.Transactions) {
 		return nil
 	}

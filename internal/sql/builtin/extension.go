@@ -95,6 +95,7 @@ func (f *Extension) bind(c *operand.Builder, name string, xs []operand.Operand) 
 		return operand.Operand{}, wrongArguments(name, xs)
 	}
 	c.Marks.Rich++
+	c.Marks.Recent = c.Marks.Recent || f.Recent
 	constants, evals, constant := make([]datum.Value, len(xs)), make([]operand.Func, len(xs)), true
 	for i, x := range xs {
 		x, err := c.ColumnKind(x)

@@ -136,3 +136,6 @@ func CallsRecent(n Node) (found bool) {
 	})
 	return found
 }
+
+// UsesRecentFunctions is CallsRecent for the expression of p.
+func (p *Program) UsesRecentFunctions() bool { return p.marks.Recent }

@@ -252,6 +252,8 @@ type Marks struct {
 	View  bool // see UsesViewFunctions
 	Rich  int  // see UsesRichTypes
 
+	Recent bool // see UsesRecentFunctions
+
 	Documents []*[]datum.Value // see withDocuments
 }
 

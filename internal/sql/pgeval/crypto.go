@@ -19,8 +19,8 @@ import (
 
 func cryptoFunctions() []builtin.Extension {
 	return []builtin.Extension{
-		define("pg_digest(ANY, TEXT) BLOB", digest),
-		queryOnly(define("pg_hmac(ANY, ANY, TEXT) BLOB", digest)),
+		define("pg_digest(ANY, TEXT) BLOB", namedDigest),
+		queryOnly(define("pg_hmac(ANY, ANY, TEXT) BLOB", namedDigest)),
 		define("pg_gen_random_bytes(INTEGER, UUID, UUID) BLOB", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			if n := v[0].Int(); n < 1 || n > 1024 {
 				return datum.Value{}, invalid("39000", "Length not in range")
@@ -44,8 +44,8 @@ func cryptoFunctions() []builtin.Extension {
 	}
 }
 
-// digest takes data, an optional key and an algorithm.
-func digest(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+// namedDigest takes data, an optional key and an algorithm.
+func namedDigest(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	algorithm, err := pgcrypto.Hash(v[len(v)-1].Str())
 	if err != nil {
 		return datum.Value{}, err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/textsearch"
 )
 
 func init() { datum.Normalize = normalize }
@@ -17,6 +18,10 @@ type textForm struct {
 }
 
 var textForms = map[uint32]textForm{
+	TSVector:  searchForm(textsearch.ParseVector, textsearch.VectorOfWire),
+	TSQuery:   searchForm(textsearch.ParseQuery, textsearch.QueryOfWire),
+	RegConfig: searchForm(textsearch.ConfigNamed, textsearch.ConfigOfWire),
+
 	MACAddr: {canonicalMAC, sendMAC, receiveMAC},
 	Bit:     {canonicalBits, sendBits, receiveBits},
 	VarBit:  {canonicalBits, sendBits, receiveBits},

@@ -35,6 +35,9 @@ const (
 	RegRole      = 4096
 	Int2Vector   = 22
 	OIDVector    = 30
+	TSVector     = 3614
+	TSQuery      = 3615
+	RegConfig    = 3734
 	NodeTree     = 194
 	ACLItem      = 1033
 	Inet         = 869
@@ -96,6 +99,9 @@ var Definitions = []Definition{
 	{RegRole, 4097, "regrole", "regrole", 'N', 4, datum.BigInt, 0},
 	{Int2Vector, 1006, "int2vector", "int2vector", 'A', -1, datum.List, Int2},
 	{OIDVector, 1013, "oidvector", "oidvector", 'A', -1, datum.List, OID},
+	{TSVector, 3643, "tsvector", "tsvector", 'U', -1, datum.Text, 0},
+	{TSQuery, 3645, "tsquery", "tsquery", 'U', -1, datum.Text, 0},
+	{RegConfig, 3735, "regconfig", "regconfig", 'U', 4, datum.Text, 0},
 	{NodeTree, 0, "pg_node_tree", "pg_node_tree", 'Z', -1, datum.Text, 0},
 	{ACLItem, 1034, "aclitem", "aclitem", 'U', 12, datum.Text, 0},
 	{Inet, 1041, "inet", "inet", 'I', -1, datum.Blob, 0},

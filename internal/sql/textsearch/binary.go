@@ -49,6 +49,15 @@ func (q *Query) AppendWire(out []byte) []byte {
 	return out
 }
 
+// AppendWire appends the OID of c.
+func (c *Config) AppendWire(out []byte) []byte { return network.AppendUint32(out, c.OID()) }
+
+// ConfigOfWire reads the OID of a configuration.
+func ConfigOfWire(src []byte) (_ *Config, ok bool) {
+	i := slices.IndexFunc(Configs, func(c *Config) bool { return bytes.Equal(c.AppendWire(nil), src) })
+	return Configs[max(i, 0)], i >= 0
+}
+
 // wireReader reads a binary format.
 type wireReader struct {
 	rest  []byte

@@ -89,6 +89,18 @@ func ConfigNamed(sql string) (*Config, error) {
 		WithState("42704").WithHint("pg_ts_config lists the configurations")
 }
 
+// String returns the name of c.
+func (c *Config) String() string { return c.Name }
+
+// OID identifies c in the catalog.
+func (c *Config) OID() uint32 {
+	const simple, beforeLanguages = 3748, 13150
+	if i := slices.Index(Configs, c); i > 0 {
+		return beforeLanguages + uint32(i)
+	}
+	return simple
+}
+
 func identifier(sql string) string {
 	if len(sql) > 2 && sql[0] == '"' && sql[len(sql)-1] == '"' {
 		return sql[1 : len(sql)-1]

@@ -1,6 +1,7 @@
 package textsearch
 
 import (
+	"cmp"
 	"iter"
 	"strings"
 	"unicode"
@@ -46,9 +47,15 @@ func (e extent) found() bool { return e.kind != noToken }
 type tokenizer struct {
 	text     string
 	furthest int  // the last byte that was examined for the current token
+	patience int  // bytes that it may yet examine in vain
+	noHosts  int  // no host begins before this offset
 	inScript bool // the contents of script and style elements are blank
 	domains  int  // the number of @ signs before the part of a mailbox that is being read
 }
+
+// A crafted text can make the tokenizer look far ahead for each token. Beyond this limit, it recognizes
+// only plain words in the rest. An error would let one stored document fail all searches.
+const minPatience, patiencePerByte = 1 << 20, 32
 
 // stepsPerToken includes the normalization of a token.
 const stepsPerToken = 60
@@ -56,14 +63,14 @@ const stepsPerToken = 60
 // tokens yields the tokens of a document, except those that are too long for a lexeme.
 func tokens(text string, m Meter) iter.Seq[token] {
 	return func(yield func(token) bool) {
-		z, more := tokenizer{text: text}, true
+		z, more := tokenizer{text: text, patience: minPatience + patiencePerByte*len(text)}, true
 		emit := func(start, end int, kind tokenKind, compound bool) {
 			more = more && m(stepsPerToken) && (end-start > maxLexeme || yield(token{text[start:end], kind, compound}))
 		}
 		for i := 0; more && i < len(text); {
 			z.furthest = i
 			e := z.next(i)
-			more = m(4 * (z.furthest - i))
+			z.patience -= max(z.furthest-e.end, 0)
 			emit(i, e.end, e.kind, e.hyphenated || e.path > 0)
 			if e.path > 0 {
 				emit(i, e.path, host, false)
@@ -115,6 +122,9 @@ func (z *tokenizer) skip(i int, test func(rune) bool) int {
 
 func (z *tokenizer) next(i int) (e extent) {
 	switch c := z.at(i); {
+	case z.patience < 0 && IsAlphanumeric(c):
+		e = cmp.Or(z.part(i), z.unsigned(i))
+	case z.patience < 0:
 	case c == '<':
 		e = z.tag(i)
 	case z.inScript:

@@ -6,7 +6,7 @@ import "strings"
 // nothing else.
 func (z *tokenizer) host(i int) (e extent) {
 	end := z.skip(i, isASCIIAlphanumeric)
-	if end == i || z.at(end) == '@' { // see extended
+	if end == i || i < z.noHosts || z.at(end) == '@' { // see extended
 		return e
 	}
 	for isOneOf(z.at(end), ".-_") && isASCIIAlphanumeric(z.at(end+1)) {
@@ -20,6 +20,9 @@ func (z *tokenizer) host(i int) (e extent) {
 		return mailbox
 	}
 	if e.end != end {
+		if z.domains == 0 {
+			z.noHosts = end
+		}
 		return e
 	}
 	if z.at(end) == ':' && isDigit(z.at(end+1)) {

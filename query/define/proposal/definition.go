@@ -132,6 +132,9 @@ func (s *Definition) Write(ctx context.Context, once write.Once, o log.ProposeOp
 				return materializer.WriteReceipt{Position: s.Log.Position()}, err
 			}
 		}
+		if err := s.requireRecentFunctions(ctx, b.Mutations); err != nil {
+			return none, err
+		}
 		if err := s.requireRichTypes(ctx, s.Materializer.Catalog(), b.Mutations); err != nil {
 			return none, err
 		}

@@ -1,0 +1,56 @@
+package proposal
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// requireRecentFunctions refuses definitions with expressions or indexes that some nodes could not evaluate.
+func (s *Definition) requireRecentFunctions(ctx context.Context, all []mutation.Mutation) error {
+	if s.Writer.Has(feature.Routines) || !slices.ContainsFunc(catalogstore.DefinedBy(s.Materializer.Catalog(), all), callsRecent) {
+		return nil
+	}
+	return s.Writer.Require(ctx, feature.Routines, "a definition with this function")
+}
+
+func callsRecent(t *catalog.Table) bool {
+	for _, g := range t.Derived.Generations() {
+		if p, err := dataflow.Compile(g.Plan); err == nil && p.CallsRecent {
+			return true
+		}
+	}
+	return slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted) || slices.ContainsFunc(encodedExpressions(t), func(encoded []byte) bool {
+		n, err := expr.Decode(encoded)
+		return err == nil && expr.CallsRecent(n)
+	})
+}
+
+// encodedExpressions returns the expressions of t. Some are empty.
+func encodedExpressions(t *catalog.Table) (all [][]byte) {
+	keys := slices.Clone(t.Keys)
+	for _, ix := range t.Indexes {
+		keys = append(keys, t.Declaration(ix))
+	}
+	for _, k := range keys {
+		all = append(all, k.Where)
+		for _, p := range k.Parts {
+			all = append(all, p.Expr)
+		}
+	}
+	for _, k := range t.Checks {
+		all = append(all, k.Expr)
+	}
+	for _, c := range t.Schema().Columns {
+		all = append(all, cmp.Or(c.Generated, new(row.Generation)).Expr, cmp.Or(c.Default, new(row.Default)).Expr)
+	}
+	return all
+}
