@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"
@@ -187,6 +188,9 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	const attempts = 20
 	for range attempts {
 		err := e.runOnce(ctx, c, piece, terms, out)
+		for errors.Is(err, rescale.ErrGrown) { // at most twice for each column
+			err = e.runOnce(ctx, c, piece, terms, out)
+		}
 		if !errors.Is(err, duck.ErrCatalogChanged) && !e.Materializer.CatchUp(ctx, e.Log, err) {
 			return e.elsewhere(c.Caller, piece.Text(), err)
 		}

@@ -383,6 +383,16 @@ func (r Row) Values() []datum.Value {
 	return values
 }
 
+// Overflows reports whether a value does not fit the type that its column has now.
+func (r Row) Overflows() bool {
+	for i, c := range r.view.columns {
+		if c.cast && !r.view.from.isNull(r.raw, c.from) && r.Column(i).IsNull() {
+			return true
+		}
+	}
+	return false
+}
+
 // IsNewest reports whether the row was written in the newest schema version.
 func (r Row) IsNewest() bool { return r.view.isNewest }
 

@@ -132,6 +132,14 @@ func (s *Schema) Next() *Schema {
 	return &Schema{Version: s.Version + 1, Columns: slices.Clone(s.Columns), Key: slices.Clone(s.Key)}
 }
 
+// GrownSince reports whether a plain NUMERIC column has more decimal places than in old, which may be nil.
+func (s *Schema) GrownSince(old *Schema) bool {
+	return old != nil && old.Version != s.Version && slices.ContainsFunc(old.Columns, func(c Column) bool {
+		i := s.ColumnByID(c.ID)
+		return i >= 0 && s.Columns[i].Type.GrownFrom(c.Type)
+	})
+}
+
 // IsChar reports whether c has PostgreSQL's type char(n).
 func (c *Column) IsChar() bool { return c.Spelling == "bpchar" && c.Type.Width > 0 }
 

@@ -42,7 +42,9 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 
 // applyActions chooses how the actions are applied.
 func (s *statement) applyActions(ctx context.Context, c *catalog.Catalog, st parse.AlterTable) (result.Summary, error) {
-	switch t := c.TableNamed(s.NamespaceOf(st.Table), st.Table.Name); {
+	t := c.TableNamed(s.NamespaceOf(st.Table), st.Table.Name)
+	st.Actions = keepingGrowth(t, st.Actions)
+	switch {
 	case s.needsSteps(c, st):
 		return s.alterInSteps(ctx, c, st)
 	case t != nil && t.IsMaterialized() && st.CreatesIndex:

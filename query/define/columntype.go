@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"reflect"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -108,4 +109,18 @@ func (a *alteration) followDomains(ctx context.Context, c *catalog.Catalog) erro
 	unproven, err := a.inheritChecks(ctx, c, a.Alteration)
 	a.unproven = append(a.unproven, unproven...)
 	return err
+}
+
+// keepingGrowth lets a plain NUMERIC column keep its decimal places if it is given that type again.
+func keepingGrowth(t *catalog.Table, actions []parse.Alteration) []parse.Alteration {
+	actions = slices.Clone(actions)
+	for i, a := range actions {
+		if t == nil || a.Kind != parse.SetType {
+			continue
+		}
+		if place, ok := t.Schema().Column(a.Name); ok && t.Schema().Columns[place].Type.GrownFrom(a.Column.Type) {
+			actions[i].Column.Type = t.Schema().Columns[place].Type
+		}
+	}
+	return actions
 }

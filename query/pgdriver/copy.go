@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -110,7 +111,14 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	c.Host, c.Translated, c.Defaults = p.host, true, p.localDefaults()
 	c.Postgres, terms.Steps = false, t.Steps || !t.Atomic && terms.Transaction == nil && p.Local.Settings.CopyInSteps
 	open := func() (write.Source, error) { return t.Open(ctx, columns) }
-	err = p.driver.Writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)
+	run := func(open opener) error {
+		return p.driver.Writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)
+	}
+	if !terms.Steps && p.driver.Writer.Has(feature.Routines) && slices.ContainsFunc(columns, func(c pgvalue.Column) bool { return c.Type.Held.CanGrow() }) {
+		err = p.copyGrowing(ctx, insert.Table, columns, open, run)
+	} else {
+		err = run(open)
+	}
 	t.Failure, _ = errors.AsType[*write.CopyError](err)
 	return p.disclose(err)
 }

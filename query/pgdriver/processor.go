@@ -74,6 +74,9 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	if st.SQL == "" || p.Describe && st.Analyzed && (st.Columns != nil || piece.FirstWord() != "explain") {
 		return result.Table{}.Send(sink, result.Summary{Position: p.driver.Log.Position()})
 	}
+	if st.Write != nil || piece.FirstWord() == "with" {
+		defer p.rescaling(ctx)(&err)
+	}
 	if st.Temporary {
 		if err := p.createTemporarySchema(ctx); err != nil {
 			return err

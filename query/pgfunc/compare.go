@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -111,7 +110,7 @@ func numericComparand(x, other Expr, mode string) Expr {
 	if mode == "match" && other.Type.Held.Precision == maxDigits {
 		mode = "exact"
 	}
-	if x.Param == nil || other.Param != nil || mode == "exact" && wholeDigits(other.Type) <= wholeDigits(x.Type) && scaleOf(other.Type) < datum.FineScale {
+	if x.Param == nil || other.Param != nil || mode == "exact" && wholeDigits(other.Type) <= wholeDigits(x.Type) && !isFine(other.Type) {
 		return x
 	}
 	return fitNumeric(x.Bare, numericOf(maxDigits, scaleOf(other.Type), true), mode)

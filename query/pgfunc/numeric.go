@@ -81,6 +81,8 @@ func computeAtScale(most int, name string, args ...Expr) Expr {
 		list = append(list, x.plain())
 		if !isUnscaled(x.Type) {
 			least = max(least, scaleOf(x.Type))
+		} else if isFine(x.Type) {
+			most = max(most, datum.FineScale)
 		}
 	}
 	most = max(most, least)
@@ -119,7 +121,15 @@ func numericQuotient(l, r Expr) Expr {
 	return numericProduct(l, castAs(sqltree.Constant.With(divisor.FloatString(digits)), numericOf(digits+1, digits, true)))
 }
 
+// isFine reports whether t has the greatest scale that a plain numeric column can get.
+func isFine(t pgvalue.Type) bool {
+	return isUnscaled(t) && t.Held.Precision == maxDigits && scaleOf(t) == datum.FineScale
+}
+
 func numericArithmetic(op string, l, r Expr) Expr {
+	if r.Param != nil && isFine(l.Type) && (op == "+" || op == "-") {
+		r = fitNumeric(r.Bare, pgvalue.Of(datum.GrownTo(datum.FineScale)), "exact")
+	}
 	t := covering([]pgvalue.Type{l.Type, r.Type})
 	switch op {
 	case "*":

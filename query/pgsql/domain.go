@@ -1,8 +1,6 @@
 package pgsql
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -62,22 +60,9 @@ type TypeDefinition struct {
 	Options
 }
 
-func (t TypeDefinition) analyze(f func(*definer)) (err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			failed, _ := value.(failure)
-			err = cmp.Or(failed.err, fmt.Errorf("translate a definition: %v", value))
-		}
-	}()
-	d := &definer{analyzer: newAnalyzer(t.Text, t.Options), expressions: map[string]string{}}
-	d.defines, d.env.Constrain = true, nil // constraints could refer to each other
-	f(d)
-	return nil
-}
-
 // Type resolves the type of a field or the base type of a domain. collation may be nil.
 func (t TypeDefinition) Type(n *pg.TypeName, collation *pg.CollateClause) (resolved pgvalue.Type, _ error) {
-	err := t.analyze(func(d *definer) {
+	err := analyzeDefinition(t.Text, t.Options, func(d *definer) {
 		d.checkCollation(collation.GetCollname(), collation.GetLocation())
 		resolved = d.typeName(n).WithDimensions(len(n.ArrayBounds))
 	})
@@ -87,7 +72,8 @@ func (t TypeDefinition) Type(n *pg.TypeName, collation *pg.CollateClause) (resol
 // Expression translates the default or a constraint of a domain. It sets all but Expr in the first
 // result, and returns the translation in Kalam's dialect.
 func (t TypeDefinition) Expression(n *pg.Node, base datum.Type, isCheck bool) (x catalog.DomainExpression, sql string, _ error) {
-	err := t.analyze(func(d *definer) {
+	err := analyzeDefinition(t.Text, t.Options, func(d *definer) {
+		d.env.Constrain = nil // constraints could refer to each other
 		if hasSubquery(n) {
 			d.unsupported(location(n), "a subquery in a domain")
 		}

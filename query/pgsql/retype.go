@@ -31,6 +31,9 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 		d.unsupported(def.Location, "reading a column whose type the same statement changes")
 	}
 	old, to := d.expr(own, d.scope), d.columnType(def)
+	if old.Type.Held.GrownFrom(to.Held) {
+		to = old.Type
+	}
 	using := d.must(def.Location)(d.env.Assign(d.expr(cmp.Or(def.RawDefault, own), d.scope), pgvalue.Column{Name: name, Type: to}))
 	plain, from := def.RawDefault == nil, old.Type.Held
 	if cast := def.RawDefault.GetTypeCast(); cast != nil && (to.Held.Kind != datum.Text || to.Held.Width == 0) { // a cast truncates texts

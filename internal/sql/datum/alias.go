@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/numeric"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 )
 
@@ -109,20 +108,4 @@ func (t Type) Format() *Alias {
 		return nil
 	}
 	return t.Alias
-}
-
-// FineScale is enough for the 17 digits of a floating-point number that is at least 1e-5.
-const FineScale = 21
-
-// WideDecimal returns the type that holds a NUMERIC whose declared precision exceeds 38 digits. It
-// refuses the values that do not fit. ok is false for other declarations.
-func WideDecimal(precision, scale int) (_ Type, ok bool) {
-	const most = 1000 // as in PostgreSQL
-	held := min(scale, max(numeric.MaxPrecision-(precision-scale), FineScale))
-	t := DecimalType(numeric.MaxPrecision, uint8(held))
-	t.Alias = &Alias{Name: "numeric", Modifiers: []int{precision, scale}}
-	if held < scale {
-		t.Width = 1
-	}
-	return t, precision > numeric.MaxPrecision && precision <= most && scale >= 0 && scale <= precision
 }

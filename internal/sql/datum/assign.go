@@ -68,7 +68,8 @@ func checkDigits(v, r Value, t Type) error {
 		return nil
 	}
 	return problem.New(problem.OutOfRange, "%s has more than the %d digits behind the point that NUMERIC holds", problem.Shorten(v.String()), t.Scale).
-		WithHint("round it, or declare the column as NUMERIC(p,s), which rounds to s digits")
+		WithHint("round it, or declare the column as NUMERIC(p,s), which rounds to s digits").
+		WithReason(problem.TooManyPlaces).About(strconv.Itoa(given.Places()))
 }
 
 // InColumn adds the name of a column to the message of err, which is about a value of that column.

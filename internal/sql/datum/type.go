@@ -81,7 +81,7 @@ func (t Type) Declared() string {
 		return t.Elem.Declared() + "[]"
 	case t.Enum != nil:
 		return t.Enum.SQL()
-	case t.Width == 0:
+	case t.Width == 0, t.Kind == Decimal && t.Scale > plainScale:
 		return t.String()
 	case t.Kind == Text:
 		return "VARCHAR(" + strconv.Itoa(int(t.Width)) + ")"

@@ -183,6 +183,9 @@ func (a *Applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (Effec
 	if row.IsNewest() && t.GeneratedColumns() == nil || t.ID < catalog.FirstUserTable {
 		return Effect{Op: op, Row: m.Row}, nil
 	}
+	if t.Schema().GrownSince(t.SchemaAt(m.Schema)) && row.Overflows() {
+		return refuse(errGrown)
+	}
 	a.load(t, row)
 	for i, v := range a.values {
 		if c := &t.Schema().Columns[i]; c.Trimmed && c.Trim(v) != v {
@@ -231,6 +234,9 @@ func (a *Applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effe
 	if err != nil {
 		return Effect{}, err
 	}
+	if t.Schema().GrownSince(t.SchemaAt(m.Schema)) && slices.ContainsFunc(m.Set, computes) { // its casts may round
+		return refuse(errGrown)
+	}
 	a.load(t, r)
 	over := a.Meter().Over(&r)
 	for i := range m.Set {
@@ -250,6 +256,14 @@ func (a *Applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effe
 		e.Refused = rejection.NullAssigned(t, p.Column, a.values) // the same error as if the proposer had found it
 	}
 	return e, err
+}
+
+var errGrown = problem.New(problem.Serialization, "the scale of a NUMERIC column has changed during the write").WithHint("repeat the write")
+
+func computes(set mutation.RawAssignment) bool {
+	n, _ := expr.Decode(set.Expr) // evaluating it reports the error
+	_, literal := n.(expr.Literal)
+	return !literal
 }
 
 // assignsConstant reports whether m sets a column to a value that does not depend on the row.

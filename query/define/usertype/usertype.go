@@ -105,6 +105,9 @@ func (s definer) storedType(n *pg.TypeName, collation *pg.CollateClause) (none d
 		return u.Type, nil
 	}
 	stored := t.Stored()
+	if stored.CanGrow() { // it cannot do so later
+		stored = datum.GrownTo(datum.FineScale)
+	}
 	switch element := pgvalue.Of(stored.Base()).Definition(); {
 	case element.Category == 'P' || element.Category == 'X':
 		return none, problem.New(problem.InvalidDefinition, "the pseudo-type %s cannot be part of another type", t)

@@ -1,0 +1,60 @@
+package datum
+
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/numeric"
+)
+
+// FineScale is enough for the 17 digits of a floating-point number that is at least 1e-5.
+const FineScale = 21
+
+// WideDecimal returns the type that holds a NUMERIC whose declared precision exceeds 38 digits. It
+// refuses the values that do not fit. ok is false for other declarations.
+func WideDecimal(precision, scale int) (_ Type, ok bool) {
+	const most = 1000 // as in PostgreSQL
+	held := min(scale, max(numeric.MaxPrecision-(precision-scale), FineScale))
+	t := DecimalType(numeric.MaxPrecision, uint8(held))
+	t.Alias = &Alias{Name: "numeric", Modifiers: []int{precision, scale}}
+	if held < scale {
+		t.Width = 1
+	}
+	return t, precision > numeric.MaxPrecision && precision <= most && scale >= 0 && scale <= precision
+}
+
+// CanGrow reports whether t is a plain NUMERIC whose column can get more decimal places.
+func (t Type) CanGrow() bool {
+	return t.Kind == Decimal && t.Width != 0 && t.Alias == nil && t.Scale < FineScale
+}
+
+// GrownFrom reports whether t is the plain NUMERIC old with more decimal places.
+func (t Type) GrownFrom(old Type) bool {
+	return old.CanGrow() && t.Kind == Decimal && t.Width != 0 && t.Alias == nil && t.Scale > old.Scale
+}
+
+// GrownTo returns the plain NUMERIC with at least the given decimal places, which must not exceed FineScale.
+func GrownTo(places int) Type {
+	const besideBigInt = 18 // leaves room for any 64-bit integer
+	t := Type{Kind: Decimal, Precision: numeric.MaxPrecision, Scale: besideBigInt, Width: 1}
+	if places > besideBigInt {
+		t.Scale = FineScale
+	}
+	return t
+}
+
+// WholeDigits returns how many digits a Decimal has before the point. It is 0 for other values.
+func (v Value) WholeDigits() int {
+	if v.kind != Decimal {
+		return 0
+	}
+	return max(0, v.Unscaled().Digits10()-int(v.scale))
+}
+
+// Places returns the scale of a Decimal without its trailing zeros. It is 0 for other values.
+func (v Value) Places() int {
+	if v.kind != Decimal {
+		return 0
+	}
+	_, fraction, _ := strings.Cut(v.String(), ".")
+	return len(strings.TrimRight(fraction, "0"))
+}

@@ -1,0 +1,168 @@
+package pgdriver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/rescale"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// rescaling precedes a write, and returns the function that handles its error. If a numeric column lacks
+// decimal places, that function undoes the write, changes the column, and has the write planned again.
+func (p *processor) rescaling(ctx context.Context) func(*error) {
+	var before write.Savepoint
+	x := p.terms.Interactive()
+	if x != nil {
+		before = x.Savepoint()
+	}
+	return func(err *error) {
+		if !problem.HasReason(*err, problem.TooManyPlaces) || p.terms.Steps || !p.driver.Writer.Has(feature.Routines) {
+			return
+		}
+		switch need, ok := rescale.NeedOf(p.Catalog(p.driver.Materializer), problem.As(*err)); {
+		case !ok:
+		case x == nil:
+			*err = write.ErrNeedsTransaction
+		default:
+			if *err = x.RollbackTo(ctx, before); *err == nil { // without its locks, writers cannot deadlock here
+				*err = cmp.Or(p.grow(ctx, x, need), rescale.ErrGrown)
+			}
+		}
+	}
+}
+
+// grow needs no privileges besides those of the write, so only administrators learn what prevents it.
+func (p *processor) grow(ctx context.Context, x *write.Interactive, n rescale.Need) error {
+	root := &processor{driver: p.driver, Call: &call.Call{
+		Caller: identity.Root, Now: p.Now, Namespace: n.Namespace, CatchUp: p.CatchUp, Types: p.Types, Local: p.Local, Definitions: x, Translated: true,
+	}}
+	root.Caller.Login.Temporary, root.Host = p.Caller.Login.Temporary, root.host
+	g := rescale.Grower{Definition: p.driver.Definitions.Begin(call.Statement{Call: root.Call}, write.Once{}), Reads: p.driver.Reads, Options: root.options}
+	err := g.Grow(ctx, n)
+	if !rescale.IsObstacle(err) {
+		return err
+	}
+	refusal := problem.New(problem.OutOfRange, "a value has more decimal places than column %q can get", n.Column)
+	if p.Caller.Admin {
+		refusal.Message += ": " + problem.As(err).Message
+	}
+	return refusal.WithHint("round it, or declare the column as numeric(38,%d)", n.To.Scale)
+}
+
+// heldInput is the input of COPY into a table whose numeric columns may have to grow. It is read in
+// advance, because the client cannot repeat it.
+type heldInput struct {
+	rows *spool.Rows // each is followed by its line
+	next int
+	end  error // io.EOF, or the error after the last row
+	line int64 // of that error
+}
+
+// read returns the types that the columns need, by position. It omits those that would lose a value.
+func (h *heldInput) read(source write.Source, columns []pgvalue.Column) []datum.Type {
+	whole, places := make([]int, len(columns)), make([]int, len(columns))
+	var values, row []datum.Value
+	for h.end == nil {
+		if values, h.line, h.end = source(); h.end != nil {
+			break
+		}
+		for i, v := range values {
+			if whole[i] = max(whole[i], v.WholeDigits()); int(v.Scale()) > max(places[i], int(columns[i].Type.Held.Scale)) {
+				places[i] = max(places[i], v.Places())
+			}
+		}
+		row = append(append(row[:0], values...), datum.IntOf(datum.BigInt, h.line))
+		h.end = h.rows.Add(row)
+	}
+	types := make([]datum.Type, len(columns))
+	for i, c := range columns {
+		if t := datum.GrownTo(places[i]); places[i] > int(c.Type.Held.Scale) && places[i] <= int(t.Scale) && whole[i] <= int(t.Precision-t.Scale) {
+			types[i] = t
+		}
+	}
+	return types
+}
+
+func (h *heldInput) source() ([]datum.Value, int64, error) {
+	if h.next == h.rows.Len() {
+		return nil, h.line, h.end
+	}
+	row, err := h.rows.At(h.next)
+	if err != nil {
+		return nil, 0, err
+	}
+	h.next++
+	return row[:len(row)-1], row[len(row)-1].Int(), nil
+}
+
+var errInputHeld = errors.New("the input of COPY has been read")
+
+// copyGrowing runs COPY after it has given the numeric columns the decimal places of its rows. run gets
+// the function that opens the input, which it calls once it has checked the privileges.
+func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, columns []pgvalue.Column, open opener, run func(opener) error) error {
+	held := heldInput{rows: p.driver.Writes.Disk.NewRows()}
+	defer held.rows.Close()
+	var needs []rescale.Need
+	err := run(func() (write.Source, error) {
+		source, err := open()
+		if err != nil {
+			return nil, err
+		}
+		for i, t := range held.read(source, columns) {
+			if t.GrownFrom(columns[i].Type.Held) {
+				needs = append(needs, rescale.Need{Namespace: table.Namespace, Table: table.Name, Column: columns[i].Name, To: t})
+			}
+		}
+		if needs != nil {
+			return nil, errInputHeld
+		}
+		return held.source, nil
+	})
+	if !errors.Is(err, errInputHeld) {
+		return err
+	}
+	if !errors.Is(held.end, io.EOF) {
+		return &write.CopyError{Err: held.end, Line: held.line}
+	}
+	if err = p.growAll(ctx, needs); err == nil {
+		err = run(func() (write.Source, error) { return held.source, nil })
+	}
+	if _, final := errors.AsType[*write.CopyError](err); err != nil && !final {
+		return &write.CopyError{Err: err}
+	}
+	return err
+}
+
+type opener = func() (write.Source, error)
+
+// growAll uses a transaction of its own if the statement has none.
+func (p *processor) growAll(ctx context.Context, needs []rescale.Need) (err error) {
+	x := p.terms.Interactive()
+	own := x == nil
+	if own {
+		if x, err = p.driver.Writes.Begin(ctx, p.Call); err != nil {
+			return err
+		}
+		defer x.Rollback(ctx)
+		x.Terms(p.Call)
+	}
+	for i := 0; i < len(needs) && err == nil; i++ {
+		err = p.grow(ctx, x, needs[i])
+	}
+	if own && err == nil {
+		_, err = x.Commit(ctx, p.Call, write.Once{})
+		p.driver.Log.AwaitLeases(ctx)
+	}
+	return err
+}
