@@ -10,4 +10,5 @@ import './streaming';
 import './access';
 import './locks';
 import './statements';
+import './routines';
 import './large';

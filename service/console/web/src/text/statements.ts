@@ -32,12 +32,18 @@ function* scan(script: string): Generator<Token> {
   }
 }
 
+/** Reports whether the words end between BEGIN ATOMIC and its END. */
+function inRoutineBody(words: string[]): boolean {
+  const text = words[0] === 'CREATE' ? words.join(' ') : '';
+  return words.includes('ATOMIC') && text.includes(' BEGIN ATOMIC') && !/(;|BEGIN ATOMIC) END$/.test(text);
+}
+
 export function statements(script: string): Statement[] {
   const found: Statement[] = [];
   let current: Statement | undefined;
   let depth = 0;
   for (const { text, index } of scan(script)) {
-    if (text === ';' && depth <= 0) {
+    if (text === ';' && depth <= 0 && !inRoutineBody(current?.words ?? [])) {
       current = undefined;
       continue;
     }
