@@ -59,13 +59,15 @@ scenario('chat', async ({ start, visit }) => {
 });
 
 scenario('shop', async ({ start, visit }) => {
-  await start(...example('shop'));
+  const server = await start(...example('shop'));
   const page = await visit();
   for (const button of ['Add Coffee (12.50)', 'Add Coffee (12.50)', 'Add Mug (9.90)', 'Order', 'Add Coffee (12.50)']) await click(page, button);
   for (const name of ['Shipped 3 34.90', 'Added 1 12.50', 'Online Coffee 2 25.00', /Stores \w+ \d/]) await page.getByRole('row', { name }).first().waitFor();
   await page.reload();
   await click(page, 'Order');
   await page.getByRole('row', { name: 'Shipped 1 12.50' }).waitFor();
+  const late = { cart: await page.evaluate(() => sessionStorage.cart), seen: 3, command: 'add', item: 'Tea' };
+  await assert.rejects(new Client(server.url).call('cart_command', late), /already been ordered/);
 });
 
 scenario('django', async ({ start, visit }) => {

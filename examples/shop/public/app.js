@@ -1,7 +1,6 @@
 import { Client } from 'kalam-link';
 
 const client = new Client();
-const events = client.eventTable('events');
 const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const report = (/** @type {Error} */ error) => ($('error').textContent = error.message);
 
@@ -26,21 +25,24 @@ let cart = { id: String(open?.id ?? crypto.randomUUID()), version: Promise.resol
 $('order').toggleAttribute('disabled', !open);
 
 /**
- * Appends an event after this page's previous one, so an order fails if the cart has other
+ * Sends a command after this page's previous one, so an order fails if the cart has other
  * contents. The page then starts a new cart, as it does after an order.
- * @param {{ type: string }} event
+ * @param {string} command
+ * @param {unknown} [item]
  */
-function append(event) {
+function send(command, item = null) {
   const current = cart;
   $('error').textContent = '';
   sessionStorage.cart = current.id;
-  current.version = current.version.then((expectedVersion) => events.append(current.id, event, { expectedVersion })).then(Number);
+  current.version = current.version
+    .then((seen) => client.call('cart_command', { cart: current.id, seen, command, item }))
+    .then(({ rows }) => Number(rows[0]?.appended));
   current.version.catch((error) => {
     report(error);
     if (cart === current) startCart();
   });
   $('order').toggleAttribute('disabled', false);
-  if (event.type === 'Ordered') startCart();
+  if (command === 'order') startCart();
 }
 
 function startCart() {
@@ -48,9 +50,9 @@ function startCart() {
   $('order').toggleAttribute('disabled', true);
 }
 
-$('order').onclick = () => append({ type: 'Ordered' });
+$('order').onclick = () => send('order');
 for (const row of (await client.query('SELECT name AS product, price FROM products ORDER BY name')).rows) {
   const button = $('products').appendChild(document.createElement('button'));
   button.textContent = `Add ${row.product} (${row.price})`;
-  button.onclick = () => append({ ...row, type: 'Added' });
+  button.onclick = () => send('add', row.product);
 }
