@@ -94,7 +94,7 @@ func TestCatalogsShareNothingThatChanges(t *testing.T) {
 		t.Error("a catalog has changed after it was shared")
 	}
 	for _, table := range before {
-		if held.TableByID(table.ID) != table || table.ID != catalog.SystemCredentials && table.ID != catalog.SystemNotifications && table.ID != catalog.SystemDroppedTables && table.ID != catalog.SystemObjects && !held.HasTable(table.Namespace, table.Name) {
+		if held.TableByID(table.ID) != table || table.IsVisible() && !held.HasTable(table.Namespace, table.Name) {
 			t.Errorf("%s is not found any more", table.QualifiedName())
 		}
 	}

@@ -43,6 +43,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/prepare"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/schedule"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/topic"
@@ -180,28 +181,29 @@ func (o *Options) validate() error {
 // Engine runs statements. It is safe for concurrent use.
 type Engine struct {
 	Options
-	reads        *read.Engine
-	writes       *write.Engine
-	definitions  *define.Engine
-	descriptions *describe.Engine
-	sessions     *cache.Sessions
-	policies     *policy.Engine
-	sqlSessions  *session.Manager
-	admin        *admin.Engine
-	topics       *topic.Engine
-	postgres     *pgdriver.Driver
-	prepared     *prepare.Engine
-	statements   *prometheus.CounterVec // by the way they took
-	unflushed    *prometheus.CounterVec // changes, by when they were read
-	budget       *txbudget.Budget
-	activity     *activity.Tracker
-	stopLocks    func()
-	stopLarge    func()
-	stopViews    func()
-	sequences    *sequence.Service
-	draining     atomic.Bool
-	closing      sync.Once
-	closed       error
+	reads         *read.Engine
+	writes        *write.Engine
+	definitions   *define.Engine
+	descriptions  *describe.Engine
+	sessions      *cache.Sessions
+	policies      *policy.Engine
+	sqlSessions   *session.Manager
+	admin         *admin.Engine
+	topics        *topic.Engine
+	postgres      *pgdriver.Driver
+	prepared      *prepare.Engine
+	statements    *prometheus.CounterVec // by the way they took
+	unflushed     *prometheus.CounterVec // changes, by when they were read
+	budget        *txbudget.Budget
+	activity      *activity.Tracker
+	stopLocks     func()
+	stopLarge     func()
+	stopSchedules func()
+	stopViews     func()
+	sequences     *sequence.Service
+	draining      atomic.Bool
+	closing       sync.Once
+	closed        error
 }
 
 // New starts the engine. Close it before the log.
@@ -256,6 +258,9 @@ func New(o Options) (*Engine, error) {
 	e.connect()
 	e.stopViews = maintain.Start(maintain.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,
+	})
+	e.stopSchedules = schedule.Start(schedule.Options{
+		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Logger: o.Logger, Registerer: o.Registerer, Execute: e.runScheduled,
 	})
 	policy.WarnOfLegacy(o.Materializer.Catalog(), o.Logger)
 	if o.Jobs != nil {
@@ -317,6 +322,7 @@ func (e *Engine) NewSession() *ClientSession { return e.sessions.Open(clock.Micr
 // Close waits for the queries that run and frees the engine. It is idempotent.
 func (e *Engine) Close() error {
 	e.closing.Do(func() {
+		e.stopSchedules()
 		e.sequences.Close()
 		e.stopLocks()
 		e.stopLarge()

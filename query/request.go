@@ -44,6 +44,8 @@ type Request struct {
 	ParamTypes []uint32
 	// LiteralStyle, if not nil, has the settings with which the statement was prepared.
 	LiteralStyle *pgvalue.Style
+	// Function, if not nil, replaces SQL and Postgres. Its arguments are Params.
+	Function *Function
 	// Task, if not nil, runs instead of the single statement in that dialect.
 	Task pgdriver.Task
 	// makes a repeated request's writes take effect once; scoped by caller

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/session"
@@ -62,6 +63,9 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	}
 	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
 	c.Renewed = renewal(ctx, c, r.Renew)
+	if err := e.composeCall(ctx, c, &r); err != nil {
+		return err
+	}
 	pieces, err := split(&r, c.Local)
 	if err != nil {
 		return err
@@ -82,7 +86,13 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		return call.AsProblem(ctx, err)
 	}
 	once := e.once(&r, &caller)
+	if r.Function != nil && once.Key != "" {
+		once.Result = new(keptresult.Recorder)
+	}
 	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, tracked, out)
+	if once.Result != nil && err != nil {
+		return e.answerCallAgain(ctx, c, once.Statement(1), out, err)
+	}
 	return e.recall(ctx, c, r.SQL, pieces, once, err)
 }
 

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -152,9 +153,14 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	}
 	replayed := false
 	x.once.OnReplay = func() { replayed = true }
+	var out Sink = held
+	if x.once.Result != nil {
+		x.once.Result = &keptresult.Recorder{Sink: held}
+		out = x.once.Result
+	}
 	for i := x.first; i <= x.last; i++ {
 		x.tracked.Advance(i)
-		if err := b.Run(ctx, x.call, x.pieces[i], x.once, held); err != nil {
+		if err := b.Run(ctx, x.call, x.pieces[i], x.once, out); err != nil {
 			return x.blame(ctx, i, err)
 		}
 	}

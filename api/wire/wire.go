@@ -25,6 +25,10 @@ type SQLRequest struct {
 	Dialect string `json:"dialect,omitempty"`
 	// NewSession, or the ID of the session in which the statements run
 	Session string `json:"session,omitempty"`
+	// the name or schema.name of a function or procedure to call instead of SQL
+	Function string `json:"function,omitempty"`
+	// its arguments by name, which follow those in Params
+	Args map[string]json.RawMessage `json:"args,omitempty"`
 }
 
 // SQLReply answers POST /v1/sql. If a statement failed after earlier ones of the batch were done,

@@ -207,12 +207,12 @@ func (p *purge) cutAndNote(ctx context.Context, t *catalog.Table) error {
 	if err := p.cut(ctx, t); err != nil {
 		return err
 	}
-	return cmp.Or(p.cutNotifications(ctx), p.unpin(ctx, t.ID))
+	return cmp.Or(p.cutCopies(ctx, catalog.SystemNotifications), p.cutCopies(ctx, catalog.SystemCallResults), p.unpin(ctx, t.ID))
 }
 
-// cutNotifications is cutAndNote for the notifications, into which triggers may have copied rows.
-func (p *purge) cutNotifications(ctx context.Context) error {
-	t := p.lookUp(catalog.SystemNotifications)
+// cutCopies is cutAndNote for a system table into whose log routines may have copied rows.
+func (p *purge) cutCopies(ctx context.Context, id log.TableID) error {
+	t := p.lookUp(id)
 	ends := p.endsOf(t)
 	if len(ends) == 0 {
 		return nil

@@ -6,7 +6,7 @@ import { LiveSet } from './liveset.js';
 import { Outage } from './outage.js';
 import { Frontier } from './position.js';
 import { Session } from './session.js';
-import { resultsOf, single, statementOf } from './statement.js';
+import { callOf, resultsOf, single, statementOf } from './statement.js';
 import { Subscription } from './subscription.js';
 import { tableOf } from './table.js';
 import { transact } from './transaction.js';
@@ -97,6 +97,17 @@ export class Client {
       const sent = isOrdered(sql) ? this.session.writes.add(request, sharedOf(sql), options.signal) : this.session.send(request, options.signal);
       return resultsOf(this, sent);
     });
+  }
+
+  /**
+   * @param {string} name
+   * @param {object} [args]
+   * @param {StatementOptions} [options]
+   * @returns {Promise<any>} a result with rows of the caller's type
+   */
+  call(name, args = {}, options = {}) {
+    const { deliveries, writes } = this.session;
+    return deliveries.track(async () => single(await resultsOf(this, writes.add(callOf(this, name, args, options), undefined, options.signal))));
   }
 
   /**

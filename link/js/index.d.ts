@@ -350,6 +350,11 @@ export class Client {
   /** Runs one or more statements and returns the result of each. */
   exec(sql: string, options?: StatementOptions): Promise<Result[]>;
   /**
+   * Calls a function or procedure by its name or schema.name. args is an array, or an object with the
+   * arguments by name. The call takes effect once, however often the request has to be sent.
+   */
+  call<R = Row>(name: string, args?: object, options?: Omit<StatementOptions, 'params'>): Promise<Result<R>>;
+  /**
    * Calls run once in a transaction, and commits unless it throws. A failed transaction has changed
    * nothing, unless the error has the code `commit_unknown`.
    */

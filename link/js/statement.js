@@ -21,6 +21,24 @@ export function statementOf(client, sql, options, session) {
 }
 
 /**
+ * Returns the request that calls a function.
+ * @param {Client} client
+ * @param {string} name
+ * @param {object} args an array, or the arguments by name
+ * @param {StatementOptions} options
+ */
+export function callOf(client, name, args, options) {
+  const given = Array.isArray(args) ? { params: args.map(argument) } : { args: Object.fromEntries(Object.entries(args).map(([key, value]) => [key, argument(value)])) };
+  const body = encode({ function: name, ...given, namespace: options.namespace ?? client.settings.namespace, at_least: client.atLeast(options) });
+  return { path: '/v1/sql', body, key: keyOf(options) };
+}
+
+/** Converts bytes to the text form of bytea. @param {unknown} value */
+function argument(value) {
+  return value instanceof Uint8Array ? `\\x${Array.from(value, (byte) => byte.toString(16).padStart(2, '0')).join('')}` : value;
+}
+
+/**
  * Returns the results of such a request, and records their positions.
  * @param {Client} client
  * @param {Promise<any>} sent

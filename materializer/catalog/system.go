@@ -104,6 +104,10 @@ const (
 
 	// SystemObjects holds routines, triggers and similar definitions; see Object.
 	SystemObjects log.TableID = 51
+	// SystemRuns holds the recent runs of schedules.
+	SystemRuns log.TableID = 52
+	// SystemCallResults has no rows. Its changes carry the results with which repeated calls are answered.
+	SystemCallResults log.TableID = 53
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -125,7 +129,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 func isPerGroup(t log.TableID) bool {
 	switch t {
 	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
-		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications:
+		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults:
 		return true
 	}
 	return false
@@ -140,7 +144,7 @@ func (t *Table) groupPartitionOf(key []datum.Value) log.PartitionID {
 	}
 	var about log.Partition
 	switch t.ID {
-	case SystemNotifications:
+	case SystemNotifications, SystemCallResults:
 		return log.PartitionID(key[0].Int())
 	case SystemCluster:
 		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
@@ -244,15 +248,21 @@ func systemDefinitions() []*Table {
 		systemTable(SystemTypes, "types", 2, col("namespace", text), col("name", text), col("labels", datum.Type{Kind: datum.List, Elem: &text}),
 			col("definition", jsn)),
 		systemTable(SystemDroppedTables, "dropped_tables", 1, col("table_id", bigint), col("definition", jsn)),
+		systemTable(SystemObjects, "stored_objects", 1, col("id", bigint), col("definition", jsn)),
+		systemTable(SystemRuns, "stored_runs", 2, col("job", bigint), col("number", bigint), col("run", jsn)),
+		systemTable(SystemCallResults, "call_results", 1, col("partition", integer), col("result", blob)),
 		systemTable(SystemNotifications, "notifications", 1, col("partition", integer), col("follows", datum.Type{Kind: datum.List, Elem: &bigint}),
 			col("process", bigint), col("messages", blob)),
-		systemTable(SystemObjects, "stored_objects", 1, col("id", bigint), col("definition", jsn)),
 	}
 }
 
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool {
-	return t == SystemCredentials || t == SystemNotifications || t == SystemDroppedTables || t == SystemObjects
+	switch t {
+	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications:
+		return true
+	}
+	return false
 }
 
 func col(name string, t datum.Type) row.Column { return row.Column{Name: name, Type: t} }

@@ -28,6 +28,7 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 		return "EXTENSION " + sqlquote.Ident(o.Name), nil
 
 	case catalog.ScheduleObject:
+		return "", s.schedule(o)
 
 	case catalog.SettingsObject:
 		s.profile(o.Name)

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/schedule"
 )
 
 func (s *Script) routine(o *catalog.Object) (name string, _ error) {
@@ -31,4 +32,20 @@ func (s *Script) routineGrants(o *catalog.Object, name string) {
 			s.addf("GRANT EXECUTE ON %s TO %s", name, sqlquote.Ident(role))
 		}
 	}
+}
+
+func (s *Script) schedule(o *catalog.Object) error {
+	v, err := s.Reads.Materializer.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	jobs, err := schedule.Jobs(s.Catalog, v)
+	for _, j := range jobs {
+		if j.Object == o {
+			s.addf("SELECT cron.schedule_in_database(%s, %s, %s, 'kalam', %s, %t)",
+				sqlquote.String(j.Name), sqlquote.String(j.Schedule), sqlquote.String(j.Command), sqlquote.String(j.Owner), j.Active)
+		}
+	}
+	return err
 }

@@ -24,7 +24,13 @@ func (p Piece) MayDefineObject() bool {
 }
 
 func (ts tokens) isPostgres() bool {
-	return slices.ContainsFunc(postgresCommands, ts.peek().Is) || ts.definesPostgresObject()
+	return slices.ContainsFunc(postgresCommands, ts.peek().Is) || ts.definesPostgresObject() || ts.callsCron()
+}
+
+// callsCron reports whether a statement begins with SELECT and a function of the schema cron.
+func (ts tokens) callsCron() bool {
+	return len(ts) > 4 && ts[0].Is("select") && ts[1].Is("cron") && ts[2].IsSymbol(".") && ts[4].IsSymbol("(") &&
+		slices.ContainsFunc([]string{"schedule", "schedule_in_database", "unschedule", "alter_job"}, ts[3].Is)
 }
 
 func (ts tokens) definesPostgresObject() bool {
@@ -63,6 +69,9 @@ func (ts tokens) namesRoutines() bool {
 	noun := ts.next()
 	return slices.ContainsFunc(routineNouns, func(n string) bool { return noun.Is(n) && ts.peek().Name() != "" || all && noun.Is(n+"s") })
 }
+
+// InRoutineBody reports whether the beginning of a statement ends between BEGIN ATOMIC and END.
+func InRoutineBody(text string) bool { return scan(text).inAtomicBody() }
 
 // inAtomicBody reports whether a semicolon after the tokens belongs to the body of a routine.
 func (ts tokens) inAtomicBody() bool {

@@ -26,8 +26,14 @@ func (v *View) Relation(schema, name string) (*Relation, error) {
 			return &Relation{Namespace: n, Name: name, Columns: columns}, nil
 		}
 	}
+	if table := cronTables[name]; table != "" && schema == "cron" {
+		return &Relation{Namespace: catalog.SystemNamespace, Name: table, Columns: v.columns(catalog.SystemNamespace, table)}, nil
+	}
 	return nil, v.missingRelation(schema, name)
 }
+
+// cronTables maps the tables of pg_cron to those of the schema system.
+var cronTables = map[string]string{"job": "schedules", "job_run_details": "schedule_runs"}
 
 // missingRelation returns the same error for a missing relation and a hidden one. Where it could be
 // either, the error counts as a denial.

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/admin"
+	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/setting"
@@ -119,7 +120,7 @@ func effects(name string) []string {
 	case "pg_try_advisory_lock", "pg_try_advisory_xact_lock", "pg_advisory_unlock":
 		return []string{name + "(int8) bool", name + "(int4, int4) bool"}
 	}
-	return nil
+	return cron.Declarations[name]
 }
 
 // runEffects computes the effects of a statement in its rows. Outside a transaction, they form one.
@@ -152,6 +153,9 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 	}
 	if name == "pg_notify" {
 		return void, p.notify(ctx, orEmpty(args[0]), orEmpty(args[1]))
+	}
+	if cron.Declarations[name] != nil {
+		return p.cron(ctx, name, args)
 	}
 	if slices.ContainsFunc(args, datum.Value.IsNull) {
 		return datum.Value{}, nil

@@ -3,13 +3,19 @@ package pgdriver
 import (
 	"cmp"
 	"context"
+	"errors"
 
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/database"
 	"kalamlog.dev/kalam/query/define/extension"
 	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/usertype"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
@@ -109,4 +115,19 @@ func (p *processor) runDefinition(ctx context.Context, s *object.Statement, acti
 	}
 	p.driver.Log.AwaitLeases(ctx)
 	return nil
+}
+
+// cron runs a function of pg_cron. The query that calls it cannot start again, so it retries by itself.
+func (p *processor) cron(ctx context.Context, name string, args []datum.Value) (answer datum.Value, _ error) {
+	if p.Local.Settings.Modes().ReadOnly {
+		return answer, problem.New(problem.ReadOnlyTransaction, "cannot execute %s() in a read-only transaction", name)
+	}
+	s, err := p.objectStatement("ALTER SCHEDULE " + expr.SQL(expr.Literal{Value: args[0]}) + " -- " + name) // for the audit log
+	for again := err == nil; again; again = errors.Is(err, duck.ErrCatalogChanged) && ctx.Err() == nil {
+		err = p.runDefinition(ctx, s, func(ctx context.Context) (err error) {
+			answer, err = cron.Call(ctx, s, name, args)
+			return err
+		})
+	}
+	return answer, err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -58,11 +59,27 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	} else if x.isLarge() {
 		write = x.writeStaged
 	}
+	kept, err := x.keeping(once, unchanged)
+	if err != nil {
+		return receipt, err
+	}
+	b.Mutations = append(b.Mutations, kept...)
 	receipt, err = write(ctx, b)
 	if once.Note(receipt); err == nil {
 		x.engine.Statements.WithLabelValues("write").Inc()
 	}
 	return receipt, err
+}
+
+// keeping returns the mutations that store the result of a function call.
+func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, error) {
+	switch {
+	case once.Result == nil || x.isLarge() || !x.engine.Writer.Has(feature.Routines):
+		return nil, nil
+	case unchanged:
+		return once.Result.Mutations(x.Catalog(), 1)
+	}
+	return once.Result.Mutations(x.Catalog(), x.engine.Log.GroupOf(x.tx.changes.Partition()))
 }
 
 // writeEntry commits a transaction in memory as the batch b, whose mutations follow its own.

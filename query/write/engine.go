@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
@@ -79,6 +80,9 @@ type Once struct {
 	Place       string // of the statement in the request: "2", or "2.1" within an EXECUTE AS
 	Fingerprint uint64 // hash of what the client has sent
 	OnReplay    func() // is called if an earlier request has made the changes; may be nil
+
+	// Result, if not nil, is stored with the commit of an Interactive.
+	Result *keptresult.Recorder
 
 	Progress *Progress // of the request; nil if it has no key
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"runtime"
-	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -106,8 +105,8 @@ func (s *Handler) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request
 		return q, err
 	}
 	q.Quota, q.UserMemory = q.Quota.Within(query.Quota{Memory: own.QueryMemory}), own.QueryMemory
-	if strings.TrimSpace(w.SQL) == "" {
-		return q, problem.New(problem.BadRequest, "sql is missing").WithHint(`send {"sql": "SELECT 1"}`)
+	if q.Function, err = functionOf(&w); err != nil {
+		return q, err
 	}
 	if q.Params, err = request.SQLParams(w.Params); err != nil {
 		return q, err

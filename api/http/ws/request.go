@@ -255,7 +255,7 @@ func (k *socket) sqlTicket(body []byte) writeorder.Ticket {
 	case w.Session == wire.NewSession:
 	case w.Session != "":
 		return k.sessionOrder.ForTable(w.Session)
-	case !query.ReadsOnly(w.SQL):
+	case w.Function != "" || !query.ReadsOnly(w.SQL):
 		return k.order.ForAllTables()
 	}
 	return writeorder.Unordered()

@@ -1,6 +1,10 @@
 package shell
 
-import "strings"
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/query/parse"
+)
 
 // lack is what a text needs before it can be sent.
 type lack byte
@@ -37,7 +41,7 @@ func split(sql string) ([]statement, lack) {
 			depth++
 		case t.text == ")":
 			depth = max(0, depth-1)
-		case t.text == ";" && depth == 0 && first.text != "":
+		case t.text == ";" && depth == 0 && first.text != "" && (!first.is("CREATE") || !parse.InRoutineBody(sql[first.at:t.at])):
 			all = append(all, statement{text: sql[first.at:t.at], at: first.at})
 			first = token{}
 		}

@@ -142,6 +142,7 @@ class AsyncClient(_Wrapper[Client]):
 
     query = _awaitable(Client.query)
     exec = _awaitable(Client.exec)
+    call = _awaitable(Client.call)
     arrow = _awaitable(Client.arrow)
     df = _awaitable(Client.df)
     refresh = _awaitable(Client.refresh, "wait")

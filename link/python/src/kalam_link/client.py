@@ -8,7 +8,7 @@ import functools
 import secrets
 import ssl
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from urllib.parse import quote
 
@@ -26,7 +26,7 @@ from .subscription import Subscription
 from .table import Table
 from .transaction import Isolation, SqlSession, Transaction
 from .transport import SQL, Request, Transport
-from .values import encode, parameters
+from .values import call_arguments, encode, parameters
 from .worker import Effect, Worker
 
 if TYPE_CHECKING:
@@ -174,6 +174,21 @@ class Client:
         """Run one or more statements and return the result of each."""
         statement = self._statement(sql, params, at_least)
         return self._results(lambda: self._transport.post(SQL, statement, idempotency_key, writes=is_ordered(sql)))
+
+    def call(
+        self,
+        function: str,
+        args: Mapping[str, Any] | Sequence[Any] = (),
+        *,
+        at_least: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> Result:
+        """Call a function or procedure, with arguments by name or by position.
+
+        The call takes effect once, however often it has to be sent.
+        """
+        request = {**self._statement("", (), at_least), "function": function, **call_arguments(args)}
+        return single(self._results(lambda: self._transport.post(SQL, request, idempotency_key, writes=True)))
 
     def transaction(self, *, isolation: Isolation | None = None) -> Transaction:
         """Return a transaction for a with statement. All its requests must reach the same node.

@@ -117,6 +117,19 @@ def parameters(sql: str, values: Iterable[Any]) -> list[Any]:
     return [plain(v) for v in listed]
 
 
+def call_arguments(values: Iterable[Any]) -> dict[str, Any]:
+    """Return the fields of a request that hold the arguments of a function."""
+
+    def argument(value: Any) -> Any:
+        return f"\\x{value.hex()}" if isinstance(value, (bytes, bytearray, memoryview)) else plain(value)
+
+    if isinstance(values, Mapping):
+        return {"args": {name: argument(value) for name, value in values.items()}}
+    if isinstance(values, (str, bytes, set, frozenset)):
+        raise TypeError("arguments are a list, or a dict by name")
+    return {"params": [argument(value) for value in values]}
+
+
 _TIME = re.compile(r"(\d{2}:\d{2}(?::\d{2})?)(?:\.(\d{1,6})\d*)?")
 
 

@@ -1,0 +1,59 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/schedule"
+)
+
+// runScheduled implements schedule.Options.Execute. Each run has a session of its own.
+func (e *Engine) runScheduled(ctx context.Context, j schedule.Job, key string) (string, error) {
+	roles := e.Materializer.Catalog().Rights()
+	owner, err := roles.Caller(j.Owner, identity.Login{}, clock.Micros(e.Clock))
+	if err != nil {
+		return "", err
+	}
+	limits := roles.LimitsOf(&owner)
+	r := Request{
+		SQL: asTransaction(j.Command), Postgres: true, Interface: "schedule", IdempotencyKey: key,
+		Timeout: limits.Statement, Quota: Quota{Memory: limits.QueryMemory}, UserMemory: limits.QueryMemory,
+	}
+	ctx = identity.NewContext(ctx, owner)
+	s, out := e.OpenSession(), &rowCounter{Rows: func([]datum.Value) error { return nil }}
+	defer s.Close(ctx)
+	if err = s.Run(ctx, r, out); err == nil && s.Status() != Idle {
+		err = problem.New(problem.WrongState, "the command has BEGIN without COMMIT")
+	}
+	if out.count == 1 {
+		return "1 row", err
+	}
+	return fmt.Sprint(out.count, " rows"), err
+}
+
+// asTransaction encloses several statements in a transaction, unless they control their own.
+func asTransaction(command string) string {
+	pieces, err := parse.SplitVerbatim(command)
+	if err != nil || len(pieces) < 2 || slices.ContainsFunc(pieces, func(p parse.Piece) bool { return parse.TransactionWord(p) != "" }) {
+		return command
+	}
+	return "BEGIN;\n" + command + "\n;COMMIT"
+}
+
+// rowCounter sums the rows that statements return or change.
+type rowCounter struct {
+	result.Rows
+	count int64
+}
+
+func (c *rowCounter) End(s Summary) error {
+	c.count += s.RowCount
+	return nil
+}
