@@ -45,6 +45,8 @@ func forumValue(kind string, rows int, random *rand.Rand) string {
 		return "User" + upTo(users) + "@example.com"
 	case "lower-email":
 		return "user" + upTo(users) + "@example.com"
+	case "word":
+		return "w" + upTo(posts/10)
 	case "time":
 		return time.Unix(forumEpoch+int64(random.IntN(rows)), 0).UTC().Format(time.RFC3339)
 	}
@@ -84,7 +86,7 @@ func (r *oltpRun) latency(next func() [][]byte, do func(params [][]byte) error) 
 // forum measures each statement. If one gives a wrong result, it measures the others but reports no mean.
 func (r *oltpRun) forum(ctx context.Context) (failed error) {
 	var correct []statement
-	for _, s := range r.selected("forum/statements.sql") {
+	for _, s := range r.selected(r.tables + "/statements.sql") {
 		if err := r.prepareAndCompare(ctx, s); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", s.name, err))
 			continue

@@ -75,7 +75,7 @@ func insteadOf(word string) string {
 		return "only enums are supported: CREATE TYPE name AS ENUM ('a', 'b'), and ALTER TYPE name ADD VALUE 'c'"
 	case "trigger", "listen", "notify":
 		return "a live query tells of every change: kalam subscribe 'SELECT ...', or GET /v1/subscribe?sql=SELECT..."
-	case "extension", "install", "load":
+	case "install", "load":
 		return "all functions are there already"
 	case "use":
 		return "write schema.table, or give the request its namespace"

@@ -107,6 +107,9 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 	if f := s.routine(oid); f != nil {
 		return when(column == 0, f.Comment), "pg_proc"
 	}
+	if o := s.Catalog.ObjectByID(oid); o != nil && o.Kind == catalog.ExtensionObject {
+		return when(column == 0, o.Comment), "pg_extension"
+	}
 	for _, o := range s.visibleObjects(catalog.SchemaObject) {
 		if oid == s.schemaOID(o.Namespace) {
 			return when(column == 0, o.Comment), "pg_namespace"
@@ -125,6 +128,9 @@ func pgDescription(s *snapshot, r *rows) {
 		add(s.schemaOID(n), 0)
 	}
 	for _, o := range s.Catalog.Objects(catalog.RoutineObject) {
+		add(o.ID, 0)
+	}
+	for _, o := range s.Catalog.Objects(catalog.ExtensionObject) {
 		add(o.ID, 0)
 	}
 	for _, t := range s.defined {

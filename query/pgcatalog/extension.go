@@ -31,6 +31,7 @@ var Extensions = []Extension{
 	{Name: "pg_trgm", Version: "1.6", Comment: "similarity of texts by their trigrams"},
 	{Name: "pgcrypto", Version: "1.3", Comment: "hashes, passwords and encryption"},
 	{Name: LanguageExtension, Version: "1.0", Comment: "the language PL/pgSQL", Fixed: true},
+	{Name: "unaccent", Version: "1.1", Comment: "removal of accents"},
 	{Name: "uuid-ossp", Version: "1.1", Comment: "UUIDs of versions 1, 3, 4 and 5"},
 }
 

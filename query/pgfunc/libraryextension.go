@@ -12,7 +12,7 @@ import (
 
 // extensionSignatures has the functions and operators of each extension.
 var extensionSignatures = map[string]func(setting.Search) overloadSet{
-	"pgcrypto": cryptoSignatures, "uuid-ossp": uuidSignatures, "pg_trgm": trigramSignatures,
+	"pgcrypto": cryptoSignatures, "uuid-ossp": uuidSignatures, "pg_trgm": trigramSignatures, "unaccent": unaccentSignatures,
 }
 
 var extensionsByFunction = sync.OnceValue(func() map[string]string {
@@ -45,6 +45,12 @@ func cryptoSignatures(setting.Search) (o overloadSet) {
 	o.scalar("pgp_sym_encrypt_bytea", "", "(bytea, text, text?) bytea", encrypt)
 	o.template("pgp_sym_decrypt", "", "(bytea, text, text?) text", "pg_$n($*)")
 	o.template("pgp_sym_decrypt_bytea", "", "(bytea, text, text?) bytea", "pg_$n($*)")
+	return o
+}
+
+func unaccentSignatures(setting.Search) (o overloadSet) {
+	o.template("unaccent", "", "(text) text", "pg_$n($1)")
+	o.template("unaccent", "", "(regdictionary, text) text", "pg_$n($*)")
 	return o
 }
 

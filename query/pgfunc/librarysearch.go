@@ -29,7 +29,7 @@ func tsvectorSignatures() []Signature {
 	o.template("ts_filter", "tsvector", "(T, _char) T", "pg_$n($*)")
 	o.template("length", "tsvector", "(T) int4", "pg_tsvector_length($1)")
 	o.template("tsvector_to_array", "tsvector", "(T) _text", "CAST(pg_tsvector_column($1, 'lexeme') AS TEXT[])")
-	o.template("ts_lexize", "", "(text, text) _text", "CAST(pg_$n($*) AS TEXT[])")
+	o.template("ts_lexize", "", "(regdictionary, text) _text", "CAST(pg_$n($*) AS TEXT[])")
 	o.set("unnest", "tsvector", "(T) record", func(_ *Env, c Call) (r Result, _ error) {
 		for _, column := range [][2]string{{"lexeme", "text"}, {"positions", "_int2"}, {"weights", "_text"}} {
 			t, list := pgvalue.Named(column[1]), sqltree.Call.With("pg_tsvector_column", c.Args[0].Node, sqltree.String.With(column[0]))

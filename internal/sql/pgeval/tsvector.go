@@ -46,6 +46,7 @@ func vectorFunctions() []builtin.Extension {
 		}),
 		ofVector("pg_tsvector_column(TEXT, TEXT) JSON", vectorColumn),
 		define("pg_ts_lexize(TEXT, TEXT) JSON", lexize),
+		define("pg_unaccent(TEXT, TEXT?) TEXT", unaccent),
 	}
 }
 
@@ -206,7 +207,7 @@ func lexize(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 	name, stems := strings.CutSuffix(v[0].Str(), "_stem")
 	c, err := textsearch.ConfigNamed(name)
 	if err != nil || stems == (c.Name == "simple") {
-		return datum.Value{}, invalid("42704", "text search dictionary %.100q does not exist", v[0].Str())
+		return datum.Value{}, unknownDictionary(v[0])
 	}
 	lexeme := c.Lexize(v[1].Str())
 	return marshaled(choose(lexeme == "", nil, []string{lexeme}))

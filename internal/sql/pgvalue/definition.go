@@ -4,56 +4,57 @@ import "kalamlog.dev/kalam/internal/sql/datum"
 
 // The OIDs of the built-in types.
 const (
-	Bool         = 16
-	Int2         = 21
-	Int4         = 23
-	Int8         = 20
-	Float4       = 700
-	Float8       = 701
-	Numeric      = 1700
-	Text         = 25
-	Bytea        = 17
-	Date         = 1082
-	Time         = 1083
-	Timestamp    = 1114
-	TimestampTZ  = 1184
-	Interval     = 1186
-	UUID         = 2950
-	JSON         = 114
-	JSONB        = 3802
-	Varchar      = 1043
-	BPChar       = 1042
-	Name         = 19
-	Char         = 18
-	OID          = 26
-	XID          = 28
-	RegProc      = 24
-	RegProcedure = 2202
-	RegClass     = 2205
-	RegType      = 2206
-	RegNamespace = 4089
-	RegRole      = 4096
-	Int2Vector   = 22
-	OIDVector    = 30
-	TSVector     = 3614
-	TSQuery      = 3615
-	RegConfig    = 3734
-	NodeTree     = 194
-	ACLItem      = 1033
-	Inet         = 869
-	CIDR         = 650
-	MACAddr      = 829
-	Bit          = 1560
-	VarBit       = 1562
-	Int4Range    = 3904
-	Int8Range    = 3926
-	NumRange     = 3906
-	DateRange    = 3912
-	TSRange      = 3908
-	TSTZRange    = 3910
-	Record       = 2249
-	Void         = 2278
-	Unknown      = 705
+	Bool          = 16
+	Int2          = 21
+	Int4          = 23
+	Int8          = 20
+	Float4        = 700
+	Float8        = 701
+	Numeric       = 1700
+	Text          = 25
+	Bytea         = 17
+	Date          = 1082
+	Time          = 1083
+	Timestamp     = 1114
+	TimestampTZ   = 1184
+	Interval      = 1186
+	UUID          = 2950
+	JSON          = 114
+	JSONB         = 3802
+	Varchar       = 1043
+	BPChar        = 1042
+	Name          = 19
+	Char          = 18
+	OID           = 26
+	XID           = 28
+	RegProc       = 24
+	RegProcedure  = 2202
+	RegClass      = 2205
+	RegType       = 2206
+	RegNamespace  = 4089
+	RegRole       = 4096
+	Int2Vector    = 22
+	OIDVector     = 30
+	TSVector      = 3614
+	TSQuery       = 3615
+	RegConfig     = 3734
+	RegDictionary = 3769
+	NodeTree      = 194
+	ACLItem       = 1033
+	Inet          = 869
+	CIDR          = 650
+	MACAddr       = 829
+	Bit           = 1560
+	VarBit        = 1562
+	Int4Range     = 3904
+	Int8Range     = 3926
+	NumRange      = 3906
+	DateRange     = 3912
+	TSRange       = 3908
+	TSTZRange     = 3910
+	Record        = 2249
+	Void          = 2278
+	Unknown       = 705
 )
 
 // Definition describes a type as pg_type does.
@@ -102,6 +103,7 @@ var Definitions = []Definition{
 	{TSVector, 3643, "tsvector", "tsvector", 'U', -1, datum.Text, 0},
 	{TSQuery, 3645, "tsquery", "tsquery", 'U', -1, datum.Text, 0},
 	{RegConfig, 3735, "regconfig", "regconfig", 'U', 4, datum.Text, 0},
+	{RegDictionary, 3770, "regdictionary", "regdictionary", 'U', 4, datum.Text, 0},
 	{NodeTree, 0, "pg_node_tree", "pg_node_tree", 'Z', -1, datum.Text, 0},
 	{ACLItem, 1034, "aclitem", "aclitem", 'U', 12, datum.Text, 0},
 	{Inet, 1041, "inet", "inet", 'I', -1, datum.Blob, 0},
