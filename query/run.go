@@ -17,9 +17,11 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/invoke"
 	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"
@@ -225,6 +227,24 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 			return err
 		}
 	}
+	return e.runCalling(ctx, c, piece, terms, out)
+}
+
+// runCalling runs a statement in Kalam's dialect. It may turn out to call users' functions, even through a view.
+func (e *Engine) runCalling(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) (err error) {
+	if !c.Translated && c.Calls == nil {
+		if piece, err = e.postgres.ResolveCalls(c, piece); err != nil {
+			return err
+		}
+	}
+	err = e.runResolved(ctx, c, piece, terms, out)
+	if err != nil && c.Calls == nil && c.Routines != nil && errors.Is(err, callback.ErrNoHandler) {
+		return e.postgres.RunWithCalls(ctx, c, piece, terms, out)
+	}
+	return err
+}
+
+func (e *Engine) runResolved(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
 	if c.Describe {
 		return e.prepared.For(c).SendDescription(ctx, piece, out)
 	}
@@ -240,6 +260,11 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 	p, cached, err := e.reads.Prepare(ctx, c, piece)
 	if err != nil {
 		return err
+	}
+	if p.Query == nil {
+		if c, err = invoke.WithDefaults(ctx, c, c.Catalog(e.Materializer), p.Statement); err != nil {
+			return err
+		}
 	}
 	st := call.Statement{Call: c, Text: p.Text, PlanCache: "miss"}
 	if cached {

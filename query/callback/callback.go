@@ -23,14 +23,18 @@ type Kind string
 const (
 	Stable   Kind = "stable"   // a Routine without effects
 	Volatile Kind = "volatile" // any other Routine
-	Builtin  Kind = "builtin"  // the name of a function that uses the session
+	Builtin  Kind = "builtin"  // the name of a function that changes the session or waits
+	Session  Kind = "session"  // the name of a function that only reads the session
 	Count    Kind = "count"    // the name of a relation, whose rows are counted
 	Field    Kind = "field"    // the name of a relation; the numbers of a row and a column, from 1
-	Query    Kind = "query"    // the name of a step that returns one value; its own parameters
+	Query    Kind = "query"    // the name of a step that returns one value; the row of Outer
 )
 
-// Returned is the relation that collects the rows of the routines that a query calls.
-const Returned = "#"
+// The names of the relations that always exist. Those of steps are # and a number.
+const (
+	Returned = "#"      // the rows of the routines that a query calls, each followed by its ordinal
+	Outer    = "#outer" // the arguments of the innermost Query
+)
 
 // Of returns a target.
 func (k Kind) Of(subject string) string { return string(k) + " " + subject }

@@ -35,7 +35,6 @@ func (j *Journal) Rewind() {
 
 // Do returns the next unused result of an equal call, or else records that of compute.
 func (j *Journal) Do(target string, args []datum.Value, compute func() (datum.Value, error)) (datum.Value, error) {
-	const perCall = 128
 	if j.lost {
 		return datum.Value{}, problem.New(problem.Serialization, "the statement must run again, but has called too many volatile functions").
 			WithHint("try again")
@@ -47,7 +46,7 @@ func (j *Journal) Do(target string, args []datum.Value, compute func() (datum.Va
 		return o.values[o.used-1], nil
 	}
 	v, err := compute()
-	if j.bytes += perCall + v.Size(); err != nil || j.bytes > maxJournalBytes {
+	if j.bytes += RecordSize(v); err != nil || j.bytes > maxJournalBytes {
 		return v, err
 	}
 	if j.calls == nil {
@@ -56,6 +55,9 @@ func (j *Journal) Do(target string, args []datum.Value, compute func() (datum.Va
 	o.values, o.used, j.calls[key] = append(o.values, v), o.used+1, o
 	return v, nil
 }
+
+// RecordSize estimates the memory in which a Journal keeps a result.
+func RecordSize(v datum.Value) int { return 128 + v.Size() }
 
 // Key identifies a call, whichever executor makes it.
 func Key(target string, args []datum.Value) [sha256.Size]byte {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -24,10 +25,12 @@ func (s *subquery) callback(x *run, t datum.Type) (v datum.Value, err error) {
 		}
 		args[i] = datum.Shown(v)
 	}
-	if s.Effects {
+	v, err = x.Calls.Call(s.Target, args)
+	if err == nil && s.Effects {
 		x.extraSteps += stepsPerEffect
+		err = x.reserve(callback.RecordSize(v)) // it must fall back before the journal is full
 	}
-	if v, err = x.Calls.Call(s.Target, args); err != nil || v.IsNull() || v.Fits(t) {
+	if err != nil || v.IsNull() || v.Fits(t) {
 		return v, err
 	}
 	return datum.Convert(v, t)

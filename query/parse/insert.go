@@ -209,3 +209,6 @@ func (t *translator) conflictTarget(in *Insert, infer *pg.InferClause) error {
 	in.Conflict = &Key{Name: infer.Conname, Parts: parts, Where: where}
 	return err
 }
+
+// Xmax is a column for the RETURNING clause of a translated INSERT. It is 0 unless the row was updated.
+const Xmax = "xmax"

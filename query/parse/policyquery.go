@@ -128,3 +128,16 @@ func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool)
 	}
 	return nil
 }
+
+const definerPrefix = "pg_as:"
+
+// DefinerAlias returns an alias that makes a policy read a table as a role. name makes it unique.
+func DefinerAlias(role, name string) string { return definerPrefix + name + ":" + role }
+
+// DefinerOf returns the role in a DefinerAlias, or "".
+func DefinerOf(alias string) (role string) {
+	if rest, ok := strings.CutPrefix(alias, definerPrefix); ok {
+		_, role, _ = strings.Cut(rest, ":")
+	}
+	return role
+}

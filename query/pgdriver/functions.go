@@ -1,7 +1,6 @@
 package pgdriver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -62,7 +61,7 @@ func (p *processor) inlineSetting(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result
 		case number > 0:
 			args[i], err = p.style().Convert(p.constantParam(number), x.Type)
 		case !x.Null:
-			err = problem.New(problem.Unsupported, "current_setting needs constants or parameters, unless it is a whole item of the outermost select list")
+			err = problem.New(problem.Unsupported, "current_setting needs constants or parameters here")
 		}
 		if err != nil || args[i].IsNull() {
 			return r, err
@@ -121,28 +120,6 @@ func effects(name string) []string {
 		return []string{name + "(int8) bool", name + "(int4, int4) bool"}
 	}
 	return cron.Declarations[name]
-}
-
-// runEffects computes the effects of a statement in its rows. Outside a transaction, they form one.
-func (p *processor) runEffects(ctx context.Context, st *translation, rows [][]datum.Value) (err error) {
-	if s := &p.Local.Settings; p.terms.Interactive() == nil {
-		s.Begin(s.Modes())
-		defer func() {
-			s.End(err == nil)
-			p.Local.Advisory.ReleaseFrom(ctx, 0)
-		}()
-	}
-	if len(rows)*len(st.Columns) == 1 {
-		p.inlined = nil // they were all read before the only effect
-	}
-	for _, row := range rows {
-		for _, e := range st.Effects {
-			if row[e.Column], err = p.runEffect(ctx, e.Name, row[e.First:e.End]); err != nil || ctx.Err() != nil {
-				return cmp.Or(err, ctx.Err())
-			}
-		}
-	}
-	return nil
 }
 
 var void = datum.TextOf("")
@@ -208,9 +185,6 @@ func (p *processor) setConfig(name, value, local datum.Value) (none datum.Value,
 		return none, problem.New(problem.InvalidSetting, "SET requires parameter name").WithState("22004")
 	}
 	x := parse.SetSetting{Name: strings.ToLower(name.Str()), Local: !local.IsNull() && local.Bool()}
-	if slices.Contains(p.inlined, x.Name) {
-		return none, problem.New(problem.Unsupported, "a query cannot both change %s and use it in an expression", x.Name)
-	}
 	if !value.IsNull() {
 		x.Values = []string{value.Str()}
 	}

@@ -89,6 +89,9 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 			return err
 		}
 	}
+	if c.Whole != nil { // it belongs to an outer statement
+		c.Whole, c.Calls, c.Isolation = nil, nil, p.terms.TransactionIsolation()
+	}
 	if st.Analyzed {
 		c.Defaults = p.localDefaults()
 	}
@@ -104,14 +107,10 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	if st.DropAtCommit != "" && !p.Describe {
 		return p.createUntilCommit(ctx, &c, st, sink)
 	}
-	if len(st.Effects) == 0 {
-		return p.runTranslated(ctx, &c, st, sink)
+	if st.Calls && !p.Describe {
+		return p.runWithCalls(ctx, &c, st, sink)
 	}
-	var held result.Buffer // an effect may wait, which must not hold a connection of DuckDB
-	if err := p.runTranslated(ctx, &c, st, &limitedSink{Sink: &held, room: maxEffectBytes}); err != nil {
-		return err
-	}
-	return p.sendWithEffects(ctx, st, held.Tables[0], sink)
+	return p.runTranslated(ctx, &c, st, sink)
 }
 
 func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {
@@ -158,12 +157,4 @@ func (p *processor) constantParam(number int) datum.Value {
 	}
 	p.constants = append(p.constants, constantParam{number, p.Params[number-1].Clone()})
 	return p.Params[number-1]
-}
-
-func (p *processor) sendWithEffects(ctx context.Context, st *translation, t result.Table, out result.Sink) error {
-	if err := p.runEffects(ctx, st, t.Rows); err != nil {
-		return err
-	}
-	p.session().Publish()
-	return t.Send(out, result.Summary{Position: p.driver.Log.Position(), Warnings: p.warnings})
 }

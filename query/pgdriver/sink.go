@@ -3,7 +3,6 @@ package pgdriver
 import (
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/result"
@@ -69,21 +68,4 @@ func (s *postgresSink) End(sum result.Summary) error {
 		}
 	}
 	return s.Sink.End(sum)
-}
-
-const maxEffectBytes = 16 << 20
-
-// limitedSink bounds the rows that are buffered for effects.
-type limitedSink struct {
-	result.Sink
-	room int
-}
-
-func (s *limitedSink) Row(values []datum.Value) error {
-	for _, v := range values {
-		if s.room -= 64 + v.Size(); s.room < 0 {
-			return problem.New(problem.TooExpensive, "a query with a session function can return at most %d MiB", maxEffectBytes>>20)
-		}
-	}
-	return s.Sink.Row(values)
 }

@@ -35,11 +35,11 @@ type LiveQuery struct {
 
 func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ result.Sink) (err error) {
 	o := p.options(p.Catalog(p.driver.Materializer))
-	o.JSONAsText, t.Caller = t.JSONAsText, p.Caller
+	o.Standing, o.JSONAsText, t.Caller = true, t.JSONAsText, p.Caller
 	if t.Statement, err = pgsql.Translate(piece.Text(), o); err != nil {
 		return err
 	}
-	if len(t.Columns) == 0 || len(t.Effects) > 0 {
+	if len(t.Columns) == 0 {
 		return problem.New(problem.Unsupported, "SUBSCRIBE needs a SELECT that has columns and no side effects")
 	}
 	if p.Describe {

@@ -30,6 +30,7 @@ type translation struct {
 	declared  []uint32
 	style     pgvalue.Style // of its literals
 	constants []constantParam
+	steps     []*translation // of Steps
 }
 
 // newTranslation translates a statement, and prepares it for the engine.
@@ -38,6 +39,11 @@ func newTranslation(text string, o pgsql.Options) (*translation, error) {
 	if err != nil {
 		return nil, err
 	}
+	return prepared(st)
+}
+
+// prepared parses a translated statement and its steps.
+func prepared(st *pgsql.Statement) (*translation, error) {
 	pieces, err := parse.Split(st.SQL)
 	if err != nil {
 		return nil, session.Unnumbered(err)
@@ -48,6 +54,13 @@ func newTranslation(text string, o pgsql.Options) (*translation, error) {
 	}
 	if st.Query != nil {
 		t.built = sqltree.Built(st.Query, t.piece.Text()[st.QueryAt:])
+	}
+	for _, s := range st.Steps {
+		step, err := prepared(&pgsql.Statement{SQL: cmp.Or(s.Query, s.Write).String(), Query: s.Query, Write: s.Write, Analyzed: true})
+		if err != nil {
+			return nil, err
+		}
+		t.steps = append(t.steps, step)
 	}
 	return t, nil
 }
@@ -133,7 +146,7 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 		return nil, call.WithPendingHint(p.Catalog(p.driver.Materializer), err)
 	}
 	t.declared, t.style, t.constants = slices.Clone(p.ParamTypes), style, p.constants
-	p.volatile = p.volatile || p.inlined != nil && (classify.IsDDL(piece) || parse.Locate(text, "set_config") > 0) // their checks need inlined
+	p.volatile = p.volatile || p.inlined != nil && classify.IsDDL(piece) // its check needs inlined
 	if size := len(text) + len(t.SQL) + 64*len(t.Params); t.Analyzed && !p.volatile && size < maxTranslationBytes/4 {
 		t.source, _ = parse.SplitVerbatim(text) // piece would keep the whole request in memory
 		for i := range t.source {
@@ -147,6 +160,6 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 func (p *processor) options(c *catalog.Catalog) pgsql.Options {
 	return pgsql.Options{
 		Catalog: p.view(c), Zone: p.zone(), LiteralStyle: p.LiteralStyle, Notation: p.style().Notation,
-		Declared: p.ParamTypes, Value: p.constantParam, Functions: p.functions, Effects: effects,
+		Declared: p.ParamTypes, Value: p.constantParam, Functions: p.functions, Effects: effects, Relations: p.relations(),
 	}
 }

@@ -143,7 +143,7 @@ func (c Call) withClauses(call *sqltree.Node) *sqltree.Node {
 
 // IsVolatile reports whether evaluating x again may give another value.
 func IsVolatile(x Expr) bool {
-	return x.Node.HasEffects() || x.Node.Calls("random", "pg_gen_random_uuid", "uuid_v7", "ulid", "snowflake_id", "nextval", "setval")
+	return x.Node.Calls("random", "pg_gen_random_uuid", "uuid_v7", "ulid", "snowflake_id", "nextval", "setval")
 }
 
 func systemSignatures() []Signature {

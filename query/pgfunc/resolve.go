@@ -16,6 +16,7 @@ type overload struct {
 	params       []string
 	required     int
 	variadic     bool
+	candidate    *candidate // nil for a built-in function
 }
 
 func parseOverload(s Signature) overload {
@@ -34,7 +35,12 @@ func parseOverload(s Signature) overload {
 func (o overload) param(i int) string { return o.params[min(i, len(o.params)-1)] }
 
 // paramType is the zero Type for a polymorphic parameter.
-func (o overload) paramType(i int) pgvalue.Type { return pgvalue.Named(o.param(i)) }
+func (o overload) paramType(i int) pgvalue.Type {
+	if o.candidate != nil && o.param(i) != "any" {
+		return o.candidate.types[i].Type
+	}
+	return pgvalue.Named(o.param(i))
+}
 
 // builtinOverloads is filled on first use, because the signatures refer to Call.
 var builtinOverloads struct {

@@ -33,22 +33,24 @@ func (a *analyzer) callValue(f *pg.FuncCall, s *scope) typed {
 
 func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	schema, name := qualified(f.Funcname)
+	users := caller{a}.candidates(f) != nil
 	switch {
+	case users && schema != "", a.Effects(builtinName(f)) != nil:
 	case schema != "" && schema != "pg_catalog" && schema != "information_schema" && !a.Catalog.HasExtensionFunction(schema, name):
 		a.fail(f.Location, problem.UnknownFunction, "function %s.%s does not exist", schema, name)
 	case parse.IsSequenceFunction(name) && name != serialSequence:
 		return pgfunc.Result{Expr: a.sequenceCall(name, f, s)}
 	case name == "enum_range" && len(f.Args) == 1:
 		return pgfunc.Result{Expr: a.enumRange(a.expr(f.Args[0], s).Type, f.Location)}
-	case a.Effects(name) != nil && a.Functions(name) == nil:
-		a.fail(f.Location, problem.Unsupported, "%s is supported only as a whole item of the outermost select list", name)
 	}
-	r, err := a.env.Call(a.arguments(f, s))
-	a.check(f.Location, err)
+	r := caller{a}.choose(f, a.arguments(f, s), users, s)
+	if r.Kind == pgfunc.Aggregate || r.Kind == pgfunc.Window {
+		s.aggregated = append(s.aggregated, r.Expr)
+	}
 	for _, c := range r.Set {
 		a.noteOrigin(&pg.Node{Node: &pg.Node_FuncCall{FuncCall: f}}, c.List)
 	}
-	if r.Kind == pgfunc.Aggregate && s.sets && pgfunc.IsVolatile(r.Expr) {
+	if r.Kind == pgfunc.Aggregate && s.sets && (pgfunc.IsVolatile(r.Expr) || r.Node.HasEffects()) {
 		if has(s.volatile, r.Node) { // DuckDB would compute it once
 			a.unsupported(f.Location, "repeating an aggregate of a volatile function")
 		}
@@ -63,9 +65,6 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 }
 
 func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
-	if f.FuncVariadic {
-		a.unsupported(f.Location, "VARIADIC")
-	}
 	defer s.enterCall(f)()
 	c := pgfunc.Call{Name: lastWord(f.Funcname), Star: f.AggStar, Distinct: f.AggDistinct, WithinGroup: f.AggWithinGroup}
 	if f.AggFilter != nil && f.Over == nil && !hasSubquery(f.AggFilter) && slices.ContainsFunc(f.Args, hasSubquery) {
@@ -98,29 +97,10 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 
 // filtered guards an input of an aggregate, which Kalam also evaluates for the rows that FILTER excludes.
 func filtered(x typed, n *pg.Node, filter *sqltree.Node) typed {
-	if n.GetColumnRef() != nil || isFixed(x) || pgfunc.IsVolatile(truth(filter)) {
+	if n.GetColumnRef() != nil || isFixed(x) || pgfunc.IsVolatile(truth(filter)) || filter.HasEffects() {
 		return x
 	}
 	return typed{Node: onlyIf(filter, x.Node), Type: x.Type}
-}
-
-// effect returns a placeholder and the call if the engine computes an item of the select list. f may be nil.
-func (a *analyzer) effect(f *pg.FuncCall, s *scope) (x typed, call *pgfunc.Call) {
-	declarations := a.Effects(lastWord(f.GetFuncname()))
-	if !s.outermost || declarations == nil {
-		return x, nil
-	}
-	env := pgfunc.Env{Zone: a.Zone, LiteralStyle: a.LiteralStyle, Notation: a.Notation, Functions: func(string) []pgfunc.Signature {
-		return each(declarations, func(d string) pgfunc.Signature {
-			return pgfunc.Signature{Declaration: d, Emit: func(_ *pgfunc.Env, c pgfunc.Call) (pgfunc.Result, error) {
-				call = &c
-				return pgfunc.Result{Expr: typed{Node: sqltree.Null}}, nil
-			}}
-		})
-	}}
-	r, err := env.Call(a.arguments(f, s))
-	a.check(f.Location, err)
-	return r.Expr, call
 }
 
 // valueFunction translates CURRENT_DATE and the other functions without parentheses.
@@ -162,7 +142,7 @@ func (a *analyzer) sequenceCall(name string, f *pg.FuncCall, s *scope) typed {
 			args[i] = a.coerce(a.expr(n, s), pgvalue.Builtin(types[i]), pgfunc.Implicit, location(n))
 		}
 	}
-	return of(pgvalue.Int8, sqltree.Call.With(name, pgfunc.Nodes(args)...))
+	return caller{a}.sequence(name, args, s)
 }
 
 func (a *analyzer) relationArgument(n *pg.Node, s *scope) typed {

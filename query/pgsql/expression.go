@@ -32,6 +32,9 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 		return a.intercept(n, s)
 	}
 	x := a.node(n, s)
+	if a.staging.effects {
+		x = caller{a}.once(x, location(n))
+	}
 	a.noteOrigin(n, x.Node)
 	a.written += x.Node.Size()
 	if a.written > 16<<20+200*len(a.text) {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -43,6 +44,9 @@ func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
 		if c := s.findCTE(item.RangeVar); c != nil {
 			return a.readCTE(c, item.RangeVar)
 		}
+		if f, ok := (stager{a}).given(item.RangeVar); ok {
+			return f
+		}
 		return a.table(item.RangeVar)
 	case *pg.Node_JoinExpr:
 		return a.join(item.JoinExpr, s)
@@ -52,13 +56,16 @@ func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
 		if f := changesCall(item.RangeFunction); f != nil {
 			return history{a}.changes(f, item.RangeFunction.Alias)
 		}
+		if f, ok := (caller{a}).item(item.RangeFunction, s); ok {
+			return f
+		}
 		return a.functionItem(item.RangeFunction, s)
 	case *pg.Node_RangeSubselect:
 		sub := item.RangeSubselect
 		if !sub.Lateral {
 			s = s.within(from{})
 		}
-		q := a.subquery(sub.Subquery, s)
+		q := stager{a}.shared(a.subquery(sub.Subquery, s), s, s.tree)
 		f := a.derived(q.nested(), "", q, sub.Alias)
 		f.node = lateralIf(sub.Lateral, f.node)
 		return f
@@ -90,6 +97,9 @@ func (a *analyzer) checkDatabase(r *pg.RangeVar) {
 func (a *analyzer) table(r *pg.RangeVar) from {
 	rel := a.relation(r)
 	src := a.newSource(r.Relname, r.Alias)
+	if a.definer != "" {
+		src.alias = sqltree.Name.With(parse.DefinerAlias(a.definer, a.names.add("t")))
+	}
 	src.relation = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}
 	if r.Alias == nil {
 		src.namespace = rel.Namespace
@@ -215,6 +225,9 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 	var last pgfunc.Result
 	for _, n := range calls {
 		last = a.asSet(n, s)
+		if r.Ordinality && last.Set[0].List.HasEffects() {
+			a.unsupported(location(n), "WITH ORDINALITY for this volatile call")
+		}
 		for _, c := range last.Set {
 			name := cmp.Or(c.Name, when(len(calls) == 1, r.Alias.GetAliasname()), columnName(n))
 			q.targets = append(q.targets, target{typed: typed{Node: sqltree.Call.With("unnest", guarded(c.List)), Type: c.Type}, name: name})

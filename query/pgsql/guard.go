@@ -47,7 +47,7 @@ func (b branch) guard() *sqltree.Node {
 	var tests []*sqltree.Node
 	for s := b.skips; s != nil; s = s.previous {
 		tests = append(tests, sqltree.When.Of(s.condition, sqltree.False))
-		if pgfunc.IsVolatile(truth(s.condition)) || s.condition.Calls("pg_clock_timestamp", "GROUPING") {
+		if pgfunc.IsVolatile(truth(s.condition)) || s.condition.HasEffects() || s.condition.Calls("pg_clock_timestamp", "GROUPING") {
 			tests = nil
 		}
 	}

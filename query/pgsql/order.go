@@ -66,9 +66,6 @@ func (a *analyzer) key(n *pg.Node, q *query, s *scope, clause string) typed {
 			a.unsupported(location(n), "an expression in ORDER BY of a set operation")
 		}
 	}
-	if t.effect != nil {
-		a.unsupported(location(n), t.effect.Name+" in "+clause)
-	}
 	t.typed = a.known(t.typed)
 	a.comparands("=", t.typed, t.typed, location(n))
 	return t.typed
@@ -83,9 +80,6 @@ func (a *analyzer) orderBy(list []*pg.Node, q *query, s *scope) []pgfunc.Sort {
 // sortedStably returns q with a sort that keeps the order of ties. PostgreSQL expands set-returning
 // functions after sorting, so the elements of a row stay together and in order.
 func (a *analyzer) sortedStably(q *query) *query {
-	if slices.ContainsFunc(q.targets, func(t target) bool { return t.effect != nil }) {
-		return q
-	}
 	inner := *q
 	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), nil, nil, tail{}
 	place := func(by pgfunc.Sort) int {

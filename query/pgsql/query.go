@@ -24,7 +24,8 @@ type query struct {
 	set        *sqltree.Node // a set operation, which replaces all from distinct to having
 	order      []pgfunc.Sort
 	tail       tail
-	oneRow     bool // it aggregates all its input, or has none
+	oneRow     bool  // it aggregates all its input, or has none
+	step       *Step // that locks its rows, or nil
 }
 
 // tail has the optional clauses after ORDER BY.
@@ -34,9 +35,9 @@ type tail struct{ limit, offset, locking *sqltree.Node }
 type target struct {
 	typed
 	name   string
-	tree   *pg.Node     // unless it comes from a star
-	column *column      // if it is a plain reference
-	effect *pgfunc.Call // if the engine computes it
+	tree   *pg.Node // unless it comes from a star
+	column *column  // if it is a plain reference
+
 }
 
 func columnTarget(c *column) target { return target{typed: c.value(), name: c.Name, column: c} }

@@ -39,6 +39,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 
 // qualifyNames makes a tree independent of search_path.
 func (a *analyzer) qualifyNames(tree *pg.Node) {
+	caller{a}.qualifyCalls(tree)
 	queries := map[string]bool{}
 	visit(tree, func(c *pg.CommonTableExpr) { queries[c.Ctename] = true })
 	visit(tree, func(r *pg.RangeVar) {

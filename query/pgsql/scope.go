@@ -31,6 +31,7 @@ type scope struct {
 	windowCalls int
 	unnests     bool    // the select list has a set-returning function
 	volatile    []typed // its aggregates of volatile functions
+	aggregated  []typed // all its aggregates and window functions
 }
 
 // from is a translated FROM clause, or a part of one.

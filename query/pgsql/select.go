@@ -16,7 +16,7 @@ import (
 // subquery translates a query within outer. Its literals of unknown type become text.
 func (a *analyzer) subquery(n *pg.Node, outer *scope) *query {
 	used, guarded := outer.watchAll(), a.inputGuard(cmp.Or(outer, new(scope)).parent)
-	q := a.resolved(a.query(n.GetSelectStmt(), &scope{parent: outer}))
+	q := stager{a}.locked(a.resolved(a.query(n.GetSelectStmt(), &scope{parent: outer})), outer)
 	if guard := guarded(sqltree.True); !guard.Equal(sqltree.True) && mayFail(n) {
 		q = a.restricted(a.guardedRow(q, guard), guard)
 	}
@@ -38,8 +38,12 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	if st.Op != pg.SetOperation_SETOP_NONE {
 		return a.setQuery(st, s, nil)
 	}
+	if q := (caller{a}).inlinedSet(st, s); q != nil {
+		return q
+	}
+	s.tree = st
 	q := &query{with: a.with(st.WithClause, s)}
-	if s.tree = st; len(st.ValuesLists) > 0 {
+	if len(st.ValuesLists) > 0 {
 		s.from = a.values(st.ValuesLists, s)
 		q.from, q.targets = []*sqltree.Node{s.node}, each(s.columns, columnTarget)
 	} else {
@@ -63,13 +67,10 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	a.groupBy(st, q, s)
 	q.tail = a.limit(st, s)
 	q.tail.locking = a.locking(st.LockingClause, s)
-	if (q.distinct || len(q.group) > 0) && slices.ContainsFunc(q.targets, func(t target) bool { return t.effect != nil }) {
-		a.unsupported(-1, "a function that changes the session in a query with DISTINCT or GROUP BY")
-	}
 	if s.unnests && len(q.order) > 0 && !q.distinct && len(st.LockingClause) == 0 {
 		return a.sortedStably(q)
 	}
-	return q
+	return stager{a}.effectsLast(q, s)
 }
 
 func (a *analyzer) targets(list []*pg.Node, s *scope) (out []target) {
@@ -80,9 +81,7 @@ func (a *analyzer) targets(list []*pg.Node, s *scope) (out []target) {
 			continue
 		}
 		t := target{tree: r.Val, name: cmp.Or(r.Name, columnName(r.Val)), column: a.findColumn(r.Val.GetColumnRef(), s)}
-		if t.typed, t.effect = a.effect(r.Val.GetFuncCall(), s); t.effect == nil {
-			t.typed = a.expr(r.Val, s)
-		}
+		t.typed = a.expr(r.Val, s)
 		out = append(out, t)
 	}
 	const most = 1664

@@ -3,6 +3,7 @@
 package pgsql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -44,6 +45,13 @@ type Options struct {
 	// JSONAsText makes the SQL return JSON columns as text. The events of a live query could not
 	// otherwise distinguish JSON's null from NULL.
 	JSONAsText bool
+	// Standing is set for a live query, which can call only functions that are inlined.
+	Standing  bool
+	Relations []Relation
+
+	// ordered makes callbacks of sequence functions and settings, and steps of WITH queries with random
+	// values. Other effects or steps of the statement require that.
+	ordered bool
 }
 
 // Statement is a translated statement. It is immutable.
@@ -58,7 +66,12 @@ type Statement struct {
 	Params []pgvalue.Type
 	// Columns describes the first columns of the result. It is nil if the engine determines them.
 	Columns []pgvalue.Column
-	Effects []Effect
+	// Calls reports that the statement has callbacks or Steps. The next four fields apply only then.
+	Calls     bool
+	Steps     []*Step
+	Builtins  []string // the names of Options.Effects that it calls
+	Transacts bool     // it needs an interactive transaction
+	Modifies  bool     // it has a write in WITH
 	// Analyzed is false if the statement is one of Kalam's own, whose parameters are unknown too.
 	Analyzed bool
 	// Temporary reports that the statement creates an object in the session's temporary schema.
@@ -79,13 +92,6 @@ type Statement struct {
 	origins []origin // inner expressions first
 }
 
-// Effect is a column that the engine computes for each row. SQL returns its arguments in the columns
-// from First to before End, which follow those of Statement.Columns.
-type Effect struct {
-	Name               string
-	Column, First, End int
-}
-
 type typed = pgfunc.Expr
 
 // analyzer translates one statement. Its methods report errors by panicking with a failure.
@@ -104,6 +110,10 @@ type analyzer struct {
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
 
+	staging *staging
+	depth   int    // of inlining
+	definer string // the owner of the inlined SECURITY DEFINER function
+
 	groupedKeys []catalog.ViewUse // see Grouping
 
 	materializes bool // the statement creates a materialized view
@@ -111,7 +121,7 @@ type analyzer struct {
 }
 
 func newAnalyzer(text string, o Options) *analyzer {
-	a := &analyzer{Options: o, text: text, names: nameSet{}, out: Statement{Analyzed: true}}
+	a := &analyzer{Options: o, text: text, names: nameSet{}, staging: new(staging), out: Statement{Analyzed: true}}
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
@@ -147,7 +157,13 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 		}
 	}()
 	a.declare()
+	a.staging.begin(tree, o)
 	a.out.SQL = a.statement(tree)
+	if !o.ordered && a.staging.needsOrder(&a.out) {
+		o.ordered = true
+		return translate(text, o, reserved)
+	}
+	a.staging.finish(&a.out)
 	if len(reserved) == 0 && slices.ContainsFunc(a.documents, func(name string) bool { return a.names[strings.ToLower(name)] > 0 }) {
 		each(a.documents, reserved.add)
 		return translate(text, o, reserved)
@@ -188,20 +204,18 @@ func (a *analyzer) statement(n *pg.Node) string {
 		}
 		a.out.Query = a.result(a.query(s.SelectStmt, &scope{outermost: true})).node()
 		return a.out.Query.String()
-	case *pg.Node_InsertStmt:
-		a.out.Write = a.insert(s.InsertStmt)
-	case *pg.Node_UpdateStmt:
-		a.out.Write = a.update(s.UpdateStmt)
-	case *pg.Node_DeleteStmt:
-		a.out.Write = a.delete(s.DeleteStmt)
-	case *pg.Node_MergeStmt:
-		a.out.Write = a.merge(s.MergeStmt)
+	case *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_MergeStmt:
+		a.out.Write = a.write(n)
 	case *pg.Node_ExplainStmt:
 		return a.explain(s.ExplainStmt)
 	default:
 		return a.definition(n)
 	}
-	return a.out.Write.String()
+	if a.staging.returned != nil {
+		step, q := stager{a}.returningStep(a.out.Write)
+		step.When, a.out.Write, a.out.Query = Before, nil, a.result(q).node()
+	}
+	return cmp.Or(a.out.Write, a.out.Query).String()
 }
 
 // result makes q the source of the statement's result.
@@ -211,14 +225,6 @@ func (a *analyzer) result(q *query) *query {
 		q = a.convert(q, jsonAsText, true)
 	}
 	a.out.Columns = q.columns()
-	for i, t := range q.targets {
-		if t.effect != nil {
-			a.out.Effects = append(a.out.Effects, Effect{t.effect.Name, i, len(q.targets), len(q.targets) + len(t.effect.Args)})
-			for _, x := range t.effect.Args {
-				q.targets = append(q.targets, target{typed: x, name: "argument"})
-			}
-		}
-	}
 	return q
 }
 
@@ -245,7 +251,7 @@ func (a *analyzer) explain(s *pg.ExplainStmt) string {
 	}
 	a.out.QueryAt = len(sql)
 	sql += a.statement(s.Query)
-	a.out.Columns, a.out.Effects, a.out.Write = nil, nil, nil
+	a.out.Columns, a.out.Write = nil, nil
 	return sql
 }
 

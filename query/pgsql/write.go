@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -24,7 +25,7 @@ func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
 		a.fail(r.Location, problem.Unsupported, "relation %q is read-only", r.Relname)
 	}
 	a.names.add(sqltree.Excluded.Text)
-	w := writer{analyzer: a, table: a.table(r), scope: new(scope)}
+	w := writer{analyzer: a, table: a.table(r), scope: &scope{parent: a.staging.enclosing}}
 	w.with = a.with(with, w.scope)
 	w.scope.from, w.scope.clause = w.table, "a write"
 	return w
@@ -115,7 +116,9 @@ func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 		columns := w.inserted(st.Cols, len(q.targets))
 		clauses = append(clauses, columnList(columns), overriding(st.Override), w.assignedQuery(q, columns))
 	}
-	return sqltree.Query.Of(append(clauses, w.onConflict(st.OnConflictClause), w.returning(st.ReturningList))...)
+	clauses = append(clauses, w.onConflict(st.OnConflictClause))
+	w.declareXmax()
+	return sqltree.Query.Of(append(clauses, w.returning(st.ReturningList))...)
 }
 
 // requalified returns the table f under a name, with another qualifier before its columns, or none.
@@ -159,7 +162,29 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 		w.fail(c.Location, problem.SyntaxError, "ON CONFLICT DO UPDATE requires inference specification or constraint name")
 	}
 	s := w.scope.within(w.beside(w.table, requalified(w.table, sqltree.Excluded.Text, sqltree.Excluded)))
-	return sqltree.OnConflict.Of(key, where, sqltree.DoUpdate.Of(w.sets(c.TargetList, s), w.where(c.WhereClause, s)))
+	return sqltree.OnConflict.Of(key, where, w.doUpdate(c, s))
+}
+
+func (w writer) doUpdate(c *pg.OnConflictClause, s *scope) *sqltree.Node {
+	sets := each(w.sets(c.TargetList, s).Args, func(set *sqltree.Node) *sqltree.Node {
+		if !set.Args[0].Is(sqltree.Name) {
+			w.unsupported(c.Location, "setting several columns from one subquery in ON CONFLICT")
+		}
+		to := w.pick(w.table.columns, set.Args[0].Text, -1).Type
+		return sqltree.Infix.With("=", set.Args[0], stager{w.analyzer}.perConflict(set.Args[1], to, s))
+	})
+	where := stager{w.analyzer}.perConflict(w.condition(c.WhereClause, s, "WHERE"), pgvalue.Builtin(pgvalue.Bool), s)
+	return sqltree.DoUpdate.Of(sqltree.Assignments.Of(sets...), sqltree.Where.Of(where))
+}
+
+// declareXmax adds the system column that tells inserted rows from updated ones.
+func (w writer) declareXmax() {
+	if src := w.table.sources[0]; w.pick(src.columns, parse.Xmax, -1) == nil {
+		c := &column{Column: pgvalue.Column{Name: parse.Xmax, Type: pgvalue.Builtin(pgvalue.Int8)}, of: src, hidden: true}
+		c.node = sqltree.Path.Of(src.alias, sqltree.Name.With(c.Name))
+		src.columns = append(slices.Clip(src.columns), c)
+		w.scope.columns = src.columns
+	}
 }
 
 func (w writer) sets(list []*pg.Node, s *scope) *sqltree.Node {
@@ -192,12 +217,24 @@ func (w writer) returning(list []*pg.Node) *sqltree.Node {
 	if len(list) == 0 {
 		return nil
 	}
-	w.scope.used = nil
-	targets := w.targets(list, w.scope)
-	if slices.ContainsFunc(w.scope.used, func(c *column) bool { return c.of != w.table.sources[0] }) {
-		w.unsupported(location(list[0]), "a column of another table in RETURNING")
+	q := &query{targets: w.targets(list, w.scope)}
+	if w.staging.enclosing != nil || w.staging.allowed && needsQuery(q.selectList()) {
+		return sqltree.Returning.Of(stager{w.analyzer}.returnedInputs(q.targets, w.scope).selectList())
 	}
-	return sqltree.Returning.Of(w.result(&query{targets: targets}).selectList())
+	return sqltree.Returning.Of(w.result(q).selectList())
+}
+
+// write translates an INSERT, UPDATE, DELETE or MERGE.
+func (a *analyzer) write(n *pg.Node) *sqltree.Node {
+	switch s := n.Node.(type) {
+	case *pg.Node_InsertStmt:
+		return a.insert(s.InsertStmt)
+	case *pg.Node_UpdateStmt:
+		return a.update(s.UpdateStmt)
+	case *pg.Node_DeleteStmt:
+		return a.delete(s.DeleteStmt)
+	}
+	return a.merge(n.GetMergeStmt())
 }
 
 func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {

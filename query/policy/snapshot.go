@@ -3,11 +3,13 @@ package policy
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/isolation"
 )
 
@@ -109,4 +111,12 @@ func (b *binding) rewindToSnapshot(q *subquery, ends []log.Offset) error {
 	}
 	b.sets[len(b.sets)-1].ends = starts
 	return nil
+}
+
+// ForgetSnapshot precedes a statement that has a snapshot of its own.
+func ForgetSnapshot(changes *access.Pending) {
+	maps.DeleteFunc(changes.Memo, func(key, _ any) bool {
+		_, ok := key.(snapshotKey)
+		return ok
+	})
 }

@@ -118,11 +118,19 @@ func (s Setting) literals() string {
 	if s.Name != "search_path" || s.Value == "" {
 		return sqlquote.String(s.Value)
 	}
-	var all []string
-	for _, m := range pathElement.FindAllStringSubmatch(s.Value, -1) {
-		all = append(all, sqlquote.String(strings.ReplaceAll(m[1], `""`, `"`)+strings.ToLower(m[2])))
+	all := s.Path()
+	for i, name := range all {
+		all[i] = sqlquote.String(name)
 	}
 	return strings.Join(all, ", ")
+}
+
+// Path returns the schemas in a value of search_path.
+func (s Setting) Path() (all []string) {
+	for _, m := range pathElement.FindAllStringSubmatch(s.Value, -1) {
+		all = append(all, strings.ReplaceAll(m[1], `""`, `"`)+strings.ToLower(m[2]))
+	}
+	return all
 }
 
 func dollarQuoted(tag, text string) string {

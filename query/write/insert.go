@@ -203,8 +203,8 @@ func (in *inserter) resolveConflict() error {
 	}
 	if in.OnConflict == parse.ConflictUpdate {
 		var err error
-		in.update, err = newPatcher(in.statement, in.table, slices.DeleteFunc(slices.Clone(in.Update), in.keepsKey), in.UpdateWhere, true)
-		if err == nil && slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey) {
+		in.update, err = in.newUpdate(slices.DeleteFunc(slices.Clone(in.Update), in.keepsKey))
+		if err == nil && (in.update.calls != nil || slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey)) {
 			in.mover = newMover(in.statement, in.table)
 		}
 		return parse.ExplainSelectOnly(expr.InConflict, in.Text, err)
@@ -227,6 +227,9 @@ func (in *inserter) replaceGiven() {
 
 // draft adds the mutations of all rows to the batch.
 func (in *inserter) draft(ctx context.Context) error {
+	if err := in.update.bindCalls(ctx); err != nil {
+		return err
+	}
 	if len(in.Rows) > 1 && slices.ContainsFunc(in.schema.Columns, func(c row.Column) bool { return c.Sequence() != "" }) && in.needsDuckDB() {
 		in.Select = in.Source
 	}

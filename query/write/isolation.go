@@ -23,7 +23,8 @@ import (
 
 // detectConflicts makes the evaluation of s fail at a row that differs from the snapshot, until end is called.
 func (x *Interactive) detectConflicts(s *statement) (end func()) {
-	if x.Isolation == nil {
+	snapshot := cmp.Or(x.Isolation, s.Isolation)
+	if snapshot == nil {
 		return func() {}
 	}
 	p, _ := x.Changes().Preview() // the evaluation reports the error
@@ -31,7 +32,7 @@ func (x *Interactive) detectConflicts(s *statement) (end func()) {
 		if s.inserts && c.Op == mutation.Patch && !c.Exists { // ON CONFLICT inserts the row next
 			return nil
 		}
-		err := x.Isolation.Meet(c, s.blind)
+		err := snapshot.Meet(c, s.blind)
 		if isolation.IsConflict(err) && x.Changes().Changed(c.Address) { // its own row has replaced a deleted one
 			return nil
 		}

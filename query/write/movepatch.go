@@ -18,13 +18,13 @@ import (
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
-// MERGE and ON CONFLICT DO UPDATE can set an added primary key. Apply cannot patch a key, so the
+// MERGE and ON CONFLICT DO UPDATE can set the primary key. Apply cannot patch a key, so the
 // statement evaluates the patch on the current row, and expects the version of that row.
 
 // mayMove reports whether a column is part of a key that such a statement may set.
 func mayMove(t *catalog.Table, column string) bool {
 	place, ok := t.Schema().Column(column)
-	return ok && t.KeyAdded && t.Schema().IsKey(place) && column != catalog.UserColumn
+	return ok && t.Kind != catalog.Events && column != catalog.KeyColumn && t.Schema().IsKey(place) && column != catalog.UserColumn
 }
 
 func evaluateOn(t *catalog.Table, n expr.Node, r *row.Row) (datum.Value, error) {
@@ -105,6 +105,9 @@ func (in *inserter) mayMoveRows() bool {
 // runMoving runs an INSERT whose DO UPDATE sets the key. It tries again after a duplicate, which a
 // concurrent insertion may have caused.
 func (in *inserter) runMoving(ctx context.Context, fresh func() (*inserter, error), ret *returning.Clause) error {
+	if ret.ReadsXmax() && slices.ContainsFunc(in.Update, func(set parse.Set) bool { return mayMove(in.table, set.Column) && !in.keepsKey(set) }) {
+		return problem.New(problem.Unsupported, "xmax is not supported if DO UPDATE sets the primary key")
+	}
 	attempt := func(ctx context.Context) error {
 		next, err := fresh()
 		if err != nil {

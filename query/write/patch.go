@@ -36,6 +36,8 @@ type patcher struct {
 	// computed has the columns that are set to DEFAULT and have a sequence, an expression or a local default.
 	computed []int
 	source   drafting.Numbers
+
+	calls *conflictCalls // may be nil
 }
 
 // newPatcher checks a SET clause and a condition for a table. With excluded, expressions may use
@@ -211,7 +213,12 @@ func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) 
 
 // patch returns the mutation that applies the SET clause to the row with the key of m. row has the
 // values for excluded.column, and is nil if there are none.
-func (p *patcher) patch(m mutation.Mutation, row []datum.Value) (mutation.Mutation, error) {
+func (p *patcher) patch(m mutation.Mutation, row []datum.Value) (_ mutation.Mutation, err error) {
+	if p.calls != nil {
+		if p, err = p.withResults(&m, row); err != nil {
+			return m, err
+		}
+	}
 	out := mutation.Mutation{
 		Op: mutation.Patch, Partition: m.Partition, Schema: m.Schema, Key: m.Key,
 		Version: mutation.AnyVersion, Miss: mutation.Skip,

@@ -252,6 +252,9 @@ func (s *searcher) found(values []datum.Value) error {
 	if s.seen[at] {
 		return nil
 	}
+	if overtaken, err := s.isOvertaken(s.table, &m); overtaken || err != nil {
+		return err
+	}
 	if hidden, err := s.isHidden(s.table, &m, version.Int(), &s.may); hidden || err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	}
 	moves := s.setsKey(t, &st)
 	search := search{Search: st.Search, where: st.Where, sets: st.Set, moves: moves, items: st.Returning}
-	if st.Search.Beyond || moves {
+	if st.Search.Beyond || moves || s.readChanges().Lags(t) {
 		return s.search(ctx, t, search)
 	}
 	where, e, err := s.expectedIn(t, st.Where)
@@ -74,7 +74,7 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 		return err
 	}
 	search := search{Search: st.Search, where: st.Where, remove: true, items: st.Returning}
-	if st.Search.Beyond {
+	if st.Search.Beyond || s.readChanges().Lags(t) {
 		return s.search(ctx, t, search)
 	}
 	where, e, err := s.expectedIn(t, st.Where)

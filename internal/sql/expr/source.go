@@ -11,6 +11,11 @@ type Source struct {
 	SQL     string   `json:"sql"` // has $1 in place of Columns[0], and so on
 	Columns []string `json:"columns,omitempty"`
 
+	// Functions identifies the users' functions on which it depends.
+	Functions []string `json:"functions,omitempty"`
+	// Called marks a default that has no translation. A statement evaluates SQL instead.
+	Called bool `json:"called,omitempty"`
+
 	// The settings of the session that wrote it.
 	Zone          string `json:"zone"`
 	DateStyle     string `json:"date_style"`

@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
@@ -18,8 +19,17 @@ const RandomUUID = "pg_gen_random_uuid"
 // Random names the form of random() that the node that proposes a write evaluates.
 const Random = "pg_random"
 
+// CalledDefault is the stored form of a default whose expr.Source is Called. It always fails.
+const CalledDefault = "pg_called_default"
+
+func calledDefault(*meter.Budget, []datum.Value) (datum.Value, error) {
+	return datum.Value{}, problem.New(problem.Unsupported, "a default that calls a function is computed only by INSERT, UPDATE and MERGE").
+		WithHint("give the column a value")
+}
+
 func volatileFunctions() []builtin.Extension {
 	return []builtin.Extension{
+		{Name: CalledDefault, Result: datum.Type{Kind: datum.Text}, Volatile: true, QueryOnly: true, Eval: calledDefault},
 		queryOnly(volatile(RandomUUID, datum.UUID, func() datum.Value { return datum.UUIDOf(uuid.New()) })),
 		queryOnly(volatile(Random, datum.Double, func() datum.Value { return datum.FloatOf(datum.Double, rand.Float64()) })),
 		queryOnly(volatile("pg_clock_timestamp", datum.TimestampTZ, func() datum.Value {

@@ -38,6 +38,9 @@ func Compile(s call.Statement, t *catalog.Table, items []parse.SelectItem, other
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
 	r := &Clause{fields: append(Fields(t.Schema()), others...), budget: meter.DefaultBudget(), limit: s.RowLimit(), Items: items}
+	if _, taken := t.Schema().Column(parse.Xmax); s.Translated && !taken && len(others) == 0 {
+		r.fields = append(r.fields, datum.Field{Name: parse.Xmax, Type: datum.Type{Kind: datum.BigInt}})
+	}
 	for _, item := range items {
 		if !item.Star {
 			if err := r.add(s, item.Expr, item.Alias); err != nil {
@@ -117,10 +120,25 @@ func (r *changedRow) Column(i int) datum.Value {
 	case 2:
 		return datum.IntOf(datum.TimestampTZ, r.change.Timestamp)
 	}
+	if i > r.columns && len(r.others) == 0 {
+		return xmax(r.change.Op)
+	}
 	if i > r.columns {
 		return r.others[i-r.columns-3]
 	}
 	return r.Row.Column(i)
+}
+
+func xmax(op row.Op) datum.Value {
+	if op == row.Inserted {
+		return datum.IntOf(datum.BigInt, 0)
+	}
+	return datum.IntOf(datum.BigInt, 1)
+}
+
+// ReadsXmax reports whether the clause, which may be nil, names parse.Xmax.
+func (r *Clause) ReadsXmax() bool {
+	return r != nil && slices.ContainsFunc(r.Items, func(item parse.SelectItem) bool { return slices.Contains(expr.ColumnsIn(item.Expr), parse.Xmax) })
 }
 
 // nameOf returns the column name of an output without alias.

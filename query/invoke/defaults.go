@@ -1,0 +1,46 @@
+package invoke
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// isCalled reports whether the default of a column calls a function that was not inlined.
+func isCalled(c row.Column) bool {
+	return c.Default != nil && c.Default.Source != nil && c.Default.Source.Called
+}
+
+// WithDefaults returns a call in which the defaults of columns can call users' functions. cat is its catalog.
+func WithDefaults(ctx context.Context, c *call.Call, cat *catalog.Catalog, st parse.Statement) (*call.Call, error) {
+	if !cat.HasObjects() || c.Routines == nil {
+		return c, nil
+	}
+	if in, ok := st.(parse.Insert); ok && write.TransactionOf(c) == nil { // starting again later would waste sequence values
+		if t, err := cat.Table(c.NamespaceOf(in.Table), in.Table.Name); err == nil && slices.ContainsFunc(t.Schema().Columns, isCalled) {
+			return nil, write.ErrNeedsTransaction
+		}
+	}
+	own := *c
+	own.Defaults = func(column *row.Column) func() (datum.Value, error) {
+		if !isCalled(*column) {
+			return c.Defaults.Of(column)
+		}
+		return func() (v datum.Value, err error) {
+			err = c.Routines.Run(duck.Nested(ctx), c, "SELECT "+column.Default.Source.SQL, nil, result.Rows(func(values []datum.Value) error {
+				v = values[0].Clone()
+				return nil
+			}))
+			return v, err
+		}
+	}
+	return &own, nil
+}

@@ -1,0 +1,141 @@
+package invoke
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/routinedef"
+)
+
+// function is a routine with the types of one call.
+type function struct {
+	*routinedef.Routine
+	args    []pgvalue.Type
+	columns []pgvalue.Column
+	rows    bool // see callback.Routine
+}
+
+// function resolves the subject of a callback, and checks the caller's privilege.
+func (e *execution) function(subject string) (f *function, err error) {
+	if f = e.functions[subject]; f != nil {
+		return f, nil
+	}
+	var r callback.Routine
+	if json.Unmarshal([]byte(subject), &r) != nil {
+		return nil, errInvalid
+	}
+	view := e.View()
+	all, rights := view.Catalog.ObjectsNamed(catalog.RoutineObject, r.Namespace, r.Name), authorize.For(view.Catalog, e.Call.Caller)
+	i := slices.IndexFunc(all, r.Names)
+	if i < 0 || !rights.SeesObject(all[i]) {
+		return nil, problem.New(problem.UnknownFunction, "function %s.%s does not exist", r.Namespace, r.Name)
+	}
+	f = &function{rows: r.Rows}
+	f.Routine, err = pgcatalog.Routine(view.Catalog, all[i])
+	if err := cmp.Or(rights.RequireExecute(all[i]), err); err != nil {
+		return nil, err
+	}
+	if err := f.resolveTypes(r, view); err != nil {
+		return nil, err
+	}
+	e.functions[subject] = f
+	return f, nil
+}
+
+func (f *function) resolveTypes(r callback.Routine, view *pgcatalog.View) error {
+	actual, err := callback.ColumnsOf(r.Args, view.TypeByOID)
+	if err != nil {
+		return err
+	}
+	var params []routinedef.Type
+	var args []pgfunc.Expr
+	for i, p := range f.Inputs() {
+		t := p.Type.Type
+		if open := pgfunc.IsOpen(p.Type); open && i >= len(actual) {
+			return errInvalid
+		} else if open {
+			t = actual[i].Type
+		}
+		f.args, params, args = append(f.args, t), append(params, p.Type), append(args, pgfunc.Expr{Type: t})
+	}
+	b, ok := pgfunc.Bind(params, args)
+	switch t := b.Result(f.Routine); {
+	case !ok || t.OID == 0 || f.Procedure || f.Result.Builtin == "trigger":
+		return errInvalid
+	case len(r.Columns) > 0 && t.OID == pgvalue.Record:
+		f.columns, err = callback.ColumnsOf(r.Columns, view.TypeByOID)
+	case f.rows && t.IsComposite():
+		f.columns = t.Fields
+	default:
+		f.columns = []pgvalue.Column{{Name: f.Name, Type: t}}
+	}
+	return err
+}
+
+// arguments gives values their types.
+func (f *function) arguments(values []datum.Value) (args []call.Typed, _ error) {
+	if len(values) != len(f.args) {
+		return nil, errInvalid
+	}
+	for i, v := range values {
+		t := f.args[i]
+		if t.IsArray() {
+			t = t.Fitting(v)
+		}
+		if !v.IsNull() && (v.Kind() != t.Held.Kind || t.IsArray() && t.Held.Base().Kind != datum.Decimal) {
+			var err error
+			if v, err = datum.Convert(v, t.Held.Plain()); err != nil {
+				return nil, err
+			}
+		}
+		args = append(args, call.Typed{Type: t, Value: v})
+	}
+	return args, nil
+}
+
+// invoke runs a function.
+func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _ error) {
+	c := h.Statement.Call
+	args, err := f.arguments(values)
+	if err != nil || c.Routines == nil {
+		return none, cmp.Or[error](err, callback.ErrNoHandler)
+	}
+	var all []datum.Value
+	room := c.RowLimit()
+	err = c.Routines.Invoke(h.ctx, c, f.Object, args, f.columns, func(row []datum.Value) (err error) {
+		var v datum.Value
+		if f.rows {
+			v, err = h.keep(row, len(all)+1)
+		} else {
+			v = row[0].Clone()
+		}
+		if all, room = append(all, v), room-v.Size(); room < 0 {
+			return problem.New(problem.TooExpensive, "the result of function %s takes more than %s", f.Name, size.Bytes(c.RowLimit()))
+		}
+		return err
+	})
+	if err != nil || f.rows || f.Set {
+		return datum.ListOf(all), err
+	}
+	return all[0], nil
+}
+
+// keep adds a row to callback.Returned, and returns its number.
+func (h *handler) keep(row []datum.Value, ordinal int) (datum.Value, error) {
+	if h.returned == nil {
+		h.returned = h.Writes.Disk.NewRows()
+	}
+	err := h.returned.Add(append(slices.Clip(row), datum.IntOf(datum.BigInt, int64(ordinal))))
+	return datum.IntOf(datum.BigInt, int64(h.returned.Len())), err
+}

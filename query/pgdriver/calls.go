@@ -1,0 +1,107 @@
+package pgdriver
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/invoke"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// runWithCalls runs a translation that has callbacks or steps.
+func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translation, out result.Sink) (err error) {
+	if s := &p.Local.Settings; p.terms.Interactive() == nil {
+		if st.Transacts || slices.ContainsFunc(st.Builtins, writes) {
+			return write.ErrNeedsTransaction
+		}
+		s.Begin(s.Modes()) // its effects form a transaction
+		defer func() {
+			s.End(err == nil)
+			p.Local.Advisory.ReleaseFrom(ctx, 0)
+			p.session().Publish()
+		}()
+	}
+	s := p.invocation(c, p.part(st))
+	s.Modifies = st.Modifies
+	for i, step := range st.Steps {
+		s.Steps = append(s.Steps, invoke.Step{Step: step, Run: p.part(st.steps[i])})
+	}
+	return s.Run(ctx, warningSink{out, p})
+}
+
+// writes reports whether a function of effects changes a table.
+func writes(name string) bool { return name == "pg_notify" || strings.HasPrefix(name, "cron.") }
+
+func (p *processor) part(st *translation) invoke.Part {
+	return func(ctx context.Context, c *call.Call, out result.Sink) error {
+		c.Built = st.built
+		return p.runTranslated(ctx, c, st, out)
+	}
+}
+
+func (p *processor) invocation(c *call.Call, main invoke.Part) *invoke.Statement {
+	return &invoke.Statement{
+		Call: c, Terms: p.terms, Writes: p.driver.Writes, Main: main, Builtin: p.builtin,
+		View: func() *pgcatalog.View { return p.view(p.Catalog(p.driver.Materializer)) },
+	}
+}
+
+// RunWithCalls runs a statement in Kalam's dialect that has failed with callback.ErrNoHandler.
+func (d *Driver) RunWithCalls(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out result.Sink) error {
+	if terms.Interactive() == nil {
+		return write.ErrNeedsTransaction
+	}
+	p := &processor{driver: d, Call: c, terms: terms}
+	return p.invocation(c, func(ctx context.Context, c *call.Call, out result.Sink) error {
+		return d.Execute(ctx, c, piece, terms, out)
+	}).Run(ctx, warningSink{out, p})
+}
+
+// ResolveCalls replaces the calls of users' functions in a statement of Kalam's dialect with callbacks.
+func (d *Driver) ResolveCalls(c *call.Call, piece parse.Piece) (parse.Piece, error) {
+	cat := c.Catalog(d.Materializer)
+	if !cat.HasObjects() || c.Local == nil {
+		return piece, nil
+	}
+	return invoke.Resolve(piece, (&processor{driver: d, Call: c}).options(cat))
+}
+
+// builtin is runEffect for a name and arguments that a client may have chosen.
+func (p *processor) builtin(ctx context.Context, name string, args []datum.Value) (datum.Value, error) {
+	if !slices.ContainsFunc(effects(name), func(declaration string) bool { return pgfunc.Takes(declaration, args) }) {
+		return datum.Value{}, problem.New(problem.UnknownFunction, "function %s does not exist for these arguments", name)
+	}
+	return p.runEffect(ctx, name, args)
+}
+
+func (p *processor) relations() (all []pgsql.Relation) {
+	for _, r := range p.Relations {
+		all = append(all, pgsql.Relation{Name: r.Name, Columns: r.Columns})
+	}
+	return all
+}
+
+// warningSink reports what the callbacks of a statement have done to its session.
+type warningSink struct {
+	result.Sink
+	of *processor
+}
+
+func (s warningSink) Begin(columns []result.Column) error {
+	s.of.session().Publish()
+	return s.Sink.Begin(columns)
+}
+
+func (s warningSink) End(sum result.Summary) error {
+	sum.Warnings = append(sum.Warnings, s.of.warnings...)
+	return s.Sink.End(sum)
+}

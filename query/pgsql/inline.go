@@ -1,0 +1,235 @@
+package pgsql
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/sqltree"
+)
+
+// The limits of inlining, which recursive functions exceed.
+const (
+	maxInlineDepth = 8
+	maxInlinings   = 2000 // in one statement
+	maxInlineSize  = 64 << 10
+)
+
+// errNotInlinable is the cause of the error for a function that had to be inlined.
+var errNotInlinable = errors.New("pgsql: the function cannot be inlined")
+
+// nested returns the analyzer of a text that becomes a part of the statement.
+func (a caller) nested(text string, v *pgcatalog.View) *analyzer {
+	if a.staging.inlinings++; a.depth == maxInlineDepth || a.staging.inlinings > maxInlinings && a.depth > 0 {
+		a.invalid(-1, "54001", "function calls are nested too deeply")
+	}
+	inner := newAnalyzer(text, Options{
+		Catalog: v, Zone: a.env.Zone, Notation: a.env.Notation, Functions: a.Functions, Effects: a.Effects, Standing: a.Standing, ordered: a.ordered,
+	})
+	inner.names, inner.staging, inner.depth, inner.definer = a.names, a.staging, a.depth+1, a.definer
+	inner.defines, inner.stores, inner.materializes = a.defines, a.stores, a.materializes
+	return inner
+}
+
+// inlined returns the body of a function in place of its call, if that is required, or faster and has
+// the same meaning. A plain view keeps the call, so that it follows the changes of the function.
+func (a caller) inlined(r *pgfunc.RoutineCall, at int32) (x typed, ok bool) {
+	if a.mustInline() {
+		a.inline(r, at, func(in inliner) { x = in.value() })
+		return x, true
+	}
+	isComplex := func(n *sqltree.Node) bool { return isQueryOrAggregate(n) || n.Target() != "" }
+	if a.stores || r.Language != "sql" || r.Definer || len(r.Settings) > 0 || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
+		return x, false
+	}
+	before := *a.staging
+	if succeeds(func() {
+		in := a.newInliner(r)
+		require(in.isExpression() && !hasSubquery(in.tree))
+		x = in.value()
+		require(!x.Node.Contains(isComplex) && !pgfunc.IsVolatile(x))
+	}) {
+		return x, true
+	}
+	before.inlinings = a.staging.inlinings
+	*a.staging = before
+	return x, false
+}
+
+// inlinedRows returns the query of a function that must be inlined.
+func (a caller) inlinedRows(r *pgfunc.RoutineCall, columns []pgvalue.Column, at int32) (q *query) {
+	a.inline(r, at, func(in inliner) {
+		if r.Set {
+			q = in.rows(columns)
+			return
+		}
+		in.need(len(columns) == 1, "it returns a row")
+		q = &query{targets: []target{{typed: in.value(), name: columns[0].Name}}}
+	})
+	return q
+}
+
+// inline calls translate, and attributes its errors to the call.
+func (a caller) inline(r *pgfunc.RoutineCall, at int32, translate func(inliner)) {
+	err := attempt(func() { translate(a.newInliner(r)) })
+	if p := problem.As(err); p != nil && !errors.Is(err, errNotInlinable) {
+		err = problem.New(problem.Unsupported, "function %s cannot be used in a definition or a live query: %s", r.Name, p.Message).
+			WithHint("such a function must consist of one SELECT or RETURN, and have no effects").Because(errNotInlinable)
+	}
+	a.check(cmp.Or(when(a.depth > 0, int32(-1)), at), err)
+	a.staging.inlined = append(a.staging.inlined, r.Routine)
+}
+
+// attempt returns the error with which a part of the analysis fails.
+func attempt(f func()) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			cause, _ := value.(failure)
+			if err = cause.err; err == nil {
+				panic(value)
+			}
+		}
+	}()
+	f()
+	return nil
+}
+
+// inliner translates the body of one call.
+type inliner struct {
+	*analyzer
+	called *pgfunc.RoutineCall
+	tree   *pg.Node
+	outer  *scope // has the parameters
+}
+
+var onlyReturn = regexp.MustCompile(`(?is)^(?:\s|--[^\n]*\n)*begin(?:\s|--[^\n]*\n)+return\b(\s+query\b)?(.*;)(?:\s|--[^\n]*\n)*end[\s;]*$`)
+
+func (a caller) newInliner(r *pgfunc.RoutineCall) inliner {
+	text, view := when(r.Language == "sql", r.Body), new(*a.Catalog)
+	if m := onlyReturn.FindStringSubmatch(r.Body); m != nil && text == "" {
+		text = when(m[1] == "", "SELECT ") + m[2]
+	}
+	in := inliner{analyzer: a.nested(text, view), called: r}
+	in.need(succeeds(func() { in.tree = queryTree(text) }), "its body is not one query")
+	in.need(!slices.ContainsFunc(r.Args, pgfunc.IsVolatile), "an argument is volatile")
+	for _, s := range r.Settings {
+		in.need(s.Name == "search_path" || s.Name == "row_security" && r.Definer, "it sets "+s.Name)
+		if s.Name == "search_path" {
+			view.Path = s.Path()
+		}
+	}
+	if r.Definer {
+		in.definer = r.Owner
+	}
+	in.checkDefiner()
+	in.declareParams()
+	return in
+}
+
+func (in inliner) need(condition bool, otherwise string) {
+	if !condition {
+		in.fail(-1, problem.Unsupported, "%s", otherwise)
+	}
+}
+
+// checkDefiner refuses what would need the identity of the owner. Only a policy can read tables with it.
+func (in inliner) checkDefiner() {
+	if in.definer == "" {
+		return
+	}
+	visit(in.tree, func(n *pg.Node) {
+		isCall := n.GetSqlvalueFunction() != nil || n.GetFuncCall() != nil && caller{in.analyzer}.candidates(n.GetFuncCall()) == nil
+		in.need(!isCall || !slices.Contains([]string{"current_user", "current_role", "user", "current_user_id"}, ownName(n)), "it reads current_user under SECURITY DEFINER")
+		in.need(n.GetRangeVar() == nil || !in.Standing && !in.stores, "it reads a table under SECURITY DEFINER")
+	})
+}
+
+// declareParams makes the arguments available by name and number. They keep their constants.
+func (in *inliner) declareParams() {
+	src, args := &source{name: in.called.Name}, in.called.Args
+	for i, p := range in.called.Inputs() {
+		src.columns = append(src.columns, &column{Column: pgvalue.Column{Name: p.Name, Type: args[i].Type}, node: args[i].Node})
+	}
+	in.outer = &scope{from: from{sources: []*source{src}, columns: src.columns}}
+	in.intercept = func(n *pg.Node, s *scope) typed {
+		if p := n.GetParamRef(); p != nil {
+			in.need(p.Number >= 1 && int(p.Number) <= len(args), "it lacks a parameter")
+			return args[p.Number-1]
+		}
+		names := words(n.GetColumnRef().GetFields())
+		if i := slices.Index(src.columns, in.findColumn(n.GetColumnRef(), s)); i >= 0 {
+			return args[i]
+		} else if len(names) == 1 && in.called.Language != "sql" {
+			in.need(in.pick(src.columns, names[0], -1) == nil, "a column has the name of a parameter")
+		}
+		x := in.node(n, s)
+		in.need(x.Node.Size() <= maxInlineSize, "it is too large")
+		return x
+	}
+}
+
+func (in inliner) isExpression() bool {
+	st := in.tree.GetSelectStmt()
+	return len(st.TargetList) == 1 && len(st.FromClause) == 0 && isBare(st)
+}
+
+// strictness returns the condition under which the body is evaluated, or nil.
+func (in inliner) strictness() *sqltree.Node {
+	return sqltree.Chain("AND", each(in.called.Args, func(x typed) *sqltree.Node {
+		return when(in.called.Strict && x.Constant == nil, sqltree.Fill("$1 IS NOT NULL", x.Node))
+	})...)
+}
+
+// value returns the result of a function that returns one value.
+func (in inliner) value() (x typed) {
+	r, st := in.called, in.tree.GetSelectStmt()
+	in.need(!r.Set && r.Result.Fields == nil && r.Result.OID != pgvalue.Record && r.Routine.Result.Builtin != "void", "it does not return one plain value")
+	if in.isExpression() {
+		in.outer.clause = "an inlined function"
+		x = in.coerce(in.expr(firstItem(in.tree), in.outer), in.declared(r.Result), pgfunc.Assignment, -1)
+	} else {
+		q := in.rows([]pgvalue.Column{{Name: r.Name, Type: r.Result}})
+		in.need(st.LimitCount == nil || q.tail.limit.Equal(sqltree.Int(1)), "it has another limit than 1")
+		// A policy has no LIMIT. It fails instead of choosing one of several rows.
+		q.tail.limit = when(!q.oneRow && (in.Standing || in.stores || len(q.order) > 0), sqltree.Int(1))
+		x = typed{Node: q.nested(), Type: q.targets[0].Type}
+	}
+	if strict := in.strictness(); strict != nil {
+		return typed{Node: onlyIf(strict, x.Node), Type: x.Type}
+	}
+	return typed{Node: x.Node, Type: x.Type, Constant: x.Constant, Null: x.Null}
+}
+
+// declared returns the type to which a result is converted. A number keeps its digits.
+func (inliner) declared(t pgvalue.Type) pgvalue.Type {
+	if t.Held.Base().Kind == datum.Decimal && t.Domain == nil && t.Modifier() < 0 {
+		return pgvalue.Builtin(t.OID)
+	}
+	return t
+}
+
+// rows returns the body as a query with the given columns.
+func (in inliner) rows(columns []pgvalue.Column) *query {
+	q := in.query(in.tree.GetSelectStmt(), &scope{parent: in.outer})
+	in.need(len(q.targets) == len(columns), "its query has other columns than its result")
+	q = in.convert(q, func(i int, x typed) typed { return in.coerce(x, in.declared(columns[i].Type), pgfunc.Assignment, -1) }, false)
+	strict := when(in.called.Set, in.strictness())
+	if q.set != nil || q.oneRow && strict != nil {
+		q = in.wrap(q)
+	}
+	for i, c := range columns {
+		q.targets[i].name, q.targets[i].column = c.Name, nil
+	}
+	if strict != nil {
+		return in.restricted(q, strict)
+	}
+	return q
+}

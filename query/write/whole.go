@@ -1,0 +1,80 @@
+package write
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// This file has what a write does as a part of a larger statement; see call.Whole.
+
+// TransactionIsolation returns the snapshot of the transaction, or nil.
+func (t Terms) TransactionIsolation() *isolation.Transaction {
+	if x := t.Interactive(); x != nil {
+		return x.Isolation
+	}
+	return nil
+}
+
+// InSnapshot calls run with a snapshot for all parts of a statement at READ COMMITTED. If one of them meets
+// a newer row, the statement starts again. It keeps its locks, so that it does not lose that row again.
+func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*call.Call) error) (err error) {
+	before := x.Savepoint()
+	for range maxLockedAttempts {
+		own := *c
+		if own.Isolation, err = isolation.Begin(ctx, x.engine.Log, x.engine.Materializer, c.Caller.Name, false); err != nil {
+			return err
+		}
+		policy.ForgetSnapshot(x.Changes())
+		err = own.Isolation.Explain(ctx, run(&own))
+		if own.Isolation.Close(); !isolation.IsConflict(err) {
+			break
+		}
+		before.locks = x.owner.Mark()
+		if err := x.RollbackTo(ctx, before); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// EndWhole runs the foreign keys and the triggers that the parts of a statement have left.
+func (e *Engine) EndWhole(ctx context.Context, c *call.Call, terms Terms) error {
+	return c.Whole.End()
+}
+
+// readChanges returns the changes of the transaction that the statement reads.
+func (s *statement) readChanges() *access.Pending { return s.Whole.Visible(s.Changes()) }
+
+// isOvertaken reports whether another part of the statement has changed a row, which is then skipped.
+func (s *statement) isOvertaken(t *catalog.Table, m *mutation.Mutation) (bool, error) {
+	overtaken, err := s.readChanges().Overtaken(t, m.Address())
+	if overtaken && !s.Whole.Waits() {
+		err = problem.New(problem.WrongState, "tuple to be updated was already modified by an operation triggered by the current command").WithState("27000")
+	}
+	return overtaken, err
+}
+
+// CallSequence computes one call of a sequence function.
+func (e *Engine) CallSequence(ctx context.Context, c *call.Call, terms Terms, name string, args []datum.Value) (none datum.Value, _ error) {
+	if (name == "nextval" || name == "setval") && c.Local.Settings.Modes().ReadOnly {
+		return none, problem.New(problem.ReadOnlyTransaction, "cannot execute %s() in a read-only transaction", name)
+	}
+	s, f := e.start(call.Statement{Call: c}, terms, nil), expr.Call{Name: name}
+	for _, v := range args {
+		f.Args = append(f.Args, expr.Literal{Value: v})
+	}
+	n, err := s.sequencer(new(s.numbers())).Resolve(ctx, f)
+	if err != nil {
+		return none, err
+	}
+	return c.Constant(n)
+}
