@@ -54,6 +54,8 @@ func (c *Column) Number() uint32 { return cmp.Or(c.Replaces, c.ID) }
 type Generation struct {
 	Source []byte `json:"source"` // as the user wrote it
 	Expr   []byte `json:"expr"`   // with the conversion to the column's type
+
+	Functions []string `json:"functions,omitempty"` // see expr.Source
 }
 
 // Prepare computes and stores the layout of s, which is otherwise computed for each row. It must be

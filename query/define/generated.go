@@ -119,6 +119,9 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 		return nil, g.Locate(err)
 	}
 	stored := &row.Generation{Source: expr.Encode(def.Generated), Expr: expr.Encode(p.ToStore(n))}
+	if def.Source != nil {
+		stored.Functions = def.Source.Functions
+	}
 	return stored, g.adaptCasts(schema.Fields(), &stored.Expr)
 }
 

@@ -2,6 +2,7 @@ package dump
 
 import (
 	"bytes"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -115,6 +116,10 @@ func visibleNames(t *catalog.Table, places []int) (names []string) {
 
 // columnDefault returns the default of c, and warns unless a constant parses to the stored value.
 func (s *Script) columnDefault(t *catalog.Table, c row.Column) string {
+	if source := c.Default.Source; source != nil && source.Called {
+		text, _ := json.Marshal(source) // it has only plain fields
+		return parse.SourceFunction + "(" + expr.SQL(c.Default.Call()) + ", " + sqlquote.String(string(text)) + ")"
+	}
 	if c.Default.Func == "now" && c.Default.Source.NamesZone() {
 		return "CAST(now() AS TIMESTAMP)" // a plain now() would follow the session's time zone
 	}

@@ -171,6 +171,7 @@ func (t *translator) columnSource(col *ColumnDef, k *pg.Constraint) (err error) 
 		o.Identity, col.Sequence, col.NotNull = identityKind(k.GeneratedWhen), &o, true
 		return err
 	case k.Contype == pg.ConstrType_CONSTR_GENERATED:
+		col.Source = takeSource(k.RawExpr)
 		col.Generated, err = t.node(k.RawExpr)
 		return err
 	}

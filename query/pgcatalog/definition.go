@@ -36,6 +36,8 @@ type Definition struct {
 	// Columns has the columns of a Query, if they are known, and otherwise one with the type of the result.
 	Columns []pgvalue.Column
 	Pretty  bool // omit redundant parentheses
+	// Source, if not nil, is printed instead, because SQL does not show the functions that it calls.
+	Source *expr.Source
 }
 
 // nodeTree returns a value that pg_get_expr can print during the same read.
@@ -71,6 +73,18 @@ func (s *snapshot) expression(c *class, encoded []byte, pretty bool) string {
 	return s.restate(Expression, c, expr.SQL(n), pretty, pgvalue.Column{Type: expressionType(c.table, n)})
 }
 
+func (s *snapshot) source(source *expr.Source, result pgvalue.Column, pretty bool) string {
+	return s.Restate(Definition{Source: source, Columns: []pgvalue.Column{result}, Pretty: pretty})
+}
+
+// checkCondition prints the condition of a check of c.
+func (s *snapshot) checkCondition(c *class, encoded []byte, source *expr.Source, pretty bool) string {
+	if source.HasFunctions() {
+		return s.source(source, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)}, pretty)
+	}
+	return s.expression(c, encoded, pretty)
+}
+
 func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 	stored := c.stored(a)
 	switch q := s.Catalog.SequenceByID(stored.Sequence()); {
@@ -78,6 +92,8 @@ func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 		return s.restate(Expression, c, dump.Generation(*stored), pretty, a.Column)
 	case q != nil:
 		return "nextval(" + literal(s.relationName(q.Namespace, q.Name)) + "::regclass)"
+	case stored.Default.Source.HasFunctions():
+		return s.source(stored.Default.Source, a.Column, pretty)
 	case stored.Default.Func != "" && stored.Default.Source.NamesZone():
 		return "(" + stored.Default.Source.SQL + ")"
 	case stored.Default.Func != "":

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/callsite"
 	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/database"
 	"kalamlog.dev/kalam/query/define/extension"
@@ -30,6 +31,7 @@ func objectKinds() []object.Kind {
 		database.Kind(),
 		function.Kind(),
 		extension.Kind(),
+		callsite.Kind(),
 	}
 }
 
@@ -93,6 +95,16 @@ func (p *processor) runPart(ctx context.Context, sql string, out result.Sink) er
 	return p.driver.Run(ctx, &c, pieces[0], write.Terms{Transaction: p.terms.Transaction}, out)
 }
 
+func (p *processor) runSequel(ctx context.Context, s object.Sequel) (err error) {
+	own := *p
+	if s.Owner != "" && s.Owner != p.Caller.Name {
+		if own.Call, err = p.AsOwner(p.Catalog(p.driver.Materializer).Rights(), s.Owner); err != nil {
+			return err
+		}
+	}
+	return own.runPart(ctx, s.SQL, new(result.Buffer))
+}
+
 // runDefinition returns when the change applies to the statements of all nodes, or leaves that to COMMIT.
 func (p *processor) runDefinition(ctx context.Context, s *object.Statement, action object.Action) (err error) {
 	defer func() { p.driver.NoteRefusal(s.Statement, nil, err) }()
@@ -100,7 +112,13 @@ func (p *processor) runDefinition(ctx context.Context, s *object.Statement, acti
 		if err := x.Changes().Settle(); err != nil {
 			return err
 		}
-		err = x.Attempt(ctx, func() error { return action(ctx) })
+		err = x.Attempt(ctx, func() error {
+			err := action(ctx)
+			for i := 0; err == nil && i < len(s.Then); i++ {
+				err = p.runSequel(ctx, s.Then[i])
+			}
+			return err
+		})
 		x.Revokes = x.Revokes || s.Revokes
 		return err
 	}

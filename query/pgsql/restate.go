@@ -17,7 +17,14 @@ import (
 // guess only if its translation is the stored SQL. Otherwise it quotes that SQL in a call of kalam_sql.
 func Restate(d pgcatalog.Definition, o Options) (sql string) {
 	r := &restater{Options: o, Definition: d}
+	if d.Source != nil {
+		sql = SourceText(d.Source)
+	} else if source, _ := InlinedSource(d.SQL); d.Kind == pgcatalog.Policy && source != "" {
+		sql = SourceText(&expr.Source{SQL: source})
+	}
 	switch {
+	case sql != "" && succeeds(func() { sql = r.print(r.withShortNames(firstItem(r.begin("SELECT "+sql))), 0) }):
+		return sql
 	case d.Kind != pgcatalog.Query && succeeds(func() { sql = r.expression() }):
 		return sql
 	case d.Kind != pgcatalog.Query:

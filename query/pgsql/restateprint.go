@@ -2,11 +2,13 @@ package pgsql
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/proto"
 
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
@@ -27,6 +29,15 @@ func (r *restater) withShortNames(tree *pg.Node) *pg.Node {
 		found, err := r.Catalog.Relation("", v.Relname)
 		visible := err == nil && found.Namespace == r.Catalog.Namespace(v.Schemaname) && !taken[v.Relname]
 		v.Schemaname = when(!visible, r.Catalog.Schema(v.Schemaname))
+	})
+	visit(tree, func(f *pg.FuncCall) {
+		if schema, name := qualified(f.Funcname); schema != "" && schema != "pg_catalog" {
+			found := r.Catalog.Objects(catalog.RoutineObject, "", name)
+			f.Funcname = each([]string{r.Catalog.Schema(schema), name}, pg.MakeStrNode)
+			if len(found) > 0 && !slices.ContainsFunc(found, func(o *catalog.Object) bool { return o.Namespace != r.Catalog.Namespace(schema) }) {
+				f.Funcname = f.Funcname[1:]
+			}
+		}
 	})
 	visit(tree, func(t *pg.TypeName) {
 		if schema, name := qualified(t.Names); schema != "" {

@@ -26,13 +26,14 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 		names = slices.Concat(names, alias.GetColnames()[min(len(names), len(alias.GetColnames())):])
 		return when(len(names) > 0, " ("+commas(words(names), quote)+")"), a.verbatim(call)
 	}
-	q := a.stored(n, names)
+	var q *query
+	functions := caller{a}.functionsIn(func() { q = a.stored(n, names) })
 	sql = q.node().String()
 	succeeds(func() {
 		require(!readsHistory(n))
 		nameColumns(n.GetSelectStmt(), q, words(names))
 		a.qualifyNames(n)
-		sql = strings.Replace(sql, " ", sourceBegin+quoteSource(deparsed(n))+sourceEnd+" ", 1)
+		sql = strings.Replace(sql, " ", sourceComment(deparsed(n), functions)+" ", 1)
 	})
 	return "", sql
 }
@@ -109,6 +110,8 @@ func withoutSource(stored string) string {
 
 func (r *restater) recordedQuery() string {
 	sql, quoted := cutSource(r.Stored)
+	_, functions := InlinedSource(r.Stored)
+	r.Standing = functions != ""
 	source, err := strconv.Unquote(quoted)
 	require(err == nil)
 	tree := r.begin(source)

@@ -137,7 +137,7 @@ func (r *retyper) adaptDefault(c typeChange) {
 		return
 	}
 	var def *pg.Node
-	if !r.attempt(func() { def = r.withSource(r.value(r.defaultSource(old, c.from), c.column)) }) {
+	if !r.attempt(func() { def = r.columnDefault(r.defaultSource(old, c.from), c.column) }) {
 		r.check(-1, problem.New(problem.TypeMismatch, "default for column %q cannot be cast automatically to type %s", c.column, c.to).
 			WithHint("drop the default, or set a new one in the same statement").WithState("42804"))
 	}

@@ -25,7 +25,8 @@ func (d *definer) withSource(node *sqltree.Node, n *pg.Node) *pg.Node {
 	}
 	d.dropIdleCasts(n, d.scope)
 	d.qualifyNames(n)
-	want := d.expr(n, d.scope).Node
+	var want *sqltree.Node
+	s.Functions = caller{d.analyzer}.functionsIn(func() { want = d.expr(n, d.scope).Node })
 	visit(n, func(n *pg.Node) {
 		if name := lastWord(n.GetColumnRef().GetFields()); name != "" {
 			if !s.Reads(name) {
@@ -40,6 +41,10 @@ func (d *definer) withSource(node *sqltree.Node, n *pg.Node) *pg.Node {
 	}) {
 		s.SQL = "" // a type change is refused
 	}
+	return d.sourced(node, s)
+}
+
+func (d *definer) sourced(node *sqltree.Node, s expr.Source) *pg.Node {
 	text, err := json.Marshal(s)
 	d.check(-1, err)
 	return d.placeholder(sqltree.Call.With(parse.SourceFunction, node, sqltree.String.With(string(text))))

@@ -44,7 +44,7 @@ func (d *definer) translateExpressions(n *pg.Node) bool {
 
 func (d *definer) policyConditions(nodes ...**pg.Node) {
 	for _, n := range nodes {
-		*n = d.placeholder(d.condition(*n, d.scope, "POLICY"))
+		*n = d.placeholder(d.policyCondition(*n))
 	}
 }
 
@@ -108,10 +108,9 @@ func (d *definer) element(n *pg.Node) {
 		case c.Contype == pg.ConstrType_CONSTR_CHECK:
 			c.RawExpr = d.withSource(d.condition(c.RawExpr, d.scope, "CHECK"), c.RawExpr)
 		case c.Contype == pg.ConstrType_CONSTR_GENERATED:
-			node, _ := d.value(c.RawExpr, def.GetColname())
-			c.RawExpr = d.placeholder(node)
+			c.RawExpr = d.generation(c.RawExpr, def.GetColname())
 		default:
-			c.RawExpr = d.withSource(d.value(c.RawExpr, def.GetColname()))
+			c.RawExpr = d.columnDefault(c.RawExpr, def.GetColname())
 		}
 	}
 }
@@ -157,7 +156,7 @@ func (d *definer) alterTable(s *pg.AlterTableStmt) {
 			d.addColumn(s, c)
 		case pg.AlterTableType_AT_ColumnDefault, pg.AlterTableType_AT_SetExpression:
 			if c.Def != nil {
-				c.Def = d.withSource(d.value(c.Def, c.Name))
+				c.Def = d.columnDefault(c.Def, c.Name)
 			}
 		case pg.AlterTableType_AT_AlterColumnType:
 			changes = append(changes, d.changeType(c.Name, c.Def.GetColumnDef(), changes))

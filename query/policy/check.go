@@ -81,6 +81,11 @@ func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (da
 	if err := k.mayReadAll(of); err != nil {
 		return result, err
 	}
+	if m.definer != "" {
+		if err := checkDefiner(k.catalog, m.definer, of); err != nil {
+			return result, err
+		}
+	}
 	for i, column := range m.Columns {
 		a, err := expr.Compile(column, of.Fields())
 		if err != nil {

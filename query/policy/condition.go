@@ -32,22 +32,23 @@ type membership struct {
 	// The answer is the value of the one column in the one row that satisfies Where, or NULL.
 	Scalar bool
 
-	wasIn bool // a correlated IN has become EXISTS, which is false where IN is NULL
+	definer string // the role whose rows it reads, or empty for the caller
+	wasIn   bool   // a correlated IN has become EXISTS, which is false where IN is NULL
 }
 
 // lowering converts a plan to a condition whose subqueries are not correlated.
 type lowering struct {
 	*plan.Query
 	names  map[plan.Column]bind.Name
-	tables map[*plan.Scan]parse.TableName
+	tables map[*plan.Scan]*parse.Relation
 	err    error // the first one
 }
 
 // lower returns the condition of a policy's plan.
 func lower(r bind.Result) (condition, error) {
-	w := &lowering{Query: r.Query, names: map[plan.Column]bind.Name{}, tables: map[*plan.Scan]parse.TableName{}}
+	w := &lowering{Query: r.Query, names: map[plan.Column]bind.Name{}, tables: map[*plan.Scan]*parse.Relation{}}
 	for _, s := range r.Sources {
-		w.tables[s.Scan] = s.Written.Table
+		w.tables[s.Scan] = s.Written
 	}
 	for _, name := range r.Names {
 		if len(name.Passed) > 1 {
@@ -89,8 +90,10 @@ func (w *lowering) open(n *plan.Node, value plan.Column) *block {
 	return b
 }
 
+func (b *block) written() *parse.Relation { return cmp.Or(b.tables[b.scan], new(parse.Relation)) }
+
 func (b *block) refuse(message, hint string) {
-	b.err = cmp.Or[error](b.err, problem.New(problem.Unsupported, "%s", message).At(b.tables[b.scan].Position).WithHint("%s", hint))
+	b.err = cmp.Or[error](b.err, problem.New(problem.Unsupported, "%s", message).At(b.written().Table.Position).WithHint("%s", hint))
 }
 
 // expand replaces the subqueries in n. Each occurrence has its own membership, because its context
@@ -114,7 +117,7 @@ func (b *block) expand(n expr.Node) expr.Node {
 
 // membership converts a subquery. It also returns the values of the outer row that WHERE compares.
 func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node) {
-	m = membership{Table: b.tables[b.scan], Scalar: kind == plan.Single}
+	m = membership{Table: b.written().Table, definer: parse.DefinerOf(b.written().Alias), Scalar: kind == plan.Single}
 	if kind != plan.Exists {
 		if b.readsOuter(b.item) {
 			b.refuse("the subquery gives a column of the row, not of its own table", "")

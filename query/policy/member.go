@@ -32,7 +32,7 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 	}
 	b.depth++
 	defer func() { b.depth-- }()
-	visible, err := b.visibleIn(of)
+	visible, err := b.visibleIn(of, m.definer)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,10 @@ import (
 
 // visibleIn returns the condition for the rows of t that a subquery of the current policy sees.
 // These are the rows that the caller would see with a grant on t.
-func (b *binding) visibleIn(t *catalog.Table) (expr.Node, error) {
+func (b *binding) visibleIn(t *catalog.Table, definer string) (expr.Node, error) {
+	if definer != "" {
+		return truth(true), checkDefiner(b.catalog, definer, t)
+	}
 	if authorize.For(b.catalog, b.subject(b.caller)).ShowsAllRows(t) || readsWhole(b.catalog, b.policy, t) {
 		return truth(true), nil
 	}
@@ -34,6 +37,15 @@ func (b *binding) visibleIn(t *catalog.Table) (expr.Node, error) {
 		parts = append(parts, using)
 	}
 	return all(parts), nil
+}
+
+// checkDefiner fails unless the owner of an inlined SECURITY DEFINER function sees all rows of t.
+func checkDefiner(c *catalog.Catalog, owner string, t *catalog.Table) error {
+	caller, err := c.Rights().AsOwner(&identity.Root, owner)
+	if may := authorize.For(c, caller); err != nil || may.Require(identity.Select, t) != nil || !may.ShowsAllRows(t) {
+		return problem.New(problem.Forbidden, "the owner of a SECURITY DEFINER function in a policy must see all rows of the tables that it reads")
+	}
+	return nil
 }
 
 // isLegacy reports whether a policy was stored by a release whose subqueries ignored row security.
@@ -81,7 +93,7 @@ func WarnOfLegacy(c *catalog.Catalog, logger *slog.Logger) {
 	}
 }
 
-// tablesIn returns the tables that conditions of p read. One that does not parse reads none.
+// tablesIn returns the tables that conditions of p read as the caller. One that does not parse reads none.
 func tablesIn(c *catalog.Catalog, p *rights.Policy, conditions ...string) (tables []*catalog.Table) {
 	for _, sql := range conditions {
 		if sql == "" {
@@ -92,7 +104,7 @@ func tablesIn(c *catalog.Catalog, p *rights.Policy, conditions ...string) (table
 			continue
 		}
 		for _, s := range parsed.sources {
-			if !slices.Contains(tables, s.Table) {
+			if !slices.Contains(tables, s.Table) && parse.DefinerOf(s.Written.Alias) == "" {
 				tables = append(tables, s.Table)
 			}
 		}

@@ -61,6 +61,13 @@ type Statement struct {
 
 	Summary result.Summary
 	Revokes bool // it may withdraw a privilege
+	Then    []Sequel
+}
+
+// Sequel is a statement that must follow another in its transaction.
+type Sequel struct {
+	SQL   string
+	Owner string // with whose privileges it runs; empty for the caller
 }
 
 // Plan returns the action for a statement, or nil if it does not define an object.
@@ -89,9 +96,9 @@ func (s *Statement) Noticef(format string, args ...any) {
 
 // Edit changes the catalog with the mutations that f collects. It may call f several times.
 func (s *Statement) Edit(ctx context.Context, f func(*ddl.Editor) error) error {
-	before := s.Summary
+	before, then := s.Summary, s.Then
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		s.View().Catalog, s.Summary = c, before
+		s.View().Catalog, s.Summary, s.Then = c, before, then
 		all, err := proposal.Edited(f)(c)
 		if len(all) > 0 {
 			err = s.Writer.Require(ctx, feature.Routines, parse.CommandOf(s.Text).Tag)

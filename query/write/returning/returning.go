@@ -121,7 +121,7 @@ func (r *changedRow) Column(i int) datum.Value {
 		return datum.IntOf(datum.TimestampTZ, r.change.Timestamp)
 	}
 	if i > r.columns && len(r.others) == 0 {
-		return xmax(r.change.Op)
+		return xmax(&r.change)
 	}
 	if i > r.columns {
 		return r.others[i-r.columns-3]
@@ -129,8 +129,8 @@ func (r *changedRow) Column(i int) datum.Value {
 	return r.Row.Column(i)
 }
 
-func xmax(op row.Op) datum.Value {
-	if op == row.Inserted {
+func xmax(c *row.Change) datum.Value {
+	if c.Op == row.Inserted {
 		return datum.IntOf(datum.BigInt, 0)
 	}
 	return datum.IntOf(datum.BigInt, 1)
