@@ -72,7 +72,7 @@ func insteadOf(word string) string {
 	case "database":
 		return "write CREATE SCHEMA"
 	case "type":
-		return "only enums are supported: CREATE TYPE name AS ENUM ('a', 'b'), and ALTER TYPE name ADD VALUE 'c'"
+		return "write CREATE TYPE name AS ENUM ('a', 'b'), or CREATE TYPE name AS (field type, ...)"
 	case "trigger", "listen", "notify":
 		return "a live query tells of every change: kalam subscribe 'SELECT ...', or GET /v1/subscribe?sql=SELECT..."
 	case "install", "load":

@@ -338,8 +338,8 @@ func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {
 		return e.callScalar(to.Definition().Name+"in", heldAs(x, text))
 	case x.Constant != nil && !isRegType(base):
 		return e.parseLiteral(*x.Constant, plain)
-	case to.IsComposite():
-		return e.inStyle("pg_row_input", to, x.Node), nil
+	case to.IsComposite(), oneOf(to, pgvalue.MACAddr, pgvalue.Bit, pgvalue.VarBit):
+		return e.inStyle("pg_row_input", plain, x.Node), nil
 	case to.IsArray() && !isVectorType(to):
 		return e.convertArray(castAs(sqltree.Call.With("pg_array_input", x.Node), text.Array()), base)
 	case oneOf(to, pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar):

@@ -63,6 +63,7 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 		return l, r, unresolved(Call{Name: op, Args: []Expr{l, r}}, 0)
 	}
 	if t.IsKeyed() {
+		l, r = e.asNetwork(l, r), e.asNetwork(r, l)
 		t = keyedComparison(op, t, l.Type, r.Type)
 	}
 	if err := CheckOrdered(t); err != nil && op != "=" && op != "<>" {

@@ -135,11 +135,12 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 			return x, err
 		}
 	}
-	if x.Type.Name != nil {
-		x.Type = pgvalue.Of(x.Type.Stored())
+	name := "pg_to_json"
+	if x.Type.Name != nil { // earlier releases must not apply it
+		name, x.Type = "pg_row_json", pgvalue.Of(x.Type.Stored())
 	}
 	shape, shapeErr := pgeval.Shape(x.Type, e.Notation)
-	r, err := e.zoneFor(x.Type).spell("pg_to_json$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
+	r, err := e.zoneFor(x.Type).spell(name+"$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
 	return exprOf(pgvalue.JSON, r.Node), cmp.Or(shapeErr, err)
 }
 

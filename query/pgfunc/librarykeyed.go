@@ -101,10 +101,20 @@ func keyedComparison(op string, t, l, r pgvalue.Type) pgvalue.Type {
 	if !isStoredKey(l) {
 		l, r = r, l
 	}
-	if (op == "=" || op == "<>") && isStoredKey(l) && oneOf(r, l.OID, pgvalue.Unknown) {
+	if (op == "=" || op == "<>") && isStoredKey(l) && (r.OID == l.OID || r.OID == pgvalue.Unknown && l.OID == t.OID) {
 		return l
 	}
 	return asKey(t)
+}
+
+// asNetwork reads a literal beside a cidr column as a cidr if it is one. It may also be any other inet.
+func (e *Env) asNetwork(x, other Expr) Expr {
+	if x.Type.OID == pgvalue.Unknown && x.Constant != nil && other.Type.OID == pgvalue.CIDR && isStoredKey(other.Type) {
+		if network, err := e.parseLiteral(*x.Constant, other.Type); err == nil {
+			return network
+		}
+	}
+	return x
 }
 
 func bitSignatures() []Signature {

@@ -253,8 +253,10 @@ func unknownType(base string) error {
 		return p.WithHint("use DECIMAL(18,2)")
 	case "mediumint", "unsigned":
 		return p.WithHint("use INTEGER or BIGINT")
-	case "mediumtext", "longtext", "tinytext", "clob", "citext", "xml", "inet", "cidr", "macaddr", "nchar":
+	case "mediumtext", "longtext", "tinytext", "clob", "citext", "xml", "nchar":
 		return p.WithHint("use TEXT")
+	case "inet", "cidr", "macaddr":
+		return p.WithHint("only a column can have this type in Kalam's dialect: use TEXT")
 	case "mediumblob", "longblob", "tinyblob", "image":
 		return p.WithHint("use BLOB")
 	}

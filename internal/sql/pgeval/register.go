@@ -11,7 +11,7 @@ import (
 
 func init() {
 	builtin.Register(slices.Concat(
-		arithmeticFunctions(), numericFunctions(), castFunctions(), compositeFunctions(),
+		arithmeticFunctions(), numericFunctions(), castFunctions(), recent(compositeFunctions(), zoned("pg_row_json(ANY, TEXT, TEXT?) JSON", toJSON)),
 		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),

@@ -1,0 +1,117 @@
+package pgdialect
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/test/process"
+)
+
+// expect compares the last rows of a script, or the SQLSTATE of its error.
+func expect(t *testing.T, c *pgconn.PgConn, sql, want string) {
+	t.Helper()
+	var got string
+	results, err := c.Exec(t.Context(), sql).ReadAll()
+	if err != nil {
+		got = pgtest.SQLState(err)
+	} else {
+		got = fmt.Sprintf("%s", results[len(results)-1].Rows)
+	}
+	if got != want {
+		t.Errorf("%s\n got %s %v\nwant %s", sql, got, err, want)
+	}
+}
+
+func TestDeclaredTypesThroughInterfaces(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	s, ctx := startProcess(t), t.Context()
+	c := connect(t, urlOf(s))
+	expect(t, c, `CREATE DOMAIN port AS int NOT NULL DEFAULT 80 CHECK (VALUE > 0); CREATE TYPE pair AS (n int, s varchar(2));
+		CREATE TABLE t (ip inet PRIMARY KEY, port port, p pair, v decimal(65,30)) WITH (partitions = 1)`, "[]")
+	producer, err := kgo.NewClient(kgo.SeedBrokers(s.Kafka), kgo.DefaultProduceTopic("default.t"))
+	must(t, err)
+	defer producer.Close()
+	client := process.Client{URL: s.URL}
+	post := func(row string) error {
+		return client.Call(ctx, "POST", "/v1/tables/default/t/rows", "application/json", strings.NewReader(row), nil, new(json.RawMessage))
+	}
+	produce := func(row string) error { return producer.ProduceSync(ctx, kgo.StringRecord(row)).FirstErr() }
+	must(t, post(`{"ip": "::0010", "p": "( 1,a)"}`))
+	must(t, produce(`{"ip": "::9/128"}`))
+	for _, row := range []string{
+		`{"ip": "x"}`, `{"ip": "::1", "port": 0}`, `{"ip": "::1", "port": null}`, `{"ip": "::1", "p": "(1,abc)"}`, `{"ip": "::1", "v": "1e-25"}`,
+	} {
+		if post(row) == nil || produce(row) == nil {
+			t.Errorf("%s was accepted", row)
+		}
+	}
+	expect(t, c, "SELECT ip, port, p FROM t ORDER BY ip", "[[::9 80 ] [::10 80 (1,a)]]")
+
+	dump, err := c.Exec(ctx, "SHOW CREATE ALL").ReadAll()
+	must(t, err)
+	expect(t, c, "DROP TABLE t; DROP DOMAIN port; DROP TYPE pair", "[]")
+	for _, statement := range dump[0].Rows {
+		body, _ := json.Marshal(map[string]string{"sql": string(statement[0])})
+		must(t, client.Call(ctx, "POST", "/v1/sql", "application/json", bytes.NewReader(body), nil, new(json.RawMessage)))
+	}
+	expect(t, c, "SHOW CREATE ALL", fmt.Sprintf("%s", dump[0].Rows))
+	expect(t, c, "INSERT INTO t VALUES ('::1', 0)", "23514")
+}
+
+// Kalam sends the same bytes as PostgreSQL, and reads them back.
+func TestBinaryFormsOfDeclaredTypes(t *testing.T) {
+	kalam, postgres, ctx := connect(t, startKalam(t)), connect(t, pgtest.Start(t).URL()), t.Context()
+	var answers []string
+	for _, c := range []*pgconn.PgConn{kalam, postgres} {
+		expect(t, c, `CREATE TYPE event AS (n int8, b bytea, at timestamptz, l text[], ip inet);
+			CREATE TABLE t (e event, ip cidr, mac macaddr, b bit(9), r int4range, v decimal(65,30));
+			INSERT INTO t VALUES ((NULL, '\x00', '2026-01-01 00:00Z', '{"a b"}', '::1'), '10/8', '010203040506', '101000001', '[1,2]', 1.5)`, "[]")
+		binary := []int16{1}
+		sent := c.ExecParams(ctx, "SELECT * FROM t", nil, nil, nil, binary).Read()
+		must(t, sent.Err)
+		read := c.ExecParams(ctx, "INSERT INTO t VALUES ($1, $2, $3, $4, $5, $6) RETURNING *", sent.Rows[0], nil, binary, nil).Read()
+		must(t, read.Err)
+		answers = append(answers, fmt.Sprintf("%x %s", sent.Rows, read.Rows))
+	}
+	if answers[0] != answers[1] {
+		t.Errorf("got  %s\nwant %s", answers[0], answers[1])
+	}
+}
+
+func TestNumericGrowth(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	url, ctx := startKalam(t), t.Context()
+	c := connect(t, url)
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric, was numeric, copied numeric, k numeric UNIQUE)", "[]")
+	expect(t, c, "CREATE ROLE writer; GRANT INSERT ON t TO writer", "[]")
+	expect(t, c, "INSERT INTO t VALUES (0, 1.5, 1e27)", "[]")
+	expect(t, c, "UPDATE t SET v = 2.5, was = 1", "[]")
+
+	var writers sync.WaitGroup
+	for id := 1; id <= 4; id++ {
+		own := connect(t, url)
+		writers.Go(func() {
+			expect(t, own, fmt.Sprintf("BEGIN; SET ROLE writer; INSERT INTO t VALUES (%d, 0.30000000000000004); COMMIT", id), "[]")
+		})
+	}
+	writers.Wait()
+	_, err := c.CopyFrom(ctx, strings.NewReader("5\t1\n6\t1.2345678901234567e-05\n"), "COPY t (id, copied) FROM STDIN")
+	must(t, err)
+
+	for _, set := range []string{"was = 1e-11", "k = 1e-11", "v = 1e-22", "v = 1e20"} {
+		expect(t, c, "UPDATE t SET "+set+" WHERE id = 0", "22003")
+	}
+	expect(t, c, "SELECT sum(v), sum(copied) FROM t", "[[3.70000000000000016 1.000012345678901234567]]")
+	expect(t, c, "SELECT v, was = 1e27 FROM CHANGES(t) WHERE id = 0 ORDER BY v", "[[1.5 t] [2.5 f]]")
+}
