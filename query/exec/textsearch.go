@@ -26,12 +26,13 @@ type textSearch struct {
 
 func isMatch(b *plan.Bound) bool { return b.Relation == plan.Matches }
 
-// throughSearch prefers an inverted index to any route that does not look up single rows.
+// throughSearch prefers an inverted index to any route that does not look up single rows, or those
+// of an outer row.
 func (p *planner) throughSearch(op *plan.Scan, want need, bounds []*plan.Bound) estimate {
 	others := slices.DeleteFunc(slices.Clone(bounds), isMatch)
 	rows := p.assume(op, others)
 	r := route{search: searchFor(op, rows, bounds), sample: access.Through(nil, rows, nil)}
-	if _, _, unique := access.To(rows, nil).Shape(); unique || r.search == nil {
+	if _, _, unique := access.To(rows, nil).Shape(); unique || r.search == nil || p.looksUpForJoin(op, others) {
 		return p.throughSorted(op, want, others)
 	}
 	r.keep(op, predicate.Index{}, others)
@@ -43,6 +44,14 @@ func (p *planner) throughSearch(op *plan.Scan, want need, bounds []*plan.Bound) 
 		p.evaluates(&e, b.Values...)
 	}
 	return e
+}
+
+// looksUpForJoin reports whether the values of other tables fix a further column of an index.
+func (p *planner) looksUpForJoin(op *plan.Scan, bounds []*plan.Bound) bool {
+	own := slices.DeleteFunc(slices.Clone(bounds), func(b *plan.Bound) bool { return isSingle(b) && len(b.Reads.Columns()) > 0 })
+	with, _, _ := access.To(p.assume(op, bounds), nil).Shape()
+	without, _, _ := access.To(p.assume(op, own), nil).Shape()
+	return with > without
 }
 
 // searchFor returns nil if no inverted index serves one of the bounds.
