@@ -1,0 +1,97 @@
+package routine
+
+import (
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/plpgsql"
+	"kalamlog.dev/kalam/query/plpgsql/syntax"
+)
+
+// use is a variable that a translation has as a parameter of a type.
+type use struct {
+	path []string
+	t    pgvalue.Type
+}
+
+// binder numbers the variables of one translation. It implements pgsql.Variables.
+type binder struct {
+	scope  *syntax.Scope
+	vars   plpgsql.Variables
+	uses   []use
+	values []datum.Value
+}
+
+func (b *binder) Has(path []string) (bool, error) {
+	_, found, err := b.vars.Lookup(b.scope, path)
+	return found, err
+}
+
+func (b *binder) Use(path []string) (number int, _ pgvalue.Type) {
+	i := slices.IndexFunc(b.uses, func(u use) bool { return slices.Equal(u.path, path) })
+	if i < 0 {
+		v, _, _ := b.vars.Lookup(b.scope, path) // Has has found it
+		v = fitted(v)
+		i, b.uses, b.values = len(b.uses), append(b.uses, use{path, v.Type}), append(b.values, v.Value)
+	}
+	return i + 1, b.uses[i].t
+}
+
+func (b *binder) Value(number int) (v datum.Value) {
+	if number <= len(b.values) {
+		v = b.values[number-1]
+	}
+	return v
+}
+
+// bind returns the parameters of s, and whether they have the types for which it was translated.
+func (s *statement) bind(scope *syntax.Scope, vars plpgsql.Variables) ([]datum.Value, bool) {
+	params := make([]datum.Value, len(s.uses))
+	for i := range s.uses {
+		u := &s.uses[i]
+		v, found, _ := vars.Lookup(scope, u.path) // a new translation reports the error
+		v = fitted(v)
+		if t := &v.Type; !found || t.OID != u.t.OID || !t.Held.Equal(u.t.Held) || len(t.Fields) != len(u.t.Fields) {
+			return nil, false
+		}
+		params[i] = v.Value
+	}
+	return params, true
+}
+
+// fitted adds to the type what belongs to the value in PostgreSQL: the dimensions of an array, and
+// the digits of a number.
+func fitted(v call.Typed) call.Typed {
+	switch {
+	case v.Type.IsArray():
+		v.Type = v.Type.Fitting(v.Value)
+	case v.Type.OID == pgvalue.Numeric:
+		v.Type.Held = digitsOf(v)
+		if x, err := datum.CastValue(v.Value, v.Type.Held.Plain()); err == nil {
+			v.Value = x
+		}
+	}
+	return v
+}
+
+// digitsOf returns a type that holds a number exactly. It rounds the digits up, so that few
+// translations serve all values.
+func digitsOf(v call.Typed) datum.Type {
+	const most, usual, step = 38, 10, 4
+	t := datum.Type{Kind: datum.Decimal, Precision: usual, Width: v.Type.Held.Width}
+	if v.Value.IsNull() {
+		return t
+	}
+	whole, fraction, _ := strings.Cut(strings.TrimLeft(v.Value.String(), "-0"), ".")
+	scale := len(fraction)
+	if t.Width != 0 { // it is shown without trailing zeros
+		scale = min((len(strings.TrimRight(fraction, "0"))+step-1)/step*step, most-len(whole))
+	}
+	if t.Precision, t.Scale = most, uint8(scale); len(whole) <= usual {
+		t.Precision = uint8(min(usual+scale, most))
+	}
+	return t
+}

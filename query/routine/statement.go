@@ -1,0 +1,193 @@
+package routine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgdriver"
+	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/plpgsql"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
+)
+
+const maxVariants = 8
+
+// form identifies a statement in a cache.
+type form struct {
+	plpgsql.Form
+	readOnly bool
+	table    uint32 // of a trigger's condition
+	cast     castKey
+}
+
+// statement is a nested statement that is ready to run. It is immutable.
+type statement struct {
+	*pgdriver.Nested // nil if it cannot have variables
+	piece            parse.Piece
+	uses             []use // of $1, $2 and so on
+}
+
+// run runs a nested statement, again if the catalog changes under it.
+func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out result.Sink) (*statement, error) {
+	const attempts = 20
+	for range attempts {
+		s, params, err := f.find(key, vars)
+		if err == nil {
+			err = f.execute(ctx, s, params, out)
+		}
+		if !errors.Is(err, duck.ErrCatalogChanged) {
+			return s, err
+		}
+	}
+	return nil, problem.New(problem.Overloaded, "the catalog changes too fast").WithHint("try again")
+}
+
+// find returns the translation for the current types of the variables, and their values.
+func (f *frame) find(key form, vars plpgsql.Variables) (*statement, []datum.Value, error) {
+	variants, _ := f.cache.statements.get(key)
+	for _, s := range variants {
+		if params, ok := s.bind(key.Scope, vars); ok {
+			return s, params, nil
+		}
+	}
+	s, err := f.prepare(key, vars)
+	if err != nil || s.Nested == nil {
+		return s, nil, err
+	}
+	if s.Shareable && (key.Scope != nil || f.call.Relations == nil || key.cast != castKey{}) { // each trigger has its own scopes
+		f.cache.statements.put(key, append([]*statement{s}, variants[:min(len(variants), maxVariants-1)]...))
+		f.caches.grow(f.cache, len(key.Text)+len(s.SQL))
+	}
+	params, _ := s.bind(key.Scope, vars)
+	return s, params, nil
+}
+
+func (f *frame) prepare(key form, vars plpgsql.Variables) (*statement, error) {
+	pieces, err := parse.SplitVerbatim(key.Text)
+	if err != nil || len(pieces) != 1 {
+		return nil, cmp.Or[error](err, problem.New(problem.SyntaxError, "expected one statement"))
+	}
+	s := &statement{piece: pieces[0]}
+	if !takesVariables(s.piece) {
+		if key.readOnly {
+			return nil, pgsql.ErrNotReadOnly(strings.ToUpper(s.piece.FirstWord()))
+		}
+		return s, nil
+	}
+	f.translations.Inc()
+	b := binder{scope: key.Scope, vars: vars}
+	e := &pgsql.Embedding{Variables: &b, Conflict: key.Conflict, Limit: key.Limit, ReadOnly: key.readOnly}
+	if c, ok := vars.(*conversion); ok {
+		e.Result = &c.to
+	}
+	s.Nested, err = f.driver.Translate(f.call, s.piece, e)
+	s.uses = b.uses
+	return s, err
+}
+
+// takesVariables reports whether a statement is a query or a write, or contains one that it runs.
+func takesVariables(p parse.Piece) bool {
+	if p.FirstWord() == "create" {
+		tree, _ := pgsql.Parse(p.Text()) // running the statement reports the error
+		return tree.GetCreateTableAsStmt() != nil
+	}
+	return slices.Contains([]string{"", "select", "with", "values", "table", "insert", "update", "delete", "merge", "explain", "call"}, p.FirstWord())
+}
+
+func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value, out result.Sink) error {
+	if done, err := s.Evaluate(f.call, params, out); done {
+		return err
+	}
+	if f.block == nil {
+		return write.ErrNeedsTransaction
+	}
+	ctx = pgdriver.WithTask(ctx, nil)
+	err := f.block.Nest(ctx, *f.call, s.piece, func(c *call.Call, terms write.Terms) error {
+		if c.Params = params; s.Nested == nil {
+			return f.driver.Sessions.Run(ctx, c, s.piece, terms, out)
+		}
+		return f.driver.RunNested(ctx, c, s.Nested, terms, out)
+	})
+	if p := problem.As(err); p != nil && p.Code == problem.Unsupported && parse.CommandOf(s.piece.Text()).Tag == "CREATE EXTENSION" {
+		err = problem.New(problem.Raised, "%s", p.Message).WithState("0A000") // any server may lack one, so OTHERS catches it
+	}
+	return cmp.Or(err, f.refresh())
+}
+
+func (f *frame) Query(ctx context.Context, q plpgsql.Query) (plpgsql.Result, error) {
+	const memory = 256 << 10 // loops can be nested
+	var out collector
+	if q.All {
+		disk := f.driver.Writes.Disk
+		disk.Memory = memory
+		out.All = disk.NewRows()
+	}
+	s, err := f.run(ctx, form{Form: q.Form, readOnly: f.readOnly}, q.Variables, &out)
+	if err != nil {
+		out.All.Close()
+		return plpgsql.Result{}, err
+	}
+	if out.Utility = s.Nested == nil; !out.Utility {
+		if s.Columns != nil {
+			out.Columns = s.Columns
+		}
+		if s.Procedure != nil {
+			out.Outputs = s.Procedure.Outputs
+		}
+		out.Utility, out.Writes = !s.Counts, s.Modifies
+	}
+	if out.Columns == nil {
+		for _, c := range out.columns {
+			out.Columns = append(out.Columns, *cmp.Or(c.Postgres, &pgvalue.Column{Name: c.Name, Type: pgvalue.OfName(c.Type)}))
+		}
+	}
+	f.report("WARNING", out.warnings)
+	f.report("NOTICE", out.notices)
+	return out.Result, nil
+}
+
+func (f *frame) report(level string, messages []string) {
+	for _, m := range messages {
+		f.Notice(call.Notice{Level: level, Message: m})
+	}
+}
+
+// collector is the sink of a nested statement.
+type collector struct {
+	plpgsql.Result
+	columns           []result.Column
+	warnings, notices []string
+}
+
+func (c *collector) Begin(columns []result.Column) error {
+	c.columns = columns
+	return nil
+}
+
+func (c *collector) Row(values []datum.Value) error {
+	if c.All != nil {
+		return c.All.Add(values)
+	}
+	if c.First == nil {
+		c.First = make([]datum.Value, len(values))
+		for i, v := range values {
+			c.First[i] = v.Clone()
+		}
+	}
+	return nil
+}
+
+func (c *collector) End(s result.Summary) error {
+	c.Count, c.warnings, c.notices = s.RowCount, s.Warnings, s.Notices
+	return nil
+}

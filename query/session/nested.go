@@ -1,0 +1,147 @@
+package session
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// implicit describes a block that has only one statement, which may be a procedure that commits.
+type implicit struct {
+	call    *call.Call
+	once    write.Once
+	commits int // that have changed something
+}
+
+// BeginImplicit begins the transaction of a single statement.
+func (b *Block) BeginImplicit(ctx context.Context, c *call.Call, once write.Once) error {
+	b.implicit = &implicit{call: c, once: once}
+	return b.Begin(ctx, c, c.Local.Settings.Modes())
+}
+
+// IsImplicit reports whether BeginImplicit has begun b.
+func (b *Block) IsImplicit() bool { return b.implicit != nil }
+
+// Final returns the error of b's statement. A conflict after a commit must not make it run again.
+func (b *Block) Final(err error) error {
+	if b.implicit != nil && b.implicit.commits > 0 && isolation.IsConflict(err) {
+		return problem.As(err).Because(nil).WithHint("the earlier transactions of the procedure remain committed")
+	}
+	return err
+}
+
+// BlockOf returns the block of a call's interactive transaction, or nil if it has none.
+func (m *Manager) BlockOf(c *call.Call) *Block {
+	tx := write.TransactionOf(c)
+	if tx == nil {
+		return nil
+	}
+	if b, ok := c.Block.(*Block); ok && b.tx == tx {
+		return b
+	}
+	return &Block{manager: m, local: c.Local, tx: tx, now: c.Now, uncount: func() {}} // a statement has begun it
+}
+
+// Within returns c in the current transaction of b, which may be nil.
+func (b *Block) Within(c *call.Call) *call.Call {
+	if b == nil || b.tx == nil || c.Block == b && write.TransactionOf(c) == b.tx && c.Isolation == b.tx.Isolation {
+		return c
+	}
+	c = new(*c)
+	c.Block, c.Definitions, c.Isolation, c.Now = b, b.tx, b.tx.Isolation, b.now
+	return c
+}
+
+// Nest runs a statement within another one. Like any statement, it sees all earlier commits.
+func (b *Block) Nest(ctx context.Context, c call.Call, piece parse.Piece, run func(*call.Call, write.Terms) error) error {
+	if b.tx == nil {
+		return errFailed
+	}
+	if parse.TransactionWord(piece) != "" {
+		return b.nestedControl(ctx, &c, piece)
+	}
+	c.CatchUp = b.manager.Log.NewCatchUp()
+	err := c.CatchUp.Wait(ctx)
+	if err == nil && !classify.IsSessionCommand(piece) {
+		err = b.takeSnapshot(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	tx := b.tx
+	c.Isolation = tx.Isolation
+	if err = run(&c, tx.Terms(&c)); b.tx != tx {
+		return err
+	}
+	if tx.EndStatement(); c.Isolation != nil {
+		c.Isolation.Movable = false
+	}
+	return c.Isolation.Explain(ctx, err)
+}
+
+func (b *Block) nestedControl(ctx context.Context, c *call.Call, piece parse.Piece) error {
+	parsed, err := parse.Parse(piece)
+	if err != nil {
+		return err
+	}
+	x, _ := parsed.Statement.(parse.Transaction)
+	if x.Word != parse.SetConstraintsWord && x.Word != parse.SetModesWord {
+		return problem.New(problem.Unsupported, "a routine cannot run this transaction command").WithHint("a block with an EXCEPTION clause acts as a savepoint")
+	}
+	return b.control(ctx, c, x, write.Once{}, new(result.Summary))
+}
+
+// Attempt calls run after a savepoint, and returns to that if run reports false.
+func (b *Block) Attempt(ctx context.Context, run func() bool) error {
+	if b.tx == nil {
+		return errFailed
+	}
+	n := len(b.savepoints)
+	err := b.save("")
+	if err == nil && !run() && b.tx != nil {
+		err = b.undo(ctx)
+	}
+	b.savepoints = b.savepoints[:min(n, len(b.savepoints))]
+	return err
+}
+
+// Restart runs the COMMIT or ROLLBACK of a procedure in an implicit block, and begins the next transaction.
+func (b *Block) Restart(ctx context.Context, commit, chain bool) (err error) {
+	if len(b.savepoints) > 0 {
+		return problem.New(problem.WrongState, "cannot end the transaction while a subtransaction is active").WithState("2D000")
+	}
+	c := new(*b.implicit.call)
+	if commit {
+		err = b.commitPart(ctx, c)
+	}
+	if b.End(ctx); err != nil {
+		return err
+	}
+	if c.Now = clock.Micros(b.manager.Clock); chain {
+		return b.Begin(ctx, c, b.local.Settings.LastModes())
+	}
+	return b.Begin(ctx, c, b.local.Settings.Modes())
+}
+
+// commitPart commits with an idempotency key of its own, at which a repeated request stops.
+func (b *Block) commitPart(ctx context.Context, c *call.Call) error {
+	var sum result.Summary
+	once, replayed := b.implicit.once.Statement(b.implicit.commits+1), false
+	once.Progress, once.OnReplay = nil, func() { replayed = true }
+	err := b.Commit(ctx, c, once, &sum)
+	if b.local.Settings.End(err == nil); replayed {
+		return problem.New(problem.AlreadyApplied, "an earlier request with this idempotency key has committed a part of the procedure").
+			WithHint("check how far it got, and use another key to continue")
+	}
+	if !sum.Position.IsZero() {
+		b.implicit.commits++
+	}
+	return err
+}
