@@ -44,6 +44,7 @@ import (
 	"kalamlog.dev/kalam/query/prepare"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/schedule"
+	"kalamlog.dev/kalam/query/routine"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/topic"
@@ -191,7 +192,8 @@ type Engine struct {
 	admin         *admin.Engine
 	topics        *topic.Engine
 	postgres      *pgdriver.Driver
-	prepared      *prepare.Engine
+	routines *routine.Runner
+	prepared     *prepare.Engine
 	statements    *prometheus.CounterVec // by the way they took
 	unflushed     *prometheus.CounterVec // changes, by when they were read
 	budget        *txbudget.Budget
@@ -256,6 +258,8 @@ func New(o Options) (*Engine, error) {
 		PlaceBySchema: o.PlaceBySchema, Undo: o.Undo,
 	})
 	e.connect()
+	e.routines = routine.New(e.postgres, f)
+	e.postgres.Do = e.routines.Do
 	e.stopViews = maintain.Start(maintain.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,
 	})

@@ -47,5 +47,6 @@ func (e *Engine) clearCache(st call.Statement) error {
 	}
 	e.reads.Plans.Clear()
 	e.sessions.Clear()
+	e.routines.ClearCache()
 	return nil
 }

@@ -56,6 +56,8 @@ type Request struct {
 	SessionName string
 	// is called before the result of each write that an earlier request has made; may be nil
 	OnReplay func()
+	// OnNotice takes the messages of routines. If it is nil, they become warnings.
+	OnNotice func(Notice)
 	// signs the caller in again after this node has caught up with its cluster; nil: the caller stays
 	Renew func(identity.Caller) (identity.Caller, error)
 }

@@ -61,7 +61,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	c := &call.Call{
 		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
 		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.Local(), Timeout: r.Timeout, Describe: r.Describe,
-		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory,
+		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory, Routines: e.routines, OnNotice: r.OnNotice,
 	}
 	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
 	c.Renewed = renewal(ctx, c, r.Renew)
@@ -197,12 +197,18 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	}
 	ctx, c, cancel := session.WithSettings(ctx, c)
 	defer cancel()
+	if c.OnNotice == nil && c.Frame == nil {
+ c.Local.Notices, out = nil, noticeSink{out, c.Local}
+}
 	const attempts = 20
 	for range attempts {
 		err := e.runOnce(ctx, c, piece, terms, out)
 		for errors.Is(err, rescale.ErrGrown) { // at most twice for each column
 			err = e.runOnce(ctx, c, piece, terms, out)
 		}
+		if p := problem.As(err); p != nil && p.Context != "" { // a routine has run, and may have had effects
+return err
+}
 		if !errors.Is(err, duck.ErrCatalogChanged) && !e.Materializer.CatchUp(ctx, e.Log, err) {
 			return e.elsewhere(c.Caller, piece.Text(), err)
 		}

@@ -146,7 +146,7 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	defer b.End(ctx)
 	err := e.refuseRepeated(ctx, x)
 	if err == nil && x.first == x.last {
-		err = b.Begin(ctx, x.call, x.call.Local.Settings.Modes())
+		err = b.BeginImplicit(ctx, x.call, x.once)
 	}
 	if err != nil {
 		return x.blame(ctx, x.first, err)
@@ -161,12 +161,13 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	for i := x.first; i <= x.last; i++ {
 		x.tracked.Advance(i)
 		if err := b.Run(ctx, x.call, x.pieces[i], x.once, out); err != nil {
-			return x.blame(ctx, i, err)
+			return x.blame(ctx, i, b.Final(err))
 		}
 	}
 	var commit Summary
 	if x.first == x.last {
-		err = b.Commit(ctx, x.call, x.once, &commit)
+		err = b.Final(b.Commit(ctx, x.call, x.once, &commit))
+		x.call.Local.Settings.End(err == nil)
 	}
 	if replayed { // the results may be those of another execution
 		err = write.ErrRepeated

@@ -27,6 +27,7 @@ func (x commands) describe(ctx context.Context, st *statement) (d description, e
 		d, err = st.inner.describe(ctx, x.conn)
 		return description{params: d.params}, after(st.inner.prefix, err)
 	case *pg.Node_FetchStmt:
+		err = x.adopt(n.FetchStmt.Portalname)
 		if p := x.objects.portals[n.FetchStmt.Portalname]; p != nil && !n.FetchStmt.Ismove {
 			d.columns = p.columns
 		}
@@ -35,7 +36,7 @@ func (x commands) describe(ctx context.Context, st *statement) (d description, e
 			d.columns = target.columns
 		}
 	}
-	return d, nil
+	return d, err
 }
 
 func (x commands) execute(ctx context.Context, st *statement, params []datum.Value, out *rowWriter) (o outcome, err error) {
@@ -93,7 +94,7 @@ func (x commands) declare(ctx context.Context, st *statement, params []datum.Val
 }
 
 func (x commands) fetch(ctx context.Context, f *pg.FetchStmt, timeout time.Duration, out *rowWriter) (int64, error) {
-	p, err := x.objects.portal(f.Portalname, "cursor")
+	p, err := x.findPortal(f.Portalname, "cursor")
 	if err != nil {
 		return 0, err
 	}
@@ -113,7 +114,7 @@ func (x commands) close(name string) (tag string, err error) {
 		x.objects.closePortals(anyPortal)
 		return "CLOSE CURSOR ALL", nil
 	}
-	_, err = x.objects.portal(name, "cursor")
+	_, err = x.findPortal(name, "cursor")
 	x.objects.closePortal(name)
 	return "CLOSE CURSOR", err
 }

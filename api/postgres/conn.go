@@ -264,6 +264,6 @@ func (c *conn) run(ctx context.Context, r query.Request, out query.Sink) error {
 func (c *conn) runAdmitted(ctx context.Context, r query.Request, out query.Sink) error {
 	r.Postgres, r.Renew, r.Timeout, r.Quota.Memory = true, c.server.Auth.Renew, c.limits.Statement, c.limits.QueryMemory
 	r.UserMemory = c.limits.QueryMemory
-	r.Session, r.Interface = c.cache, "postgres"
+	r.Session, r.Interface, r.OnNotice = c.cache, "postgres", c.relay
 	return c.session.Run(ctx, r, out)
 }

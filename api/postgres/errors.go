@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/errorclass"
 	"kalamlog.dev/kalam/query/pgerror"
 	"kalamlog.dev/kalam/query/result"
@@ -57,14 +58,14 @@ func (c *conn) sendError(severity string, err error) {
 	p := pgerror.Translate(errorclass.Problem(err))
 	m := &pgproto3.ErrorResponse{
 		Severity: severity, SeverityUnlocalized: severity, Code: errorclass.SQLState(p), Message: cString(p.Message),
-		Hint: cString(p.Hint), Position: int32(p.Position),
+		Hint: cString(p.Hint), Position: int32(p.Position), Detail: cString(p.Detail), Where: cString(p.Context), DataTypeName: cString(p.DataType),
 		SchemaName: cString(p.Schema), TableName: cString(p.Table), ColumnName: cString(p.Column), ConstraintName: cString(p.Constraint),
 	}
-	if p.Table != "" && c.session != nil {
+	if p.Table != "" && p.Detail == "" && c.session != nil {
 		m.Detail = cString(pgerror.Detail(p, c.session.Style()))
 	}
 	if e, ok := errors.AsType[*contextError](err); ok {
-		m.Where = cString(e.where)
+		m.Where = cString(strings.TrimPrefix(p.Context+"\n"+e.where, "\n"))
 	}
 	if p.Code == problem.Internal {
 		c.server.Logger.Error("statement failed", "client", c.address, "error", err, "cause", p.Err)
@@ -95,6 +96,21 @@ func (c *conn) notice(text string) {
 func (c *conn) inform(text string) {
 	if c.session.Sends("notice") {
 		c.sendText(&pgproto3.NoticeResponse{Severity: "NOTICE", SeverityUnlocalized: "NOTICE", Code: "00000", Message: cString(text)})
+	}
+}
+
+// relay sends the message of a routine at once, because it often reports progress.
+func (c *conn) relay(n query.Notice) {
+	if n.Level == "WARNING" {
+		n.State = cmp.Or(n.State, "01000")
+	}
+	c.sendText(&pgproto3.NoticeResponse{
+		Severity: n.Level, SeverityUnlocalized: n.Level, Code: cmp.Or(n.State, "00000"), Message: cString(n.Message),
+		Detail: cString(n.Detail), Hint: cString(n.Hint), Where: cString(n.Context),
+		SchemaName: cString(n.Schema), TableName: cString(n.Table), ColumnName: cString(n.Column), ConstraintName: cString(n.Constraint),
+	})
+	if err := c.flush(); err != nil {
+		c.end(err)
 	}
 }
 

@@ -122,7 +122,7 @@ func (x extended) describe(ctx context.Context, body []byte) error {
 		return errMalformed
 	}
 	if m.ObjectType == 'P' {
-		p, err := x.objects.portal(m.Name, "portal")
+		p, err := x.findPortal(m.Name, "portal")
 		if err == nil {
 			err = x.describeRows(p.columns, p.formats)
 		}
@@ -141,7 +141,7 @@ func (x extended) execute(ctx context.Context, body []byte) error {
 	if m.Decode(body) != nil {
 		return errMalformed
 	}
-	p, err := x.objects.portal(m.Portal, "portal")
+	p, err := x.findPortal(m.Portal, "portal")
 	if err != nil {
 		return err
 	}

@@ -123,6 +123,9 @@ type Error struct {
 	Table  string `json:"table,omitempty"`
 	// the column whose value is NULL or invalid
 	Column string `json:"column,omitempty"`
+
+	Detail  string `json:"detail,omitempty"`  // of an error in a routine
+	Context string `json:"context,omitempty"` // the routines that were running, innermost first
 }
 
 // Conflict tells about the row for which a write was refused: duplicate_key, key_not_found,

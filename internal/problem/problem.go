@@ -122,8 +122,9 @@ type Error struct {
 	Object
 	State string // an SQLSTATE that is more specific than that of Code; may be empty
 
-	Detail  string // of an error that a routine has raised; may be empty
-	Context string // the routines that were running, one on each line, innermost first
+	Detail   string // of an error that a routine has raised; may be empty
+	DataType string // likewise
+	Context  string // the routines that were running, one on each line, innermost first
 
 	// Code that handles an error uses these fields, and never inspects Message or Hint.
 	Reason  Reason

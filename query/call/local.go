@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/query/cursor"
 	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/setting"
@@ -19,6 +20,8 @@ type Local struct {
 	Settings setting.State
 	Prepared map[string]*Prepared
 	Drawn    drafting.Drawn
+	Cursors  cursor.Set
+	Notices  []string // see Call.Notice
 	// Translations is a cache of package pgdriver.
 	Translations any
 	// ProcessID is the result of pg_backend_pid.

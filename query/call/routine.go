@@ -2,6 +2,8 @@ package call
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -52,9 +54,32 @@ type Notice struct {
 	problem.Object
 }
 
-// Notice sends a message to the client, if there is one.
+// Notice sends a message to the client if client_min_messages admits it. Without OnNotice, the first
+// messages of a statement become its warnings.
 func (c *Call) Notice(n Notice) {
-	if c.OnNotice != nil {
+	const most, longest = 100, 4000
+	switch l := c.Local; {
+	case l == nil || !l.Settings.Sends(strings.ToLower(n.Level)):
+	case c.OnNotice != nil:
 		c.OnNotice(n)
+	case len(l.Notices) < most:
+		l.Notices = append(l.Notices, fmt.Sprintf("%.*s", longest, n.Message))
+	case len(l.Notices) == most:
+		l.Notices = append(l.Notices, "further messages were omitted")
 	}
+}
+
+// Nested returns the call for the statements of a routine, without what belongs to c's own statement.
+func (c *Call) Nested() *Call {
+	n := &Call{
+		Caller: c.Caller, Actor: c.Actor, Renewed: c.Renewed, InStoredRoutine: c.InStoredRoutine, Postgres: true,
+		Now: c.Now, Namespace: c.Namespace, Session: c.Session, Local: c.Local, Drawn: c.Drawn, IDs: c.IDs, Types: c.Types,
+		CatchUp: c.CatchUp, Definitions: c.Definitions, Isolation: c.Isolation, Block: c.Block, Routines: c.Routines, OnNotice: c.OnNotice,
+		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Usage: c.Usage, Progress: c.Progress,
+	}
+	if n.Caller.Maintains = false; n.Local == nil {
+		n.Local = new(Local)
+		n.Drawn = &n.Local.Drawn
+	}
+	return n
 }

@@ -38,7 +38,7 @@ func IsTransactionalDDL(st parse.Statement) bool {
 		parse.CreateIndex, parse.DropIndex, parse.CreateView, parse.AlterView, parse.DropView, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,
 		parse.Grant, parse.DefaultPrivileges, parse.SetOwner, parse.CreateType, parse.AlterType, parse.DropType,
 		parse.CreateSequence, parse.AlterSequence, parse.DropSequence, parse.Comment, parse.CreateDerived, parse.Rebuild,
-		parse.UndropColumn, parse.UndropRows:
+		parse.CreateRole, parse.AlterRole, parse.DropRole, parse.GrantRole, parse.UndropColumn, parse.UndropRows:
 		return true
 	}
 	return false

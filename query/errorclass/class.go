@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -23,6 +25,27 @@ type Class struct {
 
 // SQLState returns the SQLSTATE of an error.
 func SQLState(p *problem.Error) string { return cmp.Or(p.State, Of(p.Code).SQLState) }
+
+// Status returns the HTTP status of an error. That of a raised one follows its SQLSTATE, where PT4xx
+// selects 4xx. It is never a status that makes clients sign in or try again.
+func Status(p *problem.Error) int {
+	if p.Code != problem.Raised {
+		return Of(p.Code).Status
+	}
+	digits, selects := strings.CutPrefix(p.State, "PT4")
+	n, err := strconv.Atoi("4" + digits)
+	switch {
+	case selects && err == nil && n != http.StatusUnauthorized && n != http.StatusRequestTimeout && n != http.StatusTooManyRequests:
+		return n
+	case p.State == "42501", p.State == "PT401", strings.HasPrefix(p.State, "28"):
+		return http.StatusForbidden
+	case p.State == "P0002":
+		return http.StatusNotFound
+	case p.State == "23505", p.State == "23503", strings.HasPrefix(p.State, "40"):
+		return http.StatusConflict
+	}
+	return http.StatusBadRequest
+}
 
 // Of is the single table of error codes. An unknown code is a server fault.
 func Of(code problem.Code) Class {

@@ -32,6 +32,8 @@ type Driver struct {
 	Definitions  *define.Engine
 	// Execute makes one attempt to run a statement in Kalam's dialect.
 	Execute session.Runner
+	// Do runs the body of a DO statement.
+	Do func(ctx context.Context, c *call.Call, body string) error
 	// NoteRefusal audits a definition if it has failed for lack of a privilege.
 	NoteRefusal func(call.Statement, parse.Statement, error)
 

@@ -15,6 +15,9 @@ const completionUnknown = "40003"
 // Translate returns a copy of p with PostgreSQL's message, SQLSTATE and names.
 func Translate(p *problem.Error) *problem.Error {
 	q := *p
+	if p.Code == problem.Raised {
+		return &q
+	}
 	q.Message = message(p)
 	if q.Table == "" { // PostgreSQL names a column only together with its table
 		q.Column = ""

@@ -197,10 +197,8 @@ func (a *Activation) forEach(x *syntax.ForEach) jump {
 
 // slices returns an array of the values that FOREACH visits.
 func (a *Activation) slices(x *syntax.ForEach) Value {
-	array, dimensions := a.evaluate(x.Array), 0
-	for v := array.Datum; v.Kind() == datum.List && len(v.List()) > 0; v = v.List()[0] {
-		dimensions++
-	}
+	array := a.evaluate(x.Array)
+	dimensions := dimensionsOf(array.Datum)
 	switch {
 	case array.IsNull():
 		fail("22004", "FOREACH expression must not be null")

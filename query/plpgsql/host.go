@@ -29,7 +29,7 @@ type Host interface {
 	Context() string
 	Notice(call.Notice)
 	Style() pgvalue.Style
-	Setting(name string) string
+	ChecksAsserts() bool
 	Cursors() *cursor.Set
 }
 

@@ -90,7 +90,7 @@ func (a *Activation) textOr(q *syntax.SQL, otherwise string) string {
 }
 
 func (a *Activation) assert(x *syntax.Assert) {
-	if checks := a.Host.Setting("plpgsql.check_asserts"); checks != "off" && checks != "false" && !a.holds(x.Condition) {
+	if a.Host.ChecksAsserts() && !a.holds(x.Condition) {
 		fail("P0004", "%s", a.textOr(x.Message, "assertion failed"))
 	}
 }

@@ -31,9 +31,9 @@ func (v *Value) IsNull() bool { return v.Fields == nil && v.Datum.IsNull() }
 // Packed returns v as a query holds it.
 func (v *Value) Packed() call.Typed {
 	if v.Fields != nil {
-		return call.Typed{Type: v.Type, Value: v.Type.Pack(v.Fields)}
+		return call.Typed{Type: v.Type.Packed(), Value: v.Type.Pack(v.Fields)}
 	}
-	return call.Typed{Type: v.Type, Value: v.Datum}
+	return call.Typed{Type: v.Type.Packed(), Value: v.Datum}
 }
 
 // Unpacked returns the fields of a row. Those of NULL are NULL.
@@ -61,7 +61,7 @@ func rowOf(columns []pgvalue.Column, fields []datum.Value) Value {
 	if fields == nil {
 		fields = make([]datum.Value, len(columns))
 	}
-	return Value{Type: pgvalue.RowOf(columns), Fields: fields}
+	return Value{Type: pgvalue.Type{OID: pgvalue.Record, Held: textType.Held, Fields: columns}, Fields: fields}
 }
 
 // fieldOf returns a field of a row whose Fields are set, or NULL if it has too few.
@@ -85,7 +85,7 @@ func (a *Activation) convert(v Value, to pgvalue.Type) Value {
 		return a.convertRow(v, to)
 	case v.IsNull():
 		return Value{Type: to}
-	case from.OID == to.OID && to.Modifier() < 0: // a number keeps its scale, and an array its dimensions
+	case from.OID == to.OID && to.Modifier() < 0 && from.Held.Base().Kind == to.Held.Base().Kind: // a number keeps its scale, and an array its dimensions
 		v.Type.Domain = nil
 		return v
 	case from.IsArray() && to.IsArray():
@@ -103,12 +103,20 @@ func (a *Activation) cast(v Value, to pgvalue.Type) Value {
 }
 
 func (a *Activation) convertArray(v Value, to pgvalue.Type) Value {
-	from, element := v.Type.Fitting(v.Datum).Element(), to.Fitting(v.Datum).Element()
+	to = to.WithDimensions(dimensionsOf(v.Datum))
+	from, element := v.Type.Fitting(v.Datum).Element(), to.Element()
 	all := make([]datum.Value, len(v.Datum.List()))
 	for i, x := range v.Datum.List() {
 		all[i] = a.part(Value{Type: from, Datum: x}, element)
 	}
-	return Value{Type: to.Fitting(v.Datum), Datum: datum.ListOf(all)}
+	return Value{Type: to, Datum: datum.ListOf(all)}
+}
+
+func dimensionsOf(v datum.Value) (n int) {
+	for ; v.Kind() == datum.List && len(v.List()) > 0; v = v.List()[0] {
+		n++
+	}
+	return n
 }
 
 // part converts a value for a field or an element.
@@ -144,5 +152,6 @@ func (a *Activation) text(v Value) string {
 	if v.Type.Held.Base().Kind.IsInteger() && strings.HasPrefix(v.Type.String(), "reg") { // only the catalog has the names
 		return a.cast(v, textType).Datum.Str()
 	}
-	return string(a.Host.Style().AppendText(nil, v.Packed().Value, &v.Type))
+	x, style := v.Packed(), a.Host.Style()
+	return string(style.AppendText(nil, must(style.Restyle(x.Value, x.Type)), &x.Type))
 }

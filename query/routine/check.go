@@ -75,7 +75,7 @@ func (f *frame) checkSQL(r *routinedef.Routine, action any) error {
 	case problem.Is(err, problem.Unsupported): // a migration can continue, and may never call the routine
 		f.Notice(call.Notice{Level: "WARNING", Message: fmt.Sprintf("calls of %s will fail: %s", r.Name, problem.As(err).Message)})
 		return nil
-	case problem.Is(err, problem.Forbidden), problem.Is(err, problem.UnknownFunction) && parse.Locate(q.Text, r.Name) > 0: // it may call itself
+	case problem.Is(err, problem.Forbidden): // its callers may have the privilege
 		return nil
 	case err != nil || !returns:
 		return err

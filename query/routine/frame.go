@@ -73,6 +73,7 @@ func (f *frame) catalog() *catalog.Catalog { return f.call.Catalog(f.driver.Mate
 
 // as calls run with the rights, the settings and the restrictions of a routine.
 func (f *frame) as(o *catalog.Object, run func() error) error {
+	f.base.InStoredRoutine, f.call.InStoredRoutine = true, true // both are its own copies
 	d, err := catalog.DefinitionOf[routinedef.Definition](o)
 	if err == nil && d.Definer {
 		if f.base, err = f.call.AsOwner(f.catalog().Rights(), o.Owner); err == nil {

@@ -39,7 +39,7 @@ func (f *frame) program(key programKey, describe func(*routinedef.Routine, *prog
 	if err != nil {
 		return nil, err
 	}
-	p := &program{signature: signature(f.types().Catalog, r)}
+	p := &program{signature: f.types().Catalog.Signature(r)}
 	h, err := describe(r, p)
 	if err == nil {
 		p.Function, err = f.parse(r, h)
@@ -49,14 +49,6 @@ func (f *frame) program(key programKey, describe func(*routinedef.Routine, *prog
 		f.caches.grow(f.cache, len(r.Body))
 	}
 	return p, err
-}
-
-func signature(v *pgcatalog.View, r *routinedef.Routine) string {
-	name := pgcatalog.Identifier(r.Name)
-	if visible, _ := v.Routines("", r.Name); len(visible) == 0 {
-		name = pgcatalog.Identifier(v.Schema(r.Namespace)) + "." + name
-	}
-	return name + "(" + routinedef.Printer{Routine: r, Catalog: v.Catalog, TypeName: v.Qualified}.InputTypes(",") + ")"
 }
 
 func (f *frame) parse(r *routinedef.Routine, h syntax.Header) (*syntax.Function, error) {

@@ -34,6 +34,7 @@ type form struct {
 type statement struct {
 	*pgdriver.Nested // nil if it cannot have variables
 	piece            parse.Piece
+	queries, writes  bool  // see pgsql.Embedding
 	uses             []use // of $1, $2 and so on
 }
 
@@ -91,7 +92,7 @@ func (f *frame) prepare(key form, vars plpgsql.Variables) (*statement, error) {
 		e.Result = &c.to
 	}
 	s.Nested, err = f.driver.Translate(f.call, s.piece, e)
-	s.uses = b.uses
+	s.uses, s.queries, s.writes = b.uses, e.Queries, e.Writes
 	return s, err
 }
 
@@ -137,16 +138,12 @@ func (f *frame) Query(ctx context.Context, q plpgsql.Query) (plpgsql.Result, err
 		out.All.Close()
 		return plpgsql.Result{}, err
 	}
-	if out.Utility = s.Nested == nil; !out.Utility {
-		if s.Columns != nil {
-			out.Columns = s.Columns
-		}
-		if s.Procedure != nil {
-			out.Outputs = s.Procedure.Outputs
-		}
-		out.Utility, out.Writes = !s.Counts, s.Modifies
-	}
-	if out.Columns == nil {
+	switch out.Utility, out.Writes = !s.queries && !s.writes, s.writes; {
+	case !out.Utility:
+		out.Columns = s.Columns
+	case s.Nested != nil && s.Procedure != nil:
+		out.Columns, out.Outputs = s.Procedure.Columns, s.Procedure.Outputs
+	default:
 		for _, c := range out.columns {
 			out.Columns = append(out.Columns, *cmp.Or(c.Postgres, &pgvalue.Column{Name: c.Name, Type: pgvalue.OfName(c.Type)}))
 		}

@@ -26,9 +26,10 @@ type Block struct {
 	cancel  context.CancelFunc // of the connection's running statement, or nil
 	tracked *activity.Request  // reused by the requests of a session
 
-	tx      *write.Interactive // nil outside a transaction, and after abort
-	uncount func()
-	failed  error // the answer to further statements, or nil
+	tx       *write.Interactive // nil outside a transaction, and after abort
+	implicit *implicit          // nil unless BeginImplicit was called
+	uncount  func()
+	failed   error // the answer to further statements, or nil
 
 	user       string
 	now        int64
@@ -41,6 +42,7 @@ type savepoint struct {
 	name     string
 	settings setting.State
 
+	cursors                int
 	advisory, dropAtCommit int
 	bytes                  int // of the settings of this and all earlier savepoints
 }
@@ -104,7 +106,7 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 			return err
 		}
 	}
-	c.Definitions, c.Isolation = b.tx, b.tx.Isolation
+	c.Block, c.Definitions, c.Isolation = b, b.tx, b.tx.Isolation
 	if s := c.Isolation; s != nil && s.Movable && !c.Describe && !classify.IsDDL(piece) {
 		defer func() { s.Movable = false }()
 	}
@@ -246,6 +248,7 @@ func (b *Block) save(name string) error {
 	l := b.local
 	l.Settings.FixIsolation()
 	s := savepoint{Savepoint: b.tx.Savepoint(), name: strings.Clone(name), settings: l.Settings, advisory: l.Advisory.Mark(), dropAtCommit: len(l.DropAtCommit)}
+	s.cursors = l.Cursors.Mark()
 	if n := len(b.savepoints); n > 0 {
 		s.bytes = b.savepoints[n-1].bytes + l.Settings.SizeSince(&b.savepoints[n-1].settings)
 	}
@@ -287,6 +290,7 @@ func (b *Block) undo(ctx context.Context) error {
 	s := &b.savepoints[len(b.savepoints)-1]
 	b.local.Settings.RollbackTo(s.settings)
 	b.local.Advisory.ReleaseFrom(ctx, s.advisory)
+	b.local.Cursors.CloseFrom(s.cursors)
 	b.local.DropAtCommit = b.local.DropAtCommit[:s.dropAtCommit]
 	err := b.tx.RollbackTo(ctx, s.Savepoint)
 	if err != nil {
@@ -313,6 +317,7 @@ func (b *Block) abort(ctx context.Context, cause error) {
 		b.uncount()
 		b.local.Settings.End(false)
 		b.local.Advisory.ReleaseFrom(ctx, 0)
+		b.local.Cursors.CloseFrom(0)
 		b.tx.Isolation.Close()
 		b.local.DropAtCommit = nil
 	}

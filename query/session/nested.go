@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/cursor"
 	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -144,4 +145,16 @@ func (b *Block) commitPart(ctx context.Context, c *call.Call) error {
 		b.implicit.commits++
 	}
 	return err
+}
+
+// TakeCursor passes a cursor that a routine has opened to take, if there is one, and then closes it.
+func (s *Session) TakeCursor(name string, take func(*cursor.Cursor) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := &s.block.local.Cursors
+	if all.Find(name) == nil {
+		return nil
+	}
+	defer all.Close(name)
+	return take(all.Find(name))
 }

@@ -124,10 +124,11 @@ func (s *State) Rows(c *Context) (rows []map[string]string) {
 	return rows
 }
 
-// Sends reports whether client_min_messages admits a "notice" or a "warning".
+var messageLevels = map[string]int{"log": 1, "info": 2, "notice": 3, "warning": 4, "error": 5}
+
+// Sends reports whether client_min_messages admits a level, such as "notice".
 func (v *Values) Sends(level string) bool {
-	least := v.texts.get("client_min_messages", "")
-	return least != "error" && (least != "warning" || level == "warning")
+	return level == "info" || messageLevels[level] >= messageLevels[v.texts.get("client_min_messages", "notice")]
 }
 
 // RowSecurity reports whether row policies may apply. If not, a statement that is subject to them fails.

@@ -76,3 +76,17 @@ func (n *Node) firstLocking() *Node {
 	}
 	return nil
 }
+
+// BareItems returns the expressions of a query that has nothing but a select list, or else nil.
+func BareItems(query *Node) (items []*Node) {
+	if head := query.Arg(0); len(query.args()) != 1 || !head.Is(Select) || len(head.Args) != 1 || query.Contains(isText) {
+		return nil
+	}
+	for _, item := range query.Args[0].part(List).args() {
+		if item.Is(As) {
+			item = item.Args[0]
+		}
+		items = append(items, item.Rewrite(unmarked))
+	}
+	return items
+}

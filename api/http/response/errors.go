@@ -49,7 +49,7 @@ func problemOfRouter(err *echo.HTTPError) *problem.Error {
 func WireError(p *problem.Error) wire.Error {
 	w := wire.Error{
 		Code: string(p.Code), Message: p.Message, Hint: p.Hint, SQLState: errorclass.SQLState(p),
-		Schema: p.Schema, Table: p.Table, Column: p.Column, Constraint: p.Constraint,
+		Schema: p.Schema, Table: p.Table, Column: p.Column, Constraint: p.Constraint, Detail: p.Detail, Context: p.Context,
 		Position: p.Position, Statement: p.Statement, RowsKept: p.Kept, RetryAfter: math.Ceil(p.Retry.Seconds()*1000) / 1000,
 	}
 	if c := p.Conflict; c != nil {
@@ -65,7 +65,7 @@ func WireError(p *problem.Error) wire.Error {
 func Describe(r *http.Request, err error) (wire.Error, int) {
 	p := Problem(err)
 	w := WireError(p)
-	status := errorclass.Of(p.Code).Status
+	status := errorclass.Status(p)
 	if status == http.StatusInternalServerError {
 		ctx := request.ContextOf(r.Context())
 		logged := []slog.Attr{slog.String("request_id", ctx.ID), slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.Any("error", err)}

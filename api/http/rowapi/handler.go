@@ -122,7 +122,7 @@ func (k *Socket) Read(ctx context.Context, m *wire.SocketRequest) []byte {
 	answer := response.AppendAnswer(make([]byte, 0, 512), m.ID, status)
 	answer, err := k.appendRow(ctx, answer, m)
 	if err != nil {
-		answer, status = k.refusal(m.ID, err), errorclass.Of(response.Problem(err).Code).Status
+		answer, status = k.refusal(m.ID, err), errorclass.Status(response.Problem(err))
 	} else {
 		answer = append(answer, '}')
 	}

@@ -190,7 +190,7 @@ func (k *Socket) answer(ctx context.Context, w *runWrite, began time.Time) {
 	var status int
 	if w.rows == nil {
 		w.answer = k.refusal(w.request.ID, w.err)
-		status = errorclass.Of(response.Problem(w.err).Code).Status
+		status = errorclass.Status(response.Problem(w.err))
 	} else {
 		s.Metrics.Rows.Add(float64(w.rows.Result.Rows))
 		var space [256]byte

@@ -53,6 +53,9 @@ func (t Type) Packed() Type {
 // IsComposite reports whether t comes from Composite or RowOf.
 func (t Type) IsComposite() bool { return t.Name != nil && !t.IsArray() }
 
+// IsRow reports whether t is a Record or a composite type.
+func (t Type) IsRow() bool { return t.OID == Record || t.IsComposite() }
+
 // IsAnonymous reports whether t is a Record or comes from RowOf.
 func (t Type) IsAnonymous() bool { return t.OID == Record || t.IsComposite() && t.Name.Namespace == "" }
 

@@ -52,6 +52,7 @@ const (
 	DateRange     = 3912
 	TSRange       = 3908
 	TSTZRange     = 3910
+	RefCursor = 1790
 	Record        = 2249
 	Void          = 2278
 	Unknown       = 705
@@ -117,6 +118,7 @@ var Definitions = []Definition{
 	{DateRange, 3913, "daterange", "daterange", 'R', -1, datum.Blob, 0},
 	{TSRange, 3909, "tsrange", "tsrange", 'R', -1, datum.Blob, 0},
 	{TSTZRange, 3911, "tstzrange", "tstzrange", 'R', -1, datum.Blob, 0},
+	{RefCursor, 2201, "refcursor", "refcursor", 'U', -1, datum.Text, 0},
 	{Record, 2287, "record", "record", 'P', -1, datum.Text, 0},
 	{Void, 0, "void", "void", 'P', 4, datum.Text, 0},
 	{Unknown, 0, "unknown", "unknown", 'X', -2, datum.Text, 0},

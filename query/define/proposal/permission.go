@@ -29,7 +29,7 @@ func (s *Definition) Role(name string) string {
 	if name == parse.CurrentUser {
 		return s.Caller.Name
 	}
-	r := s.Materializer.Catalog().Rights()
+	r := s.Catalog(s.Materializer).Rights()
 	if user := r.RoleOfAddress(name); user != nil && !r.Exists(name) {
 		return user.Name
 	}
