@@ -33,6 +33,7 @@ type Error struct {
 
 	Schema, Table string // of the violated constraint; may be empty
 	Column        string // whose value is NULL or invalid; may be empty
+	Detail        string // of an error in a routine; may be empty
 }
 
 func (e *Error) Error() string {
@@ -47,7 +48,7 @@ func newError(w *wire.Error, status int) *Error {
 	e := &Error{
 		Code: w.Code, Message: w.Message, Hint: w.Hint, SQLState: w.SQLState, Status: status,
 		Position: w.Position, Statement: w.Statement, Conflict: w.Conflict, Constraint: w.Constraint,
-		Schema: w.Schema, Table: w.Table, Column: w.Column,
+		Schema: w.Schema, Table: w.Table, Column: w.Column, Detail: w.Detail,
 		RetryAfter: time.Duration(w.RetryAfter * float64(time.Second)),
 	}
 	if w.RowsKept != nil {

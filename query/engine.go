@@ -43,8 +43,8 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/prepare"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/schedule"
 	"kalamlog.dev/kalam/query/routine"
+	"kalamlog.dev/kalam/query/schedule"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/topic"
@@ -192,8 +192,8 @@ type Engine struct {
 	admin         *admin.Engine
 	topics        *topic.Engine
 	postgres      *pgdriver.Driver
-	routines *routine.Runner
-	prepared     *prepare.Engine
+	routines      *routine.Runner
+	prepared      *prepare.Engine
 	statements    *prometheus.CounterVec // by the way they took
 	unflushed     *prometheus.CounterVec // changes, by when they were read
 	budget        *txbudget.Budget

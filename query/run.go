@@ -198,8 +198,8 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	ctx, c, cancel := session.WithSettings(ctx, c)
 	defer cancel()
 	if c.OnNotice == nil && c.Frame == nil {
- c.Local.Notices, out = nil, noticeSink{out, c.Local}
-}
+		c.Local.Notices, out = nil, noticeSink{out, c.Local}
+	}
 	const attempts = 20
 	for range attempts {
 		err := e.runOnce(ctx, c, piece, terms, out)
@@ -207,8 +207,8 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 			err = e.runOnce(ctx, c, piece, terms, out)
 		}
 		if p := problem.As(err); p != nil && p.Context != "" { // a routine has run, and may have had effects
-return err
-}
+			return err
+		}
 		if !errors.Is(err, duck.ErrCatalogChanged) && !e.Materializer.CatchUp(ctx, e.Log, err) {
 			return e.elsewhere(c.Caller, piece.Text(), err)
 		}

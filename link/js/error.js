@@ -16,6 +16,7 @@ export class KalamError extends Error {
     this.code = /** @type {string} */ (error.code);
     this.hint = /** @type {string} */ (error.hint ?? '');
     this.sqlstate = /** @type {string} */ (error.sqlstate ?? '');
+    this.detail = /** @type {string} */ (error.detail ?? '');
     this.constraint = /** @type {string} */ (error.constraint ?? '');
     this.schema = /** @type {string} */ (error.schema ?? '');
     this.table = /** @type {string} */ (error.table ?? '');

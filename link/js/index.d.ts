@@ -388,6 +388,8 @@ export class KalamError extends Error {
   readonly code: string;
   readonly hint: string;
   readonly sqlstate: string;
+  /** More about an error in a routine, or "". */
+  readonly detail: string;
   /** The name of the violated constraint, or "". */
   readonly constraint: string;
   /** The schema of the violated constraint, or "". */

@@ -204,6 +204,9 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	if err := b.prepareCommit(ctx, c); err != nil {
 		return err
 	}
+	if b.hasCommitted() {
+		once = write.Once{}
+	}
 	receipt, err := b.tx.Commit(ctx, c, once)
 	if err == nil && b.tx.Revokes {
 		err = b.manager.Writes.Writer.Revoke(ctx, b.manager.Log.AwaitLeases)

@@ -16,9 +16,9 @@ import (
 
 // implicit describes a block that has only one statement, which may be a procedure that commits.
 type implicit struct {
-	call    *call.Call
-	once    write.Once
-	commits int // that have changed something
+	call      *call.Call
+	once      write.Once
+	committed bool // a commit has changed something
 }
 
 // BeginImplicit begins the transaction of a single statement.
@@ -32,7 +32,7 @@ func (b *Block) IsImplicit() bool { return b.implicit != nil }
 
 // Final returns the error of b's statement. A conflict after a commit must not make it run again.
 func (b *Block) Final(err error) error {
-	if b.implicit != nil && b.implicit.commits > 0 && isolation.IsConflict(err) {
+	if b.hasCommitted() && isolation.IsConflict(err) {
 		return problem.As(err).Because(nil).WithHint("the earlier transactions of the procedure remain committed")
 	}
 	return err
@@ -131,21 +131,21 @@ func (b *Block) Restart(ctx context.Context, commit, chain bool) (err error) {
 	return b.Begin(ctx, c, b.local.Settings.Modes())
 }
 
-// commitPart commits with an idempotency key of its own, at which a repeated request stops.
+// commitPart commits the work of a procedure so far. The first such commit takes the idempotency key,
+// so that a repeated request runs no part twice.
 func (b *Block) commitPart(ctx context.Context, c *call.Call) error {
 	var sum result.Summary
-	once, replayed := b.implicit.once.Statement(b.implicit.commits+1), false
-	once.Progress, once.OnReplay = nil, func() { replayed = true }
+	once, replayed := b.implicit.once, false
+	once.OnReplay = func() { replayed = true }
 	err := b.Commit(ctx, c, once, &sum)
 	if b.local.Settings.End(err == nil); replayed {
-		return problem.New(problem.AlreadyApplied, "an earlier request with this idempotency key has committed a part of the procedure").
-			WithHint("check how far it got, and use another key to continue")
+		return write.ErrRepeated
 	}
-	if !sum.Position.IsZero() {
-		b.implicit.commits++
-	}
+	b.implicit.committed = b.implicit.committed || !sum.Position.IsZero()
 	return err
 }
+
+func (b *Block) hasCommitted() bool { return b.implicit != nil && b.implicit.committed }
 
 // TakeCursor passes a cursor that a routine has opened to take, if there is one, and then closes it.
 func (s *Session) TakeCursor(name string, take func(*cursor.Cursor) error) error {

@@ -52,7 +52,7 @@ const (
 	DateRange     = 3912
 	TSRange       = 3908
 	TSTZRange     = 3910
-	RefCursor = 1790
+	RefCursor     = 1790
 	Record        = 2249
 	Void          = 2278
 	Unknown       = 705

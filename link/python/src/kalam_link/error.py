@@ -31,6 +31,8 @@ class KalamError(Exception):
         self.message: str = error.get("message", "")
         self.hint: str = error.get("hint", "")
         self.sqlstate: str = error.get("sqlstate", "")
+        self.detail: str = error.get("detail", "")
+        """More about an error in a routine; may be empty."""
         self.constraint: str = error.get("constraint", "")
         """The name of the violated constraint; may be empty."""
         self.schema: str = error.get("schema", "")

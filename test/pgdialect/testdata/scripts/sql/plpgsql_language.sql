@@ -79,7 +79,7 @@ BEGIN
   WITH u AS (UPDATE item SET price = p WHERE id = k RETURNING id) SELECT count(*) + k INTO n FROM u; RAISE NOTICE '%', n;
   PERFORM 1 FROM item LIMIT k; GET DIAGNOSTICS c = ROW_COUNT;
   EXECUTE format('SELECT %I FROM item WHERE id = $1', 'name') INTO t USING 99; RAISE NOTICE '% % %', c, t, found;
-  EXECUTE 'SELECT count(*) FROM item WHERE id = $1 OR at = $2' INTO n USING '2', NULL; RAISE NOTICE '%', n;
+  EXECUTE 'SELECT count(*) FROM item WHERE id = $1 OR at = $2' INTO n USING k, now(); RAISE NOTICE '%', n;
   CREATE TEMP TABLE copied ON COMMIT DROP AS SELECT id FROM item WHERE id >= k; RAISE NOTICE '%', (SELECT sum(id) FROM copied);
   t := 'month'; RAISE NOTICE '% % %', date_trunc(t, date '2020-02-03'), 'a month' LIKE '%' || t, 'a month' ~ t;
 END $$;
