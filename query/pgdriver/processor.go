@@ -30,6 +30,9 @@ type processor struct {
 	inlined   []string // the parts of the session whose values it contains
 	constants []constantParam
 	warnings  []string
+
+	variables pgsql.Variables // while a statement of a routine is translated
+	converted bool            // the parameters have their types
 }
 
 func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink) error {
@@ -51,6 +54,9 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 	if done, err := p.defineObject(ctx, piece, out); done {
 		return err
 	}
+	if piece.FirstWord() == "do" {
+		return p.runDo(ctx, piece, out)
+	}
 	if !p.FiltersRows() {
 		if err := pgsql.CheckExport(piece.Text(), p.view(p.visibleCatalog())); err != nil {
 			return err
@@ -69,6 +75,9 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translation, out result.Sink) (err error) {
 	if st.HasLike && !p.Describe {
 		return p.createLike(ctx, piece, out)
+	}
+	if st.Procedure != nil {
+		return p.runProcedure(ctx, piece, st, out)
 	}
 	sink := &postgresSink{Sink: out, statement: st, describes: p.Describe}
 	if st.SQL == "" || p.Describe && st.Analyzed && (st.Columns != nil || piece.FirstWord() != "explain") {
@@ -140,6 +149,9 @@ func (p *processor) params(st *translation) (values []datum.Value, err error) {
 	if len(p.Params) < len(st.Params) {
 		return nil, problem.New(problem.BadRequest, "not every parameter has a value: the statement takes %d, the request gives %d", len(st.Params), len(p.Params))
 	}
+	if p.converted {
+		return p.Params, nil
+	}
 	values = slices.Clone(p.Params)
 	for i, t := range st.Params {
 		if values[i], err = p.style().Convert(values[i], t); err != nil {
@@ -151,6 +163,10 @@ func (p *processor) params(st *translation) (values []datum.Value, err error) {
 
 // constantParam returns a parameter for a translation that contains its value. A description has none.
 func (p *processor) constantParam(number int) datum.Value {
+	if p.variables != nil {
+		p.volatile = true
+		return p.variables.Value(number)
+	}
 	if number > len(p.Params) {
 		p.volatile = true
 		return datum.Value{}

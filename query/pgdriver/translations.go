@@ -120,9 +120,13 @@ func (p *processor) translate(piece parse.Piece) (*translation, error) {
 	return p.translateText(piece, piece.Text())
 }
 
+func (p *processor) basis(c *catalog.Catalog) translationBasis {
+	return translationBasis{weak.Make(c), p.Caller.Name, p.Caller.Login.Token, p.Caller.Login.Role, p.context(), p.style().Notation}
+}
+
 // translations returns the session's cache, which it empties if that is out of date or full.
 func (p *processor) translations(c *catalog.Catalog) *translations {
-	basis := translationBasis{weak.Make(c), p.Caller.Name, p.Caller.Login.Token, p.Caller.Login.Role, p.context(), p.style().Notation}
+	basis := p.basis(c)
 	cache, _ := p.Local.Translations.(*translations)
 	if cache == nil || cache.basis != basis || cache.bytes > maxTranslationBytes {
 		cache = &translations{basis: basis, byText: map[string]*translation{}, defaults: map[*row.Default]expr.Node{}}

@@ -61,7 +61,7 @@ func (a *analyzer) definition(n *pg.Node) string {
 func (a *analyzer) refuse(n *pg.Node) {
 	p := problem.New(problem.Unsupported, "this statement is not supported")
 	switch n.Node.(type) {
-	case *pg.Node_CreateTrigStmt, *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt, *pg.Node_CreateFunctionStmt, *pg.Node_DoStmt, *pg.Node_CallStmt, *pg.Node_CreateExtensionStmt:
+	case *pg.Node_CreateTrigStmt, *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt, *pg.Node_CreateFunctionStmt, *pg.Node_CreateExtensionStmt:
 		p = problem.New(problem.Unsupported, "triggers, rules, stored routines and extensions are not supported").
 			WithHint("use a materialized view to derive rows, or a queue to run code when rows change")
 	case *pg.Node_CreateRangeStmt:

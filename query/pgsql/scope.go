@@ -121,7 +121,7 @@ func (a *analyzer) qualifier(ref *pg.ColumnRef, s *scope) (*source, *scope) {
 
 // findColumn returns nil if ref is nil or names no column.
 func (a *analyzer) findColumn(ref *pg.ColumnRef, s *scope) *column {
-	if ref == nil {
+	if ref == nil || (embedder{a}).pathOf(ref, s) != nil {
 		return nil
 	}
 	table, name := qualified(ref.Fields)
@@ -161,6 +161,9 @@ func (a *analyzer) star(ref *pg.ColumnRef, s *scope) []*column {
 }
 
 func (a *analyzer) columnRef(ref *pg.ColumnRef, s *scope) typed {
+	if path := (embedder{a}).pathOf(ref, s); path != nil {
+		return embedder{a}.variable(path)
+	}
 	if c := a.findColumn(ref, s); c != nil {
 		return c.value()
 	}

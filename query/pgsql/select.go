@@ -94,6 +94,9 @@ func (a *analyzer) targets(list []*pg.Node, s *scope) (out []target) {
 // expand returns the columns of an expression that ends with a star.
 func (a *analyzer) expand(n *pg.Node, s *scope) ([]target, bool) {
 	if ref := n.GetColumnRef(); isStar(ref.GetFields()) {
+		if (embedder{a}).pathOf(ref, s) != nil {
+			return a.fields(a.columnRef(ref, s)), true
+		}
 		return each(a.star(ref, s), columnTarget), true
 	}
 	if in := n.GetAIndirection(); isStar(in.GetIndirection()) {

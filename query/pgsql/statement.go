@@ -45,6 +45,8 @@ type Options struct {
 	// JSONAsText makes the SQL return JSON columns as text. The events of a live query could not
 	// otherwise distinguish JSON's null from NULL.
 	JSONAsText bool
+	// Embedding is set for a statement of a routine.
+	Embedding *Embedding
 	// Standing is set for a live query, which can call only functions that are inlined.
 	Standing  bool
 	Relations []Relation
@@ -72,6 +74,8 @@ type Statement struct {
 	Builtins  []string // the names of Options.Effects that it calls
 	Transacts bool     // it needs an interactive transaction
 	Modifies  bool     // it has a write in WITH
+	// Procedure is set for CALL.
+	Procedure *Procedure
 	// Analyzed is false if the statement is one of Kalam's own, whose parameters are unknown too.
 	Analyzed bool
 	// Temporary reports that the statement creates an object in the session's temporary schema.
@@ -157,6 +161,7 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 		}
 	}()
 	a.declare()
+	embedder{a}.begin(tree)
 	a.staging.begin(tree, o)
 	a.out.SQL = a.statement(tree)
 	if !o.ordered && a.staging.needsOrder(&a.out) {
@@ -206,6 +211,8 @@ func (a *analyzer) statement(n *pg.Node) string {
 		return a.out.Query.String()
 	case *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_MergeStmt:
 		a.out.Write = a.write(n)
+	case *pg.Node_CallStmt:
+		return caller{a}.procedure(s.CallStmt.Funccall)
 	case *pg.Node_ExplainStmt:
 		return a.explain(s.ExplainStmt)
 	default:
@@ -220,7 +227,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 
 // result makes q the source of the statement's result.
 func (a *analyzer) result(q *query) *query {
-	q = a.convert(q, func(_ int, x typed) typed { return a.must(-1)(a.env.Output(x)) }, true)
+	q = a.convert(q, embedder{a}.output, true)
 	if a.JSONAsText {
 		q = a.convert(q, jsonAsText, true)
 	}

@@ -93,6 +93,9 @@ func (a *analyzer) declare() {
 }
 
 func (a *analyzer) param(p *pg.ParamRef) typed {
+	if a.Embedding != nil {
+		return embedder{a}.positional(p)
+	}
 	if p.Number < 1 || p.Number > math.MaxUint16 {
 		a.invalid(p.Location, "42P02", "there is no parameter $%d", p.Number)
 	}

@@ -136,7 +136,7 @@ func (b *Block) Restart(ctx context.Context, commit, chain bool) (err error) {
 func (b *Block) commitPart(ctx context.Context, c *call.Call) error {
 	var sum result.Summary
 	once, replayed := b.implicit.once, false
-	once.OnReplay = func() { replayed = true }
+	once.Result, once.OnReplay = nil, func() { replayed = true }
 	err := b.Commit(ctx, c, once, &sum)
 	if b.local.Settings.End(err == nil); replayed {
 		return write.ErrRepeated
