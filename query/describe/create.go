@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
@@ -22,6 +23,8 @@ func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.Show
 		err = addIndex(s, st, x.Name)
 	case x.Noun == "function", x.Noun == "procedure":
 		err = addObjects(s, st, catalog.RoutineObject, x)
+	case x.Noun == "type":
+		err = addType(s, st, x)
 	case x.Noun == "domain":
 		err = addObjects(s, st, catalog.DomainObject, x)
 	case x.Noun == "sequence":
@@ -54,6 +57,14 @@ func addObjects(s *dump.Script, st call.Statement, kind catalog.ObjectKind, x pa
 		return problem.New(problem.UnknownTable, "%s %q does not exist in schema %q", x.Noun, x.Name.Name, st.NamespaceOf(x.Name))
 	}
 	return nil
+}
+
+func addType(s *dump.Script, st call.Statement, x parse.ShowCreate) error {
+	if e := authorize.For(s.Catalog, st.Caller).ResolveEnum(st.NamespaceOf(x.Name), &datum.Enum{Name: x.Name.Name}); e != nil {
+		s.Enum(e)
+		return nil
+	}
+	return addObjects(s, st, catalog.CompositeObject, x)
 }
 
 func addIndex(s *dump.Script, st call.Statement, name parse.TableName) error {

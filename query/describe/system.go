@@ -61,7 +61,7 @@ func systemColumns(c *catalog.Catalog) (rows [][]datum.Value) {
 				key = integer(at + 1)
 			}
 			rows = append(rows, []datum.Value{
-				datum.TextOf(t.Namespace), datum.TextOf(t.Name), datum.TextOf(col.Name), integer(i + 1), datum.TextOf(col.Type.Declared()),
+				datum.TextOf(t.Namespace), datum.TextOf(t.Name), datum.TextOf(col.Name), integer(i + 1), datum.TextOf(col.Type.WithoutDomain().Declared()),
 				datum.BoolOf(t.IsNotNull(i)), currentDefault(c, col), key, datum.BoolOf(col.Hidden),
 			})
 		}

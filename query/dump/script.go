@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/sequence"
@@ -54,7 +55,9 @@ func (s *Script) All(ctx context.Context) error {
 			s.addf("CREATE SCHEMA %s", sqlquote.Ident(name))
 		}
 	}
-	s.enums()
+	for _, e := range s.Catalog.Enums() {
+		s.Enum(e)
+	}
 	s.createSequences(s.Catalog.Sequences())
 	s.pending = s.Catalog.AllObjects()
 	s.objects(func(o *catalog.Object) bool { return o.Kind == catalog.ExtensionObject })
@@ -133,14 +136,13 @@ func qualified(namespace, name string) string {
 
 func nameOf(t *catalog.Table) string { return qualified(t.Namespace, t.Name) }
 
-func (s *Script) enums() {
-	for _, e := range s.Catalog.Enums() {
-		labels := make([]string, len(e.Labels))
-		for i, label := range e.Labels {
-			labels[i] = sqlquote.String(label)
-		}
-		s.addf("CREATE TYPE %s AS ENUM (%s)", e.SQL(), strings.Join(labels, ", "))
+// Enum adds an enum.
+func (s *Script) Enum(e *datum.Enum) {
+	labels := make([]string, len(e.Labels))
+	for i, label := range e.Labels {
+		labels[i] = sqlquote.String(label)
 	}
+	s.addf("CREATE TYPE %s AS ENUM (%s)", e.SQL(), strings.Join(labels, ", "))
 }
 
 // storages adds the storages without their keys. IF NOT EXISTS lets an administrator create them

@@ -84,7 +84,7 @@ func (n *native) showCreate() ShowCreate {
 		n.expect("view")
 		noun += " view"
 	default:
-		n.expectOne("table", "view", "queue", "index", "sequence", "function", "procedure", "domain")
+		n.expectOne("table", "view", "queue", "index", "sequence", "function", "procedure", "domain", "type")
 	}
 	return ShowCreate{Noun: noun, Name: n.tableName()}
 }

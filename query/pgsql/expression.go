@@ -152,7 +152,10 @@ func (a *analyzer) nullTest(t *pg.NullTest, s *scope) typed {
 	if x.Type.OID != pgvalue.Record && !x.Type.IsComposite() {
 		return all(x)
 	}
-	return all(each(a.fields(x), func(f target) typed { return f.typed })...)
+	if x.Type.IsComposite() {
+		return of(pgvalue.Bool, sqltree.Call.With("pg_row_is", x.Node, sqltree.Bool(t.Nulltesttype == pg.NullTestType_IS_NULL)))
+	}
+	return all(valuesOf(a.fields(x))...)
 }
 
 // choice translates COALESCE, GREATEST and LEAST.

@@ -26,6 +26,7 @@ func compositeFunctions() []builtin.Extension {
 			}
 			return datum.Value{}, nil
 		}),
+		calledOnNull(define("pg_row_is(TEXT, BOOLEAN) BOOLEAN", testNulls)),
 		calledOnNull(ofType("pg_row(TEXT, ANY...) TEXT", pgvalue.Type.Fit)),
 		ofType("pg_row_key(TEXT, ANY) BLOB", func(t pgvalue.Type, v []datum.Value) (datum.Value, error) {
 			key, err := appendKey(nil, v[0], t)
@@ -41,6 +42,14 @@ func compositeFunctions() []builtin.Extension {
 		calledOnNull(define("pg_domain_check(BOOLEAN, TEXT, TEXT) BOOLEAN", checkConstraint)),
 		define("pg_bit_integer(TEXT, BIGINT) BIGINT", bitsToInteger),
 	}
+}
+
+// testNulls is IS NULL if the second argument is true, and otherwise IS NOT NULL.
+func testNulls(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+	if v[0].IsNull() || v[1].IsNull() {
+		return v[1], nil
+	}
+	return datum.BoolOf(!slices.ContainsFunc(pgvalue.SplitRecord(v[0].Str()), func(field datum.Value) bool { return field.IsNull() != v[1].Bool() })), nil
 }
 
 // Describe returns the argument that tells the functions of composite values their type.
