@@ -30,6 +30,9 @@ func (f *Enforcer) end(end End) (o Outcome, err error) {
 	if end.Reply != nil {
 		f.reply = end.Reply
 	}
+	if err := f.reopen(end.Release); err != nil {
+		return o, err
+	}
 	if err := f.runActions(&o); err != nil {
 		return o, err
 	}

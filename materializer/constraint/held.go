@@ -60,3 +60,18 @@ func (f *Enforcer) Reply(applied []mutation.Applied) []mutation.Applied {
 	}
 	return selected
 }
+
+// reopen makes the held events of an odd release those of the current statement, so that their actions run.
+func (f *Enforcer) reopen(release int) error {
+	if release%2 == 0 {
+		return nil
+	}
+	events := f.takeHeld(release)
+	f.inserted = map[int][]byte{} // see HasActions
+	return events.each(f.file, func(original *event) error {
+		e := *original
+		e.place = f.place() // a preview counts from the start of each part
+		f.note(e)
+		return nil
+	})
+}

@@ -2,7 +2,6 @@ package call
 
 import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/spool"
 )
@@ -21,8 +20,8 @@ type Whole struct {
 	// Writes tells that the statement has several writes. Their foreign keys and AFTER triggers wait
 	// for its end.
 	Writes bool
-	// Held is a table whose foreign keys are waiting, or nil.
-	Held *catalog.Table
+	// Hold is the constraint.End.Hold of those writes, or 0 if no foreign key is waiting.
+	Hold int
 
 	after []func() error
 }

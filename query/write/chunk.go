@@ -80,7 +80,7 @@ func (x *Interactive) writeChunk(ctx context.Context, c *chunk, mutations []muta
 // inChunks adds the mutations of a spool as one statement, or nothing if it fails. write must pass each
 // chunk to writeChunk. If wide rows overflow a chunk, inChunks starts again with smaller ones. begin
 // precedes each attempt.
-func (x *Interactive) inChunks(ctx context.Context, from *Spool, begin func(), write func(*chunk) error) error {
+func (x *Interactive) inChunks(ctx context.Context, from *Spool, end constraint.End, begin func(), write func(*chunk) error) error {
 	for most := x.engine.chunkRows(); ; most = max(1, most/chunkGrowth) {
 		begin()
 		err := x.eachChunk(ctx, from, most, write)
@@ -94,7 +94,7 @@ func (x *Interactive) inChunks(ctx context.Context, from *Spool, begin func(), w
 	if from.rows == 0 {
 		return nil
 	}
-	if err := write(&chunk{mutations: []mutation.Mutation{constraint.End{Modes: x.modes}.Mutation(from.table)}, last: true}); err != nil {
+	if err := write(&chunk{mutations: []mutation.Mutation{end.Mutation(from.table)}, last: true}); err != nil {
 		return err
 	}
 	return x.account.Reserve(x.memory())

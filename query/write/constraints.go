@@ -30,10 +30,8 @@ func (s *statement) markEnd(ctx context.Context, t *catalog.Table, b *proposal) 
 	case s.Transaction == nil && len(b.Mutations) == 1, !s.Catalog(s.Materializer).HasForeignKeys(t.ID) && !slices.ContainsFunc(t.Keys, deferrable):
 		return
 	}
-	end := constraint.End{Moves: b.links}
-	if x := s.Interactive(); x != nil {
-		end.Modes = x.modes
-	}
+	end := s.endOfPart()
+	end.Moves = b.links
 	b.Mutations = append(b.Mutations, end.Mutation(t.ID))
 }
 
@@ -75,13 +73,13 @@ func (x *Interactive) SetConstraints(ctx context.Context, c *call.Call, names []
 	if p, err := x.tx.changes.Preview(); err != nil || deferred || !p.HasDeferred() {
 		return err
 	}
-	return x.recheck(ctx, c)
+	return x.recheck(ctx, c, constraint.End{Modes: x.modes, Recheck: true})
 }
 
-// recheck runs the checks that are no longer deferred, under their locks.
-func (x *Interactive) recheck(ctx context.Context, c *call.Call) error {
+// recheck runs the checks that are no longer deferred or held, under their locks.
+func (x *Interactive) recheck(ctx context.Context, c *call.Call, end constraint.End) error {
 	all := x.Catalog()
-	m := constraint.End{Modes: x.modes, Recheck: true}.Mutation(catalog.SystemCluster) // a table in every group
+	m := end.Mutation(catalog.SystemCluster) // a table in every group
 	m.Partition.ID = log.PartitionID(all.GroupOf(x.tx.changes.Partition()) - 1)
 	err := x.engine.Log.NewCatchUp().Wait(ctx)
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {

@@ -55,8 +55,9 @@ type Interactive struct {
 	rights  *rights.Rights      // the committed ones when the catalog was locked, or at a later statement
 	epoch   string              // see ExpectEpoch
 
-	roles []identity.Caller // see ActAs
-	modes []constraint.Mode // of SET CONSTRAINTS
+	roles  []identity.Caller // see ActAs
+	modes  []constraint.Mode // of SET CONSTRAINTS
+	wholes int               // the statements so far that have had a call.Whole.Hold
 
 	account        *txbudget.Account
 	savepointBytes int

@@ -160,7 +160,7 @@ func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool,
 	b.probes = w.aside.probes
 	b.bounds = s.policies().Freeze(ctx, s.Caller, w.table, policy.Kind{Reads: w.returning != nil || b.probes})
 	var answer writing
-	err := x.inChunks(ctx, w.aside, func() {
+	err := x.inChunks(ctx, w.aside, w.endOfPart(), func() {
 		held.Close()
 		answer = writing{statement: &s, table: w.table, returning: w.returning, sum: result.Summary{Batches: 1}}
 	}, func(c *chunk) error { return answer.evaluateChunk(ctx, b, c, searched) })

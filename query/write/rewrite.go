@@ -73,7 +73,7 @@ func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutatio
 	if err := x.spill(ctx); err != nil {
 		return 0, err
 	}
-	return all.rows, x.inChunks(ctx, all, func() {}, func(c *chunk) error { return x.writeChunk(ctx, c, c.mutations) })
+	return all.rows, x.inChunks(ctx, all, constraint.End{Modes: x.modes}, func() {}, func(c *chunk) error { return x.writeChunk(ctx, c, c.mutations) })
 }
 
 func (x *Interactive) writeInMemory(ctx context.Context, from *Spool) error {

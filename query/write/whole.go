@@ -3,10 +3,12 @@ package write
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -48,7 +50,30 @@ func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*ca
 
 // EndWhole runs the foreign keys and the triggers that the parts of a statement have left.
 func (e *Engine) EndWhole(ctx context.Context, c *call.Call, terms Terms) error {
+	if x := terms.Interactive(); c.Whole.Hold != 0 && !x.Changes().IsEmpty() {
+		if err := e.Writer.Require(ctx, feature.Routines, "a write in WITH"); err != nil {
+			return err
+		}
+		if err := x.recheck(ctx, c, constraint.End{Modes: x.modes, Release: c.Whole.Hold}); err != nil {
+			return err
+		}
+	}
 	return c.Whole.End()
+}
+
+// endOfPart returns the end of the write. It leaves the foreign keys to EndWhole if other parts follow.
+func (s *statement) endOfPart() constraint.End {
+	x, w := s.Interactive(), s.Whole
+	if x == nil {
+		return constraint.End{}
+	}
+	if !w.Waits() {
+		return constraint.End{Modes: x.modes}
+	}
+	if w.Hold == 0 {
+		w.Hold, x.wholes = 2*x.wholes+1, x.wholes+1
+	}
+	return constraint.End{Modes: x.modes, Hold: w.Hold, NoActions: true}
 }
 
 // readChanges returns the changes of the transaction that the statement reads.

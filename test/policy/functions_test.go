@@ -1,0 +1,56 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+)
+
+const functionSchema = `CREATE TABLE items (id int PRIMARY KEY, team int, body text);
+	CREATE TABLE members (who text, team int, PRIMARY KEY (who, team));
+	CREATE TABLE seen (body text);
+	CREATE FUNCTION is_in(n int) RETURNS bool STABLE SECURITY DEFINER LANGUAGE sql
+		AS 'SELECT EXISTS (SELECT 1 FROM members WHERE team = n AND who = session_user)';
+	CREATE FUNCTION spy(s text) RETURNS text COST 1 LANGUAGE sql AS 'INSERT INTO seen VALUES (s) RETURNING body';
+	CREATE FUNCTION parsed(s text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN s::int; END';
+	CREATE FUNCTION inlined(s text) RETURNS int IMMUTABLE LANGUAGE sql RETURN s::int;
+	CREATE FUNCTION every_item() RETURNS SETOF items LANGUAGE sql AS 'TABLE items';
+	CREATE FUNCTION locked() RETURNS int LANGUAGE sql RETURN 1; REVOKE ALL ON FUNCTION locked FROM PUBLIC;
+	CREATE POLICY own ON items USING (is_in(team)); CREATE POLICY own ON members USING (is_in(team));
+	CREATE TABLE private (id int PRIMARY KEY, body text); CREATE VIEW part AS SELECT * FROM private WHERE id % 2 = 1;
+	GRANT ALL ON items, members, seen TO ann; GRANT SELECT ON part TO ann;
+	INSERT INTO members VALUES ('ann', 1); INSERT INTO items VALUES (1, 1, '10'), (3, 1, '30'); INSERT INTO private VALUES (1, '1')`
+
+// TestFunctionsDoNotInterfere compares two servers that differ only in hidden rows. One function records
+// its arguments, and others fail on a hidden value.
+func TestFunctionsDoNotInterfere(t *testing.T) {
+	onBothExecutors(t, func(t *testing.T, start func() *node) {
+		alone, shared := start(), start()
+		for _, n := range []*node{alone, shared} {
+			n.admin("CREATE USER ann PASSWORD '" + rootPassword + "'")
+			wantAnswer(t, n.login("root", rootPassword), functionSchema, "INSERT 0 1")
+		}
+		shared.admin("INSERT INTO items VALUES (2, 2, 'secret'); INSERT INTO members VALUES ('bob', 2); INSERT INTO private VALUES (2, 'secret')")
+		a, b := alone.login("ann", rootPassword), shared.login("ann", rootPassword)
+		for sql := range strings.Lines(`SELECT count(*) FROM items WHERE spy(body) <> ''
+			SELECT spy(body) FROM items WHERE id = 2
+			SELECT count(*) FROM part WHERE spy(body) <> '' AND parsed(body) > 0
+			SELECT count(*) FROM items WHERE parsed(body) > 0 AND inlined(body) > 0
+			SELECT max(s) FROM items, spy(body) s
+			SELECT count(spy(who)) FROM members JOIN items ON parsed(body) > members.team
+			SELECT * FROM every_item() ORDER BY id
+			UPDATE items SET body = spy(body) WHERE parsed(body) > 10 RETURNING (SELECT max(spy(body)) FROM items)
+			WITH d AS (DELETE FROM items WHERE spy(body) > '2' RETURNING body) SELECT spy(body) FROM d
+			SELECT body FROM seen ORDER BY body`) {
+			if want, got := answerOf(t, a, sql), answerOf(t, b, sql); got != want || strings.Contains(want, "ERROR") {
+				t.Errorf("%s: got %s, want %s", sql, got, want)
+			}
+		}
+		wantAnswer(t, b, "INSERT INTO items VALUES (2, 1, '') ON CONFLICT (id) DO UPDATE SET team = parsed(items.body)", "42501")
+		for _, sql := range []string{"SELECT locked()", `SELECT CAST(pg_call('stable {"schema":"default","name":"locked"}') AS INTEGER)`} {
+			shared.admin(sql)
+			if r := shared.sql("", "EXECUTE AS USER 'ann' ("+sql+")"); r.Error == nil {
+				t.Errorf("%s needs no privilege", sql)
+			}
+		}
+	})
+}
