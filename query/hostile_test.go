@@ -194,7 +194,7 @@ CREATE MACRO f() AS getenv('HOME')
 CREATE MACRO f() AS TABLE SELECT * FROM read_text('/etc/passwd')
 CREATE TEMP MACRO current_user_id() AS 'bob'
 CREATE OR REPLACE FUNCTION f() AS 1
-CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1'
+CREATE FUNCTION f() RETURNS int LANGUAGE c AS 'x', 'y'
 CREATE SECRET s (TYPE s3, KEY_ID 'x', SECRET 'y')
 DROP SECRET s
 CREATE TYPE system.m AS (a INT)
@@ -212,7 +212,6 @@ DROP SCHEMA system CASCADE
 DELETE FROM system.tables
 UPDATE system.namespaces SET name = 'x'
 INSERT INTO system.views (namespace, name) VALUES ('default', 'x')
-DO $$ BEGIN END $$
 LISTEN x
 LOCK TABLE t
 SELECT * INTO x FROM t

@@ -64,7 +64,7 @@ func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
 			}
 			g.Tables = append(g.Tables, name)
 		default:
-			return nil, problem.New(problem.Unsupported, "privileges are granted on schemas, tables, views and sequences alone").At(1)
+			return nil, problem.New(problem.Unsupported, "privileges are granted on schemas, tables, views, sequences and routines alone").At(1)
 		}
 	}
 	if s.Objtype == pg.ObjectType_OBJECT_SCHEMA {

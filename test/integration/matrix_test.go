@@ -303,7 +303,7 @@ func (m *matrix) testUnknown() {
 // those who watch over the server.
 func forEverybody() []string {
 	return []string{
-		"system.constraints", "system.types",
+		"system.constraints", "system.types", "system.objects", "system.schedules", "system.schedule_runs",
 		"system.materialized_views", "system.view_errors", "system.dependencies", "system.table_activity", "system.history_starts",
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",

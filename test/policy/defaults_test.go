@@ -66,7 +66,7 @@ func TestDefaultPrivileges(t *testing.T) {
 		w.check(sql, "forbidden")
 	}
 	w.postgres("", "SELECT defaclacl::text FROM pg_default_acl ORDER BY defaclnamespace, defaclobjtype::text",
-		`[["{root=rwU/root,editor=rwU/root}"],["{root=arwdDxt/root,editor=a/root}"],["{editor=r/root}"]]`)
+		`[["{root=rwU/root,editor=rwU/root}"],["{=X/root,root=X/root,editor=X/root}"],["{root=arwdDxt/root,editor=a/root}"],["{editor=r/root}"]]`)
 	w.postgres(w.token, "SHOW GRANTS", `"default","tables of root in default","SELECT"`)
 
 	w.admin(alter + "IN SCHEMA default REVOKE ALL ON TABLES FROM editor")

@@ -82,6 +82,14 @@ export const tests = {
     equal(await ids(), [1, 2, 4], 'the rows');
   },
 
+  async 'a function takes its arguments by position or by name'({ shared }) {
+    const client = new Client(shared, eager);
+    const name = `${await newTable(client, '(id INT PRIMARY KEY)')}_size`;
+    await client.exec(`CREATE FUNCTION ${name.slice('default.'.length)}(b bytea, times int = 1, OUT n int) RETURN times * length(b)`);
+    equal((await client.call(name, [Uint8Array.of(0, 255)])).rows, [{ n: 2 }], 'by position');
+    equal((await client.call(name, { times: 3, b: 'ab' })).rows, [{ n: 6 }], 'by name');
+  },
+
   async 'a commit without a reply has an unknown outcome'({ shared }) {
     const client = new Client(shared, { patience: 0, fetch: (url, init) => (String(init?.body).includes('COMMIT') ? Promise.reject(new Error('lost')) : fetch(url, init)) });
     equal((await failure(client.transaction(() => {}))).code, 'commit_unknown', 'the code');

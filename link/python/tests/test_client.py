@@ -364,3 +364,10 @@ def test_who_cannot_reach_the_server_is_told(caplog: pytest.LogCaptureFixture, m
     with pytest.raises(OSError):  # noqa: PT011
         Client(server.url, patience=2).query("SELECT 1")
     assert [r.getMessage().split(",")[0] for r in caplog.records] == [f"{server.url} does not answer"]
+
+
+def test_call(root: Client) -> None:
+    name = f"f{uuid.uuid4().hex}"
+    root.exec(f"CREATE FUNCTION {name}(b bytea, times int = 1, OUT n int) RETURN times * length(b)")
+    assert root.call(name, [b"\x00\xff"]).rows == [{"n": 2}]
+    assert root.call(f"default.{name}", {"times": 3, "b": b"ab"}).rows == [{"n": 6}]

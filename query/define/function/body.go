@@ -83,6 +83,7 @@ func (s definer) bind(r *routinedef.Routine, n *pg.Node) (string, error) {
 	v, local := s.View(), map[string]bool{}
 	use := func(u catalog.Use) []*pg.Node {
 		r.AddUse(u)
+		r.NamesUses = true
 		namespace, name, _ := v.Catalog.Used(u)
 		return []*pg.Node{pg.MakeStrNode(v.Schema(namespace)), pg.MakeStrNode(name)}
 	}

@@ -57,7 +57,7 @@ func (s definer) put(ctx context.Context, d *ddl.Editor, r *routinedef.Routine) 
 		return problem.New(problem.Forbidden, "a limited token cannot define a routine with SECURITY DEFINER").
 			WithHint("the routine would have all privileges of its owner")
 	}
-	r.Detail, r.ActsAsOwner, r.NamesUses = r.Printer(d.Catalog).InputTypes(","), r.Definer, r.Atomic
+	r.Detail, r.ActsAsOwner = r.Printer(d.Catalog).InputTypes(","), r.Definer
 	return s.Put(ctx, d, *r.Object, &r.Definition)
 }
 

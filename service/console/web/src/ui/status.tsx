@@ -79,7 +79,7 @@ export function Loaded<T>({
 }
 
 const tones: [string, RegExp][] = [
-  ['good', /^(current|completed|connected|live|up|ready|insert|active|stable)$/],
+  ['good', /^(current|completed|succeeded|connected|live|up|ready|insert|active|stable)$/],
   ['warn', /^(behind|building|running|queued|reconnecting|update|waiting)$/],
   ['bad', /^(failed|stopped|down|error|delete|parked|expired)$/],
 ];

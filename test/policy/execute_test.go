@@ -1,0 +1,37 @@
+package policy
+
+import "testing"
+
+func TestWhoMayExecuteAndSchedule(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin(`CREATE USER clerk PASSWORD 'correct horse'; CREATE SCHEMA vault; CREATE SCHEMA desk;
+		CREATE TABLE vault.codes (n INT); INSERT INTO vault.codes VALUES (42);
+		CREATE FUNCTION vault.code() RETURNS int SECURITY DEFINER RETURN (SELECT n FROM vault.codes);
+		CREATE FUNCTION vault.plain() RETURNS int RETURN 1;
+		SELECT cron.schedule('roots', '@yearly', 'SELECT 1')`)
+	clerk := n.login("clerk", "correct horse")
+	const known = `SELECT (SELECT count(*) FROM pg_proc WHERE proname IN ('code', 'plain')),
+		(SELECT count(*) FROM system.objects), (SELECT count(*) FROM cron.job)`
+	wantAnswer(t, clerk, known, "[[0 0 0]]")
+	wantAnswer(t, clerk, "SELECT vault.plain()", "[[1]]")
+	wantAnswer(t, clerk, "SELECT vault.code()", "42883")
+	wantAnswer(t, clerk, "SELECT cron.schedule('@daily', 'SELECT 1')", "42501")
+
+	n.admin("GRANT EXECUTE ON FUNCTION vault.code TO clerk; GRANT CREATE ON SCHEMA desk TO clerk; REVOKE ALL ON FUNCTION vault.plain FROM PUBLIC")
+	wantAnswer(t, clerk, "SELECT vault.code()", "[[42]]")
+	wantAnswer(t, clerk, known, "[[2 2 0]]")
+	wantAnswer(t, clerk, "SELECT cron.unschedule(1)", "42704")
+	for _, sql := range []string{
+		"SELECT vault.plain()", "DROP FUNCTION vault.code", "ALTER FUNCTION vault.code SET search_path = desk", "GRANT ALL ON FUNCTION vault.plain TO clerk",
+		"CREATE FUNCTION desk.f() RETURNS int SECURITY DEFINER RETURN 1; ALTER FUNCTION desk.f OWNER TO root",
+		"SELECT cron.schedule_in_database('j', '@daily', 'SELECT 1', 'kalam', 'root')",
+	} {
+		wantAnswer(t, clerk, sql, "42501")
+	}
+
+	wantAnswer(t, clerk, "SELECT cron.schedule('1 second', 'SELECT vault.plain()')", "[[2]]")
+	const finished = "FROM cron.job_run_details WHERE end_time IS NOT NULL"
+	wantAnswer(t, clerk, "DO $$ BEGIN WHILE NOT EXISTS (SELECT 1 "+finished+") LOOP PERFORM pg_sleep(0.05); END LOOP; END $$", "DO")
+	wantAnswer(t, clerk, "SELECT status, return_message "+finished, "failed ERROR: permission denied for function plain")
+}
