@@ -23,7 +23,7 @@ const catchUpTimeout = 2 * time.Second
 // node. CatchUp waits until everything acknowledged so
 // far is applied here and reports whether there is a newer catalog, in which the name may exist.
 func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
-	if !problem.Is(err, problem.UnknownNamespace) && !problem.Is(err, problem.UnknownTable) && !problem.Is(err, problem.UnknownColumn) && !errors.Is(err, authorize.ErrDenied) {
+	if !MayBeBehind(err) {
 		return false
 	}
 	before := m.Catalog().Version()
@@ -33,4 +33,9 @@ func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
 		return false
 	}
 	return m.Catalog().Version() != before
+}
+
+// MayBeBehind reports whether CatchUp handles err.
+func MayBeBehind(err error) bool {
+	return problem.Is(err, problem.UnknownNamespace) || problem.Is(err, problem.UnknownTable) || problem.Is(err, problem.UnknownColumn) || errors.Is(err, authorize.ErrDenied)
 }

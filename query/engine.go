@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -302,7 +303,13 @@ func (e *Engine) Write(ctx context.Context, b *mutation.Batch) (materializer.Wri
 	if !ok {
 		return materializer.WriteReceipt{}, problem.New(problem.Forbidden, "the request has no caller")
 	}
+	if e.hasTriggers(b) {
+		return e.writeTriggered(ctx, caller, b)
+	}
 	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{CatchUp: e.Log.NewCatchUp()}, clock.Micros(e.Clock))
+	if errors.Is(err, materializer.ErrTriggers) && b.Propose.Queued == nil { // otherwise later writes may have overtaken it
+		return e.writeTriggered(ctx, caller, b)
+	}
 	return receipt, rejection.Redact(e.Materializer.Catalog(), caller, b, err)
 }
 
@@ -312,6 +319,13 @@ func (e *Engine) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 	caller, ok := identity.FromContext(ctx)
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")
+	}
+	if slices.ContainsFunc(batches, e.hasTriggers) {
+		all := make([]materializer.Written, len(batches))
+		for i, b := range batches {
+			all[i].Receipt, all[i].Err = e.writeTriggered(ctx, caller, b)
+		}
+		return all, nil
 	}
 	all := e.policies.WriteAll(ctx, e.Writer, caller, batches, o, clock.Micros(e.Clock))
 	for i := range all {

@@ -58,13 +58,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		defer cancel()
 	}
 	now := e.Clock.Now()
-	c := &call.Call{
-		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
-		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.Local(), Timeout: r.Timeout, Describe: r.Describe,
-		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory, Routines: e.routines, OnNotice: r.OnNotice,
-	}
-	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
-	c.Renewed = renewal(ctx, c, r.Renew)
+	c := e.newCall(ctx, caller, &r, b, now)
 	if err := e.composeCall(ctx, c, &r); err != nil {
 		return err
 	}
@@ -96,6 +90,17 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		return e.answerCallAgain(ctx, c, once.Statement(1), out, err)
 	}
 	return e.recall(ctx, c, r.SQL, pieces, once, err)
+}
+
+func (e *Engine) newCall(ctx context.Context, caller identity.Caller, r *Request, b *session.Block, now time.Time) *call.Call {
+	c := &call.Call{
+		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
+		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.Local(), Timeout: r.Timeout, Describe: r.Describe,
+		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory, Routines: e.routines, OnNotice: r.OnNotice,
+	}
+	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
+	c.Renewed = renewal(ctx, c, r.Renew)
+	return c
 }
 
 // timeout returns the stricter of a requested time limit and the engine's. 0 is no limit.
@@ -143,7 +148,8 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pie
 			err = e.transactLocking(ctx, x)
 		default:
 			if err = e.run(ctx, c, pieces[i], terms, out); write.NeedsTransaction(err) {
-				err = e.transactLocking(ctx, x)
+				x.triggers = write.FiresTriggers(err)
+				err = e.answerTriggered(ctx, x, e.transactLocking(ctx, x))
 				break
 			}
 			err = x.blame(ctx, i, e.answerAgain(ctx, c, pieces[i], terms.Once, out, err))

@@ -66,6 +66,7 @@ type transaction struct {
 	out         Sink
 	tracked     *activity.Request // may be nil
 	script      bool              // it has not asked for locks, so a deadlock must not end it
+	triggers    bool              // it is one write, which is a transaction because of its triggers
 }
 
 // lastOf returns the place of the COMMIT or ROLLBACK that ends the transaction begun at first.
@@ -124,7 +125,9 @@ func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
 	const attempts, maxDelay, patience = 100, 50 * time.Millisecond, 30 * time.Second
 	began := e.Clock.Now()
 	err := e.attemptLocking(ctx, x)
-	lost := func() bool { return isolation.IsConflict(err) || x.script && problem.Is(err, problem.Deadlock) }
+	lost := func() bool {
+		return isolation.IsConflict(err) || (x.script || x.triggers) && problem.Is(err, problem.Deadlock)
+	}
 	for i := 1; i < attempts && lost() && x.canRepeat() && ctx.Err() == nil && e.Clock.Now().Sub(began) < patience; i++ {
 		clock.Sleep(ctx, rand.N(min(time.Duration(i)*time.Millisecond, maxDelay)))
 		err = e.attemptLocking(ctx, x)
@@ -150,6 +153,9 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	}
 	if err != nil {
 		return x.blame(ctx, x.first, err)
+	}
+	if x.triggers && x.once.Key != "" {
+		b.KeepReply()
 	}
 	replayed := false
 	x.once.OnReplay = func() { replayed = true }

@@ -30,7 +30,7 @@ func (f *Enforcer) end(end End) (o Outcome, err error) {
 	if end.Reply != nil {
 		f.reply = end.Reply
 	}
-	if err := f.reopen(end.Release); err != nil {
+	if err := f.reopen(end); err != nil {
 		return o, err
 	}
 	if err := f.runActions(&o); err != nil {

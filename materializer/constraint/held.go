@@ -61,12 +61,12 @@ func (f *Enforcer) Reply(applied []mutation.Applied) []mutation.Applied {
 	return selected
 }
 
-// reopen makes the held events of an odd release those of the current statement, so that their actions run.
-func (f *Enforcer) reopen(release int) error {
-	if release%2 == 0 {
+// reopen makes the released events those of the current statement if their actions must run.
+func (f *Enforcer) reopen(end End) error {
+	if end.Release == 0 || end.NoActions {
 		return nil
 	}
-	events := f.takeHeld(release)
+	events := f.takeHeld(end.Release)
 	f.inserted = map[int][]byte{} // see HasActions
 	return events.each(f.file, func(original *event) error {
 		e := *original

@@ -33,7 +33,7 @@ type End struct {
 	// The other fields require feature.Routines.
 
 	// Hold, unless it is 0, ends only a part of a statement. Its checks wait for the End with that Release.
-	// An odd Release also runs the actions, which its parts must have omitted.
+	// Without NoActions, that End also runs the actions, which its parts must have omitted.
 	Hold, Release int
 
 	NoActions bool // the proposer runs the referential actions

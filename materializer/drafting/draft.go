@@ -32,9 +32,9 @@ type Drafter struct {
 	Numbers Numbers
 	// Defaults supplies those that depend on the time zone.
 	Defaults row.LocalDefaults
-	// Tentative leaves NOT NULL and generated columns to whoever fires the triggers. By default, it is set
-	// if a committed trigger can change new rows.
-	Tentative bool
+	// Tentative has the operations that leave NOT NULL and generated columns to whoever fires the
+	// triggers. By default, these are the ones whose rows a committed trigger can change.
+	Tentative triggerdef.Events
 
 	table   *catalog.Table
 	schema  *row.Schema
@@ -61,7 +61,9 @@ func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *IDs) *
 	d := &Drafter{table: t, schema: s, caller: caller, now: now, ids: ids, keyOf: make([]bool, len(s.Columns))}
 	d.Numbers.IDs, d.generated = ids, t.GeneratedColumns()
 	d.paddedKeys = paddedKeys(t)
-	d.Tentative = ids.Keys != nil && triggerdef.CanChangeRows(ids.Keys.Catalog(), t.ID)
+	if ids.Keys != nil {
+		d.Tentative = triggerdef.Changing(ids.Keys.Catalog(), t.ID)
+	}
 	for _, c := range s.Key {
 		d.keyOf[c] = true
 	}
@@ -90,7 +92,7 @@ func (d *Drafter) Put(op mutation.Op, values []datum.Value, set []bool) (mutatio
 			op = mutation.Insert // a sequence that is behind the keys must not overwrite their rows
 		}
 	}
-	if d.Tentative {
+	if d.Tentative&triggerdef.Insert != 0 || d.Tentative != 0 && op == mutation.Upsert {
 		return d.putTentative(op, values, set)
 	}
 	r, err := d.complete(values, set)
@@ -134,7 +136,7 @@ func (d *Drafter) Patch(values []datum.Value, set []bool) (mutation.Mutation, er
 		if err != nil {
 			return mutation.Mutation{}, err
 		}
-		if v.IsNull() && c.NotNull && !d.Tentative {
+		if v.IsNull() && c.NotNull && d.Tentative&triggerdef.Update == 0 {
 			return mutation.Mutation{}, d.missingValue(c.Name, nil)
 		}
 		m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: v}})
@@ -390,7 +392,7 @@ func (d *Drafter) Replace(values []datum.Value, set []bool, keep []int) (mutatio
 		if err != nil {
 			return mutation.Mutation{}, err
 		}
-		if v.IsNull() && c.NotNull && !d.Tentative {
+		if v.IsNull() && c.NotNull && d.Tentative&triggerdef.Update == 0 {
 			return mutation.Mutation{}, d.missingValue(c.Name, nil)
 		}
 		m.Set = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: v.Clone()}})

@@ -9,14 +9,22 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 )
 
 // tentativeHeader precedes the values of a tentative row. No schema has the version 0, so apply would
 // reject it.
 var tentativeHeader = []byte{row.Format, 0}
 
-// IsTentative reports whether m has a row that Drafter.Tentative has left incomplete.
-func IsTentative(m mutation.Mutation) bool { return bytes.HasPrefix(m.Row, tentativeHeader) }
+// NeedsTriggers reports whether triggers concern some mutations, or did when they were drafted.
+func NeedsTriggers(c *catalog.Catalog, mutations []mutation.Mutation) bool {
+	for i := range mutations {
+		if m := &mutations[i]; m.Op.IsRowOp() && bytes.HasPrefix(m.Row, tentativeHeader) {
+			return true
+		}
+	}
+	return triggerdef.ConcernAny(c, mutations)
+}
 
 // putTentative is Put without NOT NULL and generated columns. The mutation has a key only if that is known.
 func (d *Drafter) putTentative(op mutation.Op, values []datum.Value, set []bool) (m mutation.Mutation, r []datum.Value, err error) {

@@ -72,9 +72,16 @@ func Reached(c *catalog.Catalog, w Write) (found []*catalog.Object) {
 	return found
 }
 
-// CanChangeRows reports whether a table has a trigger that can change new rows.
-func CanChangeRows(c *catalog.Catalog, table log.TableID) bool {
-	return slices.ContainsFunc(c.ObjectsOn(table), func(o *catalog.Object) bool { return matches(o, Insert|Update, true) })
+// Changing returns the operations whose new rows a trigger of a table can change.
+func Changing(c *catalog.Catalog, table log.TableID) (events Events) {
+	for _, o := range c.ObjectsOn(table) {
+		for _, op := range [...]Events{Insert, Update} {
+			if matches(o, op, true) {
+				events |= op
+			}
+		}
+	}
+	return events
 }
 
 // matches also holds for a trigger that does not decode, so that the write fails.

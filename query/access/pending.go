@@ -282,6 +282,12 @@ type Mark struct {
 	disk                *materializer.WorkspaceMark
 }
 
+// InMemory returns the state from which m has moved to disk, with the checks of m.
+func (m Mark) InMemory() Mark {
+	m.disk = nil
+	return m
+}
+
 // Mark returns the current state.
 func (p *Pending) Mark() Mark {
 	m := Mark{mutations: len(p.Batch.Mutations), expected: len(p.expected)}

@@ -26,6 +26,8 @@ type Local struct {
 	Translations any
 	// ProcessID is the result of pg_backend_pid.
 	ProcessID uint32
+	// TriggerDepth is the number of trigger functions that are running.
+	TriggerDepth int
 
 	// Session is the *session.Session. Without one, it and the following fields are zero.
 	Session      any

@@ -19,6 +19,7 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 		return s.routine(o)
 
 	case catalog.TriggerObject:
+		return s.trigger(o)
 
 	case catalog.DomainObject, catalog.CompositeObject:
 		return s.userType(o)

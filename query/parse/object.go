@@ -40,6 +40,8 @@ func (ts tokens) definesPostgresObject() bool {
 		return true
 	case ts.peek().Is("grant"), ts.peek().Is("revoke"):
 		return ts.granted().namesRoutines()
+	case noun.Is("table"):
+		return ts.peek().Is("alter") && rest.switchesTriggers()
 	case noun.Is("schema"):
 		return ts.peek().Is("comment")
 	case !noun.Is("type"):
@@ -48,6 +50,17 @@ func (ts tokens) definesPostgresObject() bool {
 	rest = rest[len(rest.qualifiedName()):]
 	verb := rest.next()
 	return !ts.peek().Is("drop") && !verb.Is("owner") && !rest.peek().Is("enum") && (!verb.Is("add") || !rest.peek().Is("value")) // enums have those
+}
+
+// switchesTriggers reports whether the tokens of ALTER TABLE have ENABLE or DISABLE TRIGGER.
+func (ts tokens) switchesTriggers() bool {
+	for len(ts) > 0 {
+		if t := ts.next(); t.Is("enable") || t.Is("disable") {
+			ts.skip("replica", "always")
+			return ts.peek().Is("trigger")
+		}
+	}
+	return false
 }
 
 // defined returns the tokens of CREATE, ALTER, DROP or COMMENT from the kind of the object on.

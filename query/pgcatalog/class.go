@@ -11,7 +11,7 @@ import (
 )
 
 func pgClass(s *snapshot, r *rows) {
-	triggered := s.withForeignKeys()
+	triggered := s.withTriggers()
 	for _, c := range s.classes {
 		heap := c.kind == "r" || c.kind == "m"
 		r.add("oid", c.oid, "relname", c.name, "relnamespace", s.schemaOID(c.namespace), "relowner", RoleOID(c.owner), "relkind", c.kind,
@@ -34,10 +34,13 @@ func (s *snapshot) lastColumn(c *class) (last any, _ error) {
 	return last, nil
 }
 
-// withForeignKeys returns the tables that would have triggers in PostgreSQL. psql looks for foreign
+// withTriggers returns the tables that would have triggers in PostgreSQL. psql looks for foreign
 // keys only on those.
-func (s *snapshot) withForeignKeys() map[uint32]bool {
+func (s *snapshot) withTriggers() map[uint32]bool {
 	all := map[uint32]bool{}
+	for _, o := range s.Catalog.Objects(catalog.TriggerObject) {
+		all[firstUserOID+uint32(o.Table)] = true
+	}
 	for _, k := range s.constraints {
 		if k.kind == "f" {
 			all[k.of.oid], all[tableOID(k.target.Table)] = true, true
@@ -61,7 +64,7 @@ func (s *snapshot) options(t *catalog.Table) (all []string) {
 }
 
 func pgTables(s *snapshot, r *rows) {
-	triggered := s.withForeignKeys()
+	triggered := s.withTriggers()
 	for _, c := range s.ofKind("r") {
 		r.add("schemaname", s.Schema(c.namespace), "tablename", c.name, "tableowner", c.owner, "hasindexes", c.indexed, "hasrules", false,
 			"hastriggers", triggered[c.oid], "rowsecurity", c.table != nil && s.Catalog.HasRowSecurity(c.table))

@@ -93,6 +93,7 @@ func (s *snapshot) supportingIndex(k *constraint) *class {
 
 func pgConstraint(s *snapshot, r *rows) {
 	s.domainConstraints(r)
+	defer s.addTriggerConstraints(r)
 	for _, k := range s.constraints {
 		r.add("oid", k.oid, "conname", k.name, "connamespace", s.schemaOID(k.of.namespace), "contype", k.kind, "condeferrable", k.key.Deferrable,
 			"condeferred", k.key.Deferred, "convalidated", !k.key.Unproven, "conrelid", k.of.oid, "confupdtype", " ", "confdeltype", " ",

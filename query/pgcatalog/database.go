@@ -104,6 +104,9 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 			}
 		}
 	}
+	if g := s.trigger(oid); g != nil {
+		return when(column == 0, g.Object.Comment), "pg_trigger"
+	}
 	if f := s.routine(oid); f != nil {
 		return when(column == 0, f.Comment), "pg_proc"
 	}
@@ -127,7 +130,7 @@ func pgDescription(s *snapshot, r *rows) {
 	for _, n := range s.namespaces {
 		add(s.schemaOID(n), 0)
 	}
-	for _, o := range s.Catalog.Objects(catalog.RoutineObject) {
+	for _, o := range append(s.Catalog.Objects(catalog.RoutineObject), s.Catalog.Objects(catalog.TriggerObject)...) {
 		add(o.ID, 0)
 	}
 	for _, o := range s.Catalog.Objects(catalog.ExtensionObject) {

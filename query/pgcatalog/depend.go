@@ -22,6 +22,7 @@ func (r *rows) depends(from, on address, kind string) {
 }
 
 func pgDepend(s *snapshot, r *rows) {
+	s.triggerDependencies(r)
 	for _, c := range s.classes {
 		if c.builtin == nil && c.index == nil {
 			s.classDependencies(r, c)

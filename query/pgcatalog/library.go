@@ -39,7 +39,6 @@ var templates = sync.OnceValue(func() map[string][]pgfunc.Signature {
 		"pg_get_ruledef(oid, bool?) text":           null,
 		"pg_get_statisticsobjdef(oid) text":         null,
 		"pg_get_statisticsobjdef_columns(oid) text": null,
-		"pg_get_triggerdef(oid, bool?) text":        null,
 	} {
 		name, _, _ := strings.Cut(declaration, "(")
 		all[name] = []pgfunc.Signature{{Declaration: declaration, Template: template}}
@@ -79,9 +78,13 @@ func (l library) addDefinitions() {
 		if k, ok := s.objects[a.oid(0)].(*constraint); ok {
 			return s.constraintDefinition(k, a.isTrue(1))
 		}
+		if g := s.trigger(a.oid(0) - 1); g != nil && g.Constraint {
+			return "TRIGGER" + when(g.Deferrable, " DEFERRABLE") + when(g.Deferred, " INITIALLY DEFERRED")
+		}
 		return nil
 	})
 	l.add("oidvectortypes(oidvector) text", oidVectorTypes)
+	l.addTotal("pg_get_triggerdef(oid, bool?) text", triggerDefinition)
 	l.add("pg_get_expr(pg_node_tree, oid, bool?) text", printNodeTree)
 	l.addTotal("format_type(oid, int4) text", func(s *snapshot, a arguments) any {
 		format := either(a.text(1) == "", s.FormatType, s.CastType)

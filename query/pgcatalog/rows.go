@@ -36,7 +36,7 @@ var generators = map[string]func(*snapshot, *rows){
 	"pg_policies": pgPolicies, "pg_policy": pgPolicy, "pg_proc": pgProc, "pg_rewrite": pgRewrite, "pg_roles": pgRoles,
 	"pg_range": pgRange, "pg_default_acl": pgDefaultACL,
 	"pg_sequence": pgSequence, "pg_sequences": pgSequences, "pg_tables": pgTables, "pg_tablespace": pgTablespace, "pg_type": pgType,
-	"pg_user": pgUser, "pg_views": pgViews,
+	"pg_trigger": pgTrigger, "triggers": standardTriggers, "pg_user": pgUser, "pg_views": pgViews,
 
 	"pg_stat_all_tables": tableStatistics, "pg_stat_user_tables": tableStatistics, "pg_statio_all_tables": tableStatistics,
 	"pg_statio_user_tables": tableStatistics, "pg_stat_all_indexes": indexStatistics, "pg_stat_user_indexes": indexStatistics,

@@ -98,6 +98,8 @@ func effects(name string) []string {
 		return []string{currentSetting}
 	case "set_config":
 		return []string{"set_config(text, text, bool) text"}
+	case "pg_trigger_depth":
+		return []string{name + "() int4"}
 	case "pg_export_snapshot":
 		return []string{name + "() text"}
 	case "pg_notify":
@@ -148,6 +150,8 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 			clock.Sleep(ctx, time.Duration(min(seconds, math.MaxInt32)*float64(time.Second)))
 		}
 		return void, nil
+	case "pg_trigger_depth":
+		return datum.IntOf(datum.Integer, int64(p.Local.TriggerDepth)), nil
 	case "pg_export_snapshot":
 		id, err := p.driver.Sessions.Snapshots.Add(p.Isolation)
 		return datum.TextOf(id), err

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/define/extension"
 	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/define/triggers"
 	"kalamlog.dev/kalam/query/define/usertype"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -32,6 +33,7 @@ func objectKinds() []object.Kind {
 		function.Kind(),
 		extension.Kind(),
 		callsite.Kind(),
+		triggers.Kind(),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
@@ -35,6 +36,8 @@ type Block struct {
 	now        int64
 	began      atomic.Int64 // now during a transaction, else 0; other sessions read it
 	savepoints []savepoint
+
+	receipt *materializer.WriteReceipt // for Commit to fill, or nil
 }
 
 type savepoint struct {
@@ -154,7 +157,10 @@ func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 		sum.Warnings = []string{result.InTransactionWarning}
 		return b.adjust(ctx, x)
 	case x.Word == parse.SetConstraintsWord:
-		return b.tx.Isolation.Explain(ctx, b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred))
+		if err := b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred); err != nil || x.Deferred {
+			return b.tx.Isolation.Explain(ctx, err)
+		}
+		return b.fireDeferred(ctx, c, false)
 	case x.Snapshot != nil:
 		return b.importSnapshot(*x.Snapshot)
 	default:
@@ -200,6 +206,9 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	if err := b.manager.Writes.Policies.RefreshCatalog(ctx, &c.Caller); err != nil {
 		return err
 	}
+	if err := b.fireDeferred(ctx, c, true); err != nil {
+		return err
+	}
 	defined := b.tx.Catalog()
 	if err := b.prepareCommit(ctx, c); err != nil {
 		return err
@@ -217,6 +226,9 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 		sum.Warnings = b.manager.Definitions.Derived(call.Statement{Call: c}, write.Once{}).AwaitBuilds(ctx, defined)
 	}
 	sum.Position = receipt.Position
+	if b.receipt != nil {
+		*b.receipt = receipt
+	}
 	return err
 }
 

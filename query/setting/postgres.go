@@ -33,7 +33,7 @@ var postgresDefinitions = slices.Concat([]definition{
 	},
 
 	number("extra_float_digits", "1", "integer", -15, 3).only("1", "2", "3"),
-	choice("session_replication_role", "origin", "origin replica local").only("origin", "local"),
+	choice(replicationRole, "origin", "origin replica local"),
 	boolean("array_nulls", "on").only("on"),
 	boolean("default_with_oids", "off").only("off"),
 	boolean("quote_all_identifiers", "off").only("off"),
@@ -136,3 +136,8 @@ func (v *Values) RowSecurity() bool { return v.texts.get("row_security", "on") =
 
 // UsesIndexes reports whether queries may run on keys and indexes.
 func (v *Values) UsesIndexes() bool { return v.texts.get("enable_indexscan", "on") == "on" }
+
+const replicationRole = "session_replication_role"
+
+// IsReplica reports whether foreign keys and ordinary triggers are off.
+func (v *Values) IsReplica() bool { return v.texts.get(replicationRole, "") == "replica" }

@@ -160,6 +160,9 @@ func (s *State) Set(x parse.SetSetting, c *Context) (effective bool, err error) 
 	if err := d.set(&now, x.Values); err != nil {
 		return false, err
 	}
+	if d.name == replicationRole && now.IsReplica() && !c.Admin {
+		return false, problem.New(problem.Forbidden, "permission denied to set parameter %q", d.name)
+	}
 	if d.assumes && c.MayAssume != nil {
 		if err := c.MayAssume(now.SessionUser, now.Role); err != nil {
 			return false, err

@@ -145,7 +145,7 @@ func (in *inserter) errNoTarget() error {
 
 // arbitrate adds the mutation that finds the row with which insert conflicts, if one is needed.
 func (in *inserter) arbitrate(insert *mutation.Mutation) {
-	if len(in.arbiter.Keys) == 0 {
+	if len(in.arbiter.Keys) == 0 || in.fires != nil {
 		return
 	}
 	if in.Conflict != nil { // a conflict on the primary key is an error

@@ -37,9 +37,12 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 }
 
 func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, _ error) {
+	if err := x.prepareReply(); err != nil {
+		return receipt, err
+	}
 	changes := x.tx.changes
 	p, err := changes.Preview()
-	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0
+	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
 	if err != nil || unchanged && x.notifications.Size() == 0 {
 		return receipt, err
 	}
@@ -47,6 +50,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 		once.User, once.Key = c.Caller.Name, rand.Text()
 	}
 	b := once.Batch(c)
+	b.Triggered = true
 	defines := x.Catalog().IsPrivate()
 	b.Authorize = func(ctx context.Context) error { return x.authorize(ctx, defines) }
 	write := x.writeEntry
@@ -54,9 +58,12 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	if b.Mutations, err = x.notifying(ctx, unchanged); err != nil {
 		return receipt, err
 	}
-	if unchanged {
+	switch {
+	case unchanged:
 		write = x.writeNotifications
-	} else if x.isLarge() {
+	case x.reply != nil && x.reply.header != nil:
+		write = x.commitBatch
+	case x.isLarge():
 		write = x.writeStaged
 	}
 	kept, err := x.keeping(once, unchanged)
@@ -84,7 +91,7 @@ func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, e
 
 // writeEntry commits a transaction in memory as the batch b, whose mutations follow its own.
 func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
-	changes, last := x.tx.changes, b.Mutations
+	changes, last := x.tx.changes, x.withReply(b.Mutations)
 	changes.Seal()
 	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) (err error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
@@ -136,7 +143,8 @@ func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (r
 // authorize checks that the privileges and policies of the writes still apply.
 func (x *Interactive) authorize(ctx context.Context, defines bool) error {
 	err := x.tx.authorize(ctx)
-	withdrawn := errors.Is(err, policy.ErrChanged) || problem.Is(err, problem.Unauthorized) || problem.Is(err, problem.Forbidden)
+	withdrawn := errors.Is(err, policy.ErrChanged) || problem.Is(err, problem.Unauthorized) || problem.Is(err, problem.Forbidden) ||
+		x.triggers.IsOutdated(x.tx.state.Catalog())
 	if !withdrawn && (err != nil || !x.isDemoted(&x.tx.caller, defines)) {
 		return err
 	}

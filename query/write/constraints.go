@@ -55,15 +55,20 @@ func (x *Interactive) SetConstraints(ctx context.Context, c *call.Call, names []
 	modes := slices.Clone(x.modes)
 	if len(names) == 0 {
 		modes = []constraint.Mode{{Deferred: deferred}}
+		x.triggers.SetMode(nil, deferred)
 	}
 	for _, name := range names {
-		keys, err := constraintsNamed(x.Catalog(), c, name)
+		isTrigger, err := x.setTriggerMode(c, name, deferred)
 		if err != nil {
+			return err
+		}
+		keys, err := constraintsNamed(x.Catalog(), c, name)
+		if err != nil && !isTrigger {
 			return err
 		}
 		for _, k := range keys {
 			if deferred && !k.Key.Deferrable {
-				return problem.New(problem.InvalidDefinition, "constraint %q is not deferrable", name.Name).At(name.Position)
+				return errNotDeferrable(name)
 			}
 			modes = slices.DeleteFunc(modes, func(m constraint.Mode) bool { return m.Table == k.Table.ID && m.Key == k.Key.ID })
 			modes = append(modes, constraint.Mode{Table: k.Table.ID, Key: k.Key.ID, Deferred: deferred})
@@ -74,6 +79,10 @@ func (x *Interactive) SetConstraints(ctx context.Context, c *call.Call, names []
 		return err
 	}
 	return x.recheck(ctx, c, constraint.End{Modes: x.modes, Recheck: true})
+}
+
+func errNotDeferrable(name parse.TableName) error {
+	return problem.New(problem.InvalidDefinition, "constraint %q is not deferrable", name.Name).At(name.Position)
 }
 
 // recheck runs the checks that are no longer deferred or held, under their locks.

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -53,6 +54,9 @@ func (e *Engine) Copy(ctx context.Context, st call.Statement, terms Terms, inser
 	s := e.start(st, terms, out)
 	defer s.close(ctx)
 	t, _, err := s.writable(insert.Table, insert)
+	if err == nil {
+		err = s.arm(t, triggerdef.Insert, nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -143,6 +147,8 @@ func (c *copier) explain(err error) error {
 		err = problem.New(problem.Serialization, "the privileges, policies or definition of the table changed during COPY").WithHint("run it again")
 	case problem.HasReason(err, problem.Oversized) && !c.Steps:
 		err = problem.As(err).WithHint("outside a transaction, COPY ... WITH (ATOMIC false) commits any number of rows in steps")
+	case c.fires.hasBegun():
+		c.line = int64(c.fires.run.Failed)
 	case ok && c.records == nil && refusal.Mutation >= 0 && refusal.Mutation < len(c.batch.lines):
 		c.line = c.batch.lines[refusal.Mutation]
 	}

@@ -134,6 +134,7 @@ type statement struct {
 	planned  *catalog.Catalog // set by writable
 	aside    *Spool           // the mutations so far, if it is large
 	implicit bool             // it has begun its Transaction, and ends it
+	fires    *firing          // nil unless triggers concern it
 }
 
 func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *statement {
@@ -148,6 +149,8 @@ type proposal struct {
 	moves  bool // rows get other keys: they are removed and inserted
 	found  bool // the rows were looked for, not named by the statement
 	probes bool // ON CONFLICT names the key, which counts as reading the new rows
+
+	unguarded bool // row policies do not apply
 
 	links []constraint.Move // if moves
 

@@ -69,7 +69,7 @@ func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, er
 func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, insert parse.Insert, out result.Sink) error {
 	s := e.start(st, terms, out)
 	defer s.close(ctx)
-	err := s.insert(ctx, insert)
+	err := s.conclude(ctx, insert.Returning, s.insert(ctx, insert))
 	if problem.Is(err, problem.DuplicateKey) && !insert.Replace {
 		return problem.As(err).WithHint("INSERT ... ON CONFLICT DO UPDATE changes the row that is there")
 	}
@@ -78,6 +78,9 @@ func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, ins
 
 func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	t, may, err := s.writable(st.Table, st)
+	if err == nil {
+		err = s.arm(t, eventsOf(st), st.Update)
+	}
 	if err != nil {
 		return err
 	}
@@ -89,6 +92,9 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
 	if err != nil {
 		return err
+	}
+	if s.fires != nil {
+		return in.runFiring(ctx, ret)
 	}
 	if in.mayMoveRows() {
 		return in.runMoving(ctx, func() (*inserter, error) { return newInserter(s, t, st) }, ret)
@@ -204,7 +210,7 @@ func (in *inserter) resolveConflict() error {
 	if in.OnConflict == parse.ConflictUpdate {
 		var err error
 		in.update, err = in.newUpdate(slices.DeleteFunc(slices.Clone(in.Update), in.keepsKey))
-		if err == nil && (in.update.calls != nil || slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey)) {
+		if err == nil && in.fires == nil && (in.update.calls != nil || slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey)) {
 			in.mover = newMover(in.statement, in.table)
 		}
 		return parse.ExplainSelectOnly(expr.InConflict, in.Text, err)
@@ -315,7 +321,7 @@ func (in *inserter) addDrafted(m mutation.Mutation, complete []datum.Value) erro
 		m.Miss, in.batch.probes = mutation.Skip, in.Conflict != nil
 		in.arbitrate(&m)
 	}
-	if in.update != nil && !generated {
+	if in.update != nil && !generated && in.fires == nil {
 		patch, err := in.update.patch(m, complete)
 		if err = cmp.Or(err, in.checkOnce(&m)); err != nil {
 			return err

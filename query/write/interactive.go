@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/trigger"
 	"kalamlog.dev/kalam/query/txbudget"
 	"kalamlog.dev/kalam/query/write/returning"
 )
@@ -59,6 +60,9 @@ type Interactive struct {
 	modes  []constraint.Mode // of SET CONSTRAINTS
 	wholes int               // the statements so far that have had a call.Whole.Hold
 
+	triggers trigger.State
+	reply    *reply // nil unless the transaction is one write with triggers
+
 	account        *txbudget.Account
 	savepointBytes int
 
@@ -78,7 +82,7 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 	}
 	x := &Interactive{engine: e, tx: e.begin(Script{Call: c}), owner: e.Materializer.Locks().NewOwner(c.Caller.Name, lock.Transaction)}
 	x.tx.interactive, x.owner.Admin = x, c.Caller.Admin
-	x.account = e.Budget.Open(&c.Caller)
+	x.account, x.triggers.Disk = e.Budget.Open(&c.Caller), e.Disk
 	x.account.UserLimit, x.progress = c.UserMemory, c.Progress
 	if e.canSpill() {
 		x.tx.changes.Limit(cmp.Or(e.SpillRows, math.MaxInt32))
@@ -246,6 +250,9 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 
 // evaluate adds the mutations of b, which it does not modify, or nothing if it fails.
 func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, returns, searched bool) error {
+	if err := x.checkTriggers(s, b.Mutations); err != nil {
+		return err
+	}
 	defer x.detectConflicts(s)()
 	b.Mutations = slices.Clone(b.Mutations)
 	if err := x.tx.guard(ctx, s, &b, returns, searched); err != nil {
@@ -286,19 +293,23 @@ type Savepoint struct {
 	changes                 access.Mark
 	locks, permits, written int
 	notifications           int
+	triggers                trigger.Mark
 	modes                   []constraint.Mode
 }
 
 // Savepoint returns the current state.
 func (x *Interactive) Savepoint() Savepoint {
-	return Savepoint{changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes, notifications: x.notifications.Len()}
+	return Savepoint{
+		changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes,
+		notifications: x.notifications.Len(), triggers: x.triggers.Mark,
+	}
 }
 
 // RollbackTo undoes the changes and releases the locks that followed a savepoint.
 func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	x.tx.permits, x.tx.written, x.tx.preview = x.tx.permits[:s.permits], s.written, nil
 	defer x.EndStatement()
-	x.modes = s.modes
+	x.modes, x.triggers.Mark = s.modes, s.triggers
 	x.notifications.Truncate(s.notifications)
 	x.relies = x.relies && s.locks > 0
 	x.owner.ReleaseFrom(ctx, s.locks)
@@ -312,5 +323,6 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 func (x *Interactive) Rollback(ctx context.Context) {
 	x.account.Set(0)
 	x.tx.changes.Close()
+	x.triggers.Close()
 	x.owner.Release(ctx)
 }

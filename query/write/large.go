@@ -90,6 +90,9 @@ func (s *statement) discard() {
 
 // close must follow a statement that writes.
 func (s *statement) close(ctx context.Context) {
+	if s.fires.hasBegun() && !s.fires.waits {
+		s.fires.run.Close()
+	}
 	if s.discard(); s.implicit {
 		s.Interactive().Rollback(ctx)
 	}

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -51,13 +52,13 @@ type merger struct {
 func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merge parse.Merge, out result.Sink) error {
 	s := e.start(st, terms, out)
 	defer s.close(ctx)
-	return s.merge(ctx, merge)
+	return s.conclude(ctx, nil, s.merge(ctx, merge))
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 	t, err := s.keyedTable(st.Table, st, "MERGE")
 	if err == nil {
-		err = checkLeaseFree(t, s.Text)
+		err = cmp.Or(checkLeaseFree(t, s.Text), s.arm(t, eventsOf(st), setsOf(st)))
 	}
 	if err != nil {
 		return err
@@ -145,7 +146,7 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 	}
 	p := &patcher{statement: m.statement, table: m.table}
 	for _, set := range a.Sets {
-		if p.keys = a.Do == parse.MergeInsert; !p.keys && mayMove(m.table, set.Column) {
+		if p.keys = a.Do == parse.MergeInsert; !p.keys && m.fires == nil && mayMove(m.table, set.Column) {
 			p.keys, m.mover = true, newMover(m.statement, m.table)
 		}
 		place, err := p.place(parse.Set{Column: set.Column, Position: set.Position})
@@ -249,7 +250,7 @@ func (m *merger) take(values []datum.Value) error {
 		return err
 	}
 	at := strconv.Itoa(int(drafted.Partition.ID)) + "/" + string(drafted.Key)
-	if m.seen[at] {
+	if m.seen[at] && len(drafted.Key) > 0 {
 		return m.batch.twice
 	}
 	m.seen[at] = true

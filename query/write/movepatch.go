@@ -83,7 +83,7 @@ func (m *mover) reset() {
 
 // moved converts a mutation of MERGE that sets the key.
 func (m *merger) moved(patch mutation.Mutation) (mutation.Mutation, error) {
-	if !slices.ContainsFunc(patch.Set, func(a mutation.Assignment) bool { return m.schema.IsKey(a.Column) }) {
+	if m.fires != nil || !slices.ContainsFunc(patch.Set, func(a mutation.Assignment) bool { return m.schema.IsKey(a.Column) }) {
 		return patch, nil
 	}
 	old, err := m.currentRow(m.table, &patch)

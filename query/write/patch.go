@@ -102,7 +102,7 @@ func (p *patcher) place(set parse.Set) (int, error) {
 	switch {
 	case !ok:
 		return 0, call.UnknownColumn(s.Fields(), set.Column, set.Position)
-	case slices.Contains(s.Key, place) && !p.keys:
+	case slices.Contains(s.Key, place) && !p.keys && p.fires == nil:
 		return 0, problem.New(problem.Unsupported, "column %q is part of the key and cannot be set", set.Column).At(set.Position).
 			WithHint("delete the row and insert it under its new key")
 	case slices.Contains(p.places, place), slices.Contains(p.computed, place):
@@ -152,7 +152,7 @@ func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position i
 		err = datum.InColumn(c.Name, err)
 	}
 	// PostgreSQL refuses NULL only if the statement finds a row, which it quotes. Apply does the same.
-	if err == nil && v.IsNull() && c.NotNull && (!p.Translated || p.keys) {
+	if err == nil && v.IsNull() && c.NotNull && p.fires == nil && (!p.Translated || p.keys) {
 		err = rejection.NullAssigned(p.table, c.Name, nil)
 	}
 	return program, call.At(err, position)

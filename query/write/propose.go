@@ -29,6 +29,9 @@ type writing struct {
 // propose writes the only batch of a statement and sends the result. In a transaction it adds the
 // batch to that instead.
 func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, ret *returning.Clause) error {
+	if s.fires != nil {
+		return s.fires.write(ctx, b, ret)
+	}
 	if s.isLarge() {
 		return s.writeLarge(ctx, t, b, ret, b.searched)
 	}

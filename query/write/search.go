@@ -306,7 +306,7 @@ func (s *searcher) computedValue(c row.Column, v datum.Value) (datum.Value, erro
 	if err != nil {
 		return v, datum.InColumn(c.Name, err)
 	}
-	if v.IsNull() && c.NotNull && (!s.Translated || s.mover != nil) { // see patcher.check
+	if v.IsNull() && c.NotNull && s.fires == nil && (!s.Translated || s.mover != nil) { // see patcher.check
 		return v, rejection.NullAssigned(s.table, c.Name, nil)
 	}
 	row, err := result.Keep([]datum.Value{v})

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -79,7 +80,10 @@ func (s *statement) numbers() drafting.Numbers {
 
 func (s *statement) newDrafter(t *catalog.Table) *drafting.Drafter {
 	d := drafting.NewDrafter(t, s.Caller, s.Now, s.IDs)
-	d.Numbers, d.Defaults = s.numbers(), s.Defaults
+	d.Numbers, d.Defaults, d.Tentative = s.numbers(), s.Defaults, 0
+	if s.fires != nil {
+		d.Tentative = triggerdef.Insert
+	}
 	return d
 }
 

@@ -139,6 +139,9 @@ func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b
 // guard applies the row policies to the mutations of b, and pins the rows that the statement or the
 // policies have read.
 func (x *Transaction) guard(ctx context.Context, s *statement, b *proposal, returns, searched bool) error {
+	if b.unguarded {
+		return nil
+	}
 	for i := range b.Mutations {
 		if m := &b.Mutations[i]; searched && m.Version != mutation.AnyVersion {
 			x.changes.Pin(m)

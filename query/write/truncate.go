@@ -29,8 +29,9 @@ func (e *Engine) Truncate(ctx context.Context, st call.Statement, terms Terms, t
 	if err != nil {
 		return err
 	}
-	if len(tables) > 1 || s.Translated || s.Isolation != nil && authorize.For(s.Catalog(s.Materializer), s.Caller).ShowsAllRows(tables[0]) {
-		return s.truncateAll(ctx, truncate, tables)
+	if len(tables) > 1 || s.Translated || s.truncatesTriggered(tables[0]) ||
+		s.Isolation != nil && authorize.For(s.Catalog(s.Materializer), s.Caller).ShowsAllRows(tables[0]) {
+		return s.conclude(ctx, nil, s.truncateAll(ctx, truncate, tables))
 	}
 	t := tables[0]
 	err = s.removeAll(ctx, t)
@@ -84,7 +85,7 @@ func (s *statement) truncated(st parse.Truncate) (tables []*catalog.Table, permi
 		}
 	}
 	for _, t := range tables {
-		if (len(tables) > 1 || s.Translated) && !authorize.For(c, s.Caller).ShowsAllRows(t) {
+		if (len(tables) > 1 || s.Translated || s.truncatesTriggered(t)) && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 			return nil, nil, problem.New(problem.Forbidden, "%s may have rows that %s cannot see", t.QualifiedName(), s.Caller.Describe()).WithHint("use DELETE")
 		}
 	}
@@ -115,7 +116,21 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 	if err != nil || !slices.Equal(now, tables) {
 		return cmp.Or(err, duck.ErrCatalogChanged)
 	}
-	rows, err := x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
+	var rows int64
+	err = s.aroundTruncate(ctx, tables, func() (err error) {
+		rows, err = x.empty(ctx, tables)
+		return rejection.WithDetail(x.Catalog(), s.Caller, err)
+	})
+	if err != nil {
+		return err
+	}
+	x.tx.permits = append(x.tx.permits, permits...)
+	return result.Table{}.Send(s.out, result.Summary{RowCount: rows, Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})
+}
+
+// empty removes all rows of some locked tables, and returns their number.
+func (x *Interactive) empty(ctx context.Context, tables []*catalog.Table) (int64, error) {
+	return x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(tables); i++ {
 			err = x.Scan(ctx, tables[i], func(m mutation.Mutation, _ *row.Row) error {
 				m.Op = mutation.Remove
@@ -124,9 +139,4 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 		}
 		return err
 	})
-	if err != nil {
-		return rejection.WithDetail(x.Catalog(), s.Caller, err)
-	}
-	x.tx.permits = append(x.tx.permits, permits...)
-	return result.Table{}.Send(s.out, result.Summary{RowCount: rows, Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})
 }

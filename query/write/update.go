@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -28,15 +29,18 @@ const (
 func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, update parse.Update, out result.Sink) error {
 	s := e.start(st, terms, out)
 	defer s.close(ctx)
-	return s.update(ctx, update)
+	return s.conclude(ctx, update.Returning, s.update(ctx, update))
 }
 
 func (s *statement) update(ctx context.Context, st parse.Update) error {
 	t, err := s.keyedTable(st.Table, st, "UPDATE")
+	if err == nil {
+		err = s.arm(t, triggerdef.Update, st.Set)
+	}
 	if err != nil {
 		return err
 	}
-	moves := s.setsKey(t, &st)
+	moves := s.fires == nil && s.setsKey(t, &st)
 	search := search{Search: st.Search, where: st.Where, sets: st.Set, moves: moves, items: st.Returning}
 	if st.Search.Beyond || moves || s.readChanges().Lags(t) {
 		return s.search(ctx, t, search)
@@ -65,11 +69,14 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, remove parse.Delete, out result.Sink) error {
 	s := e.start(st, terms, out)
 	defer s.close(ctx)
-	return s.delete(ctx, remove)
+	return s.conclude(ctx, remove.Returning, s.delete(ctx, remove))
 }
 
 func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 	t, err := s.keyedTable(st.Table, st, "DELETE")
+	if err == nil {
+		err = s.arm(t, triggerdef.Delete, nil)
+	}
 	if err != nil {
 		return err
 	}

@@ -38,8 +38,8 @@ func (res *Result) add(w outcome, keepFirst bool) {
 		}
 		partition := w.chunk.batch.Mutations[i].Partition
 		rejected := w.chunk.rejected[i]
-		// The original request may have generated different keys, or rejected the row.
-		if w.receipt.Replayed {
+		// The original request may have rejected the row. It or a trigger may have chosen another key.
+		if w.receipt.Replayed || a.Partition.Table == partition.Table {
 			partition, rejected = a.Partition, rejected || a.Partition.Table != partition.Table
 		}
 		if rejected {

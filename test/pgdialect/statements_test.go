@@ -22,14 +22,14 @@ func must(t testing.TB, err error) {
 }
 
 // startKalam returns the URL of a new server.
-func startKalam(t testing.TB) string { return urlOf(startProcess(t)) }
+func startKalam(t testing.TB, env ...string) string { return urlOf(startProcess(t, env...)) }
 
-func startProcess(t testing.TB) *process.Server {
+func startProcess(t testing.TB, env ...string) *process.Server {
 	binary := os.Getenv("KALAM_BINARY")
 	if binary == "" {
 		t.Fatal("set KALAM_BINARY to the result of make build")
 	}
-	s, err := process.Start(t.Context(), process.Options{Binary: binary, Data: t.TempDir()})
+	s, err := process.Start(t.Context(), process.Options{Binary: binary, Data: t.TempDir(), Env: env})
 	must(t, err)
 	t.Cleanup(s.Kill)
 	return s
@@ -100,10 +100,10 @@ func TestStatements(t *testing.T) {
 	}
 }
 
-func compareStatements(t *testing.T, file string) {
+func compareStatements(t *testing.T, file string, env ...string) {
 	text, err := os.ReadFile(file)
 	must(t, err)
-	kalam, postgres := connect(t, startKalam(t)), connect(t, pgtest.Start(t).URL())
+	kalam, postgres := connect(t, startKalam(t, env...)), connect(t, pgtest.Start(t).URL())
 	for line := range strings.SplitSeq(string(text), "\n") {
 		if line == "" || line[0] == '#' {
 			continue

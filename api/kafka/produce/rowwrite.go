@@ -153,6 +153,9 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if w.header.Transactional && drafting.NeedsTriggers(s.o.Materializer.Catalog(), w.batch.Mutations) {
+		return errcode.New(errcode.InvalidRecord, "a Kafka transaction cannot fire triggers; use an idempotent producer without transactions")
+	}
 	also := identity.Access(0)
 	if t.Kind != catalog.Stream && t.Kind != catalog.Events {
 		also = identity.Update

@@ -114,7 +114,7 @@ func TestTopicsFor(t *testing.T) {
 		"SHOW TABLES":     "SHOW",
 		"CREATE TABLE AS": "CREATE TABLE",
 		"CREATE TO":       "CREATE TOPIC, DROP TOPIC; CREATE TOKEN, DROP TOKEN",
-		"CREATE TRIGGER":  "",
+		"CREATE RULE":     "",
 	} {
 		var titles []string
 		for _, s := range topicsFor(strings.Fields(words)) {

@@ -1,0 +1,165 @@
+package triggers
+
+import (
+	"cmp"
+	"context"
+	"math/bits"
+	"slices"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/triggerdef"
+	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/trigger"
+)
+
+// The values of pg.CreateTrigStmt.Timing other than AFTER.
+const (
+	timingBefore  = 2
+	timingInstead = 64
+)
+
+// creation builds a trigger.
+type creation struct {
+	triggerdef.Trigger
+	s     *object.Statement
+	st    *pg.CreateTrigStmt
+	table *catalog.Table
+}
+
+func invalid(format string, args ...any) error {
+	return problem.New(problem.InvalidDefinition, format, args...).WithState("42P17")
+}
+
+func create(ctx context.Context, s *object.Statement, d *ddl.Editor, st *pg.CreateTrigStmt) error {
+	t, err := ownTable(s, st.Relation)
+	if err != nil {
+		return err
+	}
+	c := &creation{s: s, st: st, table: t}
+	c.Object, c.Definition = new(newObject(t, st.Trigname)), triggerdef.Definition{
+		Events: triggerdef.Events(st.Events), Before: st.Timing == timingBefore, EachRow: st.Row, Enabled: triggerdef.Origin,
+		Constraint: st.Isconstraint, Deferrable: st.Deferrable, Deferred: st.Initdeferred,
+	}
+	c.Object.Uses = []catalog.Use{{Table: t.ID}} // until setFunction
+	for _, arg := range st.Args {
+		c.Args = append(c.Args, arg.GetString_().GetSval())
+	}
+	if err := cmp.Or(c.checkKind(), c.setTransitions(), c.setCondition(ctx), c.setFunction(), c.setColumns(), c.replace()); err != nil {
+		return err
+	}
+	s.Revokes = true
+	return s.Put(ctx, d, *c.Object, c.Definition)
+}
+
+func (c *creation) checkKind() error {
+	switch {
+	case c.table.Derived != nil || c.table.Topic != nil:
+		return errRelation(c.table.Name)
+	case c.st.Trigname == triggerdef.KeysDisabled:
+		return errReserved
+	case c.st.Timing == timingInstead:
+		return problem.New(problem.InvalidDefinition, "%q is a table", c.table.Name).WithState("42809").WithHint("a table has BEFORE and AFTER triggers")
+	case c.EachRow && c.Events&triggerdef.Truncate != 0:
+		return problem.New(problem.Unsupported, "TRUNCATE FOR EACH ROW triggers are not supported")
+	case c.st.Constrrel != nil:
+		return problem.New(problem.Unsupported, "FROM in CREATE CONSTRAINT TRIGGER is not supported").WithHint("omit it; it does not affect when the trigger fires")
+	}
+	return nil
+}
+
+// replace takes the place of the trigger with the same name, if there is one.
+func (c *creation) replace() error {
+	o := triggerdef.Named(c.s.View().Catalog, c.table.ID, c.Object.Name)
+	if o == nil {
+		return nil
+	}
+	old, err := triggerdef.Decode(o)
+	if err == nil && (!c.st.Replace || old.Constraint) {
+		return problem.New(problem.DuplicateObject, "trigger %q for relation %q already exists", o.Name, c.table.Name)
+	}
+	c.Object.ID, c.Object.Comment = o.ID, o.Comment
+	return err
+}
+
+func (c *creation) setFunction() error {
+	schema, name := object.Name(c.st.Funcname)
+	if trigger.IsBuiltin(name) && (schema == "" || schema == "pg_catalog") {
+		c.Builtin = name
+		return nil
+	}
+	all, err := c.s.View().Routines(schema, name)
+	i := slices.IndexFunc(all, func(r *routinedef.Routine) bool { return len(r.Inputs()) == 0 })
+	switch {
+	case err != nil:
+		return err
+	case i < 0:
+		return problem.New(problem.UnknownFunction, "function %s() does not exist", name)
+	case all[i].Result.Builtin != "trigger":
+		return invalid("function %s must return type trigger", name)
+	}
+	c.Object.Uses[0] = catalog.Use{Object: all[i].ID}
+	return c.s.Checker().RequireExecute(all[i].Object)
+}
+
+func (c *creation) column(name string) (*row.Column, error) {
+	all := c.table.Schema().Columns
+	if i := slices.IndexFunc(all, func(column row.Column) bool { return column.Name == name && !column.Hidden }); i >= 0 {
+		return &all[i], nil
+	}
+	return nil, problem.New(problem.UnknownColumn, "column %q of relation %q does not exist", name, c.table.Name)
+}
+
+// use adds a dependency, and returns its position.
+func (c *creation) use(u catalog.Use) int {
+	if !slices.Contains(c.Object.Uses, u) {
+		c.Object.Uses = append(c.Object.Uses, u)
+	}
+	return slices.Index(c.Object.Uses, u)
+}
+
+func (c *creation) useColumn(column *row.Column) int {
+	return c.use(catalog.Use{Table: c.table.ID, Column: column.Number()})
+}
+
+func (c *creation) setColumns() error {
+	for _, name := range c.st.Columns {
+		column, err := c.column(name.GetString_().GetSval())
+		if err != nil {
+			return err
+		}
+		if slices.Contains(c.Columns, c.useColumn(column)) {
+			return problem.New(problem.DuplicateColumn, "column %q specified more than once", column.Name)
+		}
+		c.Columns = append(c.Columns, c.useColumn(column))
+	}
+	return nil
+}
+
+func (c *creation) setTransitions() error {
+	for _, n := range c.st.TransitionRels {
+		t, word, name, without := n.GetTriggerTransition(), "OLD", &c.OldTable, triggerdef.Insert
+		if t.IsNew {
+			word, name, without = "NEW", &c.NewTable, triggerdef.Delete
+		}
+		switch {
+		case c.Before && t.IsTable:
+			return invalid("only an AFTER trigger can have transition tables")
+		case !t.IsTable || c.Events == triggerdef.Truncate || bits.OnesCount8(c.Events) > 1 || len(c.st.Columns) > 0:
+			return problem.New(problem.Unsupported, "REFERENCING takes tables, for exactly one of INSERT, DELETE, and UPDATE without columns")
+		case c.Events == without:
+			return invalid("a trigger for %s has no %s TABLE", triggerdef.Names(without)[0], word)
+		case *name != "":
+			return invalid("%s TABLE is specified twice", word)
+		case t.Name == c.OldTable || t.Name == c.NewTable:
+			return invalid("OLD TABLE and NEW TABLE need different names")
+		}
+		*name = t.Name
+	}
+	return nil
+}

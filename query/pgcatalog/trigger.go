@@ -1,0 +1,109 @@
+package pgcatalog
+
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/triggerdef"
+	"kalamlog.dev/kalam/query/dump"
+)
+
+// TableOID returns the OID of a table.
+func TableOID(t *catalog.Table) uint32 { return tableOID(t) }
+
+// eachTrigger calls f for the triggers of the tables that the caller may know.
+func (s *snapshot) eachTrigger(r *rows, f func(*class, *triggerdef.Trigger)) {
+	for _, c := range s.tables() {
+		all, err := triggerdef.On(s.Catalog, c.table.ID)
+		r.checked(nil, err)
+		for _, g := range all {
+			f(c, g)
+		}
+	}
+}
+
+func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty bool) dump.TriggerText {
+	x := dump.TriggerText{Quote: Identifier, Table: s.relationName(t.Namespace, t.Name), Function: g.Builtin, Condition: g.Condition(t, Identifier)}
+	if f := g.Function(s.Catalog); f != nil {
+		visible := s.Objects(catalog.RoutineObject, "", f.Name)
+		x.Function = either(len(visible) > 0 && visible[0].Namespace == f.Namespace, Identifier(f.Name), s.Qualified(f.Namespace, f.Name))
+	}
+	if !pretty {
+		x.Table, x.Condition = s.Qualified(t.Namespace, t.Name), when(x.Condition != "", "("+x.Condition+")")
+	}
+	return x
+}
+
+// trigger returns the trigger with an OID if the caller may know it, or nil.
+func (s *snapshot) trigger(oid uint32) (g *triggerdef.Trigger) {
+	if o := s.Catalog.ObjectByID(oid); o != nil && o.Kind == catalog.TriggerObject && o.Name != triggerdef.KeysDisabled && !s.hides(o) {
+		g, _ = triggerdef.Decode(o) // pg_trigger reports the error
+	}
+	return g
+}
+
+func triggerDefinition(s *snapshot, a arguments) any {
+	g := s.trigger(a.oid(0))
+	if g == nil {
+		return nil
+	}
+	t := s.Catalog.TableByID(g.Object.Table)
+	return s.triggerText(t, g, a.isTrue(1)).Definition(t, g)
+}
+
+func pgTrigger(s *snapshot, r *rows) {
+	const eachRow, before = 1, 2
+	s.eachTrigger(r, func(c *class, g *triggerdef.Trigger) {
+		o, schema := g.Object, c.table.Schema()
+		r.add("oid", o.ID, "tgrelid", c.oid, "tgname", o.Name, "tgfoid", o.Uses[0].Object, "tgenabled", g.Enabled,
+			"tgtype", int(g.Events)|when(g.EachRow, eachRow)|when(g.Before, before),
+			"tgconstraint", when(g.Constraint, o.ID+1), "tgdeferrable", g.Deferrable, "tginitdeferred", g.Deferred,
+			"tgnargs", len(g.Args), "tgargs", datum.BlobOf([]byte(strings.Join(g.Args, "\x00")+when(len(g.Args) > 0, "\x00"))),
+			"tgattr", each(g.Places(c.table), func(place int) int16 { return columnNumber(schema, schema.Columns[place].ID) }),
+			"tgqual", when(g.When != nil, s.nodeTree(func(pretty bool) string { return s.triggerText(c.table, g, pretty).Condition })),
+			"tgoldtable", g.OldTable, "tgnewtable", g.NewTable)
+	})
+}
+
+// addTriggerConstraints adds the rows of constraint triggers to pg_constraint.
+func (s *snapshot) addTriggerConstraints(r *rows) {
+	s.eachTrigger(r, func(c *class, g *triggerdef.Trigger) {
+		if g.Constraint {
+			r.add("oid", g.Object.ID+1, "conname", g.Object.Name, "connamespace", s.schemaOID(c.namespace), "contype", "t", "conrelid", c.oid,
+				"condeferrable", g.Deferrable, "condeferred", g.Deferred, "convalidated", true, "conislocal", true, "connoinherit", true,
+				"confupdtype", " ", "confdeltype", " ", "confmatchtype", " ")
+		}
+	})
+}
+
+func standardTriggers(s *snapshot, r *rows) {
+	type moment struct {
+		table                *class
+		event, timing, level string
+	}
+	order := map[moment]int{}
+	s.eachTrigger(r, func(c *class, g *triggerdef.Trigger) {
+		x, schema := s.triggerText(c.table, g, false), s.Schema(c.namespace)
+		for _, event := range triggerdef.Names(g.Events &^ triggerdef.Truncate) {
+			at := moment{c, event, g.Timing(), g.Level()}
+			order[at]++
+			r.add("trigger", standardName{schema, g.Object.Name}, "event_manipulation", event, "event_object_catalog", Database,
+				"event_object_schema", schema, "event_object_table", c.name, "action_order", order[at], "action_condition", x.Condition,
+				"action_statement", x.Action(g), "action_orientation", at.level, "action_timing", at.timing,
+				"action_reference_old_table", g.OldTable, "action_reference_new_table", g.NewTable)
+		}
+	})
+}
+
+func (s *snapshot) triggerDependencies(r *rows) {
+	s.eachTrigger(r, func(c *class, g *triggerdef.Trigger) {
+		own := address{"pg_trigger", g.Object.ID, 0}
+		r.depends(own, c.address(0), "a")
+		for _, u := range g.Object.Uses {
+			if u.Object != 0 {
+				r.depends(own, address{"pg_proc", u.Object, 0}, "n")
+			}
+		}
+	})
+}

@@ -1,0 +1,170 @@
+package trigger
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/triggerdef"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/pgcatalog"
+)
+
+// target is a table with the actions that are enabled for a statement.
+type target struct {
+	table   *catalog.Table
+	rowType pgvalue.Type
+	visible []int     // the columns that are the fields of rowType
+	actions []*action // in the order in which they fire
+
+	checked   bool // it has keys that are checked after a statement
+	unchecked bool // its foreign keys are disabled
+}
+
+// action is a trigger, or the referential action of a foreign key.
+type action struct {
+	*target
+	*triggerdef.Trigger
+
+	name      string
+	columns   []int // of UPDATE OF
+	condition string
+	child     catalog.TableKey // zero for a trigger
+}
+
+// referential describes when referential actions run.
+var referential = &triggerdef.Trigger{Definition: triggerdef.Definition{Events: triggerdef.Update | triggerdef.Delete, EachRow: true}}
+
+func newTarget(c *catalog.Catalog, table *catalog.Table, replica bool) (*target, error) {
+	t := &target{
+		table: table, rowType: pgcatalog.RowType(table),
+		checked:   c.HasForeignKeys(table.ID) || slices.ContainsFunc(table.Keys, func(k *catalog.Key) bool { return k.Deferrable }),
+		unchecked: replica || triggerdef.Named(c, table.ID, triggerdef.KeysDisabled) != nil,
+	}
+	for i := range table.Schema().Columns {
+		if !table.Schema().Columns[i].Hidden {
+			t.visible = append(t.visible, i)
+		}
+	}
+	triggers, err := triggerdef.On(c, table.ID)
+	for _, g := range triggers {
+		if g.Fires(replica) {
+			t.actions = append(t.actions, &action{target: t, Trigger: g, name: g.Object.Name, columns: g.Places(table), condition: g.Condition(table, sqlquote.Ident)})
+		}
+	}
+	for _, child := range c.Referrers(table.ID) {
+		if r := child.Key.References; !t.unchecked && child.Key.Guard == nil && (r.OnDelete.Writes() || r.OnUpdate.Writes()) {
+			t.actions = append(t.actions, &action{target: t, Trigger: referential, name: triggerdef.KeysDisabled, child: child})
+		}
+	}
+	slices.SortStableFunc(t.actions, func(a, b *action) int { return cmp.Compare(a.name, b.name) })
+	return t, err
+}
+
+// fields returns the visible values of a row, or nil if there is no row.
+func (t *target) fields(values []datum.Value) []datum.Value {
+	if values == nil {
+		return nil
+	}
+	fields := make([]datum.Value, len(t.visible))
+	for i, place := range t.visible {
+		fields[i] = values[place]
+	}
+	return fields
+}
+
+// decode returns the values of an encoded row, or nil if it is empty.
+func (t *target) decode(raw []byte) ([]datum.Value, error) {
+	if len(raw) == 0 {
+		return nil, nil
+	}
+	r, err := t.table.DecodeRow(raw)
+	if err != nil {
+		return nil, err
+	}
+	return r.Values(), nil
+}
+
+// withGenerated adds the generated columns that count as assigned together with some others.
+func (t *target) withGenerated(assigned []int) []int {
+	all := slices.ContainsFunc(t.actions, func(a *action) bool { return a.Before && a.EachRow && a.Events&triggerdef.Update != 0 })
+	for _, place := range t.table.GeneratedColumns() {
+		if p, err := catalog.CompileGenerated(t.table.Schema(), place); all || err != nil || overlap(p.Columns(), assigned) {
+			assigned = append(slices.Clip(assigned), place)
+		}
+	}
+	return assigned
+}
+
+func overlap(a, b []int) bool {
+	return slices.ContainsFunc(a, func(i int) bool { return slices.Contains(b, i) })
+}
+
+// occasion is a moment at which triggers can fire.
+type occasion struct {
+	op              triggerdef.Events
+	before, eachRow bool
+	assigned        []int
+	old, next       []datum.Value // all columns
+}
+
+// isDue reports whether a fires on an occasion.
+func (a *action) isDue(ctx context.Context, c *call.Call, o *occasion) (bool, error) {
+	switch {
+	case a.Events&o.op == 0 || a.Before != o.before || a.EachRow != o.eachRow:
+		return false, nil
+	case o.op == triggerdef.Update && a.columns != nil && !overlap(a.columns, o.assigned):
+		return false, nil
+	case a.condition == "":
+		return true, nil
+	}
+	return c.Routines.Holds(ctx, nested(c, nil), a.condition, a.data(o))
+}
+
+func (a *action) data(o *occasion) *call.Trigger {
+	return &call.Trigger{
+		Name: a.name, When: a.Timing(), Level: a.Level(), Op: triggerdef.Names(o.op)[0], Schema: a.table.Namespace, Table: a.table.Name,
+		RelID: pgcatalog.TableOID(a.table), Args: a.Args, Row: a.rowType, Old: a.fields(o.old), New: a.fields(o.next),
+	}
+}
+
+// nested returns the call for a trigger of the write that c runs.
+func nested(c *call.Call, relations []call.Relation) *call.Call {
+	c = new(*c)
+	c.Relations, c.Whole = relations, nil
+	return c
+}
+
+// fire calls the function, and returns the fields of its result or nil.
+func (a *action) fire(ctx context.Context, c *call.Call, o *occasion, relations []call.Relation) ([]datum.Value, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if a.Builtin != "" {
+		return builtins[a.Builtin](ctx, nested(c, nil), a.data(o))
+	}
+	f := a.Function(c.Definitions.Catalog())
+	if f == nil {
+		return nil, problem.New(problem.UnknownFunction, "the function of trigger %q was dropped", a.name)
+	}
+	c.Local.TriggerDepth++
+	defer func() { c.Local.TriggerDepth-- }()
+	return c.Routines.Fire(ctx, nested(c, relations), f, a.data(o))
+}
+
+func (a *action) fireAfter(ctx context.Context, c *call.Call, e *event, relations []call.Relation) (err error) {
+	o := occasion{op: e.op}
+	if o.old, err = a.decode(e.before); err != nil {
+		return err
+	}
+	if o.next, err = a.decode(e.after); err != nil {
+		return err
+	}
+	_, err = a.fire(ctx, c, &o, relations)
+	return err
+}

@@ -1,0 +1,123 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// answerTriggered replaces the error of a write with triggers by its first answer, if another attempt
+// with the same idempotency key has committed it meanwhile.
+func (e *Engine) answerTriggered(ctx context.Context, x transaction, failed error) error {
+	if !x.triggers || !mayBeRepeated(x.once, failed) {
+		return failed
+	}
+	if _, found, err := e.writes.Recall(x.once, x.call.Now); !found {
+		return cmp.Or(failed, err)
+	}
+	return x.blame(ctx, x.first, e.run(ctx, x.call, x.pieces[x.first], write.Terms{Once: x.once}, x.out))
+}
+
+func (e *Engine) hasTriggers(b *mutation.Batch) bool {
+	return drafting.NeedsTriggers(e.Materializer.Catalog(), b.Mutations)
+}
+
+// writeTriggered writes a batch in a transaction, which it repeats after a conflict. The later writes of
+// its connection wait until it returns.
+func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mutations *mutation.Batch) (materializer.WriteReceipt, error) {
+	const attempts, maxDelay = 50, 20 * time.Millisecond
+	if limit := e.timeout(0); limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	mutations.Order.Drain()
+	for i, b := 1, (&write.Batch{Batch: mutations}); ; i++ {
+		receipt, err := e.attemptBatch(ctx, caller, b)
+		switch {
+		case err == nil && receipt.Large && receipt.Replayed && b.IdempotencyKey != "":
+			return materializer.WriteReceipt{}, write.ErrRepeated
+		case err == nil:
+			return receipt, nil
+		case errors.Is(err, write.ErrOutgrown):
+			b.OnDisk = true
+		case problem.Is(err, problem.ForeignKey) && b.Failed == 0 && !b.Singly: // finds the row
+			b.Singly = true
+		case i < attempts && ctx.Err() == nil && (isConflict(err) || errors.Is(err, duck.ErrCatalogChanged)):
+			clock.Sleep(ctx, rand.N(maxDelay))
+		default:
+			return receipt, blameRow(b, call.AsProblem(ctx, err))
+		}
+	}
+}
+
+func isConflict(err error) bool {
+	return problem.Is(err, problem.Deadlock) || problem.Is(err, problem.Serialization)
+}
+
+func (e *Engine) attemptBatch(ctx context.Context, caller identity.Caller, b *write.Batch) (none materializer.WriteReceipt, _ error) {
+	c := e.newCall(ctx, caller, &Request{Namespace: catalog.DefaultNamespace}, nil, e.Clock.Now())
+	if err := c.CatchUp.Wait(ctx); err != nil {
+		return none, err
+	}
+	if b.Authorize != nil {
+		if err := b.Authorize(ctx); err != nil {
+			return none, err
+		}
+	}
+	if receipt, err := e.Writer.Replay(ctx, b.Batch, c.Now); receipt.Replayed || err != nil {
+		return receipt, err
+	}
+	receipt, failed := e.sqlSessions.NewBlock(c.Local).WriteBatch(ctx, c, b)
+	if failed == nil {
+		receipt.Replayed = receipt.Replayed && b.IdempotencyKey != ""
+		return receipt, nil
+	}
+	if receipt, err := e.Writer.Replay(ctx, b.Batch, c.Now); receipt.Replayed { // it has waited for its first attempt
+		return receipt, err
+	}
+	return none, failed
+}
+
+// blameRow makes the rejection.Refusal of an error refer to the row of b that has caused it. An error
+// that is not the fault of a row gets none, because such rows are diverted.
+func blameRow(b *write.Batch, err error) error {
+	p := problem.As(err)
+	if p == nil || p.Code == kafkastate.SentBefore {
+		return err
+	}
+	inner, refused := errors.AsType[*rejection.Refusal](err)
+	switch {
+	case b.Failed > 0 && slices.Contains(rowFaults, p.Code):
+		refusal := *cmp.Or(inner, &rejection.Refusal{Version: problem.NoVersion})
+		if refusal.Mutation = b.Failed - 1; p.Conflict == nil {
+			refusal.Table = b.Mutations[refusal.Mutation].Partition.Table
+		}
+		return p.Because(&refusal)
+	case refused:
+		return p.Because(nil)
+	}
+	return err
+}
+
+// rowFaults are the errors that depend on the values of a row.
+var rowFaults = []problem.Code{
+	problem.Raised, problem.DuplicateKey, problem.KeyNotFound, problem.VersionConflict, problem.NotNull, problem.CheckViolation,
+	problem.ForeignKey, problem.InvalidValue, problem.OutOfRange,
+}
