@@ -10,12 +10,14 @@ func Variable(name *sqltree.Node, t *pgvalue.Type) Expr {
 	if t.OID == pgvalue.Numeric {
 		return castAs(name, *t)
 	}
-	return Parameter(name, t)
+	x := Parameter(name, t)
+	x.fromVector, x.Type.FromZero = t.FromZero, false
+	return x
 }
 
-// FromZero returns the array x with subscripts that begin at 0.
-func (x Expr) FromZero() Expr {
-	x.fromVector = true
+// WithBase records in the type of an array whether its subscripts begin at 0.
+func (x Expr) WithBase() Expr {
+	x.Type.FromZero = x.fromVector
 	return x
 }
 

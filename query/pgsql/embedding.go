@@ -15,9 +15,6 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
-// TriggerArguments names the only variable whose subscripts begin at 0.
-const TriggerArguments = "tg_argv"
-
 // Embedding is the context of a statement in a routine. Its variables become parameters, and its
 // result has the values as a query holds them.
 type Embedding struct {
@@ -159,11 +156,7 @@ func (a embedder) variable(path []string) typed {
 		t = pgvalue.Builtin(pgvalue.Text)
 	}
 	t.Domain, a.params[number-1] = nil, &t
-	x := pgfunc.Variable(sqltree.Param.With(strconv.Itoa(number)), &t)
-	if t.IsArray() && path[len(path)-1] == TriggerArguments {
-		return x.FromZero()
-	}
-	return x
+	return pgfunc.Variable(sqltree.Param.With(strconv.Itoa(number)), &t)
 }
 
 // positional translates a parameter such as $1.
@@ -194,5 +187,5 @@ func (a embedder) held(x typed) typed {
 	if x.Type.Fields != nil && x.Type.Name == nil {
 		return a.coerce(x, x.Type.Packed(), pgfunc.Explicit, -1)
 	}
-	return a.known(x)
+	return a.known(x).WithBase()
 }

@@ -1,6 +1,7 @@
 package plpgsql
 
 import (
+	"fmt"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -109,6 +110,7 @@ func (a *Activation) convertArray(v Value, to pgvalue.Type) Value {
 	for i, x := range v.Datum.List() {
 		all[i] = a.part(Value{Type: from, Datum: x}, element)
 	}
+	to.FromZero = v.Type.FromZero
 	return Value{Type: to, Datum: datum.ListOf(all)}
 }
 
@@ -152,6 +154,10 @@ func (a *Activation) text(v Value) string {
 	if v.Type.Held.Base().Kind.IsInteger() && strings.HasPrefix(v.Type.String(), "reg") { // only the catalog has the names
 		return a.cast(v, textType).Datum.Str()
 	}
+	var bounds []byte
+	if v.Type.FromZero {
+		bounds = fmt.Appendf(nil, "[0:%d]=", len(v.Datum.List())-1)
+	}
 	x, style := v.Packed(), a.Host.Style()
-	return string(style.AppendText(nil, must(style.Restyle(x.Value, x.Type)), &x.Type))
+	return string(style.AppendText(bounds, must(style.Restyle(x.Value, x.Type)), &x.Type))
 }

@@ -125,6 +125,9 @@ func (a *Activation) replacedElement(v *syntax.Variable, array Value, steps []sy
 		old = array.Datum.List()
 	}
 	index, element := int(a.integer(steps[0].Index, "array subscript in assignment")), array.Type.Fitting(array.Datum).Element()
+	if array.Type.FromZero {
+		index++
+	}
 	switch nested := len(steps) > 1 && steps[1].Index != nil; {
 	case len(old) == 0 && nested:
 		check(problem.New(problem.Unsupported, "an assignment cannot create an array with several dimensions"))

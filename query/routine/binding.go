@@ -54,7 +54,7 @@ func (s *statement) bind(scope *syntax.Scope, vars plpgsql.Variables) ([]datum.V
 		u := &s.uses[i]
 		v, found, _ := vars.Lookup(scope, u.path) // a new translation reports the error
 		v = fitted(v)
-		if t := &v.Type; !found || t.OID != u.t.OID || !t.Held.Equal(u.t.Held) || len(t.Fields) != len(u.t.Fields) {
+		if t := &v.Type; !found || t.OID != u.t.OID || !t.Held.Equal(u.t.Held) || len(t.Fields) != len(u.t.Fields) || t.FromZero != u.t.FromZero {
 			return nil, false
 		}
 		params[i] = v.Value
@@ -66,7 +66,7 @@ func (s *statement) bind(scope *syntax.Scope, vars plpgsql.Variables) ([]datum.V
 // the digits of a number.
 func fitted(v call.Typed) call.Typed {
 	switch {
-	case v.Type.IsArray():
+	case v.Type.IsArray() && !v.Type.FromZero:
 		v.Type = v.Type.Fitting(v.Value)
 	case v.Type.OID == pgvalue.Numeric:
 		v.Type.Held = digitsOf(v)

@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/plpgsql"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 	"kalamlog.dev/kalam/query/routinedef"
@@ -17,7 +16,7 @@ import (
 
 // triggerNames has the names of the variables whose values triggerValues returns.
 var triggerNames = []string{
-	"new", "old", "tg_name", "tg_when", "tg_level", "tg_op", "tg_relid", "tg_relname", "tg_table_name", "tg_table_schema", "tg_nargs", pgsql.TriggerArguments,
+	"new", "old", "tg_name", "tg_when", "tg_level", "tg_op", "tg_relid", "tg_relname", "tg_table_name", "tg_table_schema", "tg_nargs", "tg_argv",
 }
 
 func triggerValues(t *call.Trigger) []plpgsql.Value {
@@ -33,7 +32,7 @@ func triggerValues(t *call.Trigger) []plpgsql.Value {
 		texts = append(texts, datum.TextOf(s))
 	}
 	if texts != nil {
-		args.Datum = datum.ListOf(texts)
+		args.Datum, args.Type.FromZero = datum.ListOf(texts), true
 	}
 	return []plpgsql.Value{
 		{Type: t.Row, Fields: t.New}, {Type: t.Row, Fields: t.Old}, name(t.Name), plpgsql.Text(t.When), plpgsql.Text(t.Level), plpgsql.Text(t.Op),
@@ -44,6 +43,7 @@ func triggerValues(t *call.Trigger) []plpgsql.Value {
 func triggerHeader(name string, values []plpgsql.Value) syntax.Header {
 	h := syntax.Header{Name: name}
 	for i, v := range values {
+		v.Type.FromZero = false
 		h.Params = append(h.Params, syntax.Param{Names: triggerNames[i : i+1], Type: v.Type, In: true})
 	}
 	return h

@@ -19,6 +19,8 @@ type Type struct {
 	// Fields are those of a record, or of the elements of an array of records. A query holds a record
 	// as a struct with the fields f1, f2 and so on, and returns it as text.
 	Fields []Column
+	// FromZero marks TG_ARGV and its copies in variables, whose subscripts begin at 0.
+	FromZero bool
 	// Name is set for a composite type, which also has Fields but is held as text, and for its arrays.
 	Name *TypeName
 	// Domain, if not nil, names a domain. The other fields describe its base type.

@@ -104,3 +104,12 @@ BEGIN;
 SET LOCAL statement_timeout = 50;
 DO $$ BEGIN LOOP BEGIN LOOP END LOOP; EXCEPTION WHEN OTHERS THEN NULL; END; END LOOP; END $$ /* fails */;
 ROLLBACK;
+
+-- The arguments of a trigger begin at 0.
+CREATE FUNCTION shows() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE a text[] := TG_ARGV; b bigint;
+BEGIN
+  a[1] := 'z'; EXECUTE format('SELECT ($1).%I', a[0]) INTO b USING NEW;
+  RAISE NOTICE '% % % % % %', TG_ARGV[1], a, array_upper(a, 1), b, OLD.id, TG_RELID::regclass; NEW.balance := b + 0.6; RETURN NEW;
+END $$;
+CREATE TRIGGER shows BEFORE INSERT ON account FOR EACH ROW EXECUTE FUNCTION shows(balance, 'y');
+INSERT INTO account VALUES (3, 7) RETURNING *;

@@ -1,0 +1,56 @@
+package pgdialect
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/test/process"
+)
+
+func wantRefusal(t *testing.T, err error, want string) {
+	t.Helper()
+	r, ok := errors.AsType[*process.RefusedError](err)
+	if !ok {
+		t.Errorf("got %v, want %s", err, want)
+	} else if got := fmt.Sprintln(r.Status, r.Reply.Code, r.Reply.SQLState, r.Reply.Detail, r.Reply.Context); !strings.HasPrefix(got, want) || strings.Contains(got, "secret") {
+		t.Errorf("got %s (%v), want %s", got, err, want)
+	}
+}
+
+func TestBodiesOverHTTP(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	client, ctx := process.Client{URL: startProcess(t).URL}, t.Context()
+	results, err := client.SQL(ctx, "CREATE TABLE t (id SERIAL PRIMARY KEY); DO $$ BEGIN FOR i IN 1..500 LOOP RAISE NOTICE '%', i / 2; END LOOP; END $$; SELECT 1")
+	must(t, err)
+	if w := results[1].Warnings; len(w) != 101 || w[2] != "1" || results[2].Warnings != nil {
+		t.Errorf("the warnings are %q, and then %q", w, results[2].Warnings)
+	}
+	const ignoring = "; EXCEPTION WHEN OTHERS THEN NULL"
+	for body, want := range map[string]string{
+		"RAISE 'no' USING DETAIL = 'why'":                                                "400 raised P0001 why PL/pgSQL function inline_code_block line 1 at RAISE",
+		"RAISE SQLSTATE 'PT402'":                                                         "402 raised PT402",
+		"RAISE SQLSTATE 'PT429'":                                                         "400 raised PT429",
+		"RAISE insufficient_privilege":                                                   "403 raised 42501",
+		"SELECT id INTO STRICT s FROM t":                                                 "404 raised P0002",
+		"INSERT INTO t VALUES (1), (1)":                                                  "409 duplicate_key 23505 Key (id)=(1) already exists. SQL statement",
+		"CREATE USER u; CREATE USER u PASSWORD 'a long secret'":                          "409 duplicate_role 42710",
+		"a[0] := 1" + ignoring:                                                           "400 unsupported",
+		"LOOP c := NULL; OPEN c FOR SELECT 1; END LOOP" + ignoring:                       "400 too_expensive",
+		"s := repeat('x', 100000); FOR i IN 1..2000 LOOP a[i] := s; END LOOP" + ignoring: "400 out_of_memory",
+	} {
+		_, err := client.SQL(ctx, "DO $$ DECLARE s text; a text[]; c refcursor; BEGIN "+body+"; END $$")
+		wantRefusal(t, err, want)
+	}
+
+	const partial = `{"sql": "DO $$ BEGIN FOR i IN 1..2 LOOP INSERT INTO t DEFAULT VALUES; COMMIT; END LOOP; RAISE 'late'; END $$"}`
+	for _, want := range []string{"400 raised", "409 already_applied"} {
+		wantRefusal(t, client.Call(ctx, "POST", "/v1/sql", "application/json", strings.NewReader(partial), http.Header{"Idempotency-Key": {"k"}}, nil), want)
+	}
+	_, err = client.SQL(ctx, "DO $$ BEGIN ASSERT count(*) = 2 FROM t; END $$")
+	must(t, err)
+}
