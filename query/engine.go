@@ -29,6 +29,7 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/admin"
@@ -138,6 +139,8 @@ type Options struct {
 	CheckOwnPassword func(caller *identity.Caller, password string) error
 	// SignupRole is granted to the users who sign up, which makes them end users. It may be empty.
 	SignupRole string
+	// LimitsOf returns the limits for the triggers of Write and WriteAll. It may be nil.
+	LimitsOf func(*identity.Caller) rights.Limits
 	// CheckForeignName can reject a name without an account in EXECUTE AS USER. It may be nil.
 	CheckForeignName func(name string) error
 	// converts a payload of the schema registry to JSON; nil: there is no registry

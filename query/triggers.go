@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/write"
@@ -42,14 +43,19 @@ func (e *Engine) hasTriggers(b *mutation.Batch) bool {
 // its connection wait until it returns.
 func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mutations *mutation.Batch) (materializer.WriteReceipt, error) {
 	const attempts, maxDelay = 50, 20 * time.Millisecond
-	if limit := e.timeout(0); limit > 0 {
+	var own rights.Limits
+	if e.LimitsOf != nil {
+		own = e.LimitsOf(&caller)
+	}
+	r := &Request{Namespace: catalog.DefaultNamespace, Timeout: e.timeout(own.Statement), Quota: Quota{Memory: own.QueryMemory}, UserMemory: own.QueryMemory}
+	if r.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, limit)
+		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
 		defer cancel()
 	}
 	mutations.Order.Drain()
 	for i, b := 1, (&write.Batch{Batch: mutations}); ; i++ {
-		receipt, err := e.attemptBatch(ctx, caller, b)
+		receipt, err := e.attemptBatch(ctx, e.newCall(ctx, caller, r, nil, e.Clock.Now()), b)
 		switch {
 		case err == nil && receipt.Large && receipt.Replayed && b.IdempotencyKey != "":
 			return materializer.WriteReceipt{}, write.ErrRepeated
@@ -71,8 +77,7 @@ func isConflict(err error) bool {
 	return problem.Is(err, problem.Deadlock) || problem.Is(err, problem.Serialization)
 }
 
-func (e *Engine) attemptBatch(ctx context.Context, caller identity.Caller, b *write.Batch) (none materializer.WriteReceipt, _ error) {
-	c := e.newCall(ctx, caller, &Request{Namespace: catalog.DefaultNamespace}, nil, e.Clock.Now())
+func (e *Engine) attemptBatch(ctx context.Context, c *call.Call, b *write.Batch) (none materializer.WriteReceipt, _ error) {
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return none, err
 	}

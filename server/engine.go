@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/subscribe"
@@ -57,6 +58,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		PlaceBySchema:     !s.config.Cluster.SpreadTables,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
 		SignupRole:        s.config.Sessions.SignupRole,
+		LimitsOf:          func(c *identity.Caller) rights.Limits { return s.http.Quotas().Of(c) },
 		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },
 		CheckOwnPassword:  func(c *identity.Caller, password string) error { return s.auth.CheckOwnPassword(c, password) },
 		CheckSharding:     func(name string) error { _, err := s.strategies.Strategy(name); return err },

@@ -73,7 +73,7 @@ func insteadOf(word string) string {
 		return "write CREATE SCHEMA"
 	case "type":
 		return "write CREATE TYPE name AS ENUM ('a', 'b'), or CREATE TYPE name AS (field type, ...)"
-	case "trigger", "listen", "notify":
+	case "listen", "notify":
 		return "a live query tells of every change: kalam subscribe 'SELECT ...', or GET /v1/subscribe?sql=SELECT..."
 	case "install", "load":
 		return "all functions are there already"
