@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/duck"
@@ -80,6 +81,9 @@ type Call struct {
 	Relations    []Relation       // that the statement may name
 	Calls        callback.Handler // nil unless the statement is known to need one
 	Whole        *Whole           // likewise
+	// Frozen, if not nil, has the changes from before the statement, or before the one that calls its
+	// STABLE function.
+	Frozen *access.Pending
 
 	Usage *Usage // of the running statement; may be nil
 	// Progress is that of the running statement. It may be nil.

@@ -1,6 +1,8 @@
 package call
 
 import (
+	"cmp"
+
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/spool"
@@ -15,8 +17,6 @@ type Relation struct {
 
 // Whole is what the parts of a statement share, if it has callbacks or writes in WITH.
 type Whole struct {
-	// Changes are those of the transaction before the statement, or nil.
-	Changes *access.Pending
 	// Writes tells that the statement has several writes. Their foreign keys and AFTER triggers wait
 	// for its end.
 	Writes bool
@@ -24,14 +24,6 @@ type Whole struct {
 	Hold int
 
 	after []func() error
-}
-
-// Visible returns the part of a transaction's changes that the statement reads. w may be nil.
-func (w *Whole) Visible(all *access.Pending) *access.Pending {
-	if w == nil || w.Changes == nil {
-		return all
-	}
-	return w.Changes
 }
 
 // Waits reports whether a write is followed by other parts of its statement. w may be nil.
@@ -56,3 +48,6 @@ func (w *Whole) End() error {
 	}
 	return nil
 }
+
+// Visible returns the part of a transaction's changes that the statement reads.
+func (c *Call) Visible(all *access.Pending) *access.Pending { return cmp.Or(c.Frozen, all) }

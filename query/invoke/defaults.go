@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
@@ -19,13 +20,21 @@ func isCalled(c row.Column) bool {
 	return c.Default != nil && c.Default.Source != nil && c.Default.Source.Called
 }
 
+// mayCall reports whether an INSERT or COPY may leave a column of t to such a default.
+func mayCall(in *parse.Insert, t *catalog.Table) bool {
+	return slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool {
+		return isCalled(c) && (!slices.Contains(in.Columns, c.Name) || !in.Select.Empty() ||
+			slices.ContainsFunc(in.Rows, func(values []expr.Node) bool { return slices.Contains(values, nil) }))
+	})
+}
+
 // WithDefaults returns a call in which the defaults of columns can call users' functions. cat is its catalog.
 func WithDefaults(ctx context.Context, c *call.Call, cat *catalog.Catalog, st parse.Statement) (*call.Call, error) {
 	if !cat.HasObjects() || c.Routines == nil {
 		return c, nil
 	}
 	if in, ok := st.(parse.Insert); ok && write.TransactionOf(c) == nil { // starting again later would waste sequence values
-		if t, err := cat.Table(c.NamespaceOf(in.Table), in.Table.Name); err == nil && slices.ContainsFunc(t.Schema().Columns, isCalled) {
+		if t, err := cat.Table(c.NamespaceOf(in.Table), in.Table.Name); err == nil && mayCall(&in, t) {
 			return nil, write.ErrNeedsTransaction
 		}
 	}

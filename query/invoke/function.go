@@ -106,7 +106,7 @@ func (f *function) arguments(values []datum.Value) (args []call.Typed, _ error) 
 
 // invoke runs a function.
 func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _ error) {
-	c := h.Statement.Call
+	c := &h.shared
 	args, err := f.arguments(values)
 	if err != nil || c.Routines == nil {
 		return none, cmp.Or[error](err, callback.ErrNoHandler)

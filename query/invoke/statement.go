@@ -74,8 +74,10 @@ type execution struct {
 
 func (e *execution) run(ctx context.Context, out result.Sink) (err error) {
 	whole := &call.Whole{Writes: slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Write != nil })}
-	if whole.Changes, err = e.Terms.Changes().Freeze(); err != nil {
-		return err
+	if e.shared.Frozen == nil {
+		if e.shared.Frozen, err = e.Terms.Changes().Freeze(); err != nil {
+			return err
+		}
 	}
 	e.shared.Whole, e.relations, e.functions = whole, map[string]*spool.Rows{}, map[string]*function{}
 	defer func() {

@@ -17,8 +17,11 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// runWithCalls runs a translation that has callbacks or steps.
+// runWithCalls runs a translation that may have callbacks or steps.
 func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translation, out result.Sink) (err error) {
+	if !st.Calls || p.Describe {
+		return p.runTranslated(ctx, c, st, out)
+	}
 	if s := &p.Local.Settings; p.terms.Interactive() == nil {
 		if st.Transacts || slices.ContainsFunc(st.Builtins, writes) {
 			return write.ErrNeedsTransaction

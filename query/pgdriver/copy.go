@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/invoke"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/result"
@@ -112,7 +113,11 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	c.Postgres, terms.Steps = false, t.Steps || !t.Atomic && terms.Transaction == nil && p.Local.Settings.CopyInSteps
 	open := func() (write.Source, error) { return t.Open(ctx, columns) }
 	run := func(open opener) error {
-		return p.driver.Writes.Copy(ctx, call.Statement{Call: &c, Text: piece.Text()}, terms, insert, open, out)
+		own, err := invoke.WithDefaults(ctx, &c, c.Catalog(p.driver.Materializer), insert)
+		if err != nil {
+			return err
+		}
+		return p.driver.Writes.Copy(ctx, call.Statement{Call: own, Text: piece.Text()}, terms, insert, open, out)
 	}
 	if !terms.Steps && p.driver.Writer.Has(feature.Routines) && slices.ContainsFunc(columns, func(c pgvalue.Column) bool { return c.Type.Held.CanGrow() }) {
 		err = p.copyGrowing(ctx, insert.Table, columns, open, run)

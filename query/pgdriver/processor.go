@@ -83,7 +83,7 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	if st.SQL == "" || p.Describe && st.Analyzed && (st.Columns != nil || piece.FirstWord() != "explain") {
 		return result.Table{}.Send(sink, result.Summary{Position: p.driver.Log.Position()})
 	}
-	if st.Write != nil || piece.FirstWord() == "with" {
+	if st.Write != nil || len(st.Steps) > 0 {
 		defer p.rescaling(ctx)(&err)
 	}
 	if st.Temporary {
@@ -97,9 +97,6 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 		if err := p.driver.Writer.Require(ctx, feature.Routines, "a column of this type"); err != nil {
 			return err
 		}
-	}
-	if c.Whole != nil { // it belongs to an outer statement
-		c.Whole, c.Calls, c.Isolation = nil, nil, p.terms.TransactionIsolation()
 	}
 	if st.Analyzed {
 		c.Defaults = p.localDefaults()
@@ -116,10 +113,7 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	if st.DropAtCommit != "" && !p.Describe {
 		return p.createUntilCommit(ctx, &c, st, sink)
 	}
-	if st.Calls && !p.Describe {
-		return p.runWithCalls(ctx, &c, st, sink)
-	}
-	return p.runTranslated(ctx, &c, st, sink)
+	return p.runWithCalls(ctx, &c, st, sink)
 }
 
 func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {

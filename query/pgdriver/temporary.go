@@ -27,7 +27,7 @@ func (p *processor) createTemporarySchema(ctx context.Context) error {
 func (p *processor) createUntilCommit(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {
 	m, schema := p.driver.Materializer, p.Caller.Login.Temporary
 	existed := p.Catalog(m).HasTable(schema, st.DropAtCommit)
-	if err := p.runTranslated(ctx, c, st, out); err != nil || existed {
+	if err := p.runWithCalls(ctx, c, st, out); err != nil || existed {
 		return err
 	}
 	t, err := p.Catalog(m).Table(schema, st.DropAtCommit)

@@ -150,7 +150,7 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if p.calls && st.Calls == nil && !st.Describe {
 		return callback.ErrNoHandler
 	}
-	changes = st.Whole.Visible(changes)
+	changes = st.Visible(changes)
 	if len(p.Tables) > 0 {
 		if err := changes.Settle(); err != nil {
 			return err

@@ -253,6 +253,9 @@ func (m *merger) take(values []datum.Value) error {
 	if m.seen[at] && len(drafted.Key) > 0 {
 		return m.batch.twice
 	}
+	if overtaken, err := m.readChanges().Overtaken(m.table, drafted.Address()); err != nil || overtaken && drafted.Op != mutation.Insert {
+		return cmp.Or(err, m.batch.twice)
+	}
 	m.seen[at] = true
 	if drafted, err = m.moved(drafted); err != nil {
 		return err

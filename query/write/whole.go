@@ -18,14 +18,6 @@ import (
 
 // This file has what a write does as a part of a larger statement; see call.Whole.
 
-// TransactionIsolation returns the snapshot of the transaction, or nil.
-func (t Terms) TransactionIsolation() *isolation.Transaction {
-	if x := t.Interactive(); x != nil {
-		return x.Isolation
-	}
-	return nil
-}
-
 // InSnapshot calls run with a snapshot for all parts of a statement at READ COMMITTED. If one of them meets
 // a newer row, the statement starts again. It keeps its locks, so that it does not lose that row again.
 func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*call.Call) error) (err error) {
@@ -77,7 +69,7 @@ func (s *statement) endOfPart() constraint.End {
 }
 
 // readChanges returns the changes of the transaction that the statement reads.
-func (s *statement) readChanges() *access.Pending { return s.Whole.Visible(s.Changes()) }
+func (s *statement) readChanges() *access.Pending { return s.Visible(s.Changes()) }
 
 // isOvertaken reports whether another part of the statement has changed a row, which is then skipped.
 func (s *statement) isOvertaken(t *catalog.Table, m *mutation.Mutation) (bool, error) {

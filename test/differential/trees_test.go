@@ -63,7 +63,7 @@ var writeCases = map[string]bool{
 	"MERGE INTO t0 USING t1 ON t0.k = t1.k WHEN MATCHED AND t1.a > 0 THEN UPDATE SET a = DEFAULT, b = t1.b WHEN MATCHED THEN DO NOTHING " +
 		"WHEN NOT MATCHED AND t1.a = 1 THEN INSERT DEFAULT VALUES WHEN NOT MATCHED THEN INSERT VALUES (t1.k, DEFAULT, 2)": true,
 
-	"INSERT INTO t0 VALUES (1) ON CONFLICT (k) DO UPDATE SET a = (SELECT 1)": false,
+	"INSERT INTO t0 VALUES (1) ON CONFLICT (k) DO UPDATE SET a = (SELECT 1)": true,
 	"DELETE FROM t0 RETURNING (SELECT 1)":                                    false,
 	"DELETE FROM t0 WHERE k = (SELECT k FROM t0 LIMIT 1 FOR UPDATE)":         false,
 	"EXPLAIN DELETE FROM t0":                                                 false,
