@@ -175,7 +175,9 @@ func narrowForUnknown(all []overload, i int) []overload {
 
 func isOperatorName(name string) bool { return strings.Trim(name, "+-*/<>=~!@#%^&|`?") == "" }
 
-func unresolved(c Call, candidates int) error {
+func unresolved(c Call, candidates int) error { return unresolvedAs("function "+c.Name, c, candidates) }
+
+func unresolvedAs(label string, c Call, candidates int) error {
 	types := make([]string, len(c.Args))
 	for i, x := range c.Args {
 		types[i] = x.Type.String()
@@ -184,7 +186,7 @@ func unresolved(c Call, candidates int) error {
 	if candidates > 0 {
 		reason, state = "is not unique", "42725"
 	}
-	p := problem.New(problem.UnknownFunction, "function %s(%s) %s", c.Name, strings.Join(types, ", "), reason)
+	p := problem.New(problem.UnknownFunction, "%s(%s) %s", label, strings.Join(types, ", "), reason)
 	if isOperatorName(c.Name) && len(types) > 0 {
 		p = problem.New(problem.UnknownFunction, "operator %s: %s", reason, strings.Join(slices.Insert(types, len(types)-1, c.Name), " "))
 	}

@@ -23,6 +23,7 @@ type Candidates struct {
 	Routines []*routinedef.Routine // in the order of search_path
 	Builtins bool                  // it may also mean a built-in function
 	Variadic bool                  // its last argument has the keyword VARIADIC
+	Label    string                // names it in errors, as in "function f"
 	// Default translates the default of a parameter.
 	Default func(sql string) Expr
 }
@@ -53,11 +54,11 @@ func (e *Env) ResolveRoutine(c Call, among Candidates) (*RoutineCall, error) {
 		all = withBuiltins(e.overloads(c.Name), all, c.Args)
 	}
 	o, err := resolve(all, c)
-	if err != nil || o.candidate == nil {
-		return nil, err
+	if err != nil || o.candidate != nil && o.candidate.ambiguous {
+		return nil, unresolvedAs(among.Label, c, len(all))
 	}
-	if o.candidate.ambiguous {
-		return nil, unresolved(c, len(all))
+	if o.candidate == nil {
+		return nil, nil
 	}
 	c.Names = nil
 	if err := checkClauses(c, Scalar); err != nil {

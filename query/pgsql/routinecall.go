@@ -35,11 +35,8 @@ func (a caller) candidates(f *pg.FuncCall) []*routinedef.Routine {
 func (a caller) resolve(f *pg.FuncCall, c pgfunc.Call, procedure bool) *pgfunc.RoutineCall {
 	r, err := a.env.ResolveRoutine(c, pgfunc.Candidates{
 		Routines: a.candidates(f), Builtins: len(f.Funcname) == 1 && !procedure, Variadic: f.FuncVariadic, Default: a.defaultArgument,
+		Label: cmp.Or(when(procedure, "procedure "), "function ") + strings.Join(words(f.Funcname), "."),
 	})
-	if p := problem.As(err); p != nil && p.Code == problem.UnknownFunction {
-		schema, _ := qualified(f.Funcname)
-		p.Message = strings.Replace(p.Message, "function ", cmp.Or(when(procedure, "procedure "), "function ")+when(schema != "", schema+"."), 1)
-	}
 	a.check(f.Location, err)
 	a.staging.noteHome(f, r)
 	switch {
