@@ -69,8 +69,11 @@ func attributes(r *rights.Role) string {
 func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error) {
 	c := st.Catalog(e.Materializer)
 	out := result.Table{Columns: textColumns("role", "kind", "object", "privileges", "granted_by")}
+	if role == parse.SessionUser && st.Caller.Login.Assumed() {
+		role = st.Caller.SessionUser()
+	}
 	roles := []string{role}
-	if role == "" || role == parse.CurrentUser {
+	if role == "" || role == parse.CurrentUser || role == parse.SessionUser {
 		roles = c.Rights().RolesOf(&st.Caller)
 	} else if err := c.CheckRole(role); err != nil {
 		return out, err

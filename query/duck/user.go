@@ -1,10 +1,12 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -27,6 +29,7 @@ const (
 // user is what the variables tell of a caller.
 type user struct {
 	name, role, claims string
+	sessionUser        string
 	allRows            bool
 	session            identity.Session
 }
@@ -35,16 +38,25 @@ type user struct {
 // caller's rows alone, or those of every user if it may see all. Before the first call they show no
 // rows.
 func (c *Conn) SetCaller(by *identity.Caller) error {
-	u := user{name: by.Name, role: by.Role(), claims: by.Login.Claims, allRows: by.AllRows, session: by.Login.Session()}
+	u := user{name: by.Name, role: by.Role(), claims: by.Login.Claims, allRows: by.AllRows, sessionUser: by.SessionUser(), session: by.Login.Session()}
 	if c.user != nil && *c.user == u {
 		return nil
 	}
+	var sql strings.Builder
+	old, unknown := cmp.Or(c.user, &u), c.user == nil
+	set := func(changed bool, name, value string) {
+		if changed || unknown {
+			fmt.Fprintf(&sql, "SET VARIABLE %s = %s;", name, value)
+		}
+	}
+	set(old.allRows != u.allRows, allVariable, strconv.FormatBool(u.allRows))
+	set(old.name != u.name, userVariable, literal(u.name))
+	set(old.role != u.role, roleVariable, literal(u.role))
+	set(old.claims != u.claims, claimsVariable, textMap(by.Login.AllClaims()))
+	set(old.sessionUser != u.sessionUser, sessionUserVariable, literal(u.sessionUser))
+	set(old.session != u.session, settingsVariable, textMap(by.Login.Settings.Values()))
 	c.user = nil
-	sql := fmt.Sprintf("SET VARIABLE %s = %t; SET VARIABLE %s = %s; SET VARIABLE %s = %s; SET VARIABLE %s = %s",
-		allVariable, u.allRows, userVariable, literal(u.name), roleVariable, sqlquote.String(u.role), claimsVariable, textMap(by.Login.AllClaims()))
-	sql += fmt.Sprintf("; SET VARIABLE %s = %s; SET VARIABLE %s = %s",
-		sessionUserVariable, literal(by.SessionUser()), settingsVariable, textMap(by.Login.Settings.Values()))
-	if err := c.Exec(context.Background(), sql); err != nil {
+	if err := c.Exec(context.Background(), sql.String()); err != nil {
 		return err
 	}
 	c.user = &u

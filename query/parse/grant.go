@@ -146,8 +146,11 @@ func (t *translator) grantRole(s *pg.GrantRoleStmt) (Statement, error) {
 	return g, nil
 }
 
-// CurrentUser stands for the caller where a role is named. It is no name that a role can have.
-const CurrentUser = "\x00current_user"
+// These stand for the caller where a role is named. No role can have their names.
+const (
+	CurrentUser = "\x00current_user"
+	SessionUser = "\x00session_user"
+)
 
 // roles translates a list of the names of roles.
 func roles(list []*pg.Node) (all []string) {
@@ -163,6 +166,8 @@ func roleOf(r *pg.RoleSpec) string {
 		return r.Rolename
 	case pg.RoleSpecType_ROLESPEC_PUBLIC:
 		return "public"
+	case pg.RoleSpecType_ROLESPEC_SESSION_USER:
+		return SessionUser
 	default:
 		return CurrentUser
 	}

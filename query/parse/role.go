@@ -90,8 +90,11 @@ func (n *native) secretHint() string {
 
 // roleName reads the name of a role. As in PostgreSQL, current_user is the caller.
 func (n *native) roleName() string {
-	if n.accept("current_user") || n.accept("current_role") || n.accept("session_user") {
+	if n.accept("current_user") || n.accept("current_role") {
 		return CurrentUser
+	}
+	if n.accept("session_user") {
+		return SessionUser
 	}
 	return n.identifier()
 }

@@ -199,6 +199,8 @@ func (s *Statement) RoleOf(r *pg.RoleSpec) string {
 		return s.Role(r.Rolename)
 	case pg.RoleSpecType_ROLESPEC_PUBLIC:
 		return rights.Everybody
+	case pg.RoleSpecType_ROLESPEC_SESSION_USER:
+		return s.Caller.SessionUser()
 	default:
 		return s.Caller.Name
 	}

@@ -26,8 +26,11 @@ func (s *Definition) RequireAdmin(what string) error {
 // Role returns the role that a name in the statement stands for: CURRENT_USER is the caller, and
 // an address is the user who has signed up with it.
 func (s *Definition) Role(name string) string {
-	if name == parse.CurrentUser {
+	switch name {
+	case parse.CurrentUser:
 		return s.Caller.Name
+	case parse.SessionUser:
+		return s.Caller.SessionUser()
 	}
 	r := s.Catalog(s.Materializer).Rights()
 	if user := r.RoleOfAddress(name); user != nil && !r.Exists(name) {
