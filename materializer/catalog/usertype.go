@@ -24,11 +24,12 @@ const DomainValue = "value"
 
 // DomainExpression is a constraint or the default of a domain.
 type DomainExpression struct {
-	Name     string       `json:"name,omitempty"`
-	SQL      string       `json:"sql"`              // in PostgreSQL's dialect
-	Expr     []byte       `json:"expr"`             // its translation, from expr.Encode
-	Source   *expr.Source `json:"source,omitempty"` // of a default
-	NotValid bool         `json:"not_valid,omitempty"`
+	Name      string       `json:"name,omitempty"`
+	SQL       string       `json:"sql"`              // in PostgreSQL's dialect
+	Expr      []byte       `json:"expr"`             // its translation, from expr.Encode
+	Source    *expr.Source `json:"source,omitempty"` // of a default
+	NotValid  bool         `json:"not_valid,omitempty"`
+	Functions []uint32     `json:"functions,omitempty"` // the objects that Expr has inlined
 }
 
 // Base returns the type on which a domain is based.

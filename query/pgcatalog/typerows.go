@@ -140,7 +140,13 @@ func (s *snapshot) domainDependencies(r *rows, t *definedType, own address) {
 	if base := pgvalue.Of(t.domain.Base()); base.UserName() != nil {
 		r.depends(own, address{"pg_type", base.DeclaredOID(), 0}, "n")
 	}
+	for _, id := range cmp.Or(t.domain.Default, new(catalog.DomainExpression)).Functions {
+		r.depends(own, address{"pg_proc", id, 0}, "n")
+	}
 	for _, k := range t.domain.Checks {
 		r.depends(address{"pg_constraint", t.checkOID(k), 0}, own, "a")
+		for _, id := range k.Functions {
+			r.depends(own, address{"pg_proc", id, 0}, "n")
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
+	"google.golang.org/protobuf/proto"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -82,6 +83,23 @@ func (a *analyzer) exprFor(n *pg.Node, to pgvalue.Type, c pgfunc.Context, s *sco
 		return a.must(row.Location)(a.env.PackIn(c, to, valuesOf(a.rowFields(row, s))))
 	}
 	return a.expr(n, s)
+}
+
+// withoutStars replaces each (x).* in a row of VALUES with the fields of x.
+func (a *analyzer) withoutStars(row []*pg.Node, s *scope) []*pg.Node {
+	for i, n := range slices.Backward(row) {
+		in := n.GetAIndirection()
+		if !isStar(in.GetIndirection()) {
+			continue
+		}
+		fields, _ := a.expand(n, s)
+		row = slices.Replace(row, i, i+1, each(fields, func(f target) *pg.Node {
+			field := proto.CloneOf(n)
+			field.GetAIndirection().Indirection[len(in.Indirection)-1] = pg.MakeStrNode(f.name)
+			return field
+		})...)
+	}
+	return row
 }
 
 // expandComposites gives the fields of the composite results of functions in FROM their own columns.

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -50,7 +51,7 @@ func (a *analyzer) constrain(x typed, name pgvalue.TypeName) typed {
 
 func (a *analyzer) domainCondition(sql string, x typed) *sqltree.Node {
 	inner := newAnalyzer("SELECT "+sql, a.Options)
-	inner.defines, inner.env.Constrain = true, nil
+	inner.defines, inner.env.Constrain, inner.Embedding = true, nil, nil
 	return inner.boolean(firstItem(queryTree(inner.text)), valueScope(x), "CHECK")
 }
 
@@ -84,6 +85,7 @@ func (t TypeDefinition) Expression(n *pg.Node, base datum.Type, isCheck bool) (x
 		} else {
 			node, _ = d.value(n, catalog.DomainValue)
 		}
+		x.Functions = each(d.staging.inlined, func(r *routinedef.Routine) uint32 { return r.ID })
 		n = proto.CloneOf(n)
 		d.qualifyNames(n)
 		sql, x.SQL = node.String(), d.withPublicSchema(parenthesized(n))

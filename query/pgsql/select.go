@@ -108,7 +108,7 @@ func (a *analyzer) expand(n *pg.Node, s *scope) ([]target, bool) {
 func (a *analyzer) values(lists []*pg.Node, s *scope) from {
 	s = s.within(from{})
 	s.clause = "VALUES"
-	rows := each(a.valueRows(lists), func(row []*pg.Node) []typed { return a.exprs(row, s) })
+	rows := each(a.valueRows(lists, s), func(row []*pg.Node) []typed { return a.exprs(row, s) })
 	q := new(query)
 	for i := range rows[0] {
 		for r, x := range a.unify("VALUES", -1, each(rows, func(row []typed) typed { return row[i] })...) {
@@ -122,9 +122,10 @@ func (a *analyzer) values(lists []*pg.Node, s *scope) from {
 	return f
 }
 
-func (a *analyzer) valueRows(lists []*pg.Node) [][]*pg.Node {
+func (a *analyzer) valueRows(lists []*pg.Node, s *scope) [][]*pg.Node {
 	return each(lists, func(n *pg.Node) []*pg.Node {
-		items := n.GetList().Items
+		items := a.withoutStars(n.GetList().Items, s)
+		n.GetList().Items = items
 		if len(items) != len(lists[0].GetList().Items) {
 			a.fail(location(items[0]), problem.SyntaxError, "VALUES lists must all be the same length")
 		}

@@ -110,7 +110,7 @@ func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	sel, outer := st.SelectStmt.GetSelectStmt(), w.scope.within(from{})
 	clauses := []*sqltree.Node{w.with, sqltree.Insert.Of(w.table.node)}
 	if sel == nil || len(sel.ValuesLists) > 0 && len(sel.SortClause) == 0 && sel.LimitCount == nil && sel.LimitOffset == nil && sel.WithClause == nil {
-		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, a.valueRows(sel.GetValuesLists()), outer)...)
+		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, a.valueRows(sel.GetValuesLists(), outer), outer)...)
 	} else {
 		q := a.query(sel, &scope{parent: outer})
 		columns := w.inserted(st.Cols, len(q.targets))

@@ -5,6 +5,7 @@
 package usertype
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -153,6 +154,11 @@ func (s definer) alter(ctx context.Context, kind catalog.ObjectKind, names []*pg
 // put stores a type with its dependencies.
 func (s definer) put(ctx context.Context, d *ddl.Editor, o catalog.Object, u *catalog.UserType) error {
 	o.Uses = nil
+	for _, x := range append(slices.Clone(u.Checks), *cmp.Or(u.Default, new(catalog.DomainExpression))) {
+		for _, id := range x.Functions {
+			o.Uses = append(o.Uses, catalog.Use{Object: id})
+		}
+	}
 	for _, e := range d.Catalog.Enums() {
 		if u.Type.Mentions(e.Namespace, e.Name) {
 			o.Uses = append(o.Uses, catalog.EnumUse(e))
@@ -182,7 +188,7 @@ func checkFree(c *catalog.Catalog, namespace, name string, own uint32) error {
 func follow(_ context.Context, s *object.Statement, d *ddl.Editor, c object.Change) error {
 	switch {
 	case c.Old.Kind != catalog.DomainObject && c.Old.Kind != catalog.CompositeObject:
-		return nil
+		return checkNotInlined(d.Catalog, c)
 	case c.New == nil:
 		return s.CheckTypeUnused(d.Catalog, c.Old, "")
 	case c.Old.QualifiedName() == c.New.QualifiedName():
@@ -197,6 +203,16 @@ func follow(_ context.Context, s *object.Statement, d *ddl.Editor, c object.Chan
 		return t
 	}
 	return cmp.Or(checkFree(d.Catalog, c.New.Namespace, c.New.Name, c.New.ID), d.RenameType(r, s.Now))
+}
+
+// checkNotInlined refuses to change a function of which a domain has a copy.
+func checkNotInlined(c *catalog.Catalog, change object.Change) error {
+	old, next := change.Old, change.New
+	if next == nil || old.QualifiedName() == next.QualifiedName() && bytes.Equal(old.Definition, next.Definition) ||
+		!slices.ContainsFunc(c.ObjectsUsing(catalog.Use{Object: old.ID}), func(o *catalog.Object) bool { return o.Kind == catalog.DomainObject }) {
+		return nil
+	}
+	return problem.New(problem.DependentObjects, "a domain uses %s", old).WithHint("drop its constraint or default first")
 }
 
 // renaming returns a Renaming that has only its Text.
