@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -169,6 +170,11 @@ func mapElements(array, item Expr) Expr {
 }
 
 func (e *Env) convertArray(x Expr, base pgvalue.Type) (Expr, error) {
+	if baseOf(x.Type).OID == pgvalue.Text && (isIntegerType(base) || base.OID == pgvalue.UUID) && x.Node.Calls(builtin.SettingFunction) {
+		text, err := e.textFormat(x) // a policy cannot have a lambda
+		to := withBase(x.Type, base)
+		return castAs(sqltree.Call.With("pg_input", text.Node, sqltree.Int(to.OID)), to), err
+	}
 	item, err := e.convert(Expr{Node: LambdaItem, Type: baseOf(x.Type)}, base)
 	y := mapElements(x, item)
 	y.fromVector = x.fromVector || isVectorType(x.Type)

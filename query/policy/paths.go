@@ -100,3 +100,8 @@ func (b *Bound) Paths(t *catalog.Table, user string) []*access.Path {
 	p.once.Do(func() { p.paths = Paths(p.catalog, t, expr.Conjuncts(b.Using), user, predicate.MaxLookups) })
 	return p.paths
 }
+
+// Narrow adds the policies to a condition, which may be nil. The result serves only to choose paths.
+func (b *Bound) Narrow(where expr.Node) expr.Node {
+	return all(append(expr.Conjuncts(where), searchable(b.Using, predicate.MaxLookups)))
+}

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -178,6 +179,18 @@ func (c *changer) scan(ctx context.Context, left *predicate.Rows, w *writing) er
 		c.ends, err = c.table.Ends(v.End)
 	}
 	return err
+}
+
+// withinPolicies replaces paths that scan all of t, if the policies select a range such as a tenant's.
+func (s *statement) withinPolicies(ctx context.Context, in *catalog.Catalog, t *catalog.Table, seen *policy.Bound, where expr.Node, paths []*access.Path) []*access.Path {
+	if !seen.Limited || access.AreLimited(paths) {
+		return paths
+	}
+	where = seen.Narrow(where)
+	if narrow := read.PathsTo(ctx, in, predicate.Of(t, where, s.Restricted()), where); len(narrow) > 0 && access.AreLimited(narrow) {
+		return narrow
+	}
+	return paths
 }
 
 // view returns a view of the state, and sets c.seen to the rows that the caller sees in it.

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
@@ -68,7 +69,9 @@ func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) e
 	if err != nil {
 		return err
 	}
-	for _, path := range read.PathsTo(ctx, s.Catalog(s.Materializer), predicate.Of(t, where, s.Restricted()), where) {
+	c := s.Catalog(s.Materializer)
+	seen, _ := s.policies().For(ctx, s.Caller, t, identity.Select) // the write itself reports an error
+	for _, path := range s.withinPolicies(ctx, c, t, &seen, where, read.PathsTo(ctx, c, predicate.Of(t, where, s.Restricted()), where)) {
 		s.explanation.Path(path, false)
 	}
 	return nil

@@ -54,7 +54,7 @@ func (c *changer) snapshot(ctx context.Context) (_ *materializer.View, err error
 
 // pathsTo returns the paths to the rows of the statement, and records them if the transaction is serializable.
 func (c *changer) pathsTo(ctx context.Context, in *catalog.Catalog, rows *predicate.Rows) []*access.Path {
-	paths := read.PathsTo(ctx, in, rows, c.where)
+	paths := c.withinPolicies(ctx, in, c.table, &c.seen, c.where, read.PathsTo(ctx, in, rows, c.where))
 	if c.Isolation != nil && !c.Isolation.HasIndexes(c.table) {
 		paths = []*access.Path{access.Through(nil, rows, nil)}
 	}

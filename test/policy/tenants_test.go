@@ -104,6 +104,7 @@ func TestTenantsOnOtherInterfaces(t *testing.T) {
 	restricted := n.login("token", secret)
 	wantAnswer(t, restricted, "SET ROLE editor; SET app.tenant = 2; SELECT id FROM docs", "[[3]]")
 	wantAnswer(t, restricted, "DELETE FROM docs", "42501")
+	wantAnswer(t, n.login("pool", rootPassword), "SET ROLE editor; SET app.tenant = 2; EXPLAIN DELETE FROM docs WHERE id = 3", "key read")
 	wantAnswer(t, restricted, "LISTEN jobs", "42501")
 
 	for _, want := range []string{"NOINHERIT", "FORCE ROW", "security_invoker=true", "GRANT TEMPORARY ON DATABASE", `= "public", "Other"`} {
