@@ -69,7 +69,7 @@ func (p *past) allChanges(ctx context.Context, s *Snapshot) (string, error) {
 	if err == nil && p.Table.Predecessor().Loaded {
 		before, err = p.renumbered(ctx, s, before)
 	}
-	return before + " UNION ALL " + sql + p.uncopied(), err
+	return before + " UNION ALL SELECT * FROM (" + sql + ") c" + p.uncopied(), err
 }
 
 // renumbered gives each insertion that a query selects from the predecessor the partition and offset of
