@@ -3,6 +3,7 @@ package pgcatalog
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/routinedef"
 )
 
 // builtinProc is a built-in function in pg_proc. The types that Kalam does not define have the OID 0.
@@ -24,9 +26,19 @@ type builtinProc struct {
 // firstLibraryOID follows the OIDs of the functions and operator classes of types.
 const firstLibraryOID = 9000
 
-// pseudoTypes has the OIDs of the types that only the declarations of built-in functions use.
-var pseudoTypes = map[string]uint32{
-	"cstring": 2275, "any": 2276, "anyarray": 2277, "internal": 2281, "anyelement": 2283, "anynonarray": 2776, "anyenum": 3500,
+// pseudoTypes has the OIDs of the types that only the declarations of functions use.
+var pseudoTypes = func() map[string]uint32 {
+	all := map[string]uint32{"cstring": 2275, "any": 2276, "internal": 2281}
+	maps.Copy(all, routinedef.PseudoTypes)
+	maps.DeleteFunc(all, func(name string, _ uint32) bool { return pgvalue.Named(name).OID != 0 })
+	return all
+}()
+
+func addPseudoTypes(r *rows) {
+	for _, name := range slices.Sorted(maps.Keys(pseudoTypes)) {
+		r.add("oid", pseudoTypes[name], "typname", name, "typnamespace", catalogSchemaOID, "typowner", rootOID, "typlen", 4, "typbyval", true,
+			"typtype", "p", "typcategory", "P", "typisdefined", true, "typdelim", ",", "typalign", "i", "typstorage", "p", "typtypmod", -1)
+	}
 }
 
 func declaredOID(name string) uint32 { return cmp.Or(pseudoTypes[name], pgvalue.Named(name).OID) }
@@ -86,13 +98,18 @@ func (s *snapshot) builtinProcName(oid uint32, withParams bool) string {
 	return procName(oid)
 }
 
-func (s *snapshot) parameterType(oid uint32) string {
+// pseudoTypeName returns "" for the OID of any other type.
+func pseudoTypeName(oid uint32) string {
 	for name, pseudo := range pseudoTypes {
 		if pseudo == oid {
 			return Identifier(name)
 		}
 	}
-	return cmp.Or(s.FormatType(s.typeOf(oid), -1), "???")
+	return ""
+}
+
+func (s *snapshot) parameterType(oid uint32) string {
+	return cmp.Or(pseudoTypeName(oid), s.FormatType(s.typeOf(oid), -1), "???")
 }
 
 func oidVectorTypes(s *snapshot, a arguments) (any, error) {

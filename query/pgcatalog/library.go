@@ -88,7 +88,7 @@ func (l library) addDefinitions() {
 	l.add("pg_get_expr(pg_node_tree, oid, bool?) text", printNodeTree)
 	l.addTotal("format_type(oid, int4) text", func(s *snapshot, a arguments) any {
 		format := either(a.text(1) == "", s.FormatType, s.CastType)
-		return either(a.oid(0) == 0, "-", cmp.Or(format(s.typeOf(a.oid(0)), int32(number(cmp.Or(a.text(1), "-1")))), "???"))
+		return either(a.oid(0) == 0, "-", cmp.Or(format(s.typeOf(a.oid(0)), int32(number(cmp.Or(a.text(1), "-1")))), pseudoTypeName(a.oid(0)), "???"))
 	})
 	l.addTotal("obj_description(oid, name?) text", func(s *snapshot, a arguments) any {
 		text, table := s.description(a.oid(0), 0)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -29,10 +30,15 @@ var regClass = registered{
 
 var regType = registered{
 	func(s *snapshot, text string) (uint32, error) {
+		if oid := pseudoTypes[strings.TrimPrefix(text, pgCatalog+".")]; oid != 0 {
+			return oid, nil
+		}
 		t, err := s.parseType(text)
 		return t.DeclaredOID(), err
 	},
-	func(s *snapshot, oid uint32) string { return s.FormatType(s.typeOf(oid), -1) },
+	func(s *snapshot, oid uint32) string {
+		return cmp.Or(pseudoTypeName(oid), s.FormatType(s.typeOf(oid), -1))
+	},
 }
 
 var (

@@ -27,7 +27,7 @@ func (v *View) Relation(schema, name string) (*Relation, error) {
 		}
 	}
 	if table := cronTables[name]; table != "" && schema == "cron" {
-		return &Relation{Namespace: catalog.SystemNamespace, Name: table, Columns: v.columns(catalog.SystemNamespace, table)}, nil
+		return &Relation{Namespace: schema, Name: name, Query: catalog.SystemNamespace + "." + table, Columns: v.columns(catalog.SystemNamespace, table)}, nil
 	}
 	return nil, v.missingRelation(schema, name)
 }

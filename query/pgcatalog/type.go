@@ -62,6 +62,7 @@ func pgType(s *snapshot, r *rows) {
 			s.setDefinedType(r, defined)
 		}
 	}
+	addPseudoTypes(r)
 }
 
 // typeKinds has the typtype of the categories that are not base types.

@@ -43,3 +43,8 @@ func inOrderOf(parameters []string, args []*pg.Node) []*pg.Node {
 	}
 	return ordered[:end]
 }
+
+// grantsOnCron reports whether a statement grants privileges on the schema cron, which needs none.
+func grantsOnCron(g *pg.GrantStmt) bool {
+	return g.IsGrant && len(g.Objects) == 1 && g.Objects[0].GetString_().GetSval() == "cron"
+}

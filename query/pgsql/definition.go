@@ -40,6 +40,10 @@ func (a *analyzer) definition(n *pg.Node) string {
 		return ""
 	case *pg.Node_CheckPointStmt:
 		return ""
+	case *pg.Node_GrantStmt:
+		if grantsOnCron(s.GrantStmt) && !a.Catalog.Catalog.HasNamespace("cron") {
+			return ""
+		}
 	case *pg.Node_TransactionStmt, *pg.Node_GrantRoleStmt:
 		return a.text
 	}

@@ -102,7 +102,9 @@ func (r *restater) spell(n *pg.Node) (sql string, binds int) {
 		}
 		return x + "::" + r.Catalog.CastType(t, t.Modifier()), bindsOperand
 	case f != nil:
-		return pgcatalog.Identifier(lastWord(f.Funcname)) + "(" + list(f.Args, ", ", 0) + ")", bindsOperand
+		schema, name := qualified(f.Funcname)
+		schema = when(schema != "" && schema != "pg_catalog", pgcatalog.Identifier(schema)+".")
+		return schema + pgcatalog.Identifier(name) + "(" + list(f.Args, ", ", 0) + ")", bindsOperand
 	case e != nil, n.GetBooleanTest() != nil, n.GetSubLink() != nil:
 		return deparsedExpression(n), bindsTest
 	}
