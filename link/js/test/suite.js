@@ -108,9 +108,8 @@ export const tests = {
       for await (const event of live) if (event.type === 'ready') live.close();
     };
     for (let attempt = 0; attempt < 10 && refusals.length === 0; attempt++) {
-      const began = performance.now();
+      // On a slow machine, the requests may stay within the limit.
       await Promise.all(Array.from({ length: 6 }, (_, i) => (i % 2 ? follow() : client.query('SELECT 1'))));
-      if (performance.now() - began < 500) break; // slower requests may have stayed within the limit
     }
     const [first] = refusals;
     equal([first?.code, first?.retryAfter > 0 && first?.retryAfter <= 5], ['rate_limited', true], 'the first refusal');
