@@ -33,7 +33,7 @@ var generators = map[string]func(*snapshot, *rows){
 	"pg_class": pgClass, "pg_collation": pgCollation, "pg_constraint": pgConstraint, "pg_database": pgDatabase, "pg_depend": pgDepend,
 	"pg_description": pgDescription, "pg_enum": pgEnum, "pg_extension": pgExtension, "pg_group": pgGroup, "pg_index": pgIndex,
 	"pg_indexes": pgIndexes, "pg_language": pgLanguage, "pg_matviews": pgMatviews, "pg_namespace": pgNamespace, "pg_opclass": pgOpclass,
-	"pg_policies": pgPolicies, "pg_policy": pgPolicy, "pg_proc": pgProc, "pg_rewrite": pgRewrite, "pg_roles": pgRoles,
+	"pg_cast": pgCast, "pg_policies": pgPolicies, "pg_policy": pgPolicy, "pg_proc": pgProc, "pg_rewrite": pgRewrite, "pg_roles": pgRoles,
 	"pg_range": pgRange, "pg_default_acl": pgDefaultACL,
 	"pg_sequence": pgSequence, "pg_sequences": pgSequences, "pg_tables": pgTables, "pg_tablespace": pgTablespace, "pg_type": pgType,
 	"pg_trigger": pgTrigger, "triggers": standardTriggers, "pg_user": pgUser, "pg_views": pgViews,

@@ -24,3 +24,19 @@ func Builtins() (all []Builtin) {
 	}
 	return all
 }
+
+// Cast describes a cast between built-in types that does not use their text format.
+type Cast struct {
+	Source, Target uint32
+	Context        Context
+}
+
+// Casts returns all such casts, sorted by their types.
+func Casts() (all []Cast) {
+	for _, types := range slices.SortedFunc(maps.Keys(castContexts), func(a, b [2]uint32) int { return slices.Compare(a[:], b[:]) }) {
+		if types[0] != types[1] {
+			all = append(all, Cast{types[0], types[1], castContexts[types]})
+		}
+	}
+	return all
+}

@@ -65,9 +65,9 @@ func (a *analyzer) definition(n *pg.Node) string {
 func (a *analyzer) refuse(n *pg.Node) {
 	p := problem.New(problem.Unsupported, "this statement is not supported")
 	switch n.Node.(type) {
-	case *pg.Node_CreateTrigStmt, *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt, *pg.Node_CreateFunctionStmt, *pg.Node_CreateExtensionStmt:
-		p = problem.New(problem.Unsupported, "triggers, rules, stored routines and extensions are not supported").
-			WithHint("use a materialized view to derive rows, or a queue to run code when rows change")
+	case *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt:
+		p = problem.New(problem.Unsupported, "rules and event triggers are not supported").
+			WithHint("use a trigger on the table, or read the changes of definitions in system.audit_log")
 	case *pg.Node_CreateRangeStmt:
 		p = problem.New(problem.Unsupported, "user-defined range types are not supported")
 	case *pg.Node_CreatedbStmt, *pg.Node_DropdbStmt:

@@ -54,7 +54,7 @@ func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
 		return history{a}.asOf(item.RangeTableSample, s)
 	case *pg.Node_RangeFunction:
 		if f := changesCall(item.RangeFunction); f != nil {
-			return history{a}.changes(f, item.RangeFunction.Alias)
+			return history{a}.changes(f, item.RangeFunction.Alias, s)
 		}
 		if f, ok := (caller{a}).item(item.RangeFunction, s); ok {
 			return f

@@ -108,10 +108,10 @@ func (h history) asOf(item *pg.RangeTableSample, s *scope) from {
 		h.unsupported(item.Location, "AS OF on a query of WITH")
 	}
 	value := h.coerce(h.expr(item.Args[0], &scope{clause: "AS OF"}), pgvalue.Builtin(oid), pgfunc.Implicit, item.Location)
-	return h.source(r, "", " "+clause+" ("+value.Node.String()+")")
+	return h.source(r, s, "", " "+clause+" ("+value.Node.String()+")")
 }
 
-func (h history) changes(f *pg.FuncCall, alias *pg.Alias) from {
+func (h history) changes(f *pg.FuncCall, alias *pg.Alias, s *scope) from {
 	var bounds strings.Builder
 	for _, n := range f.Args[1:] {
 		arg := n.GetNamedArgExpr()
@@ -121,7 +121,7 @@ func (h history) changes(f *pg.FuncCall, alias *pg.Alias) from {
 		bounds.WriteString(", " + arg.Name + " => " + h.bound(arg.Arg).String())
 	}
 	schema, name := qualified(f.Args[0].GetColumnRef().Fields)
-	item := h.source(&pg.RangeVar{Schemaname: schema, Relname: name, Alias: alias, Location: location(f.Args[0])}, "CHANGES(", bounds.String()+")")
+	item := h.source(&pg.RangeVar{Schemaname: schema, Relname: name, Alias: alias, Location: location(f.Args[0])}, s, "CHANGES(", bounds.String()+")")
 	for _, c := range item.columns {
 		c.hidden = c.hidden && !slices.Contains(duck.SystemColumns(), c.field)
 	}
@@ -145,13 +145,16 @@ func isPosition(text string) bool {
 
 // source returns a table whose name stands between two texts. Its present constraints do not hold for
 // earlier rows.
-func (h history) source(r *pg.RangeVar, before, after string) from {
+func (h history) source(r *pg.RangeVar, s *scope, before, after string) from {
 	rel := h.relation(r)
 	if rel.Query != "" {
 		h.fail(r.Location, problem.Unsupported, "relation %q has no history", r.Relname)
 	}
-	item := h.table(r)
-	item.node = sqltree.As.Of(sqltree.Opaque.With(before+quote(rel.Namespace)+"."+quote(rel.Name)+after), item.sources[0].alias)
+	item, sql := h.table(r), before+quote(rel.Namespace)+"."+quote(rel.Name)+after
+	if s.clause == inWrite { // Kalam's writes read history only in subqueries
+		sql = "(SELECT * FROM " + sql + ")"
+	}
+	item.node = sqltree.As.Of(sqltree.Opaque.With(sql), item.sources[0].alias)
 	item.sources[0].key = nil
 	for _, c := range item.columns {
 		c.notNull, c.trimmed = false, false

@@ -98,6 +98,10 @@ func asText(n *pg.Node) *pg.Node {
 	if n.GetAConst().GetSval() == nil {
 		return n
 	}
+	return textCast(n)
+}
+
+func textCast(n *pg.Node) *pg.Node {
 	return &pg.Node{Node: &pg.Node_TypeCast{TypeCast: &pg.TypeCast{Arg: n, TypeName: &pg.TypeName{Names: []*pg.Node{pg.MakeStrNode("text")}}}}}
 }
 
@@ -108,6 +112,9 @@ func respellings(n *pg.Node) (all []*pg.Node) {
 		return []*pg.Node{firstItem(queryTree("SELECT " + word))}
 	}
 	_, args := dissect(n)
+	if name == "output" && len(args) > 0 {
+		return []*pg.Node{textCast(args[0])}
+	}
 	if name == "regexp_matches" && len(args) == 2 && args[1].GetAConst().GetSval() != nil {
 		pattern, folded := strings.CutPrefix(args[1].GetAConst().GetSval().Sval, "(?i)")
 		return []*pg.Node{infix("~"+when(folded, "*"), args[0], asText(pg.MakeAConstStrNode(originalPattern(pattern), -1)))}

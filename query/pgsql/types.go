@@ -72,7 +72,7 @@ func (a *analyzer) cast(c *pg.TypeCast, s *scope) typed {
 	}
 	if array := c.Arg.GetAArrayExpr(); array != nil && to.IsArray() {
 		x := a.array(array, &to, s)
-		if to.Domain != nil {
+		if to.Domain != nil || x.Type.OID != to.OID {
 			x = a.coerce(x, to, pgfunc.Explicit, c.Location)
 		}
 		return x

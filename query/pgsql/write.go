@@ -12,6 +12,9 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
+// inWrite is the clause of the scope of a write.
+const inWrite = "a write"
+
 // writer translates a statement that changes the rows of a table.
 type writer struct {
 	*analyzer
@@ -27,7 +30,7 @@ func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
 	a.names.add(sqltree.Excluded.Text)
 	w := writer{analyzer: a, table: a.table(r), scope: &scope{parent: a.staging.enclosing}}
 	w.with = a.with(with, w.scope)
-	w.scope.from, w.scope.clause = w.table, "a write"
+	w.scope.from, w.scope.clause = w.table, inWrite
 	return w
 }
 

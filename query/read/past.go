@@ -129,7 +129,11 @@ func (e *Engine) evaluateMoment(ctx context.Context, c *call.Call, value expr.No
 	if err != nil {
 		return nil, err
 	}
-	v, err := expr.Constant(fixed)
+	program, err := expr.CompileLocal(fixed, nil) // it may use the session's time zone
+	if err != nil {
+		return nil, err
+	}
+	v, err := program.Eval(datum.Values(nil))
 	if err != nil {
 		return nil, err
 	}
