@@ -22,6 +22,9 @@ const onceText = "FROM query($1)"
 // results with several columns of the same name, which DuckDB would rename in FROM.
 func (r *Rows) startOnce(sql string) (started bool, err error) {
 	c := r.conn
+	if strings.Contains(sql, CallbackOpening) {
+		return false, nil // an attempt that is discarded would have effects
+	}
 	if strings.HasPrefix(sql, "EXPLAIN ") {
 		return false, nil // an attempt would abort the transaction
 	}

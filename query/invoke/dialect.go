@@ -126,8 +126,11 @@ func (r *resolver) callAt(open int, clause string) (first int, ok bool) {
 		first -= 2
 	}
 	before := r.at(first - 1)
+	if !r.tokens[open].IsSymbol("(") || !r.at(r.after(open)-1).IsSymbol(")") {
+		return first, false
+	}
 	isName := clause == "with" || isAny(before, "into as view") || before.IsSymbol(")")
-	return first, first >= 0 && !isName && r.tokens[open].IsSymbol("(") && r.overloads(r.at(open-3), r.at(open-2), r.at(open-1)) != nil
+	return first, first >= 0 && !isName && r.overloads(r.at(open-3), r.at(open-2), r.at(open-1)) != nil
 }
 
 // call returns the replacement of the call whose name and arguments begin at two tokens.

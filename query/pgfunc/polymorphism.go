@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -98,7 +99,11 @@ func (b Binding) Result(r *routinedef.Routine) pgvalue.Type {
 
 // Callback returns a call of package callback that has a result of type t.
 func Callback(target string, t pgvalue.Type, args ...*sqltree.Node) Expr {
-	return castAs(sqltree.Callback(target, args...), t)
+	call := sqltree.Callback(target, args...)
+	if kind, _ := callback.Split(target); t.IsArray() && baseOf(t).OID == pgvalue.JSON && kind != callback.Query {
+		call = castAs(call, withBase(t, pgvalue.Builtin(pgvalue.Text))).Node // DuckDB would read the text of the list as JSON
+	}
+	return castAs(call, t)
 }
 
 // Takes reports whether a function with a Signature.Declaration takes some values.

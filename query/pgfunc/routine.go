@@ -188,6 +188,9 @@ func (k *candidate) convert(e *Env, args []Expr) (_ Binding, err error) {
 		if !ok || to.OID == 0 {
 			return b, problem.New(problem.TypeMismatch, "could not determine polymorphic type because input has type unknown").WithState("42804")
 		}
+		if to.OID == pgvalue.BPChar { // a parameter has no length
+			args[i] = Padded(args[i])
+		}
 		args[i], err = e.Coerce(args[i], to, Assignment)
 	}
 	return b, err

@@ -58,6 +58,9 @@ func subqueryName(link *pg.SubLink) string {
 		first := st.TargetList[0].GetResTarget()
 		return cmp.Or(first.Name, columnName(first.Val))
 	}
+	if link.SubLinkType == pg.SubLinkType_EXPR_SUBLINK && len(st.ValuesLists) > 0 {
+		return "column1"
+	}
 	return when(link.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK, "exists") + when(link.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK, "array")
 }
 

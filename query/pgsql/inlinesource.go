@@ -101,7 +101,7 @@ func (d *definer) columnDefault(n *pg.Node, column string) *pg.Node {
 	})
 	d.qualifyNames(n)
 	s.SQL = parenthesized(n)
-	return d.sourced(sqltree.Cast.With(c.Type.Held.Plain().Declared(), sqltree.Call.With(pgeval.CalledDefault)), s)
+	return d.sourced(sqltree.Call.With(pgeval.CalledDefault), s)
 }
 
 // isPortable reports whether every interface can compute a default.

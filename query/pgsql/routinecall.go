@@ -151,7 +151,7 @@ func (a caller) once(x typed, at int32) typed {
 	seen := map[*sqltree.Node]bool{}
 	var repeated *sqltree.Node
 	if !x.Node.Contains(func(n *sqltree.Node) bool {
-		repeated, seen[n] = when(seen[n] && n.HasEffects(), n), true
+		repeated, seen[n] = cmp.Or(when(seen[n] && n.HasEffects(), n), repeatedByEngine(n)), true
 		return repeated != nil
 	}) {
 		return x
@@ -163,6 +163,21 @@ func (a caller) once(x typed, at int32) typed {
 	}
 	body = a.once(typed{Node: body}, at).Node
 	return typed{Node: sqltree.Fill("list_extract(list_transform(ARRAY[$1], $2), 1)", repeated, sqltree.Lambda.With(name.Text, body)), Type: x.Type}
+}
+
+// repeatedByEngine returns an operand of n that calls a volatile routine and that the engine would repeat,
+// as DuckDB's macros do. It returns nil if there is none.
+func repeatedByEngine(n *sqltree.Node) *sqltree.Node {
+	operands := when(n.IsCall("nullif", "sqrt", "ln", "log", "log10"), n.Args)
+	if n.Is(sqltree.Infix) && isComparison(n.Text) && n.Args[0].Is(sqltree.Group) && len(n.Args[0].Args) > 1 { // rows
+		operands = slices.Concat(n.Args[0].Args, n.Args[1].Args)
+	}
+	for _, x := range operands {
+		if x.Contains(func(n *sqltree.Node) bool { return strings.HasPrefix(n.Target(), string(callback.Volatile)) }) {
+			return x
+		}
+	}
+	return nil
 }
 
 func isQueryOrAggregate(n *sqltree.Node) bool { return n.Is(sqltree.Query) || n.Is(sqltree.Aggregate) }

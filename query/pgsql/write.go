@@ -169,15 +169,27 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 }
 
 func (w writer) doUpdate(c *pg.OnConflictClause, s *scope) *sqltree.Node {
-	sets := each(w.sets(c.TargetList, s).Args, func(set *sqltree.Node) *sqltree.Node {
-		if !set.Args[0].Is(sqltree.Name) {
-			w.unsupported(c.Location, "setting several columns from one subquery in ON CONFLICT")
-		}
+	sets := each(slices.Concat(each(w.sets(c.TargetList, s).Args, w.byColumn)...), func(set *sqltree.Node) *sqltree.Node {
 		to := w.pick(w.table.columns, set.Args[0].Text, -1).Type
 		return sqltree.Infix.With("=", set.Args[0], stager{w.analyzer}.perConflict(set.Args[1], to, s))
 	})
 	where := stager{w.analyzer}.perConflict(w.condition(c.WhereClause, s, "WHERE"), pgvalue.Builtin(pgvalue.Bool), s)
 	return sqltree.DoUpdate.Of(sqltree.Assignments.Of(sets...), sqltree.Where.Of(where))
+}
+
+// byColumn repeats the subquery of an assignment to several columns for each of them.
+func (w writer) byColumn(set *sqltree.Node) []*sqltree.Node {
+	names, rows := set.Args[0], set.Args[1]
+	if names.Is(sqltree.Name) {
+		return []*sqltree.Node{set}
+	}
+	if rows.HasEffects() || pgfunc.IsVolatile(typed{Node: rows}) || rows.Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.Limit) }) {
+		w.unsupported(-1, "LIMIT or a volatile function in a subquery that sets several columns in ON CONFLICT")
+	}
+	alias := sqltree.Name.With(w.names.add("assigned"))
+	return each(names.Args, func(name *sqltree.Node) *sqltree.Node {
+		return sqltree.Infix.With("=", name, selectFrom(sqltree.Columns.Of(sqltree.As.Of(rows, alias), names), sqltree.Path.Of(alias, name)))
+	})
 }
 
 // declareXmax adds the system column that tells inserted rows from updated ones.
