@@ -15,6 +15,7 @@ import (
 )
 
 func (a *alteration) addColumn(action parse.Alteration) error {
+	action.Column.Type = a.holdingDefault(action.Column)
 	def, err := a.columnDefault(action.Column)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -123,4 +124,17 @@ func keepingGrowth(t *catalog.Table, actions []parse.Alteration) []parse.Alterat
 		}
 	}
 	return actions
+}
+
+// holdingDefault returns the type of a new column. A plain NUMERIC gets the decimal places of its default.
+func (s *statement) holdingDefault(c parse.ColumnDef) datum.Type {
+	if !s.Translated || !c.Type.CanGrow() || !s.Writer.Has(feature.Routines) {
+		return c.Type
+	}
+	_, err := s.ownDefault(c)
+	if !problem.HasReason(err, problem.TooManyPlaces) {
+		return c.Type
+	}
+	places, _ := strconv.Atoi(problem.As(err).Subject) // it is a number
+	return datum.GrownTo(min(places, datum.FineScale))
 }

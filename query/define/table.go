@@ -65,7 +65,9 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 	if _, err := s.inheritChecks(ctx, c, a); err != nil {
 		return nil, err
 	}
-	if o, _ := c.UserType(def.Namespace, def.Name); o != nil {
+	if o, _ := c.UserType(def.Namespace, def.Name); o != nil && o.Kind == catalog.CompositeObject {
+		return nil, problem.New(problem.DuplicateTable, "relation %q already exists", def.Name)
+	} else if o != nil {
 		return nil, problem.New(problem.DuplicateObject, "type %q already exists", def.Name)
 	}
 	t, all, err := ddl.Edit(c).CreateTable(a.Table(), s.Now)
@@ -141,6 +143,7 @@ func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {
 		if c.Type, err = s.columnType(c.Type); err != nil {
 			return nil, err
 		}
+		c.Type = s.holdingDefault(c)
 		def, err := s.columnDefault(c)
 		if err != nil {
 			return nil, call.At(err, c.Position)

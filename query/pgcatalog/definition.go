@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -79,7 +81,10 @@ func (s *snapshot) source(source *expr.Source, result pgvalue.Column, pretty boo
 
 // checkCondition prints the condition of a check of c.
 func (s *snapshot) checkCondition(c *class, encoded []byte, source *expr.Source, pretty bool) string {
-	if source.HasFunctions() {
+	formatted := func(column row.Column) bool {
+		return column.Type.Format() != nil && source.Reads(column.Name) && source.SQL != ""
+	}
+	if source.HasFunctions() || slices.ContainsFunc(c.table.Schema().Columns, formatted) {
 		return s.source(source, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)}, pretty)
 	}
 	return s.expression(c, encoded, pretty)

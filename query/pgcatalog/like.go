@@ -40,7 +40,7 @@ func (v *View) Expand(server Server, l Like) (elements, statements []string, _ e
 		return nil, nil, problem.New(problem.Forbidden, "permission denied for table %s", l.Name)
 	}
 	for _, a := range s.columnsOf(c) {
-		elements = append(elements, Identifier(a.Name)+" "+s.CastType(a.Type, a.Type.Modifier())+when(a.NotNull && c.query == nil, " NOT NULL")+l.value(s, c, a))
+		elements = append(elements, Identifier(a.Name)+" "+s.CastType(c.declared(a))+when(a.NotNull && c.query == nil, " NOT NULL")+l.value(s, c, a))
 		if comment, _ := s.description(c.oid, a.Number); comment != "" && l.has(likeComments) {
 			statements = append(statements, "COMMENT ON COLUMN "+l.Target+"."+Identifier(a.Name)+" IS "+literal(comment))
 		}

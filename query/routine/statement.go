@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"
@@ -41,13 +42,16 @@ type statement struct {
 // run runs a nested statement, again if the catalog changes under it.
 func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out result.Sink) (*statement, error) {
 	const attempts = 20
-	for range attempts {
+	for failed := 0; failed < attempts; {
 		s, params, err := f.find(key, vars)
 		if err == nil {
 			err = f.execute(ctx, s, params, out)
 		}
 		if !errors.Is(err, duck.ErrCatalogChanged) {
 			return s, err
+		}
+		if !errors.Is(err, rescale.ErrGrown) { // that happens at most twice for each column
+			failed++
 		}
 	}
 	return nil, problem.New(problem.Overloaded, "the catalog changes too fast").WithHint("try again")

@@ -198,6 +198,9 @@ func exactNumber(s string, t Type) (Value, error) {
 
 // exactDecimal rounds a number that parseExact has read to type t. s is its text, for the error.
 func exactDecimal(s string, u numeric.Int128, scale int, t Type) (Value, error) {
+	if t.Alias != nil && t.Width != 0 && scale > int(t.Scale) { // its declaration promises more places
+		return Value{}, problem.New(problem.OutOfRange, "%s has more than the %d decimal places that %s holds", problem.Shorten(s), t.Scale, t.Declared())
+	}
 	var ok bool
 	if scale > numeric.MaxPrecision {
 		u, ok = numeric.ParseDecimal(s, t.Precision, t.Scale)
