@@ -30,7 +30,7 @@ func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty b
 		x.Function = either(len(visible) > 0 && visible[0].Namespace == f.Namespace, Identifier(f.Name), s.Qualified(f.Namespace, f.Name))
 	}
 	if !pretty {
-		x.Table, x.Condition = s.Qualified(t.Namespace, t.Name), when(x.Condition != "", "("+x.Condition+")")
+		x.Table, x.Condition = s.Qualified(t.Namespace, t.Name), either(strings.Contains(x.Condition, " "), "("+x.Condition+")", x.Condition)
 	}
 	return x
 }

@@ -21,6 +21,8 @@ type State struct {
 	passes []*pass // those that are writing rows, outermost first
 	holds  int     // counts the statements
 
+	agendas map[*call.Whole]*agenda
+
 	file     *spill.File // of deferred; nil until it is needed
 	deferrer []*action   // the triggers to which deferred refers
 }
@@ -40,6 +42,9 @@ type assumption struct {
 
 // Close frees the disk space. It is idempotent.
 func (s *State) Close() {
+	for _, a := range s.agendas {
+		a.close()
+	}
 	if s.file != nil {
 		s.file.Close()
 	}

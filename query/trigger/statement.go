@@ -69,13 +69,18 @@ type Write struct {
 // must return to an earlier savepoint.
 type Statement struct {
 	Write
+	*agenda
 
 	// Failed is the Tag of the row that has caused an error, or 0.
 	Failed int
 
-	state   *State
+	state *State
+	main  *pass
+}
+
+// agenda is what follows the rows. The writes in the WITH clause of a statement share one.
+type agenda struct {
 	hold    int // see constraint.End
-	main    *pass
 	targets []*target
 	changes []*changes
 
@@ -90,8 +95,18 @@ var rowOps = []triggerdef.Events{triggerdef.Insert, triggerdef.Update, triggerde
 
 // Start returns a Statement, which must be closed.
 func (s *State) Start(w Write) *Statement {
-	s.holds++
-	return &Statement{Write: w, state: s, hold: 2 * s.holds} // writes in WITH have the odd numbers
+	a := s.agendas[w.Call.Whole]
+	if a == nil {
+		s.holds++
+		a = &agenda{hold: 2 * s.holds} // call.Whole.Hold has the odd numbers
+	}
+	if w.Call.Whole.Waits() {
+		if s.agendas == nil {
+			s.agendas = map[*call.Whole]*agenda{}
+		}
+		s.agendas[w.Call.Whole] = a
+	}
+	return &Statement{Write: w, agenda: a, state: s}
 }
 
 // HasBegun reports whether the statement may have had effects.
@@ -195,13 +210,18 @@ func (s *Statement) targetOf(table *catalog.Table) (*target, error) {
 // Close frees the temporary files. It is idempotent.
 func (s *Statement) Close() {
 	s.state.passes = slices.DeleteFunc(s.state.passes, func(p *pass) bool { return p.statement == s })
-	if s.queue != nil {
-		s.queue.Close()
-	}
 	if c := s.Conflict; c != nil && c.written != nil {
 		c.written.Close()
 	}
-	for _, c := range s.changes {
+	delete(s.state.agendas, s.Call.Whole)
+	s.close()
+}
+
+func (a *agenda) close() {
+	if a.queue != nil {
+		a.queue.Close()
+	}
+	for _, c := range a.changes {
 		c.close()
 	}
 }

@@ -18,6 +18,7 @@ import (
 // target is a table with the actions that are enabled for a statement.
 type target struct {
 	table   *catalog.Table
+	schema  string // in PostgreSQL's dialect
 	rowType pgvalue.Type
 	visible []int     // the columns that are the fields of rowType
 	actions []*action // in the order in which they fire
@@ -41,8 +42,9 @@ type action struct {
 var referential = &triggerdef.Trigger{Definition: triggerdef.Definition{Events: triggerdef.Update | triggerdef.Delete, EachRow: true}}
 
 func newTarget(c *catalog.Catalog, table *catalog.Table, replica bool) (*target, error) {
+	view := pgcatalog.View{Catalog: c}
 	t := &target{
-		table: table, rowType: pgcatalog.RowType(table),
+		table: table, schema: view.Schema(table.Namespace), rowType: pgcatalog.RowType(table),
 		checked:   c.HasForeignKeys(table.ID) || slices.ContainsFunc(table.Keys, func(k *catalog.Key) bool { return k.Deferrable }),
 		unchecked: replica || triggerdef.Named(c, table.ID, triggerdef.KeysDisabled) != nil,
 	}
@@ -128,7 +130,7 @@ func (a *action) isDue(ctx context.Context, c *call.Call, o *occasion) (bool, er
 
 func (a *action) data(o *occasion) *call.Trigger {
 	return &call.Trigger{
-		Name: a.name, When: a.Timing(), Level: a.Level(), Op: triggerdef.Names(o.op)[0], Schema: a.table.Namespace, Table: a.table.Name,
+		Name: a.name, When: a.Timing(), Level: a.Level(), Op: triggerdef.Names(o.op)[0], Schema: a.schema, Table: a.table.Name,
 		RelID: pgcatalog.TableOID(a.table), Args: a.Args, Row: a.rowType, Old: a.fields(o.old), New: a.fields(o.next),
 	}
 }
