@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -119,7 +120,7 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 		return nil, g.Locate(err)
 	}
 	stored := &row.Generation{Source: expr.Encode(def.Generated), Expr: expr.Encode(p.ToStore(n))}
-	if def.Source != nil {
+	if def.Source != nil && g.Writer.Has(feature.Routines) {
 		stored.Functions = def.Source.Functions
 	}
 	return stored, g.adaptCasts(schema.Fields(), &stored.Expr)

@@ -176,7 +176,7 @@ func (s *statement) spelling(c parse.ColumnDef) string {
 // expressionDefault returns the default of a column if it is valid and depends on the time, random
 // values or the session, but not on the caller's token.
 func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
-	if c.Source != nil && c.Source.Called && s.Writer.Has(feature.Routines) {
+	if c.Source.HasFunctions() && c.Source.Called && s.Writer.Has(feature.Routines) {
 		return &row.Default{Func: row.Expression, Expr: expr.Encode(expr.Call{Name: pgeval.CalledDefault})}
 	}
 	if expr.CallsNamed(c.Default, builtin.SettingFunction, builtin.SessionUserFunction) {

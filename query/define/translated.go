@@ -52,6 +52,9 @@ func (s *statement) checkTranslationsOf(c *catalog.Catalog, t *catalog.Table, pl
 
 // source returns the source to store with an expression, or nil.
 func (s *statement) source(given *expr.Source) *expr.Source {
+	if given.HasFunctions() && s.Writer.Has(feature.Routines) { // it may come from SHOW CREATE
+		return given
+	}
 	if !s.Translated || !s.Writer.Has(feature.Transactions) {
 		return nil
 	}

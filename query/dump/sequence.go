@@ -36,7 +36,7 @@ func Generation(c row.Column) string {
 func Generated(c row.Column) string {
 	switch {
 	case c.Generated != nil:
-		return "GENERATED ALWAYS AS (" + Generation(c) + ") STORED"
+		return "GENERATED ALWAYS AS (" + withFunctions(Generation(c), &expr.Source{Functions: c.Generated.Functions}) + ") STORED"
 	case c.Identity() != "":
 		return "GENERATED " + string(c.Identity()) + " AS IDENTITY"
 	}
@@ -51,7 +51,7 @@ func (s *Script) columnSource(t *catalog.Table, c row.Column) string {
 	case c.Default == nil, c.Default.OfDomain, s.isLateDefault(c):
 		return ""
 	case q == nil:
-		return " DEFAULT " + s.columnDefault(t, c)
+		return " DEFAULT " + withFunctions(s.columnDefault(t, c), c.Default.Source)
 	case c.Identity() != "":
 		return " " + Generated(c) + " (SEQUENCE NAME " + sqlquote.Ident(q.Name) + " " + sequenceOptions(q) + ")"
 	}

@@ -116,10 +116,6 @@ func visibleNames(t *catalog.Table, places []int) (names []string) {
 
 // columnDefault returns the default of c, and warns unless a constant parses to the stored value.
 func (s *Script) columnDefault(t *catalog.Table, c row.Column) string {
-	if source := c.Default.Source; source != nil && source.Called {
-		text, _ := json.Marshal(source) // it has only plain fields
-		return parse.SourceFunction + "(" + expr.SQL(c.Default.Call()) + ", " + sqlquote.String(string(text)) + ")"
-	}
 	if c.Default.Func == "now" && c.Default.Source.NamesZone() {
 		return "CAST(now() AS TIMESTAMP)" // a plain now() would follow the session's time zone
 	}
@@ -155,6 +151,9 @@ func (s *Script) check(t *catalog.Table, c catalog.Constraint) string {
 	}
 	if !strings.HasPrefix(sql, "(") { // an operator has its own parentheses
 		sql = "(" + sql + ")"
+	}
+	if c.Source.HasFunctions() {
+		sql = "(" + withFunctions(sql, c.Source) + ")"
 	}
 	return "CONSTRAINT " + sqlquote.Ident(c.Name) + " CHECK " + sql
 }
@@ -193,4 +192,13 @@ func (s *Script) Index(t *catalog.Table, ix *catalog.Index) {
 		places[i] = i
 	}
 	s.addf("CREATE %sINDEX %s ON %s %s", when(ix.Unique, "UNIQUE "), sqlquote.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places))
+}
+
+// withFunctions adds the source to an expression that depends on users' functions. source may be nil.
+func withFunctions(sql string, source *expr.Source) string {
+	if source == nil || len(source.Functions) == 0 {
+		return sql
+	}
+	text, _ := json.Marshal(source) // it has only plain fields
+	return parse.SourceFunction + "(" + sql + ", " + sqlquote.String(string(text)) + ")"
 }

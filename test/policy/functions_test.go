@@ -46,7 +46,7 @@ func TestFunctionsDoNotInterfere(t *testing.T) {
 			}
 		}
 		wantAnswer(t, b, "INSERT INTO items VALUES (2, 1, '') ON CONFLICT (id) DO UPDATE SET team = parsed(items.body)", "42501")
-		for _, sql := range []string{"SELECT locked()", `SELECT CAST(pg_call('stable {"schema":"default","name":"locked"}') AS INTEGER)`} {
+		for _, sql := range []string{"SELECT locked()", `SELECT CAST(pg_call('stable {"schema":"default","name":"locked","inputs":""}') AS INTEGER)`} {
 			shared.admin(sql)
 			if r := shared.sql("", "EXECUTE AS USER 'ann' ("+sql+")"); r.Error == nil {
 				t.Errorf("%s needs no privilege", sql)

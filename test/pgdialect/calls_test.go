@@ -32,3 +32,13 @@ func TestConcurrentWritesInWith(t *testing.T) {
 	}
 	group.Wait()
 }
+
+func TestCallsNeedNoDuckDB(t *testing.T) {
+	c := connect(t, startKalam(t))
+	must(t, c.Exec(t.Context(), "CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN n; END'").Close())
+	for _, sql := range []string{"SELECT f($1)", "SELECT * FROM f($1)"} {
+		if got, err := respond(t.Context(), c, "EXPLAIN ANALYZE "+sql, []string{"1"}); !strings.Contains(got, "keys and indexes") {
+			t.Errorf("%s: got %s, %v", sql, got, err)
+		}
+	}
+}
