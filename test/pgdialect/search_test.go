@@ -88,10 +88,13 @@ func (s searcher) followsChanges() {
 	} {
 		s.run(`DELETE FROM d WHERE v @@ 'cat'; INSERT INTO d VALUES ('low', 'cat:1'), ('middle', 'cat:1B')`)
 		live := s.another()
-		live.run(`SET statement_timeout = '2min'; BEGIN; DECLARE c CURSOR FOR SUBSCRIBE TO ` + query)
+		live.run(`BEGIN; DECLARE c CURSOR FOR SUBSCRIBE TO ` + query)
 		await := func(id string) {
 			for events := ""; !regexp.MustCompile(`(snapshot|insert|update_new) ` + id).MatchString(events); {
-				events = live.run(`FETCH 1 FROM c`)
+				events = live.run(`FETCH 1 FROM c WITH (timeout = '120s')`)
+				if events == "" {
+					s.Fatalf("%s never returned %s", query, id)
+				}
 			}
 		}
 		await("middle")
