@@ -97,7 +97,7 @@ var (
 		problem.InvalidValue, problem.OutOfRange, problem.TypeMismatch, problem.TooExpensive, problem.Unsupported,
 		problem.DivisionByZero, problem.InvalidParameter, problem.Cardinality,
 	}
-	functionState = regexp.MustCompile(`^((0A|21|22|3D|3F|42|54)[0-9A-Z]{3}|23502|23514)?$`)
+	functionState = regexp.MustCompile(`^((0A|21|22|39|3D|3F|42|54)[0-9A-Z]{3}|23502|23514)?$`)
 )
 
 // reword returns the Kalam error that replaces a DuckDB message, or nil if there is no translation.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -46,6 +47,9 @@ func (t *translator) createIndex(s *pg.IndexStmt) (Statement, error) {
 	k := Key{Name: s.Idxname, IsIndex: true, NullsEqual: s.NullsNotDistinct, Method: strings.TrimPrefix(s.AccessMethod, "btree")}
 	for _, n := range s.IndexParams {
 		e := n.GetIndexElem()
+		if err := checkClassOptions(e); err != nil {
+			return nil, err
+		}
 		desc := e.Ordering == pg.SortByDir_SORTBY_DESC
 		first := e.NullsOrdering == pg.SortByNulls_SORTBY_NULLS_FIRST || desc && e.NullsOrdering != pg.SortByNulls_SORTBY_NULLS_LAST
 		k.Styles = append(k.Styles, PartStyle{Class: operatorClass(e), Desc: desc, NullsFirst: first})
@@ -76,6 +80,19 @@ var builtinClass = regexp.MustCompile(`^((text|varchar|bpchar)(_pattern)?|jsonb(
 func operatorClass(e *pg.IndexElem) string {
 	name := strings.Join(names(e.Opclass), ".")
 	return name[strings.LastIndexByte(name, '.')+1:]
+}
+
+// checkClassOptions accepts only siglen, which tunes PostgreSQL's gist indexes.
+func checkClassOptions(e *pg.IndexElem) error {
+	const longest = 2024
+	for i, n := range e.Opclassopts {
+		o := n.GetDefElem()
+		length, _ := strconv.Atoi(cmp.Or(o.Arg.GetString_().GetSval(), strconv.Itoa(int(o.Arg.GetInteger().GetIval()))))
+		if i > 0 || o.Defname != "siglen" || length < 1 || length > longest {
+			return problem.New(problem.InvalidDefinition, "invalid option %q of an operator class", o.Defname).WithState("22023")
+		}
+	}
+	return nil
 }
 
 // IsStorageParameter reports whether an option only tunes PostgreSQL's storage. Kalam ignores those.

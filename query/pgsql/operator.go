@@ -40,7 +40,11 @@ func (a *analyzer) operator(e *pg.A_Expr, s *scope) typed {
 	case e.Lexpr.GetRowExpr() != nil && link.GetSubLinkType() == pg.SubLinkType_EXPR_SUBLINK:
 		return truth(a.compareWithRows(op, a.operands(e.Lexpr, s), a.subquery(link.Subselect, s), e.Location).node())
 	}
-	return must(a.env.Operator(op, a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
+	x := must(a.env.Operator(op, a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
+	if a.defines {
+		markExtension(e, x.Type)
+	}
+	return x
 }
 
 // operands returns the fields of a row constructor, or any other expression by itself.

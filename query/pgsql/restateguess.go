@@ -59,18 +59,7 @@ func (r *restater) guesses(n *pg.Node, s *scope) (all []*pg.Node) {
 	for _, form := range []*pg.Node{mapOperands(bare, asText), bare, restated} {
 		all = append(all, respellings(form)...)
 	}
-	for _, g := range all {
-		r.qualifyExtension(g.GetFuncCall())
-	}
 	return slices.CompactFunc(all, func(a, b *pg.Node) bool { return proto.Equal(a, b) })
-}
-
-// qualifyExtension adds the schema to a call, which may be nil, of an extension outside search_path.
-func (r *restater) qualifyExtension(f *pg.FuncCall) {
-	name := lastWord(f.GetFuncname())
-	if schema := r.Catalog.ExtensionQualifier(pgfunc.ExtensionOf(name)); schema != "" && name != "gen_random_uuid" {
-		f.Funcname = each([]string{schema, name}, pg.MakeStrNode)
-	}
 }
 
 // operand restates a part of an expression. If it has no meaning by itself, the translator has probably

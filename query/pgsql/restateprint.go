@@ -30,6 +30,7 @@ func (r *restater) withShortNames(tree *pg.Node) *pg.Node {
 		visible := err == nil && found.Namespace == r.Catalog.Namespace(v.Schemaname) && !taken[v.Relname]
 		v.Schemaname = when(!visible, r.Catalog.Schema(v.Schemaname))
 	})
+	r.qualifyExtensions(tree)
 	visit(tree, func(f *pg.FuncCall) {
 		if schema, name := qualified(f.Funcname); schema != "" && schema != "pg_catalog" {
 			found := r.Catalog.Objects(catalog.RoutineObject, "", name)

@@ -47,7 +47,7 @@ func (d searchDraws) query(depth int) string {
 
 func (d searchDraws) vector() (text string) {
 	for range d.IntN(12) {
-		text += d.text(1, " cat¦ dog¦ fish¦ the¦ catalog¦ other")
+		text += d.text(1, ` cat¦ 'cat'¦ 'dog'¦ 'fish'¦ 'the'¦ 'catalog'¦ 'other'¦ 'x'' ''cat'¦ 'c\at'`)
 		if d.IntN(8) > 0 {
 			text += fmt.Sprint(":", 1+d.IntN(8), d.text(1, "¦¦A¦b¦C"))
 		}
@@ -91,7 +91,7 @@ func evaluate(c []string) string {
 // inflected returns made-up words with the endings of many languages.
 func (d searchDraws) inflected() (text string) {
 	for range 40 {
-		text += d.text(2, "nation¦gener¦haus¦cant¦talo¦kitap¦bel¦книг¦красив¦الكتاب¦மரம்") +
+		text += d.text(2, "nation¦gener¦haus¦cant¦talo¦kitap¦bel¦книг¦ёлк¦красив¦الكتاب¦மரம்") +
 			d.text(3, "¦s¦e¦en¦er¦ing¦ly¦ed¦ität¦heden¦ement¦ando¦ción¦ssa¦lar¦nak¦ului¦ami¦ами¦ость¦ات¦கள்") + d.text(1, " ¦ ¦ und ¦ de ¦ og ¦ и ")
 	}
 	return text
@@ -143,7 +143,7 @@ func TestSearchResultsAreFixed(t *testing.T) {
 			fmt.Fprintln(sum, c.Vector(count, d.inflected()))
 		}
 	}
-	if got, want := fmt.Sprintf("%.8x %d %s", sum.Sum(nil), steps, unicode.Version), "6d0a6b56c7a0d60e 1520880 15.0.0"; got != want {
+	if got, want := fmt.Sprintf("%.8x %d %s", sum.Sum(nil), steps, unicode.Version), "9bec64cacc69e91f 1520880 15.0.0"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

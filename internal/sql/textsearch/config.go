@@ -65,11 +65,17 @@ var Configs = []*Config{
 	{Name: "norwegian", stem: norwegian.Stem},
 	{Name: "portuguese", stem: portuguese.Stem},
 	{Name: "romanian", stem: romanian.Stem},
-	{Name: "russian", stem: russian.Stem, ascii: English},
+	{Name: "russian", stem: stemRussian, ascii: English},
 	{Name: "spanish", stem: spanish.Stem},
 	{Name: "swedish", stem: swedish.Stem},
 	{Name: "tamil", stem: tamil.Stem},
 	{Name: "turkish", stem: turkish.Stem},
+}
+
+// stemRussian has a first step that the library lacks.
+func stemRussian(env *snowballstem.Env) bool {
+	env.SetCurrent(strings.ReplaceAll(env.Current(), "ё", "е"))
+	return russian.Stem(env)
 }
 
 //go:embed stopwords/*.txt

@@ -107,9 +107,10 @@ func NewSearch(text string) (*Search, error) {
 // relevant parses at least the lexemes of a vector that the query names.
 func (s *Search) relevant(vector string) (Vector, error) {
 	const fewTerms = 16
-	return parseVector(vector, func(lexeme string) bool {
-		return len(s.terms) > fewTerms || slices.ContainsFunc(s.terms, func(term *Query) bool { return term.names(lexeme) })
-	})
+	if len(s.terms) > fewTerms {
+		return ParseVector(vector)
+	}
+	return parseVector(vector, s.terms)
 }
 
 // Matches reports whether a vector in text format matches the query.

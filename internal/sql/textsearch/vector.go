@@ -53,29 +53,51 @@ func (l *Lexeme) add(p Position, most int) {
 }
 
 // ParseVector reads the text format of a tsvector.
-func ParseVector(text string) (Vector, error) {
-	return parseVector(text, func(string) bool { return true })
-}
+func ParseVector(text string) (Vector, error) { return parseVector(text, nil) }
 
-// parseVector omits the lexemes that are not wanted, and does not check their positions.
-func parseVector(text string, wanted func(string) bool) (v Vector, _ error) {
-	in := input{whole: text, rest: text, typeName: "tsvector"}
-	for in.skipSpace() {
+// parseVector may omit the lexemes that none of the terms names, unless there are no terms.
+func parseVector(text string, terms []*Query) (v Vector, _ error) {
+	in := input{whole: text, rest: skipOthers(text, terms), typeName: "tsvector"}
+	for ; in.skipSpace(); in.rest = skipOthers(in.rest, terms) {
 		l := Lexeme{Text: in.lexeme("")}
-		hasPositions := in.take(":")
-		if !wanted(l.Text) {
-			if hasPositions {
-				in.until("")
-			}
-			continue
-		}
-		if hasPositions {
+		if in.take(":") {
 			l.Positions = in.positions()
 		}
 		in.checkLength(l.Text)
 		v = append(v, l)
 	}
 	return v.Normalized(), in.err
+}
+
+// skipOthers removes the leading lexemes that no term names, as far as they are quoted and have no
+// escapes. A search spends most of its time here.
+func skipOthers(text string, terms []*Query) string {
+	for len(terms) > 0 && text != "" {
+		if text[0] == ' ' {
+			text = text[1:]
+			continue
+		}
+		end := 1
+		for end < len(text) && text[end] != '\'' && text[end] != '\\' {
+			end++
+		}
+		next := end + 1
+		if next < len(text) && text[next] == ':' {
+			for next < len(text) && ',' <= text[next] && text[next] <= 'D' {
+				next++
+			}
+		}
+		if text[0] != '\'' || end == len(text) || text[end] != '\'' || next < len(text) && text[next] != ' ' {
+			break
+		}
+		for _, term := range terms {
+			if term.Lexeme[0] == text[1] && term.names(text[1:end]) {
+				return text
+			}
+		}
+		text = text[next:]
+	}
+	return text
 }
 
 // Normalized sorts v in place and merges duplicates. A repeated position keeps its highest weight.
