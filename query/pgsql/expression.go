@@ -90,6 +90,8 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 	case *pg.Node_CollateClause:
 		a.checkCollation(e.CollateClause.Collname, e.CollateClause.Location)
 		return a.expr(e.CollateClause.Arg, s)
+	case *pg.Node_CurrentOfExpr:
+		a.check(-1, problem.New(problem.Unsupported, "WHERE CURRENT OF is not supported").WithHint("fetch the key of the row, and compare with that"))
 	case *pg.Node_SetToDefault:
 		a.fail(e.SetToDefault.Location, problem.SyntaxError, "DEFAULT is not allowed in this context")
 	}

@@ -86,6 +86,10 @@ func (a *Activation) leave(j jump) {
 }
 
 func (a *Activation) emit(v Value) {
+	checkDimensions(v.Datum, a.Result)
+	for i := range min(len(v.Fields), len(a.Result.Fields)) {
+		checkDimensions(v.Fields[i], a.Result.Fields[i].Type)
+	}
 	if err := a.Emit(v); err != nil {
 		panic(failure{err, true})
 	}

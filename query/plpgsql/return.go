@@ -3,6 +3,7 @@ package plpgsql
 import (
 	"fmt"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
@@ -126,5 +127,15 @@ func (a *Activation) sqlResult(x *syntax.Result) {
 		a.emitAll(r, whole)
 	case r.First != nil:
 		a.returned = a.fromRow(rowOf(r.Columns, r.First), whole)
+	}
+}
+
+// checkDimensions refuses an array that the caller's type cannot hold.
+func checkDimensions(v datum.Value, t pgvalue.Type) {
+	for range dimensionsOf(v) {
+		if !t.IsArray() {
+			check(problem.New(problem.Unsupported, "a routine cannot return an array with several dimensions").WithHint("return it as jsonb"))
+		}
+		t = t.Element()
 	}
 }

@@ -148,8 +148,8 @@ func (a *Activation) convertRow(v Value, to pgvalue.Type) Value {
 
 // text returns the text format of a value that is not NULL.
 func (a *Activation) text(v Value) string {
-	if v.Type.IsRow() && v.Type.Fields == nil {
-		return v.Datum.Str()
+	if v.Type.OID == pgvalue.BPChar || v.Type.IsRow() && v.Type.Fields == nil {
+		return fmt.Sprintf("%-*s", int(v.Type.Held.Width), v.Datum.Str()) // a stored row has no padding
 	}
 	if v.Type.Held.Base().Kind.IsInteger() && strings.HasPrefix(v.Type.String(), "reg") { // only the catalog has the names
 		return a.cast(v, textType).Datum.Str()

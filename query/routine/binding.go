@@ -83,7 +83,7 @@ func digitsOf(v call.Typed) datum.Type {
 	const most, usual, step = 38, 10, 4
 	t := datum.Type{Kind: datum.Decimal, Precision: usual, Width: v.Type.Held.Width}
 	if v.Value.IsNull() {
-		return t
+		return datum.DecimalType(usual, 0)
 	}
 	whole, fraction, _ := strings.Cut(strings.TrimLeft(v.Value.String(), "-0"), ".")
 	scale := len(fraction)

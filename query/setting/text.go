@@ -88,6 +88,9 @@ var customName = regexp.MustCompile(`^[\pL_][\pL\d_$]{0,62}(\.[\pL_][\pL\d_$]{0,
 
 func custom(name string) *definition {
 	d := stored(strings.Clone(name), "", "", func(text string) (string, error) { return text, nil })
+	if name == "plpgsql.extra_errors" {
+		d = choice("plpgsql.extra_errors", "none", "none all shadowed_variables strict_multi_assignment too_many_rows").only("none")
+	}
 	d.custom = true
 	return &d
 }

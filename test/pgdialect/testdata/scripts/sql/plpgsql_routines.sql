@@ -80,6 +80,7 @@ SELECT rolname FROM pg_roles WHERE rolname IN ('passing', 'undone', 'clerk');
 CREATE FUNCTION boxes() RETURNS text LANGUAGE plpgsql SECURITY DEFINER SET search_path = vault AS $$
 BEGIN UPDATE box SET s = 'open'; PERFORM set_config('app.seen', 'yes', false); RETURN current_user || (SELECT count(*) FROM box); END $$;
 ALTER FUNCTION boxes OWNER TO keeper;
+GRANT INSERT ON account, vault.box TO clerk;
 SET ROLE clerk;
 SELECT boxes(), current_user;
 SELECT current_setting('app.seen'), current_schema();
@@ -96,6 +97,7 @@ ALTER TABLE box ADD COLUMN extra int DEFAULT 4;
 SET timezone = 'Asia/Tokyo';
 SELECT first_box();
 CREATE TEMP TABLE box AS SELECT 7 AS id;
+DISCARD PLANS;
 SELECT first_box();
 RESET ALL;
 
