@@ -50,6 +50,9 @@ type Call struct {
 	// Renewed waits for CatchUp and returns the user as of then; see Renew. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
 
+	// Received is the time of the request if Now is that of its transaction, and otherwise 0.
+	Received int64
+
 	// InStoredRoutine is true within a function, procedure or trigger, but not within DO alone.
 	InStoredRoutine bool
 

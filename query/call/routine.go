@@ -1,6 +1,7 @@
 package call
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -73,7 +74,7 @@ func (c *Call) Notice(n Notice) {
 func (c *Call) Nested() *Call {
 	n := &Call{
 		Caller: c.Caller, Actor: c.Actor, Renewed: c.Renewed, InStoredRoutine: c.InStoredRoutine, Postgres: true,
-		Now: c.Now, Namespace: c.Namespace, Session: c.Session, Local: c.Local, Drawn: c.Drawn, IDs: c.IDs, Types: c.Types,
+		Now: c.Now, Received: cmp.Or(c.Received, c.Now), Namespace: c.Namespace, Session: c.Session, Local: c.Local, Drawn: c.Drawn, IDs: c.IDs, Types: c.Types,
 		CatchUp: c.CatchUp, Definitions: c.Definitions, Isolation: c.Isolation, Block: c.Block, Routines: c.Routines, OnNotice: c.OnNotice,
 		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Usage: c.Usage, Progress: c.Progress,
 	}

@@ -86,7 +86,7 @@ func (h *handler) dispatch(target string, args []datum.Value) (v datum.Value, er
 func (h *handler) builtin(kind callback.Kind, name string, args []datum.Value) (datum.Value, error) {
 	compute := func() (datum.Value, error) {
 		if parse.IsSequenceFunction(name) {
-			return h.Writes.CallSequence(h.ctx, h.Statement.Call, h.Terms, name, args)
+			return h.Writes.CallSequence(h.ctx, h.Statement.Call, h.Terms, name, h.qualified(args))
 		}
 		v, err := h.Builtin(h.ctx, name, args)
 		return v, cmp.Or(err, h.ctx.Err())
@@ -96,6 +96,17 @@ func (h *handler) builtin(kind callback.Kind, name string, args []datum.Value) (
 	}
 	h.stable = nil
 	return h.journal.Do(name, args, compute)
+}
+
+// qualified applies search_path to the relation that the first argument of a sequence function names.
+func (h *handler) qualified(args []datum.Value) []datum.Value {
+	if len(args) == 0 || args[0].Kind() != datum.Text {
+		return args
+	}
+	if n, err := parse.NameIn(args[0].Str()); err == nil {
+		return append([]datum.Value{datum.TextOf(parse.QuotedName(h.View().Find(n.Namespace, n.Name), n.Name))}, args[1:]...)
+	}
+	return args
 }
 
 func (h *handler) routine(subject string, args []datum.Value) (v datum.Value, _ error) {

@@ -18,6 +18,9 @@ func (p *processor) withStatementTime(o pgsql.Options, piece parse.Piece) pgsql.
 		return o
 	}
 	others, now := o.Functions, datum.IntOf(datum.TimestampTZ, clock.Micros(p.driver.Clock))
+	if p.Frame != nil {
+		now = datum.IntOf(datum.TimestampTZ, p.Received)
+	}
 	o.Functions = func(name string) []pgfunc.Signature {
 		if name != "statement_timestamp" {
 			return others(name)

@@ -139,7 +139,7 @@ func (a caller) builtin(f *pg.FuncCall, c pgfunc.Call, s *scope) (r pgfunc.Resul
 // sequence returns a call of a sequence function. It is a callback only where the engine's faster way
 // would not do.
 func (a caller) sequence(name string, args []typed, s *scope) typed {
-	if a.ordered {
+	if a.ordered || a.Embedding != nil && len(args) > 0 && args[0].Constant == nil { // a variable needs search_path
 		return a.callback(callback.Builtin.Of(name), pgvalue.Named(cmp.Or(when(name == serialSequence, "text"), "int8")), pgfunc.Nodes(args)...)
 	}
 	a.staging.ordersCalls, a.staging.skipsSequence = true, a.staging.skipsSequence || s.branch.conditional

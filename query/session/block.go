@@ -100,7 +100,7 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 	if b.failed != nil {
 		return b.failed
 	}
-	c.Now, c.CatchUp = b.now, b.manager.Log.NewCatchUp() // each statement sees all earlier commits
+	c.Received, c.Now, c.CatchUp = c.Now, b.now, b.manager.Log.NewCatchUp() // each statement sees all earlier commits
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return err
 	}

@@ -60,6 +60,7 @@ type scriptServers struct{ kalam, postgres, mirror *scriptClient }
 func regress(t *testing.T, name string) {
 	all := scriptServers{newScriptClient(t, startKalam(t)), newScriptClient(t, pgtest.Start(t).URL()), newScriptClient(t, pgtest.Start(t).URL())}
 	for _, s := range readScript(t, *regressDir, "test_setup") {
+		s.sql = strings.ReplaceAll(s.sql, "\tname", "\ttext") // no column of Kalam has this type
 		all.judge(s)
 	}
 	counts := map[string]int{}

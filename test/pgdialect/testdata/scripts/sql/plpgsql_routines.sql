@@ -93,6 +93,8 @@ CREATE FUNCTION first_box() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN (SE
 SELECT first_box() /* fails */;
 SET search_path = vault, public;
 SELECT first_box();
+DO $$ DECLARE s text := 'box_id_seq'; r regclass := s; t text := 'box'; began timestamptz := statement_timestamp();
+BEGIN PERFORM setval(pg_get_serial_sequence(t, 'id'), 10); RAISE NOTICE '% % %', nextval(s), nextval(r) + currval('box_id_seq'), began = statement_timestamp(); END $$;
 ALTER TABLE box ADD COLUMN extra int DEFAULT 4;
 SET timezone = 'Asia/Tokyo';
 SELECT first_box();
