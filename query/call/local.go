@@ -22,8 +22,8 @@ type Local struct {
 	Drawn    drafting.Drawn
 	Cursors  cursor.Set
 	Notices  []string // see Call.Notice
-	// Translations is a cache of package pgdriver.
-	Translations any
+	// Translations is a cache of package pgdriver, and Functions one of package invoke.
+	Translations, Functions any
 	// ProcessID is the result of pg_backend_pid.
 	ProcessID uint32
 	// TriggerDepth is the number of trigger functions that are running.

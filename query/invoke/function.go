@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"weak"
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -24,6 +26,26 @@ type function struct {
 	args    []pgvalue.Type
 	columns []pgvalue.Column
 	rows    bool // see callback.Routine
+}
+
+// functionCache has the functions that a session has resolved with one catalog and role.
+type functionCache struct {
+	catalog   weak.Pointer[catalog.Catalog]
+	caller    identity.Caller
+	bySubject map[string]*function
+}
+
+// knownFunctions returns the functions of earlier statements, to which s adds its own.
+func (s *Statement) knownFunctions() map[string]*function {
+	const most = 64
+	current, caller := weak.Make(s.Call.Catalog(s.Writes.Materializer)), s.Call.Caller
+	caller.Login.Settings = nil
+	c, _ := s.Call.Local.Functions.(*functionCache)
+	if c == nil || c.catalog != current || c.caller != caller || len(c.bySubject) > most {
+		c = &functionCache{current, caller, map[string]*function{}}
+		s.Call.Local.Functions = c
+	}
+	return c.bySubject
 }
 
 // function resolves the subject of a callback, and checks the caller's privilege.
@@ -48,6 +70,9 @@ func (e *execution) function(subject string) (f *function, err error) {
 	}
 	if err := f.resolveTypes(r, view); err != nil {
 		return nil, err
+	}
+	if c, ok := e.Call.Local.Functions.(*functionCache); ok && c.catalog.Value() != view.Catalog { // a rollback may restore the earlier one
+		e.Call.Local.Functions = nil
 	}
 	e.functions[subject] = f
 	return f, nil

@@ -79,7 +79,7 @@ func (e *execution) run(ctx context.Context, out result.Sink) (err error) {
 			return err
 		}
 	}
-	e.shared.Whole, e.relations, e.functions = whole, map[string]*spool.Rows{}, map[string]*function{}
+	e.shared.Whole, e.relations, e.functions = whole, map[string]*spool.Rows{}, e.knownFunctions()
 	defer func() {
 		for _, rows := range e.relations {
 			rows.Close()
