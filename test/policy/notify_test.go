@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -102,7 +103,10 @@ func TestNotificationsOfEndUsers(t *testing.T) {
 
 	n.admin("PURGE FROM job WHERE id = 7")
 	n.awaitJobs()
-	wantAnswer(t, late, "ROLLBACK", "notifications were removed")
+	wantAnswer(t, late, "ROLLBACK", "ROLLBACK")
+	if got, err := late.WaitForNotification(fixture.Within(t, fixture.Patience)); pgtest.SQLState(err) != "54000" {
+		t.Errorf("a listener that the purge has overtaken got %v (%v)", got, err)
+	}
 	n.admin("NOTIFY jobs, 'after'")
 	wantNotification(t, worker, "after")
 }

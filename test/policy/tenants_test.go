@@ -23,7 +23,7 @@ const tenantSchema = `
 	CREATE POLICY p ON notes USING (doc IN (SELECT id FROM docs));
 	ALTER TABLE docs OWNER TO editor; ALTER TABLE docs FORCE ROW LEVEL SECURITY; GRANT ALL ON notes, invoked TO editor;
 	ALTER ROLE pool SET search_path = public, "Other"; GRANT TEMP ON DATABASE kalam TO pool;
-	INSERT INTO docs VALUES (1, 1, '10'), (1, 2, '20'); INSERT INTO notes VALUES (1), (3)`
+	INSERT INTO docs VALUES (1, 1, '10'), (1, 2, '20'); INSERT INTO notes VALUES (2), (3)`
 
 // login opens a PostgreSQL connection.
 func login(t *testing.T, address, user, password string) *pgx.Conn {
@@ -86,13 +86,13 @@ func TestTenantsOnOtherInterfaces(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.admin(tenantSchema + "; INSERT INTO docs VALUES (2, 3, '30')")
-	for tenant, want := range map[string]string{"1": "snapshot 10", "2": "snapshot 30"} {
+	for tenant, want := range map[string]string{"1": "snapshot 20", "2": "snapshot 30"} {
 		c := n.login("pool", rootPassword)
 		wantAnswer(t, c, "BEGIN; SET ROLE editor; SET app.tenant = "+tenant, "SET")
-		wantAnswer(t, c, "DECLARE a CURSOR FOR SUBSCRIBE SELECT body FROM docs WHERE id <> 2; FETCH 1 a", want)
+		wantAnswer(t, c, "DECLARE a CURSOR FOR SUBSCRIBE SELECT body FROM docs WHERE id > 1; FETCH 1 a", want)
 		wantAnswer(t, c, "DECLARE b CURSOR FOR SUBSCRIBE SELECT body FROM invoked JOIN notes ON doc = id; FETCH 1 b", want)
 	}
-	if _, reply := n.request(token(""), http.MethodGet, "/v1/tables/default/notes/rows/1", ""); !bytes.Contains(reply, []byte("unknown_setting")) {
+	if _, reply := n.request(token(""), http.MethodGet, "/v1/tables/default/notes/rows/2", ""); !bytes.Contains(reply, []byte("unknown_setting")) {
 		t.Errorf("a read without a tenant: %s", reply)
 	}
 	n.postgres(token(""), "SET ROLE editor; SELECT 1", "end users cannot change their role")
