@@ -83,12 +83,16 @@ func (ts tokens) namesRoutines() bool {
 	return slices.ContainsFunc(routineNouns, func(n string) bool { return noun.Is(n) && ts.peek().Name() != "" || all && noun.Is(n+"s") })
 }
 
+func (ts tokens) createsRoutine() bool {
+	return ts.peek().Is("create") && slices.ContainsFunc(routineNouns, ts.defined().peek().Is)
+}
+
 // InRoutineBody reports whether the beginning of a statement ends between BEGIN ATOMIC and END.
 func InRoutineBody(text string) bool { return scan(text).inAtomicBody() }
 
 // inAtomicBody reports whether a semicolon after the tokens belongs to the body of a routine.
 func (ts tokens) inAtomicBody() bool {
-	if !ts.peek().Is("create") || !slices.ContainsFunc(routineNouns, ts.defined().peek().Is) {
+	if !ts.createsRoutine() {
 		return false
 	}
 	last := len(ts) - 1

@@ -43,6 +43,9 @@ func newPiece(sql string, from int, statement tokens, verbatim bool) (Piece, err
 		}
 		p.changes = postgresChanges(p.tokens)
 	}
+	if statement.createsRoutine() { // $1 is a parameter of the routine
+		return p, nil
+	}
 	for _, t := range p.tokens {
 		if t.Kind != TokenParam {
 			continue
