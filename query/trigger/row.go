@@ -107,7 +107,7 @@ func (p *pass) matches(ctx context.Context, m *mutation.Mutation, old *materiali
 			return false, err
 		}
 		if p.bounds == nil {
-			p.bounds = map[identity.Access]*policy.Bound{}
+			p.bounds = make(map[identity.Access]*policy.Bound)
 		}
 		p.bounds[access] = &b
 	}

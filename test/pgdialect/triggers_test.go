@@ -102,7 +102,7 @@ func TestTriggersOverHTTP(t *testing.T) {
 		{"stream/rows", `[{"v": "s"}, {"v": "t"}]`, `[2,1]`, "Is It"},
 		{"events/rows", `[{"v": "e"}, {"v": "e"}]`, `[2,1]`, "Ie Ie"},
 	} {
-		s.postTwice("/v1/tables/default/"+c.path, c.body, "[rows,offsets.0.last,rejected,error.code]", c.want)
+		s.postTwice("/v1/tables/default/"+c.path, c.body, "[row_count,offsets.*.last,rejected,error.code]", c.want)
 		s.fired(c.fired)
 	}
 	for _, c := range []struct{ sql, want, fired string }{
