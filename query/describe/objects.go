@@ -73,11 +73,12 @@ func seesJobsOf(caller identity.Caller, owner string) bool {
 }
 
 func schedules(v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
+	var null datum.Value
 	jobs, err := schedule.Jobs(v.Catalog(), v)
 	for _, j := range jobs {
 		if seesJobsOf(caller, j.Owner) {
 			rows = append(rows, []datum.Value{
-				bigint(j.JobID), datum.TextOf(j.Schedule), datum.TextOf(j.Command), {}, {}, datum.TextOf("kalam"), datum.TextOf(j.Owner),
+				bigint(j.JobID), datum.TextOf(j.Schedule), datum.TextOf(j.Command), null, null, datum.TextOf("kalam"), datum.TextOf(j.Owner),
 				datum.BoolOf(j.Active), nonEmpty(j.Name),
 			})
 		}
@@ -93,12 +94,12 @@ func scheduleRuns(v *materializer.View, caller identity.Caller) (rows [][]datum.
 		if !seesJobsOf(caller, r.Owner) || !caller.Admin && r.Start < caller.Login.Since { // an earlier user had the name
 			continue
 		}
-		var end datum.Value
+		var null, end datum.Value
 		if r.End != 0 {
 			end = datum.IntOf(datum.TimestampTZ, r.End)
 		}
 		rows = append(rows, []datum.Value{
-			bigint(r.JobID), bigint(r.Start), {}, datum.TextOf("kalam"), datum.TextOf(r.Owner), datum.TextOf(r.Command), datum.TextOf(r.Status),
+			bigint(r.JobID), bigint(r.Start), null, datum.TextOf("kalam"), datum.TextOf(r.Owner), datum.TextOf(r.Command), datum.TextOf(r.Status),
 			nonEmpty(r.Message), datum.IntOf(datum.TimestampTZ, r.Start), end, bigint(int64(r.Node)),
 		})
 	}

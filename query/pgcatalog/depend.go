@@ -34,6 +34,7 @@ func pgDepend(s *snapshot, r *rows) {
 		}
 	}
 	s.routineDependencies(r)
+	s.callDependencies(r)
 	for _, k := range s.constraints {
 		own := address{"pg_constraint", k.oid, 0}
 		for _, column := range partNumbers(k.of.table, k.parts()) {

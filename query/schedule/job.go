@@ -76,7 +76,7 @@ func Next(schedule string, after time.Time) (time.Time, error) {
 		return after.UTC().Truncate(time.Second).Add(d), err
 	}
 	const never, leapYearGap = 1000, 8
-	parser := cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DomL | cron.DowOrDom)
+	parser := cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DomL | cron.DowOrDom)
 	parsed, err := parser.WithMaxSearchYears(leapYearGap).Parse(strings.ReplaceAll(strings.TrimSpace(schedule), "$", "L"))
 	spec, ok := parsed.(*cron.SpecSchedule)
 	if err != nil || !ok || strings.Contains(schedule, "=") {
