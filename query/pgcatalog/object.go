@@ -15,7 +15,12 @@ import (
 
 // Objects returns the objects with a name that the caller may know, in the order of search_path. schema
 // may be empty. As in PostgreSQL, a temporary routine is found only by its qualified name.
-func (v *View) Objects(kind catalog.ObjectKind, schema, name string) (all []*catalog.Object) {
+func (v *View) Objects(kind catalog.ObjectKind, schema, name string) []*catalog.Object {
+	return slices.DeleteFunc(v.named(kind, schema, name), v.hides)
+}
+
+// named is Objects with the hidden ones.
+func (v *View) named(kind catalog.ObjectKind, schema, name string) (all []*catalog.Object) {
 	if !v.Catalog.HasObjects() {
 		return nil
 	}
@@ -24,7 +29,7 @@ func (v *View) Objects(kind catalog.ObjectKind, schema, name string) (all []*cat
 			all = append(all, v.Catalog.ObjectsNamed(kind, n, name)...)
 		}
 	}
-	return slices.DeleteFunc(all, v.hides)
+	return all
 }
 
 func (v *View) hides(o *catalog.Object) bool {
@@ -37,8 +42,21 @@ func (v *View) visibleObjects(kind catalog.ObjectKind) []*catalog.Object {
 }
 
 // Routines returns the overloads of a name, except for those that an earlier schema shadows.
-func (v *View) Routines(schema, name string) (all []*routinedef.Routine, _ error) {
-	for _, o := range v.Objects(catalog.RoutineObject, schema, name) {
+func (v *View) Routines(schema, name string) ([]*routinedef.Routine, error) {
+	return v.unshadowed(v.Objects(catalog.RoutineObject, schema, name))
+}
+
+// Candidates is like Routines, but includes the hidden overloads if any is visible. A missing privilege
+// must not make a call choose another one.
+func (v *View) Candidates(schema, name string) ([]*routinedef.Routine, error) {
+	if len(v.Objects(catalog.RoutineObject, schema, name)) == 0 {
+		return nil, nil
+	}
+	return v.unshadowed(v.named(catalog.RoutineObject, schema, name))
+}
+
+func (v *View) unshadowed(objects []*catalog.Object) (all []*routinedef.Routine, _ error) {
+	for _, o := range objects {
 		r, err := Routine(v.Catalog, o)
 		if err != nil {
 			return nil, err

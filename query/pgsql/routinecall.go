@@ -26,7 +26,7 @@ func (a caller) candidates(f *pg.FuncCall) []*routinedef.Routine {
 	if f == nil || !a.Catalog.Catalog.HasObjects() {
 		return nil
 	}
-	all, err := a.Catalog.Routines(qualified(f.Funcname))
+	all, err := a.Catalog.Candidates(qualified(f.Funcname))
 	a.check(f.Location, err)
 	return all
 }
