@@ -35,7 +35,9 @@ func triggerValues(t *call.Trigger) []plpgsql.Value {
 		args.Datum, args.Type.FromZero = datum.ListOf(texts), true
 	}
 	return []plpgsql.Value{
-		{Type: t.Row, Fields: t.New}, {Type: t.Row, Fields: t.Old}, name(t.Name), plpgsql.Text(t.When), plpgsql.Text(t.Level), plpgsql.Text(t.Op),
+		{Type: t.Row, Fields: t.New},
+		{Type: t.Row, Fields: t.Old},
+		name(t.Name), plpgsql.Text(t.When), plpgsql.Text(t.Level), plpgsql.Text(t.Op),
 		number(pgvalue.OID, int64(t.RelID)), name(t.Table), name(t.Table), name(t.Schema), number(pgvalue.Int4, int64(len(texts))), args,
 	}
 }

@@ -33,8 +33,9 @@ func examplesOf(b page.Block) []example {
 			next.line = b.Line + i
 		}
 		next.sql += line + "\n"
+		inBody := strings.Count(next.sql, "$$")%2 == 1
 		begins, ends := statement == "BEGIN;", statement == "COMMIT;" || statement == "ROLLBACK;"
-		if transaction = (transaction || begins) && !ends; !transaction && strings.HasSuffix(statement, ";") {
+		if transaction = (transaction || begins) && !ends; !transaction && !inBody && strings.HasSuffix(statement, ";") {
 			all = append(all, next)
 			next = example{}
 		}

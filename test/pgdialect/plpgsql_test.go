@@ -31,22 +31,22 @@ func TestBodiesOverHTTP(t *testing.T) {
 		t.Errorf("the warnings are %q, and then %q", w, results[2].Warnings)
 	}
 	const ignoring = "; EXCEPTION WHEN OTHERS THEN NULL"
-	for body, want := range map[string]string{
-		"RAISE 'no' USING DETAIL = 'why'":                       "400 raised P0001 why PL/pgSQL function inline_code_block line 1 at RAISE",
-		"RAISE SQLSTATE 'PT402'":                                "402 raised PT402",
-		"RAISE SQLSTATE 'PT429'":                                "400 raised PT429",
-		"RAISE insufficient_privilege":                          "403 raised 42501",
-		"SELECT id INTO STRICT s FROM t":                        "404 raised P0002",
-		"INSERT INTO t VALUES (1), (1)":                         "409 duplicate_key 23505 Key (id)=(1) already exists. SQL statement",
-		"CREATE USER u; CREATE USER u PASSWORD 'a long secret'": "409 duplicate_role 42710",
-		"SET plpgsql.extra_errors = 'all'":                      "400 unsupported",
-		"CREATE FUNCTION f() RETURNS text[] LANGUAGE plpgsql AS 'BEGIN RETURN ARRAY[[1]]; END'; a := f()": "400 unsupported",
-		"a[0] := 1" + ignoring: "400 unsupported",
-		"LOOP c := NULL; OPEN c FOR SELECT 1; END LOOP" + ignoring:                       "400 too_expensive",
-		"s := repeat('x', 100000); FOR i IN 1..2000 LOOP a[i] := s; END LOOP" + ignoring: "400 out_of_memory",
+	for _, c := range []struct{ body, want string }{
+		{"RAISE 'no' USING DETAIL = 'why'", "400 raised P0001 why PL/pgSQL function inline_code_block line 1 at RAISE"},
+		{"RAISE SQLSTATE 'PT402'", "402 raised PT402"},
+		{"RAISE SQLSTATE 'PT429'", "400 raised PT429"},
+		{"RAISE insufficient_privilege", "403 raised 42501"},
+		{"SELECT id INTO STRICT s FROM t", "404 raised P0002"},
+		{"INSERT INTO t VALUES (1), (1)", "409 duplicate_key 23505 Key (id)=(1) already exists. SQL statement"},
+		{"CREATE USER u; CREATE USER u PASSWORD 'a long secret'", "409 duplicate_role 42710"},
+		{"SET plpgsql.extra_errors = 'all'", "400 unsupported"},
+		{"CREATE FUNCTION f() RETURNS text[] LANGUAGE plpgsql AS 'BEGIN RETURN ARRAY[[1]]; END'; a := f()", "400 unsupported"},
+		{"a[0] := 1" + ignoring, "400 unsupported"},
+		{"LOOP c := NULL; OPEN c FOR SELECT 1; END LOOP" + ignoring, "400 too_expensive"},
+		{"s := repeat('x', 100000); FOR i IN 1..2000 LOOP a[i] := s; END LOOP" + ignoring, "400 out_of_memory"},
 	} {
-		_, err := client.SQL(ctx, "DO $$ DECLARE s text; a text[]; c refcursor; BEGIN "+body+"; END $$")
-		wantRefusal(t, err, want)
+		_, err := client.SQL(ctx, "DO $$ DECLARE s text; a text[]; c refcursor; BEGIN "+c.body+"; END $$")
+		wantRefusal(t, err, c.want)
 	}
 
 	const partial = `{"sql": "DO $$ BEGIN FOR i IN 1..2 LOOP INSERT INTO t DEFAULT VALUES; COMMIT; END LOOP; RAISE 'late'; END $$"}`

@@ -27,6 +27,7 @@ var readsErrorText = map[string]string{
 	"materializer/storage/redis.awaitLoaded": "Redis",
 	"query/parse.invalidEscape":              "pg_query",
 	"query/parse.pgProblem":                  "pg_query",
+	"query/plpgsql/syntax.parseStub":         "pg_query",
 	"query/parse.asWritten":                  "pg_query",
 
 	// Texts for which earlier releases store or send no other field.
