@@ -97,7 +97,15 @@ func (s *Script) View(ctx context.Context, v *catalog.StoredView) error {
 	with := when(v.Options() != nil, " WITH ("+strings.Join(v.Options(), ", ")+")")
 	s.addf("CREATE VIEW %s (%s)%s AS\n%s", qualified(v.Namespace, v.Name), sqlquote.Idents(v.ColumnNames()), with, query)
 	s.comments(viewComments(v))
+	s.warnOfAliases(v, slices.ContainsFunc(v.Columns, func(c catalog.ViewColumn) bool { return c.Aliased != nil }))
 	return err
+}
+
+// warnOfAliases warns of the types that a query in Kalam's dialect cannot give to its columns.
+func (s *Script) warnOfAliases(v *catalog.StoredView, aliased bool) {
+	if aliased {
+		s.warnf("columns of %s may be restored as TEXT in place of their PostgreSQL types; pg_dump keeps these", v.QualifiedName())
+	}
 }
 
 // query returns the text of a stored query that has the given number of columns.
@@ -129,6 +137,7 @@ func (s *Script) columnsOf(ctx context.Context, query string) (shown []catalog.V
 
 // derived adds a materialized view or a queue. verb is CREATE or CREATE OR REPLACE.
 func (s *Script) derived(ctx context.Context, verb string, t *catalog.Table) error {
+	s.warnOfAliases(t.AsView(), slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool { return c.Type.Format() != nil }))
 	g := generation(t)
 	if t.Derived.Next != nil && t.Derived.Next != g {
 		s.warnf("%s is being rebuilt; its statement has the previous definition", t.QualifiedName())

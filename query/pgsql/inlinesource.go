@@ -56,7 +56,7 @@ func SourceText(s *expr.Source) (sql string) {
 	succeeds(func() {
 		sql = parenthesized(firstItem(queryTree("SELECT " + replaceTokens(s.SQL, func(t parse.Token) string {
 			if number, err := strconv.Atoi(t.Text[1:]); err == nil && t.Text[0] == '$' {
-				return quote(s.Columns[number-1])
+				return "(" + quote(s.Columns[number-1]) + ")" // a field may follow
 			}
 			return t.Text
 		}))))
