@@ -17,6 +17,7 @@ func TestWithoutPasswords(t *testing.T) {
 		params    []int
 	}{
 		{"CREATE USER ann PASSWORD 'x''y' LOGIN; ALTER USER bob PASSWORD /* the */ 'z'", "CREATE USER ann PASSWORD  LOGIN; ALTER USER bob PASSWORD /* the */ ", []string{"'x''y'", "'z'"}, nil},
+		{"DO $$ PASSWORD 'x' $$; DO 'y'", "DO ; DO 'y'", []string{"$$ PASSWORD 'x' $$"}, nil},
 		{"ALTER USER ann PASSWORD $2", "ALTER USER ann PASSWORD $2", nil, []int{2}},
 		{"SELECT 'password', password = 'x' FROM t", "SELECT 'password', password = 'x' FROM t", nil, nil},
 	} {

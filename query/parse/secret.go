@@ -60,6 +60,9 @@ func replacePasswords(sql string, all iter.Seq[Token], with string) (text string
 	for t := range all {
 		storage = storage || t.Is("storage") && (last.Is("create") || last.Is("alter"))
 		secret := last.Is("password") || storage && last.IsSymbol("=") && isStorageKey(beforeLast)
+		if t.Kind == TokenString && (last.Is("do") || last.Is("plpgsql")) { // a body can set a password in many ways
+			secret = strings.Contains(strings.ToLower(t.Text), "password")
+		}
 		if secret && t.Kind == TokenParam {
 			n, _ := strconv.Atoi(t.Text[1:])
 			params = append(params, n)
