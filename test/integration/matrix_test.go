@@ -165,6 +165,8 @@ func statements() map[string]need {
 		"CreateStorage":  {access: identity.Admin, sql: `CREATE STORAGE made WITH (url = '')`, gives: "invalid_definition"},
 		"DropStorage":    {access: identity.Admin, sql: `DROP STORAGE IF EXISTS none`},
 		"AlterTable":     {access: identity.Own, sql: `ALTER TABLE app.t ADD COLUMN more INT`},
+		"AlterView":      {access: identity.Own, sql: `ALTER VIEW app.v SET (security_invoker = true)`},
+		"Postgres":       {access: identity.Admin, sql: `ALTER DATABASE kalam RESET ALL`},
 		"ClearCache":     {access: identity.Admin, sql: `CLEAR CACHE`},
 		"CreateDerived":  {access: identity.Create | identity.Own, sql: `CREATE QUEUE app.made AS SELECT id FROM app.t`},
 		"CreateSequence": {access: identity.Create, sql: `CREATE SEQUENCE app.made`},
