@@ -76,9 +76,6 @@ func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 			e = &Env{Zone: s.Zone, Notation: s.Notation, Functions: e.Functions}
 		}
 		return e.castFromText(x, to)
-	case from.IsArray() && isVectorType(to):
-		y, err := e.convertArray(x, baseOf(to))
-		return heldAs(y, to), err
 	case from.IsArray() && to.IsArray():
 		return e.convertArray(x, baseOf(to))
 	case categoryOf(from) == 'S', categoryOf(to) == 'S':

@@ -72,7 +72,10 @@ func (a *analyzer) cast(c *pg.TypeCast, s *scope) typed {
 	}
 	if array := c.Arg.GetAArrayExpr(); array != nil && to.IsArray() {
 		x := a.array(array, &to, s)
-		if to.Domain != nil || x.Type.OID != to.OID {
+		if (to.OID == pgvalue.OIDVector || to.OID == pgvalue.Int2Vector) && !x.Type.Element().IsArray() {
+			x.Type.OID = to.OID
+		}
+		if to.Domain != nil {
 			x = a.coerce(x, to, pgfunc.Explicit, c.Location)
 		}
 		return x
