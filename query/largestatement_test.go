@@ -162,7 +162,7 @@ func TestLargeStatementShowsProgressAndCanBeKilled(t *testing.T) {
 	s := openStack(t).spillAt(3)
 	s.exec("CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY, p INT REFERENCES p); INSERT INTO p VALUES (1), (2)")
 	other, run := s.dialog("root"), s.dialog("root")
-	for phase, obstacle := range map[string]string{"collecting": "INSERT INTO t VALUES (-1)", "checking": "DELETE FROM p WHERE id = 2"} {
+	for phase, obstacle := range map[string]string{"collecting": "INSERT INTO t VALUES (-1)", "checking": "DELETE FROM p WHERE id = 1"} {
 		other("BEGIN;" + obstacle)
 		done := make(chan string, 1)
 		go func() { done <- run("INSERT INTO t SELECT range, 1 FROM range(20)") }()
