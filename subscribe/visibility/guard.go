@@ -205,7 +205,17 @@ func (g *Guard) isReplaced(c *catalog.Catalog, current log.TableID) bool {
 		return false
 	}
 	_, err := c.Table(g.first.Namespace, g.first.Name)
-	return err == nil
+	return err == nil || g.unreadySuccessor(c) != nil
+}
+
+// unreadySuccessor returns the table with which a change of key has replaced that of g, if it does not have
+// its rows yet.
+func (g *Guard) unreadySuccessor(c *catalog.Catalog) *catalog.Table {
+	t := c.TableNamed(g.first.Namespace, g.first.Name)
+	if t != nil && t.ID != g.Table() && t.HasHadID(g.Table()) && (t.AwaitsRows() || t.IsMaterialized() && t.Derived.Active == nil) {
+		return t
+	}
+	return nil
 }
 
 // HasSuccessor reports whether Refresh will move g to another table, as after a change of the primary key.
@@ -213,6 +223,14 @@ func (g *Guard) HasSuccessor() bool { return g.isReplaced(g.node.Materializer.Ca
 
 // followName moves g to the table that has taken the name of its table.
 func (g *Guard) followName(ctx context.Context, c *catalog.Catalog) (Change, error) {
+	ready := g.node.Materializer.Readiness()
+	for t := g.unreadySuccessor(c); t != nil; t = g.unreadySuccessor(c) {
+		if err := ready.AwaitChange(ctx, t.ID, ready.ViewChanged(t.ID)); err != nil {
+			g.MarkStale()
+			return Change{}, err
+		}
+		c = g.node.Materializer.Catalog()
+	}
 	caller := g.caller.Caller()
 	t, err := Table(c, caller, g.first.Namespace, g.first.Name)
 	if err != nil {
