@@ -16,6 +16,8 @@ type Predecessor struct {
 
 	// Ends has the end offset of each partition.
 	Ends []log.Offset `json:"ends,omitempty"`
+	// Renumbered tells that the copy uses its offsets again. Only earlier releases set it.
+	Renumbered bool `json:"renumbered,omitempty"`
 	// Loaded tells that it has exactly one insertion for each copied row, and no other change. Kafka and
 	// CHANGES give each insertion the partition and offset of its copy.
 	Loaded bool `json:"loaded,omitempty"`
@@ -39,10 +41,11 @@ func (t *Table) Predecessor() (p Predecessor) {
 
 // TopicOrigin returns the ID that t had when its offsets began.
 func (t *Table) TopicOrigin() log.TableID {
-	if len(t.Predecessors) > 0 {
-		return t.Predecessors[0].Table
+	id := t.ID
+	for i := len(t.Predecessors) - 1; i >= 0 && !t.Predecessors[i].Renumbered; i-- {
+		id = t.Predecessors[i].Table
 	}
-	return t.ID
+	return id
 }
 
 // HasHadID reports whether id is that of t or of one of its predecessors.
