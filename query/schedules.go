@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/schedule"
+	"kalamlog.dev/kalam/query/session"
 )
 
 // runScheduled implements schedule.Options.Execute. Each run has a session of its own.
@@ -31,6 +33,9 @@ func (e *Engine) runScheduled(ctx context.Context, j schedule.Job, key string) (
 	defer s.Close(ctx)
 	if err = s.Run(ctx, r, out); err == nil && s.Status() != Idle {
 		err = problem.New(problem.WrongState, "the command has BEGIN without COMMIT")
+	}
+	if errors.Is(err, session.ErrPartlyCommitted) { // a repetition would find the key and report success
+		err = problem.New(problem.WrongState, "%s", problem.As(err).Message)
 	}
 	if out.count == 1 {
 		return "1 row", err

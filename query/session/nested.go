@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -30,10 +31,13 @@ func (b *Block) BeginImplicit(ctx context.Context, c *call.Call, once write.Once
 // IsImplicit reports whether BeginImplicit has begun b.
 func (b *Block) IsImplicit() bool { return b.implicit != nil }
 
+// ErrPartlyCommitted is the cause of a conflict that follows a commit of its procedure.
+var ErrPartlyCommitted = errors.New("session: the procedure has committed a part of its work")
+
 // Final returns the error of b's statement. A conflict after a commit must not make it run again.
 func (b *Block) Final(err error) error {
 	if b.hasCommitted() && isolation.IsConflict(err) {
-		return problem.As(err).Because(nil).WithHint("the earlier transactions of the procedure remain committed")
+		return problem.As(err).Because(ErrPartlyCommitted).WithHint("the earlier transactions of the procedure remain committed")
 	}
 	return err
 }

@@ -35,3 +35,19 @@ func TestWhoMayExecuteAndSchedule(t *testing.T) {
 	wantAnswer(t, clerk, "DO $$ BEGIN WHILE NOT EXISTS (SELECT 1 "+finished+") LOOP PERFORM pg_sleep(0.05); END LOOP; END $$", "DO")
 	wantAnswer(t, clerk, "SELECT status, return_message "+finished, "failed ERROR: permission denied for function plain")
 }
+
+func TestScheduleReportsConflictAfterCommit(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin(`CREATE TABLE parts (n INT); CREATE TABLE hot (id INT PRIMARY KEY, n INT); INSERT INTO hot VALUES (1, 0);
+		CREATE PROCEDURE halves() LANGUAGE plpgsql AS $$ BEGIN
+			INSERT INTO parts VALUES (1); COMMIT; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ;
+			PERFORM FROM hot; PERFORM pg_sleep(0.2); UPDATE hot SET n = 0; RAISE 'no conflict';
+		END $$;
+		SELECT cron.schedule('1 second', 'CALL halves()')`)
+	root := n.login("root", rootPassword)
+	const conflicts = "FROM cron.job_run_details WHERE end_time IS NOT NULL AND return_message <> 'ERROR: no conflict'"
+	wantAnswer(t, root, "DO $$ BEGIN WHILE NOT EXISTS (SELECT 1 "+conflicts+`) LOOP
+		UPDATE hot SET n = n + 1; COMMIT; PERFORM pg_sleep(0.02); END LOOP; END $$`, "DO")
+	wantAnswer(t, root, "SELECT DISTINCT status "+conflicts, "[[failed]]")
+}
