@@ -22,6 +22,8 @@ type Whole struct {
 	Writes bool
 	// Hold is the constraint.End.Hold of those writes, or 0 if no foreign key is waiting.
 	Hold int
+	// Repeated tells that a write has searched for its rows again after a conflict.
+	Repeated bool
 
 	after []func() error
 }

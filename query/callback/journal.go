@@ -23,6 +23,7 @@ type Journal struct {
 type outcomes struct {
 	values []datum.Value
 	used   int
+	writes bool
 }
 
 // Rewind begins another execution.
@@ -33,14 +34,25 @@ func (j *Journal) Rewind() {
 	}
 }
 
-// Do returns the next unused result of an equal call, or else records that of compute.
-func (j *Journal) Do(target string, args []datum.Value, compute func() (datum.Value, error)) (datum.Value, error) {
+// HasSurplus reports whether a call that may have written belongs only to earlier executions.
+func (j *Journal) HasSurplus() bool {
+	for _, o := range j.calls {
+		if o.writes && o.used < len(o.values) {
+			return true
+		}
+	}
+	return false
+}
+
+// Do returns the next unused result of an equal call, or else records that of compute. writes tells
+// that the call may change its transaction.
+func (j *Journal) Do(target string, args []datum.Value, writes bool, compute func() (datum.Value, error)) (datum.Value, error) {
 	if j.lost {
 		return datum.Value{}, problem.New(problem.Serialization, "the statement must run again, but has called too many volatile functions").
 			WithHint("try again")
 	}
 	key := Key(target, args)
-	o := cmp.Or(j.calls[key], new(outcomes))
+	o := cmp.Or(j.calls[key], &outcomes{writes: writes})
 	if o.used < len(o.values) {
 		o.used++
 		return o.values[o.used-1], nil

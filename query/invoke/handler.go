@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -95,8 +96,11 @@ func (h *handler) builtin(kind callback.Kind, name string, args []datum.Value) (
 		return compute()
 	}
 	h.stable = nil
-	return h.journal.Do(name, args, compute)
+	return h.journal.Do(name, args, BuiltinWrites(name), compute)
 }
+
+// BuiltinWrites reports whether a function of Statement.Builtin changes a table.
+func BuiltinWrites(name string) bool { return name == "pg_notify" || strings.HasPrefix(name, "cron.") }
 
 // qualified applies search_path to the relation that the first argument of a sequence function names.
 func (h *handler) qualified(args []datum.Value) []datum.Value {
@@ -115,7 +119,7 @@ func (h *handler) routine(subject string, args []datum.Value) (v datum.Value, _ 
 		return v, err
 	}
 	if f.Volatility == routinedef.Volatile {
-		return h.journal.Do(subject, args, func() (datum.Value, error) { return h.invoke(f, args) })
+		return h.journal.Do(subject, args, true, func() (datum.Value, error) { return h.invoke(f, args) })
 	}
 	key := callback.Key(subject, args)
 	if v, ok := h.stable[key]; ok {

@@ -5,17 +5,26 @@ package invoke
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/write"
 )
+
+// errSurplus makes write.Interactive.Attempt undo the statement and keep its locks.
+var errSurplus = fmt.Errorf("functions were called for outdated rows: %w", duck.ErrCatalogChanged)
+
+// maxAttempts bounds a statement that keeps finding further rows that others are changing.
+const maxAttempts = 100
 
 // Part runs the main statement or a step with a call.
 type Part func(ctx context.Context, c *call.Call, out result.Sink) error
@@ -56,7 +65,11 @@ func (s *Statement) Run(ctx context.Context, out result.Sink) error {
 	case s.Modifies && s.Call.Isolation == nil:
 		err = x.Attempt(ctx, func() error { return x.InSnapshot(ctx, s.Call, attempt) })
 	default:
-		err = x.Attempt(ctx, func() error { return attempt(s.Call) })
+		for range maxAttempts {
+			if err = x.Attempt(ctx, func() error { return attempt(s.Call) }); !errors.Is(err, errSurplus) {
+				break
+			}
+		}
 	}
 	if err != nil {
 		return err
@@ -115,6 +128,9 @@ func (e *execution) runPart(ctx context.Context, run Part, outer []datum.Value, 
 	defer func() { h.returned.Close() }()
 	c.Calls = h
 	err := run(ctx, &c, out)
+	if e.shared.Whole.Repeated && ctx.Err() == nil && h.journal.HasSurplus() { // which may also have caused err
+		return errSurplus
+	}
 	return cmp.Or(h.failed, err)
 }
 

@@ -3,7 +3,6 @@ package pgdriver
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -23,7 +22,7 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 		return p.runTranslated(ctx, c, st, out)
 	}
 	if s := &p.Local.Settings; p.terms.Interactive() == nil {
-		if st.Transacts || slices.ContainsFunc(st.Builtins, writes) {
+		if st.Transacts || slices.ContainsFunc(st.Builtins, invoke.BuiltinWrites) {
 			return write.ErrNeedsTransaction
 		}
 		s.Begin(s.Modes()) // its effects form a transaction
@@ -40,9 +39,6 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 	}
 	return s.Run(ctx, warningSink{out, p})
 }
-
-// writes reports whether a function of effects changes a table.
-func writes(name string) bool { return name == "pg_notify" || strings.HasPrefix(name, "cron.") }
 
 func (p *processor) part(st *translation) invoke.Part {
 	return func(ctx context.Context, c *call.Call, out result.Sink) error {

@@ -44,6 +44,9 @@ func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func(c
 	}
 	// Transact repeats a whole script, but an Interactive now holds the locks.
 	for i := 0; i < maxLockedAttempts && s.Interactive() != nil && !s.fires.hasBegun() && problem.Is(err, problem.VersionConflict); i++ {
+		if s.Whole != nil {
+			s.Whole.Repeated = true
+		}
 		err = fresh(ctx)
 	}
 	return err

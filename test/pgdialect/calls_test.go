@@ -42,3 +42,29 @@ func TestCallsNeedNoDuckDB(t *testing.T) {
 		}
 	}
 }
+
+// An UPDATE that has waited for a row keeps only the writes of the calls whose results it has used.
+func TestCallsWriteOnceAfterConflict(t *testing.T) {
+	url := startKalam(t)
+	admin, holder, waiter := connect(t, url), connect(t, url), connect(t, url)
+	expect(t, admin, `CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE calls (arg text); INSERT INTO t VALUES (1, 1), (2, 2), (3, 3);
+		CREATE FUNCTION noted(s text) RETURNS int LANGUAGE plpgsql AS 'BEGIN INSERT INTO calls VALUES (s); RETURN 1; END'`, "[]")
+	for _, arg := range []string{"random()", "v", "id"} {
+		expect(t, admin, "DELETE FROM calls", "[]")
+		expect(t, holder, "BEGIN; UPDATE t SET v = v + 100 WHERE id = 2", "[]")
+		done := make(chan struct{}, 1)
+		go func() {
+			expect(t, waiter, "BEGIN; UPDATE t SET v = v + noted("+arg+"::text); COMMIT", "[]")
+			done <- struct{}{}
+		}()
+		for waits := false; !waits && len(done) == 0; {
+			results, err := admin.Exec(t.Context(), "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'").ReadAll()
+			must(t, err)
+			waits = len(results[0].Rows) > 0
+		}
+		expect(t, holder, "COMMIT", "[]")
+		<-done
+		expect(t, admin, "SELECT count(*) FROM calls", "[[3]]")
+	}
+	expect(t, admin, "SELECT v FROM t ORDER BY id", "[[4] [305] [6]]")
+}
