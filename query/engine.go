@@ -260,6 +260,7 @@ func New(o Options) (*Engine, error) {
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,
 		CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
 		PlaceBySchema: o.PlaceBySchema, Undo: o.Undo,
+		IsEndUser: func(c *identity.Caller) bool { return e.sqlSessions.IsEndUser(c) }, // connect sets sqlSessions
 	})
 	e.connect()
 	e.routines = routine.New(e.postgres, f)

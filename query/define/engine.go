@@ -50,6 +50,8 @@ type Options struct {
 	// CheckOwnPassword can reject a password that a user who is not an administrator sets. The
 	// password is empty for NULL. The function may be nil.
 	CheckOwnPassword func(caller *identity.Caller, password string) error
+	// IsEndUser is that of session.Manager.
+	IsEndUser func(*identity.Caller) bool
 }
 
 // Engine runs the statements that change the catalog. In the background it builds indexes, and
@@ -65,6 +67,7 @@ type Engine struct {
 // New starts an engine. Close it before the log.
 func New(o Options) *Engine {
 	e := &Engine{Options: o, proposer: proposal.NewProposer(o.Log, o.Materializer, o.Writer, o.Writes.Policies)}
+	e.proposer.IsEndUser = o.IsEndUser
 	e.options = &option.Tables{
 		Materializer: o.Materializer, Writer: o.Writer,
 		Partitions: o.Partitions, History: o.History, Retention: o.Retention, CheckSharding: o.CheckSharding,

@@ -3,6 +3,7 @@ package define
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -46,6 +47,11 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 		if t := c.TableByID(on.Table); on.Table != 0 && t != nil {
 			if t.Derived != nil && !s.Caller.Admin { // the owner determines what it reads, and sees its errors
 				return nil, problem.New(problem.Forbidden, "only administrators can change the owner of a %s", t.Noun())
+			}
+			if slices.ContainsFunc(c.ObjectsOn(t.ID), func(o *catalog.Object) bool { return o.Kind == catalog.TriggerObject }) {
+				if err := s.MayRunAs(c, owner); err != nil {
+					return nil, err
+				}
 			}
 			return d.Add(s.topicNames().MarkAltered(c, t)).Add(s.topicNames().MoveDeadLetters(c, t, owner)).Result()
 		}

@@ -51,3 +51,37 @@ func TestScheduleReportsConflictAfterCommit(t *testing.T) {
 		UPDATE hot SET n = n + 1; COMMIT; PERFORM pg_sleep(0.02); END LOOP; END $$`, "DO")
 	wantAnswer(t, root, "SELECT DISTINCT status "+conflicts, "[[failed]]")
 }
+
+// Members of a SUPERUSER group define its code only if they can choose it with SET ROLE.
+func TestCodeOfPrivilegedRoles(t *testing.T) {
+	t.Parallel()
+	n := launch(t, map[string]any{
+		"server.data": t.TempDir(), "sessions.signup_role": "members",
+		"auth.test.user_prefix": "test:", "auth.x.user_prefix": "x:", "auth.y.user_prefix": "y:",
+	}, nil)
+	for _, name := range []string{"kim", "eve", "shop"} {
+		n.admin("CREATE USER " + name + " PASSWORD '" + rootPassword + "'")
+	}
+	n.admin(`CREATE ROLE editor SUPERUSER; CREATE ROLE members; GRANT editor TO kim, eve; GRANT members TO eve; GRANT impersonator TO shop;
+		CREATE SCHEMA s; GRANT CREATE ON SCHEMA s TO editor`)
+	results, err := n.login("shop", rootPassword).PgConn().Exec(t.Context(), "CREATE TOKEN 'test' FOR kim").ReadAll()
+	must(t, err)
+	made := string(results[0].Rows[0][0])
+	kim, eve, foreign, delegated := n.login("kim", rootPassword), n.login("eve", rootPassword), n.login("token", token("")), n.login("token", made)
+	const (
+		refused = "cannot define code"
+		body    = " RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS 'BEGIN RETURN OLD; END'"
+		trigger = "CREATE OR REPLACE TRIGGER g BEFORE DELETE ON s.t FOR EACH ROW EXECUTE FUNCTION s.f()"
+	)
+	wantAnswer(t, foreign, "CREATE FUNCTION s.f()"+body, refused)
+	wantAnswer(t, kim, "CREATE TABLE s.t (id int PRIMARY KEY); CREATE FUNCTION s.f()"+body+"; "+trigger, "[] CREATE")
+	for _, sql := range []string{"ALTER FUNCTION s.f OWNER TO editor", "ALTER TABLE s.t OWNER TO editor", "SELECT cron.schedule('@yearly', 'SELECT 1')"} {
+		wantAnswer(t, delegated, sql, refused)
+		must(t, kim.PgConn().Exec(t.Context(), sql).Close())
+	}
+	for _, sql := range []string{"CREATE OR REPLACE FUNCTION s.f()" + body, "ALTER FUNCTION s.f SET search_path = s", trigger} {
+		wantAnswer(t, eve, sql, refused)
+		wantAnswer(t, foreign, sql, refused)
+		must(t, kim.PgConn().Exec(t.Context(), sql).Close())
+	}
+}

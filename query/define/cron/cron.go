@@ -156,7 +156,16 @@ func (e *editor) check(o *catalog.Object, d schedule.Definition) error {
 		return problem.New(problem.DuplicateObject, "role %q already has a job %q", o.Owner, o.Name)
 	}
 	_, err := schedule.Next(d.Schedule, time.UnixMicro(e.Now))
-	return cmp.Or(e.MayOwn(c, o.Owner), err)
+	return cmp.Or(e.MayOwn(c, o.Owner), e.mayRunAsGroups(o.Owner), err)
+}
+
+// mayRunAsGroups checks a role and those that its job can choose, free of the limits of the caller's token.
+func (e *editor) mayRunAsGroups(role string) error {
+	err := e.MayRunAs(e.edit.Catalog, role)
+	for _, group := range e.edit.Catalog.Rights().Groups(role) {
+		err = cmp.Or(err, e.mayRunAsGroups(group))
+	}
+	return err
 }
 
 func textOr(v datum.Value, otherwise string) string {

@@ -129,10 +129,26 @@ func (s *Statement) NewObject(ctx context.Context, kind catalog.ObjectKind, name
 // Put creates or replaces an object, and applies the change to d; see ddl.Editor.PutObject.
 func (s *Statement) Put(ctx context.Context, d *ddl.Editor, o catalog.Object, definition any) error {
 	old := d.Catalog.ObjectByID(o.ID)
+	if err := cmp.Or(s.mayDefine(d.Catalog, old), s.mayDefine(d.Catalog, &o)); err != nil {
+		return err
+	}
 	if err := s.apply(d.PutObject(o, definition, s.Now)); err != nil || old == nil {
 		return err
 	}
 	return s.notify(ctx, d, Change{Old: old, New: d.Catalog.ObjectByID(o.ID)})
+}
+
+// mayDefine applies MayRunAs to o, which may be nil. The owner's SECURITY DEFINER routines may call its
+// other ones, and a cascade runs triggers as the owner of their table.
+func (s *Statement) mayDefine(c *catalog.Catalog, o *catalog.Object) error {
+	switch {
+	case o == nil:
+	case o.Kind == catalog.RoutineObject:
+		return s.MayRunAs(c, o.Owner)
+	case o.Kind == catalog.TriggerObject:
+		return s.MayRunAs(c, c.OwnerOf(o.Parent()))
+	}
+	return nil
 }
 
 // Drop drops objects, and applies the change to d. Dependencies among them need no cascade.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"sync"
 
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -20,6 +21,7 @@ type Proposer struct {
 	Log          *log.Log
 	Materializer *materializer.Materializer
 	Writer       *materializer.Writer
+	IsEndUser    func(*identity.Caller) bool // see session.Manager
 
 	policies *policy.Engine
 	turn     chan struct{} // holds a token while a statement changes the catalog
