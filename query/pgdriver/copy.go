@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -112,17 +113,21 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	c.Host, c.Translated, c.Defaults = p.host, true, p.localDefaults()
 	c.Postgres, terms.Steps = false, t.Steps || !t.Atomic && terms.Transaction == nil && p.Local.Settings.CopyInSteps
 	open := func() (write.Source, error) { return t.Open(ctx, columns) }
-	run := func(open opener) error {
-		own, err := invoke.WithDefaults(ctx, &c, c.Catalog(p.driver.Materializer), insert)
+	run := func(b *session.Block, open opener, out result.Sink) error {
+		in := b.Within(&c)
+		if b != nil {
+			terms = write.TransactionOf(in).Terms(in)
+		}
+		own, err := invoke.WithDefaults(ctx, in, in.Catalog(p.driver.Materializer), insert)
 		if err != nil {
 			return err
 		}
 		return p.driver.Writes.Copy(ctx, call.Statement{Call: own, Text: piece.Text()}, terms, insert, open, out)
 	}
 	if !terms.Steps && p.driver.Writer.Has(feature.Routines) && slices.ContainsFunc(columns, func(c pgvalue.Column) bool { return c.Type.Held.CanGrow() }) {
-		err = p.copyGrowing(ctx, insert.Table, columns, open, run)
+		err = p.copyGrowing(ctx, insert.Table, columns, open, run, out)
 	} else {
-		err = run(open)
+		err = run(nil, open, out)
 	}
 	t.Failure, _ = errors.AsType[*write.CopyError](err)
 	return p.disclose(err)

@@ -14,6 +14,8 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -108,13 +110,12 @@ func (h *heldInput) source() ([]datum.Value, int64, error) {
 
 var errInputHeld = errors.New("the input of COPY has been read")
 
-// copyGrowing runs COPY after it has given the numeric columns the decimal places of its rows. run gets
-// the function that opens the input, which it calls once it has checked the privileges.
-func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, columns []pgvalue.Column, open opener, run func(opener) error) error {
+// copyGrowing runs COPY after it has given the numeric columns the decimal places of its rows.
+func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, columns []pgvalue.Column, open opener, run copier, out result.Sink) error {
 	held := heldInput{rows: p.driver.Writes.Disk.NewRows()}
 	defer held.rows.Close()
 	var needs []rescale.Need
-	err := run(func() (write.Source, error) {
+	err := run(nil, func() (write.Source, error) {
 		source, err := open()
 		if err != nil {
 			return nil, err
@@ -128,16 +129,14 @@ func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, colu
 			return nil, errInputHeld
 		}
 		return held.source, nil
-	})
+	}, out)
 	if !errors.Is(err, errInputHeld) {
 		return err
 	}
 	if !errors.Is(held.end, io.EOF) {
 		return &write.CopyError{Err: held.end, Line: held.line}
 	}
-	if err = p.growAll(ctx, needs); err == nil {
-		err = run(func() (write.Source, error) { return held.source, nil })
-	}
+	err = p.growAndCopy(ctx, needs, func() (write.Source, error) { return held.source, nil }, run, out)
 	if _, final := errors.AsType[*write.CopyError](err); err != nil && !final {
 		return &write.CopyError{Err: err}
 	}
@@ -146,23 +145,40 @@ func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, colu
 
 type opener = func() (write.Source, error)
 
-// growAll uses a transaction of its own if the statement has none.
-func (p *processor) growAll(ctx context.Context, needs []rescale.Need) (err error) {
+// copier runs COPY in b, or with the terms of its statement if b is nil. It calls open once it has checked
+// the privileges.
+type copier = func(b *session.Block, open opener, out result.Sink) error
+
+// growAndCopy uses a transaction of its own if the statement has none, so that refused rows change no column.
+func (p *processor) growAndCopy(ctx context.Context, needs []rescale.Need, open opener, run copier, out result.Sink) error {
+	var b *session.Block
 	x := p.terms.Interactive()
-	own := x == nil
-	if own {
-		if x, err = p.driver.Writes.Begin(ctx, p.Call); err != nil {
+	if x == nil {
+		b = p.driver.Sessions.NewBlock(p.Local)
+		defer b.End(ctx)
+		if err := b.Begin(ctx, p.Call, p.Local.Settings.Modes()); err != nil {
 			return err
 		}
-		defer x.Rollback(ctx)
+		x = write.TransactionOf(b.Within(p.Call))
 		x.Terms(p.Call)
 	}
-	for i := 0; i < len(needs) && err == nil; i++ {
-		err = p.grow(ctx, x, needs[i])
+	for _, n := range needs {
+		if err := p.grow(ctx, x, n); err != nil {
+			return err
+		}
 	}
-	if own && err == nil {
-		_, err = x.Commit(ctx, p.Call, write.Once{})
-		p.driver.Log.AwaitLeases(ctx)
+	if b == nil {
+		return run(nil, open, out)
 	}
-	return err
+	held := p.driver.Writes.Disk.NewResults()
+	defer held.Close()
+	if err := run(b, open, held); err != nil {
+		return err
+	}
+	var commit result.Summary
+	err := b.Commit(ctx, p.Call, write.Once{}, &commit)
+	if p.Local.Settings.End(err == nil); err != nil {
+		return err
+	}
+	return held.Send(out, commit.Position)
 }

@@ -115,3 +115,18 @@ func TestNumericGrowth(t *testing.T) {
 	expect(t, c, "SELECT sum(v), sum(copied) FROM t", "[[3.70000000000000016 1.000012345678901234567]]")
 	expect(t, c, "SELECT v, was = 1e27 FROM CHANGES(t) WHERE id = 0 ORDER BY v", "[[1.5 t] [2.5 f]]")
 }
+
+func TestRefusedCopyGrowsNoColumn(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, a numeric, b numeric); CREATE ROLE writer; GRANT ALL ON t TO writer", "[]")
+	expect(t, c, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id > 0)", "[]")
+	expect(t, c, "SET ROLE writer", "[]")
+	const fine = "0.1234567890123456789"
+	if _, err := c.CopyFrom(t.Context(), strings.NewReader("0\t"+fine+"\n"), "COPY t (id, a) FROM STDIN"); pgtest.SQLState(err) != "42501" {
+		t.Fatalf("got %v, want a refusal by the policy", err)
+	}
+	if tag, err := c.CopyFrom(t.Context(), strings.NewReader("1\t"+fine+"\n"), "COPY t (id, b) FROM STDIN"); err != nil || tag.RowsAffected() != 1 {
+		t.Fatalf("got %s, %v", tag, err)
+	}
+	expect(t, c, "UPDATE t SET a = 1e20 RETURNING b", "[["+fine+"]]")
+}
