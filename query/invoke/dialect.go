@@ -129,8 +129,20 @@ func (r *resolver) callAt(open int, clause string) (first int, ok bool) {
 	if !r.tokens[open].IsSymbol("(") || !r.at(r.after(open)-1).IsSymbol(")") {
 		return first, false
 	}
-	isName := clause == "with" || isAny(before, "into as view") || before.IsSymbol(")")
+	isName := clause == "with" || isAny(before, "into as view") || before.IsSymbol(")") || r.endsTable(first-1, clause)
 	return first, first >= 0 && !isName && r.overloads(r.at(open-3), r.at(open-2), r.at(open-1)) != nil
+}
+
+// endsTable reports whether a token ends the name of a table, which an alias may follow.
+func (r *resolver) endsTable(i int, clause string) bool {
+	if r.at(i).Name() == "" || isAny(r.at(i), "lateral not case interval") {
+		return false
+	}
+	for r.at(i - 1).IsSymbol(".") {
+		i -= 2
+	}
+	lead := r.at(i - 1)
+	return isAny(lead, "join using") || clause == "from" && (lead.Is("from") || lead.IsSymbol(","))
 }
 
 // call returns the replacement of the call whose name and arguments begin at two tokens.

@@ -54,3 +54,14 @@ func TestFunctionsDoNotInterfere(t *testing.T) {
 		}
 	})
 }
+
+func TestAliasWithNameOfFunction(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin("CREATE TABLE g (id INT PRIMARY KEY); INSERT INTO g VALUES (1); CREATE FUNCTION t(n int) RETURNS int LANGUAGE sql RETURN n + 1")
+	for _, from := range []string{"g t(a)", `g x, "default".g t(a)`, "g x JOIN g t(a) ON t(x.id) = 2"} {
+		if rows := n.admin("SELECT t(a) FROM " + from).Rows; len(rows) != 1 || string(rows[0][0]) != "2" {
+			t.Errorf("%s: got %s", from, rows)
+		}
+	}
+}
