@@ -222,11 +222,17 @@ func (s *Catalog) flushedUpTo(t *catalog.Table, ends map[log.PartitionID]log.Off
 		return false, false, problem.New(problem.UnknownTable, "the table was dropped")
 	}
 	flushed, err := manifest.Ends(v, t)
+	some, all = coverage(t, flushed, ends)
+	return some, all, err
+}
+
+// coverage is flushedUpTo for the given flushed offsets.
+func coverage(t *catalog.Table, flushed, ends map[log.PartitionID]log.Offset) (some, all bool) {
 	all = true
 	for id, end := range ends {
-		some, all = some || flushed[id] > 0, all && flushed[id] >= end
+		some, all = some || flushed[id] > t.FirstOffset, all && flushed[id] >= end
 	}
-	return some, all, err
+	return some, all
 }
 
 // File serves GET and HEAD /{id}/{name}, which are S3's GetObject and HeadObject. It writes to w.
