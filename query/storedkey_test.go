@@ -124,6 +124,10 @@ func TestAddedKeyOfAnOldTableOrCluster(t *testing.T) {
 	s.cutOff(create, err)
 	s.exec("ALTER TABLE t ADD PRIMARY KEY (id); CREATE TABLE child (id INT REFERENCES t); INSERT INTO t VALUES (1); INSERT INTO child VALUES (1)")
 	s.must(s.features.Activate(feature.Recovery))
+	if _, err := s.run("ALTER TABLE t DROP COLUMN _key"); !problem.Is(err, problem.Unsupported) {
+		t.Fatalf("a copy that older nodes cannot apply gives %v", err)
+	}
+	s.must(s.features.Activate(feature.Routines))
 	s.exec("INSERT INTO aged VALUES (1); ALTER TABLE aged ADD PRIMARY KEY (id)")
 	if !s.hasHiddenKey("t") || !s.hasHiddenKey("aged") {
 		t.Fatal("a table was converted")

@@ -55,6 +55,10 @@ type Change struct {
 
 // Plan returns the catalog that the change would make of c, or an Obstacle.
 func (r *Change) Plan(c *catalog.Catalog) (*catalog.Catalog, error) {
+	// The copy has fields that need feature.Routines. Before feature.Recovery it has no history, and lacks them.
+	if r.Writer.Has(feature.Recovery) && !r.Writer.Has(feature.Routines) {
+		return nil, Obstacle("the cluster has not reached feature version " + feature.Routines.String())
+	}
 	if err := r.checkDependents(c); err != nil {
 		return nil, err
 	}
