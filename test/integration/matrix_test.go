@@ -326,9 +326,10 @@ func forWatchers() []string {
 }
 
 func (m *matrix) testSystemTables() {
+	private := []string{"credentials", "dropped_tables", "stored_objects", "stored_runs", "call_results", "notifications"}
 	tables := inSource(m.t, "query/describe", `Namespace: "(\w+)", Name: "(\w+)"`)
 	for _, name := range inSource(m.t, "materializer/catalog", `systemTable\(System\w+, "(\w+)"`) {
-		if name != "credentials" && name != "dropped_tables" && name != "definitions" { // nobody can name them, one group has no definitions
+		if !slices.Contains(private, name) && name != "definitions" { // nobody can name them, one group has no definitions
 			tables = append(tables, "system."+name)
 		}
 	}
@@ -371,8 +372,10 @@ func (m *matrix) testSystemTables() {
 			m.t.Errorf("plain learns of the schema app from %s: %s", sql, body)
 		}
 	}
-	if code, body := m.try("root", "SELECT * FROM system.credentials"); code != "unknown_table" {
-		m.t.Errorf("root reads credentials: %s", body)
+	for _, name := range private {
+		if code, body := m.try("root", "SELECT * FROM system."+name); code != "unknown_table" {
+			m.t.Errorf("root reads %s: %s", name, body)
+		}
 	}
 }
 
