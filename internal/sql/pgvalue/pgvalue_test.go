@@ -201,10 +201,11 @@ func FuzzInput(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string, raw []byte) {
 		for _, typ := range types {
-			a, _ := ParseText(text, typ, nil)
-			b, _ := plain.ParseBinary(raw, typ)
-			for _, v := range []datum.Value{a, b} {
-				if v.IsNull() || v.Kind() == datum.JSONB {
+			a, errText := ParseText(text, typ, nil)
+			b, errRaw := plain.ParseBinary(raw, typ)
+			refused := []bool{errText != nil, errRaw != nil}
+			for i, v := range []datum.Value{a, b} {
+				if refused[i] || v.IsNull() || v.Kind() == datum.JSONB {
 					continue
 				}
 				raw, _ := plain.AppendBinary(nil, v, &typ)
