@@ -124,6 +124,7 @@ func (r *Registry) takeOver(q *Request, row *stored.Row) (mayChange bool) {
 		return false
 	}
 	before.Subscriber.Dismiss(resumedElsewhere(q.Name))
+	row.IncludeDelivered(before)
 	if at, _ := before.Confirmed(); q.atStored && q.Ack != stored.AckClient && !at.IsZero() && (row.Position == nil || at.Covers(*row.Position)) {
 		q.From = &at
 	}

@@ -66,6 +66,12 @@ func (e *Entry) Claim(ctx context.Context, c Claim) error {
 	return nil
 }
 
+// IncludeDelivered counts the rows that e has sent but not yet stored.
+func (r *Row) IncludeDelivered(e *Entry) {
+	_, delivered := e.Confirmed()
+	r.delivered = max(r.delivered, delivered)
+}
+
 // SetPosition stores a position. It returns ErrConflict if the row has changed since it was read.
 func (s *Store) SetPosition(ctx context.Context, row *Row, p log.Position) error {
 	return s.patch(ctx, row, assignPosition(p))
