@@ -42,7 +42,7 @@ func (s *server) wantStoredKeys(tables ...string) {
 	s.t.Helper()
 	for _, table := range tables {
 		got := s.native("EXPLAIN SELECT 1 FROM " + table + " WHERE _key = '00000000-0000-0000-0000-000000000000'")
-		if !regexp.MustCompile("unknown_column|all rows|no key or index").MatchString(got) { // _key may remain as a plain column
+		if !regexp.MustCompile(`unknown_column|"index _key_`).MatchString(got) { // _key may remain as a column with a secondary index
 			s.t.Errorf("%s has a hidden key: %s", table, got)
 		}
 	}
