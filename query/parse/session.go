@@ -110,11 +110,11 @@ func (n *native) settingName() string {
 		n.expect("authorization")
 		return "session_authorization"
 	}
-	name := n.nonEmptyName()
+	parts := []string{n.nonEmptyName()}
 	for n.err == nil && n.acceptSymbol(".") {
-		name += "." + n.identifier()
+		parts = append(parts, n.identifier())
 	}
-	return strings.ToLower(name)
+	return strings.ToLower(strings.Join(parts, "."))
 }
 
 func (n *native) set() SetSetting {

@@ -37,7 +37,6 @@ type target struct {
 	name   string
 	tree   *pg.Node // unless it comes from a star
 	column *column  // if it is a plain reference
-
 }
 
 func columnTarget(c *column) target { return target{typed: c.value(), name: c.Name, column: c} }
