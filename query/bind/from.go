@@ -14,10 +14,10 @@ import (
 // from binds an item of FROM. As in DuckDB, every subquery is lateral: s has the items to its left.
 func (b *block) from(f *parse.Relation, s *scope) relation {
 	switch {
-	case b.Policy != nil:
-		return b.policyTable(f)
 	case f.Left != nil:
 		return b.join(f, s)
+	case b.Policy != nil:
+		return b.policyTable(f)
 	case f.Function != nil:
 		return b.renamed(b.tableFunction(f, s), f)
 	case f.Query != nil:

@@ -36,13 +36,13 @@ type Name struct {
 	Column    plan.Column
 	Name      string
 	Source    *Source
-	Passed    []*Source // of the subqueries between the name and its Source
+	Passed    []*Source // the other tables in which the name was searched for
 	Position  int
 	Qualified bool
 	Former    bool // see Policy.Renamed
 }
 
-// policyTable binds the only item of a FROM in a policy.
+// policyTable binds a table in a policy.
 func (b *binder) policyTable(f *parse.Relation) relation {
 	t, err := b.Catalog.Table(cmp.Or(f.Table.Namespace, b.Namespace), f.Table.Name)
 	if p := problem.As(err); p != nil {
@@ -81,21 +81,27 @@ func (b *block) policyColumn(n expr.Node) expr.Node {
 // policyName finds the innermost table that a name can belong to.
 func (b *block) policyName(path []string, position int) Name {
 	var sources []*Source
-	for s := b.scope; s.parent != nil; s = s.parent {
-		sources = append(sources, s.columns[0].source)
+	owns := func(s *Source) bool { return s.owns(path) }
+	for s := b.scope; s.parent != nil && !slices.ContainsFunc(sources, owns); s = s.parent {
+		for _, c := range s.columns {
+			sources = append(sources, c.source)
+		}
+		sources = slices.Compact(sources)
 	}
 	name := Name{Name: path[len(path)-1], Position: position, Qualified: len(path) > 1}
-	i := slices.IndexFunc(sources, func(s *Source) bool { return s.owns(path) })
+	i := slices.IndexFunc(sources, owns)
 	switch {
+	case i >= 0 && slices.ContainsFunc(sources[i+1:], owns):
+		panic(problem.New(problem.UnknownColumn, "column reference %q is ambiguous", strings.Join(path, ".")).WithState("42702").At(position))
 	case i >= 0:
 	case len(path) == 1:
-		i = 0
+		i, sources = 0, sources[:1]
 	case len(path) == 2 && b.Policy.Renamed:
 		i, name.Former = len(sources)-1, true
 	default:
 		panic(problem.New(problem.UnknownTable, "table %q is not part of this condition", strings.Join(path[:len(path)-1], ".")).At(position))
 	}
-	name.Source, name.Passed = sources[i], sources[:i]
+	name.Source, name.Passed = sources[i], slices.Concat(sources[:i], sources[i+1:])
 	return name
 }
 

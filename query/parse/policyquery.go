@@ -15,9 +15,10 @@ import (
 )
 
 // PolicyQuery is the condition of a row policy as SELECT true FROM table WHERE condition. Its
-// subqueries have one table, at most one item and WHERE. PolicyName decodes its columns.
+// subqueries have tables, at most one item and WHERE. PolicyName decodes its columns.
 type PolicyQuery struct {
 	Relational
+	Recent bool // a subquery has a join or LIMIT, which require feature.Routines
 	piece  Piece
 	stored bool
 }
@@ -81,21 +82,66 @@ func (t *translator) policySubquery(l *pg.SubLink) (expr.Node, error) {
 	if len(q.FromClause) == 0 {
 		return t.node(q.TargetList[0].GetResTarget().GetVal())
 	}
-	r := &Relational{From: &Relation{}}
+	r := &Relational{}
 	term, inner := Term{Kind: ExistsTerm, Query: r}, translator{Piece: t.Piece, relational: r, policy: t.policy}
-	var errs [5]error
-	r.From.Table, errs[0] = inner.tableName(q.FromClause[0].GetRangeVar())
-	r.From.Alias, errs[1] = inner.wholeQualifier(q.FromClause[0].GetRangeVar())
+	var errs [4]error
+	errs[0] = addPolicyTables(&inner, q.FromClause...)
+	t.policy.Recent = t.policy.Recent || q.LimitCount != nil
 	if l.SubLinkType != pg.SubLinkType_EXISTS_SUBLINK {
 		term.Kind, r.Items = ScalarTerm, make([]SelectItem, 1)
-		r.Items[0].Expr, errs[3] = inner.node(q.TargetList[0].GetResTarget().GetVal())
+		r.Items[0].Expr, errs[2] = inner.node(q.TargetList[0].GetResTarget().GetVal())
 	}
 	if l.Testexpr != nil {
 		term.Kind = InTerm
-		term.Args, errs[2] = t.nodes([]*pg.Node{l.Testexpr})
+		term.Args, errs[1] = t.nodes([]*pg.Node{l.Testexpr})
 	}
-	r.Where, errs[4] = inner.optional(q.WhereClause)
+	errs[3] = addPolicyCondition(&inner, q.WhereClause)
 	return t.relational.addTerm(term), cmp.Or(errs[:]...)
+}
+
+// addPolicyTables adds items of FROM to the subquery of t. The conditions of joins become a part of WHERE.
+func addPolicyTables(t *translator, items ...*pg.Node) error {
+	for _, item := range items {
+		if j := item.GetJoinExpr(); j != nil {
+			if err := cmp.Or(addPolicyTables(t, j.Larg, j.Rarg), addPolicyCondition(t, j.Quals)); err != nil {
+				return err
+			}
+			continue
+		}
+		name, err := t.tableName(item.GetRangeVar())
+		alias, invalid := t.wholeQualifier(item.GetRangeVar())
+		if err := cmp.Or(err, invalid); err != nil {
+			return err
+		}
+		from := &Relation{Table: name, Alias: alias}
+		if t.relational.From != nil {
+			from, t.policy.Recent = &Relation{Left: t.relational.From, Right: from}, true
+		}
+		t.relational.From = from
+	}
+	return nil
+}
+
+// addPolicyCondition adds an optional condition to the WHERE clause of the subquery of t.
+func addPolicyCondition(t *translator, n *pg.Node) error {
+	x, err := t.optional(n)
+	if r := t.relational; r.Where == nil {
+		r.Where = x
+	} else if x != nil {
+		r.Where = expr.Binary{Op: "AND", L: r.Where, R: x}
+	}
+	return err
+}
+
+// areInnerJoins reports whether items of FROM consist of tables, cross joins and inner joins with ON.
+func areInnerJoins(items ...*pg.Node) bool {
+	return !slices.ContainsFunc(items, func(n *pg.Node) bool {
+		if j := n.GetJoinExpr(); j != nil {
+			return j.Jointype != pg.JoinType_JOIN_INNER || j.IsNatural || len(j.UsingClause) > 0 || j.Alias != nil || !areInnerJoins(j.Larg, j.Rarg) ||
+				slices.Contains([]string{"anti", "semi", "asof"}, j.Larg.GetRangeVar().GetAlias().GetAliasname()) // kinds of joins in DuckDB
+		}
+		return n.GetRangeVar() == nil
+	})
 }
 
 // checkSubquery refuses a subquery that has more than a policy supports. A scalar one without
@@ -110,10 +156,11 @@ func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool)
 	// DISTINCT without ON does not change the answer of IN or EXISTS.
 	distinct := !scalar && len(q.DistinctClause) == 1 && q.DistinctClause[0].GetNode() == nil
 	plain := plainSelect(q) || stored && len(q.DistinctClause) > 0 && q.HavingClause == nil || distinct && len(q.GroupClause) == 0 && q.HavingClause == nil && q.WithClause == nil
-	oneTable := len(q.FromClause) == 1 && q.FromClause[0].GetRangeVar() != nil
+	tables := len(q.FromClause) > 0 && areInnerJoins(q.FromClause...)
 	noTable := scalar && len(q.FromClause) == 0 && q.WhereClause == nil
-	if !plain || !oneTable && !noTable || q.LimitCount != nil || q.LimitOffset != nil {
-		return t.unsupported(l.Location, "a subquery of a policy reads from one table, without GROUP BY or LIMIT").
+	limited := q.LimitCount != nil && (!exists || q.LimitCount.GetAConst().GetIval().GetIval() < 1)
+	if !plain || !tables && !noTable || limited || q.LimitOffset != nil {
+		return t.unsupported(l.Location, "a subquery of a policy reads tables and their inner joins with ON, without GROUP BY or LIMIT").
 			WithHint("put one within the other: x IN (SELECT a FROM t WHERE b IN (SELECT ...))")
 	}
 	if !exists && len(q.TargetList) != 1 {

@@ -51,9 +51,6 @@ func lower(r bind.Result) (condition, error) {
 		w.tables[s.Scan] = s.Written
 	}
 	for _, name := range r.Names {
-		if len(name.Passed) > 1 {
-			return condition{}, problem.New(problem.Unsupported, "a query within a query cannot refer to the row of the policy").At(name.Position)
-		}
 		w.names[name.Column] = name
 	}
 	b := w.open(r.Root, r.Outputs[0].Column)
@@ -65,10 +62,10 @@ func (w *lowering) named(n expr.Node) expr.Node {
 	return w.Expand(n, func(c plan.Column) expr.Node { return expr.Column{Name: w.names[c].Name} })
 }
 
-// block is SELECT item FROM scan WHERE where. The expressions still read the columns of the plan.
+// block is SELECT item FROM scans WHERE where. The expressions still read the columns of the plan.
 type block struct {
 	*lowering
-	scan        *plan.Scan
+	scans       []*plan.Scan
 	item, where expr.Node
 	members     []membership
 }
@@ -82,15 +79,15 @@ func (w *lowering) open(n *plan.Node, value plan.Column) *block {
 	if j, ok := n.Op.(*plan.Join); ok && len(j.On) == 1 && len(n.Inputs) == 1 {
 		b.where, n = b.expand(j.On[0].Node), n.Inputs[0]
 	}
-	b.scan, _ = n.Op.(*plan.Scan)
-	if b.scan == nil {
+	if b.scans = scansOf(n); len(b.scans) == 0 {
+		b.scans = []*plan.Scan{nil}
 		b.refuse("this subquery is not supported in a policy", "")
 	}
 	b.checkPositive(b.where)
 	return b
 }
 
-func (b *block) written() *parse.Relation { return cmp.Or(b.tables[b.scan], new(parse.Relation)) }
+func (b *block) written() *parse.Relation { return cmp.Or(b.tables[b.scans[0]], new(parse.Relation)) }
 
 func (b *block) refuse(message, hint string) {
 	b.err = cmp.Or[error](b.err, problem.New(problem.Unsupported, "%s", message).At(b.written().Table.Position).WithHint("%s", hint))
@@ -108,15 +105,26 @@ func (b *block) expand(n expr.Node) expr.Node {
 		for _, f := range l.Fields {
 			values = append(values, b.expand(f.Node))
 		}
-		m, correlated := b.open(l.Rows, l.Value).membership(l.Kind)
-		index := expr.Literal{Value: datum.IntOf(datum.Integer, int64(len(b.members)))}
-		b.members = append(b.members, m)
-		return expr.Call{Name: memberCall, Args: slices.Concat([]expr.Node{index}, values, correlated)}
+		return b.add(b.open(l.Rows, l.Value), l.Kind, values)
 	})
+}
+
+// add returns the call that stands for a subquery. values are the left operand of IN.
+func (b *block) add(subquery *block, kind plan.LazyKind, values []expr.Node) expr.Node {
+	m, correlated := subquery.membership(kind)
+	index := expr.Literal{Value: datum.IntOf(datum.Integer, int64(len(b.members)))}
+	b.members = append(b.members, m)
+	return expr.Call{Name: memberCall, Args: slices.Concat([]expr.Node{index}, values, correlated)}
 }
 
 // membership converts a subquery. It also returns the values of the outer row that WHERE compares.
 func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node) {
+	if kind == plan.Exists {
+		b.item = nil
+	}
+	if len(b.scans) > 1 {
+		b.nestJoins()
+	}
 	m = membership{Table: b.written().Table, definer: parse.DefinerOf(b.written().Alias), Scalar: kind == plan.Single}
 	if kind != plan.Exists {
 		if b.readsOuter(b.item) {
@@ -151,7 +159,8 @@ func (b *block) operands(n expr.Node) (inner, outer expr.Node) {
 		x.L, x.R = x.R, x.L
 	}
 	if x.Op != "=" || b.readsOuter(x.L) || b.readsInner(x.R) {
-		b.refuse("a subquery of a policy may only compare its columns with those of the row by =", "write what is about the row alone outside of the subquery")
+		b.refuse("a subquery of a policy may only compare its columns with those of the row or of a joined table by =",
+			"write what is about the row alone outside of the subquery")
 		return nil, nil
 	}
 	return x.L, x.R
@@ -160,15 +169,20 @@ func (b *block) operands(n expr.Node) (inner, outer expr.Node) {
 func (b *block) readsOuter(n expr.Node) bool {
 	return contains(n, func(n expr.Node) bool {
 		c, ok := plan.ColumnOf(n)
-		return ok && b.names[c].Source.Scan != b.scan
+		return ok && !slices.Contains(b.scans, b.names[c].Source.Scan)
 	})
 }
 
 // readsInner reports whether n reads a column or a subquery of b.
 func (b *block) readsInner(n expr.Node) bool {
+	return b.reads(n, b.scans...) || contains(n, func(n expr.Node) bool { return b.memberAt(n) != nil })
+}
+
+// reads reports whether n reads a column of one of the scans.
+func (w *lowering) reads(n expr.Node, scans ...*plan.Scan) bool {
 	return contains(n, func(n expr.Node) bool {
 		c, ok := plan.ColumnOf(n)
-		return ok && b.names[c].Source.Scan == b.scan || b.memberAt(n) != nil
+		return ok && slices.Contains(scans, w.names[c].Source.Scan)
 	})
 }
 

@@ -15,7 +15,7 @@ type use struct {
 	policy *rights.Policy
 	table  log.TableID
 	column string // empty: none
-	// the name means a column of the row in a query of the table, which has none of that name: it
+	// the name means a column of another table in a query of the table, which has none of that name: it
 	// must not get one
 	free bool
 }
@@ -50,8 +50,10 @@ func (c planned) uses(p *rights.Policy) (out []use) {
 	}
 	for _, name := range c.names {
 		out = append(out, use{policy: p, table: name.Source.Table.ID, column: name.Name})
-		if !name.Qualified && len(name.Passed) > 0 {
-			out = append(out, use{policy: p, table: name.Passed[0].Table.ID, column: name.Name, free: true})
+		for _, s := range name.Passed {
+			if !name.Qualified {
+				out = append(out, use{policy: p, table: s.Table.ID, column: name.Name, free: true})
+			}
 		}
 	}
 	return out
