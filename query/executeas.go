@@ -48,7 +48,7 @@ func actFor(r *rights.Rights, by *identity.Caller, name string, now int64) (iden
 		return none, problem.New(problem.Forbidden, "%s cannot act for others", by.Describe()).WithHint("GRANT impersonator TO ... lets a service do so")
 	}
 	role := r.Role(name)
-	if role != nil && (role.Superuser || role.AllRows) && !by.Admin {
+	if role.IsPrivileged() && !by.Admin {
 		return none, problem.New(problem.Forbidden, "only administrators act for the user %q", name)
 	}
 	login := by.SignedIn().Login

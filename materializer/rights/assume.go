@@ -58,14 +58,14 @@ func (r *Rights) mayAssume(name string, login *identity.Login, role string) bool
 		return true
 	case role == Authenticated: // it cannot be granted
 		return r.IsWithin(name, Impersonator)
-	case target != nil && (target.Superuser || target.AllRows) && r.isDelegated(login):
+	case target.IsPrivileged() && r.isDelegated(login):
 		return false
 	}
 	return r.IsWithin(name, role)
 }
 
 // isDelegated reports whether an impersonator has made the token of a login. Impersonators cannot act for
-// roles that see all rows.
+// privileged roles.
 func (r *Rights) isDelegated(login *identity.Login) bool {
 	t := r.Token(login.Token)
 	return login.By != identity.Service{} || t != nil && t.Maker.Name != ""

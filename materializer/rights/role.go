@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
@@ -28,16 +29,40 @@ type Role struct {
 	CanLogin   bool
 	Superuser  bool  // may do everything
 	AllRows    bool  // BYPASSRLS: sees the rows of all users, whatever policies say
-	NoInherit  bool  // it has the privileges of its groups only after SET ROLE
 	ValidUntil int64 // microseconds; 0: for ever
 	Limits     Limits
 	Created    int64 // microseconds
+	Attributes
+}
+
+// Attributes are the options of a role that require feature.Routines.
+type Attributes struct {
+	NoInherit  bool `json:"no_inherit,omitempty"`  // it has the privileges of its groups only after SET ROLE
+	CreateRole bool `json:"create_role,omitempty"` // it manages the roles that are not Protected
+	CreateDB   bool `json:"create_db,omitempty"`   // it is only reported, because there is one database
+}
+
+// IsPrivileged reports whether r has an attribute that neither its members nor impersonators get.
+// r may be nil.
+func (r *Role) IsPrivileged() bool { return r != nil && (r.Superuser || r.AllRows || r.CreateRole) }
+
+// CreatesRoles reports whether a caller may use CREATEROLE, which a limited token does not include.
+func (r *Rights) CreatesRoles(c *identity.Caller) bool {
+	role := r.Role(c.Name)
+	return role != nil && role.CreateRole && !c.Login.Foreign && c.Login.Scope == nil
+}
+
+// Protected reports whether only administrators may manage a role and its members.
+func (r *Rights) Protected(name string) bool {
+	role := r.Role(name)
+	return IsPredefined(name) || name == Anonymous || role != nil && (role.Superuser || role.AllRows) ||
+		slices.ContainsFunc(r.Groups(name), r.Protected)
 }
 
 // RoleLimits is the column limits of system.roles.
 type RoleLimits struct {
 	Limits
-	NoInherit bool `json:"no_inherit,omitempty"`
+	Attributes
 }
 
 // IsPredefined reports whether a role has the name without having been created.
@@ -47,7 +72,7 @@ func IsPredefined(name string) bool {
 
 // Row returns the row of system.roles.
 func (r *Role) Row() ([]datum.Value, error) {
-	limits, err := json.Marshal(RoleLimits{r.Limits, r.NoInherit})
+	limits, err := json.Marshal(RoleLimits{r.Limits, r.Attributes})
 	return []datum.Value{
 		datum.TextOf(r.Name), datum.BoolOf(r.CanLogin), datum.BoolOf(r.Superuser), datum.BoolOf(r.AllRows), instantOf(r.ValidUntil),
 		datum.JSONOf(string(limits)), datum.IntOf(datum.TimestampTZ, r.Created),
@@ -61,7 +86,7 @@ func roleOf(row []datum.Value) (*Role, error) {
 	}
 	var limits RoleLimits
 	err := decode(row[5], &limits)
-	r.Limits, r.NoInherit = limits.Limits, limits.NoInherit
+	r.Limits, r.Attributes = limits.Limits, limits.Attributes
 	return r, err
 }
 

@@ -56,6 +56,12 @@ func attributes(r *rights.Role) string {
 	if r.AllRows && !r.Superuser {
 		all = append(all, "BYPASSRLS")
 	}
+	if r.CreateRole {
+		all = append(all, "CREATEROLE")
+	}
+	if r.CreateDB {
+		all = append(all, "CREATEDB")
+	}
 	if !r.CanLogin {
 		all = append(all, "NOLOGIN")
 	}

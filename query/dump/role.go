@@ -50,7 +50,8 @@ func createRole(r *rights.Role, groups []string) string {
 	if r.CanLogin {
 		sql = "CREATE USER "
 	}
-	sql += sqlquote.Ident(r.Name) + when(r.Superuser, " SUPERUSER") + when(r.AllRows, " BYPASSRLS") + when(r.NoInherit, " NOINHERIT")
+	sql += sqlquote.Ident(r.Name) + when(r.Superuser, " SUPERUSER") + when(r.AllRows, " BYPASSRLS") + when(r.NoInherit, " NOINHERIT") +
+		when(r.CreateRole, " CREATEROLE") + when(r.CreateDB, " CREATEDB")
 	if r.ValidUntil != 0 {
 		sql += " VALID UNTIL " + sqlquote.String(datum.IntOf(datum.TimestampTZ, r.ValidUntil).String())
 	}

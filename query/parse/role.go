@@ -41,6 +41,8 @@ type RoleOptions struct {
 	Superuser  *bool
 	AllRows    *bool // BYPASSRLS
 	Inherit    *bool
+	CreateRole *bool
+	CreateDB   *bool
 	ValidUntil *string  // empty: for ever
 	Limits     []Option // WITH (name = value); an empty value removes the limit
 	In         []string // IN ROLE: the roles that it becomes a member of
@@ -120,7 +122,8 @@ func (n *native) roleOptions() (o RoleOptions) {
 // contradicts reports whether o changes an option that is set in before. It ignores Limits.
 func (o *RoleOptions) contradicts(before *RoleOptions) bool {
 	return overrides(o.CanLogin, before.CanLogin) || overrides(o.Superuser, before.Superuser) || overrides(o.AllRows, before.AllRows) ||
-		overrides(o.Inherit, before.Inherit) || overrides(o.ValidUntil, before.ValidUntil) || overrides(o.Password, before.Password)
+		overrides(o.Inherit, before.Inherit) || overrides(o.ValidUntil, before.ValidUntil) || overrides(o.Password, before.Password) ||
+		overrides(o.CreateRole, before.CreateRole) || overrides(o.CreateDB, before.CreateDB)
 }
 
 func overrides[T any](value, before *T) bool {
@@ -132,13 +135,20 @@ func (n *native) flag(o *RoleOptions) bool {
 	for _, f := range []struct {
 		word string
 		into **bool
-	}{{"login", &o.CanLogin}, {"superuser", &o.Superuser}, {"bypassrls", &o.AllRows}, {"inherit", &o.Inherit}} {
+	}{
+		{"login", &o.CanLogin},
+		{"superuser", &o.Superuser},
+		{"bypassrls", &o.AllRows},
+		{"inherit", &o.Inherit},
+		{"createrole", &o.CreateRole},
+		{"createdb", &o.CreateDB},
+	} {
 		if on := n.accept(f.word); on || n.accept("no"+f.word) {
 			*f.into = &on
 			return true
 		}
 	}
-	return n.accept("nocreatedb") || n.accept("nocreaterole") || n.accept("noreplication")
+	return n.accept("noreplication")
 }
 
 func (n *native) roleOption(o *RoleOptions) {
@@ -169,9 +179,9 @@ func (n *native) roleOption(o *RoleOptions) {
 	case n.tok.Is("rename"):
 		n.fail(problem.New(problem.Unsupported, "a role cannot be renamed").At(n.position()).
 			WithHint("create a role with the new name, and grant it the old one"))
-	case slices.ContainsFunc([]string{"createdb", "createrole", "replication", "sysid", "admin"}, n.tok.Is):
+	case slices.ContainsFunc([]string{"replication", "sysid", "admin"}, n.tok.Is):
 		n.fail(problem.New(problem.Unsupported, "roles have no option like this").At(n.position()).
-			WithHint("there are PASSWORD, LOGIN, SUPERUSER, BYPASSRLS, NOINHERIT, VALID UNTIL, CONNECTION LIMIT, IN ROLE and WITH (requests = 100, connections = 10, live_queries = 10)"))
+			WithHint("there are PASSWORD, LOGIN, SUPERUSER, BYPASSRLS, CREATEROLE, CREATEDB, NOINHERIT, VALID UNTIL, CONNECTION LIMIT, IN ROLE and WITH (requests = 100, connections = 10, live_queries = 10)"))
 	default:
 		n.unexpected()
 	}

@@ -29,7 +29,7 @@ func RoleOID(name string) uint32 {
 // showsRole reports whether the caller may see the attributes and privileges of a role.
 func (s *snapshot) showsRole(name string) bool {
 	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name) ||
-		s.Catalog.Rights().IsWithin(s.Caller.SessionUser(), name)
+		s.Catalog.Rights().IsWithin(s.Caller.SessionUser(), name) || s.Catalog.Rights().CreatesRoles(&s.Caller)
 }
 
 // knownRoles returns the roles that showsRole accepts, and those that visible objects name.
@@ -75,8 +75,8 @@ const maskedPassword = "********"
 
 func pgRoles(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
-		r.add("oid", RoleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", !o.NoInherit, "rolcreaterole", o.Superuser,
-			"rolcreatedb", false, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", cmp.Or(min(o.Limits.Connections, math.MaxInt32), -1), "rolbypassrls", o.AllRows,
+		r.add("oid", RoleOID(o.Name), "rolname", o.Name, "rolsuper", o.Superuser, "rolinherit", !o.NoInherit, "rolcreaterole", o.Superuser || o.CreateRole,
+			"rolcreatedb", o.CreateDB, "rolcanlogin", o.CanLogin, "rolreplication", false, "rolconnlimit", cmp.Or(min(o.Limits.Connections, math.MaxInt32), -1), "rolbypassrls", o.AllRows,
 			"rolpassword", when(r.key == "pg_roles", maskedPassword), "rolvaliduntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 		if r.key == "pg_roles" {
 			r.set("rolconfig", s.roleSettings(o.Name))
@@ -87,7 +87,7 @@ func pgRoles(s *snapshot, r *rows) {
 func pgUser(s *snapshot, r *rows) {
 	for _, o := range s.roleList() {
 		if o.CanLogin {
-			r.add("usename", o.Name, "usesysid", RoleOID(o.Name), "usecreatedb", false, "usesuper", o.Superuser, "userepl", false,
+			r.add("usename", o.Name, "usesysid", RoleOID(o.Name), "usecreatedb", o.CreateDB, "usesuper", o.Superuser, "userepl", false,
 				"usebypassrls", o.AllRows, "useconfig", s.roleSettings(o.Name), "passwd", maskedPassword, "valuntil", when[any](o.ValidUntil != 0, o.ValidUntil))
 		}
 	}

@@ -1,6 +1,9 @@
 package policy
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestWhoMayExecuteAndSchedule(t *testing.T) {
 	t.Parallel()
@@ -79,9 +82,32 @@ func TestCodeOfPrivilegedRoles(t *testing.T) {
 		wantAnswer(t, delegated, sql, refused)
 		must(t, kim.PgConn().Exec(t.Context(), sql).Close())
 	}
-	for _, sql := range []string{"CREATE OR REPLACE FUNCTION s.f()" + body, "ALTER FUNCTION s.f SET search_path = s", trigger} {
+	for _, sql := range []string{
+		"CREATE OR REPLACE FUNCTION s.f()" + body, "ALTER FUNCTION s.f SET search_path = s", trigger,
+		"CREATE FUNCTION s.one() RETURNS int LANGUAGE plpgsql AS 'BEGIN NULL; RETURN 1; END'",
+		"ALTER TABLE s.t ALTER id SET DEFAULT s.one()", "ALTER TABLE s.t ADD a int, ADD b int UNIQUE, ALTER a SET DEFAULT s.one()",
+		"GRANT ALL ON s.t TO shop", "ALTER TABLE s.t RENAME TO u", "DROP TABLE s.u",
+	} {
 		wantAnswer(t, eve, sql, refused)
 		wantAnswer(t, foreign, sql, refused)
 		must(t, kim.PgConn().Exec(t.Context(), sql).Close())
 	}
+}
+
+func TestCreateRole(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin("CREATE USER hr CREATEROLE CREATEDB PASSWORD '" + rootPassword + "'; CREATE ROLE audit BYPASSRLS; CREATE USER al IN ROLE audit")
+	hr := n.login("hr", rootPassword)
+	wantAnswer(t, hr, `CREATE ROLE staff NOSUPERUSER; CREATE USER bo IN ROLE staff; ALTER USER bo CREATEDB PASSWORD 'correct horse';
+		ALTER USER bo SET search_path = s; GRANT staff TO hr; SELECT rolcreaterole, rolcreatedb FROM pg_roles WHERE rolname = 'bo'`, "[[f t]]")
+	for sql := range strings.SplitSeq(`CREATE ROLE x SUPERUSER; CREATE ROLE x IN ROLE monitor; CREATE ROLE anonymous; ALTER USER hr BYPASSRLS;
+		ALTER USER root PASSWORD 'x'; ALTER USER al PASSWORD 'x'; ALTER USER al SET search_path = s; ALTER ROLE ALL SET search_path = s;
+		GRANT audit TO bo; GRANT al TO bo; GRANT impersonator TO hr; GRANT staff TO authenticated; DROP USER al`, ";") {
+		wantAnswer(t, hr, sql, "42501")
+	}
+	wantAnswer(t, n.login("bo", "correct horse"), "ALTER USER bo CREATEROLE PASSWORD 'battery staple'", "42501")
+	wantAnswer(t, hr, "DROP ROLE bo, staff", "DROP ROLE")
+	n.admin("ALTER USER hr NOCREATEROLE")
+	wantAnswer(t, hr, "CREATE ROLE x", "42501")
 }

@@ -48,9 +48,13 @@ func set(ctx context.Context, s *object.Statement, role, database string, x *pg.
 	}, role)
 }
 
-// maySet lets users change their own settings, except for the custom ones.
+// maySet lets users change their own settings and those of the roles that they manage, except for the
+// custom ones.
 func maySet(s *object.Statement, role, name string) error {
 	if l := &s.Caller.Login; role == s.Caller.Name && !rights.IsPredefined(role) && role != rights.Anonymous && !l.Foreign && l.Scope == nil && !setting.IsCustom(name) {
+		return nil
+	}
+	if c := s.View().Catalog; c.Rights().CreatesRoles(&s.Caller) && c.Rights().Role(role) != nil && !c.Rights().Protected(role) && !setting.IsCustom(name) {
 		return nil
 	}
 	return s.RequireAdmin("change custom settings and the settings of other roles")

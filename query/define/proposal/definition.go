@@ -102,7 +102,7 @@ func (s *Definition) Propose(ctx context.Context, once write.Once, o log.Propose
 // Write proposes a change. The statements of this node take turns, so that none loses to the
 // others again and again; a conflict comes from another node, and is tried again.
 func (s *Definition) Write(ctx context.Context, once write.Once, o log.ProposeOptions, f Change) (materializer.WriteReceipt, error) {
-	none := materializer.WriteReceipt{}
+	none, f := materializer.WriteReceipt{}, s.guarded(f)
 	if x := s.Transaction(); x != nil {
 		return none, AddTo(ctx, x, f)
 	}

@@ -80,21 +80,6 @@ func (s *Definition) MayReadAs(c *catalog.Catalog, owner string) error {
 		WithHint("ALTER VIEW ... OWNER TO CURRENT_USER comes first; with a token of an administrator that is limited, no view can be made")
 }
 
-// MayRunAs decides whether the caller may define code that can run as a role. Members do not inherit
-// SUPERUSER and BYPASSRLS, so the caller must have these attributes, or be able to get them by SET ROLE.
-func (s *Definition) MayRunAs(c *catalog.Catalog, name string) error {
-	role := c.Rights().Role(name)
-	gains := role != nil && (role.Superuser && !s.Caller.Admin || role.AllRows && !s.Caller.AllRows)
-	if !gains || name == s.Caller.Name && !s.Caller.Login.Foreign {
-		return nil
-	}
-	if _, err := c.Rights().Assume(&s.Caller, "", name); err == nil && !s.HasFixedRole() && !s.IsEndUser(&s.Caller) {
-		return nil
-	}
-	return problem.New(problem.Forbidden, "%s cannot define code that may run as %q", s.Caller.Describe(), name).
-		WithHint("the role has SUPERUSER or BYPASSRLS, so this needs the right to choose it with SET ROLE")
-}
-
 // Object finds the table or view that a name stands for.
 func (s *Definition) Object(c *catalog.Catalog, name parse.TableName) (rights.Object, error) {
 	namespace := s.NamespaceOf(name)

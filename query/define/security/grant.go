@@ -281,7 +281,7 @@ func checkRevocable(c *catalog.Catalog, role string, on rights.Object, onTable, 
 
 // GrantRole runs GRANT and REVOKE of roles.
 func (s *Definer) GrantRole(ctx context.Context, st parse.GrantRole) (result.Summary, error) {
-	if err := s.RequireAdmin("grant roles"); err != nil {
+	if err := s.mayManage(s.Catalog(s.Materializer), "grant roles", append(s.Roles(st.Members), st.Roles...)...); err != nil {
 		return result.Summary{}, err
 	}
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {

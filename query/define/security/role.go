@@ -38,7 +38,7 @@ type Definer struct {
 
 // CreateRole runs CREATE ROLE and CREATE USER.
 func (s *Definer) CreateRole(ctx context.Context, st parse.CreateRole) (result.Summary, error) {
-	if err := s.RequireAdmin("create roles"); err != nil {
+	if err := s.maySetOptions(s.Catalog(s.Materializer), "create roles", st.Name, st.Options); err != nil {
 		return result.Summary{}, err
 	}
 	role := &rights.Role{Name: st.Name, Created: s.Now}
@@ -107,8 +107,7 @@ func withdrawal(d *ddl.Editor) ([]mutation.Mutation, error) {
 	return all, authorize.CheckColumnLimits(d.Catalog, all)
 }
 
-// AlterRole runs ALTER ROLE and ALTER USER. Users change their own password; administrators change
-// everything.
+// AlterRole runs ALTER ROLE and ALTER USER. Users change their own password.
 func (s *Definer) AlterRole(ctx context.Context, st parse.AlterRole) (result.Summary, error) {
 	name := s.Role(st.Name)
 	if err := s.mayAlterRole(name, st.Options); err != nil {
@@ -156,7 +155,7 @@ func (s *Definer) mayAlterRole(name string, o parse.RoleOptions) error {
 		return problem.New(problem.Forbidden, "changing a password requires the current password").
 			WithHint("use the client's method for changing a password, or POST /v1/auth/password")
 	}
-	return s.RequireAdmin("change roles")
+	return s.maySetOptions(s.Catalog(s.Materializer), "change roles", name, o)
 }
 
 func (s *Definer) checkOwnPassword(v datum.Value) error {
@@ -172,7 +171,8 @@ func (s *Definer) checkOwnPassword(v datum.Value) error {
 
 // onlyPassword reports whether the options set a password and nothing else.
 func onlyPassword(o parse.RoleOptions) bool {
-	return o.Password != nil && o.CanLogin == nil && o.Superuser == nil && o.AllRows == nil && o.Inherit == nil && o.ValidUntil == nil && len(o.Limits)+len(o.In) == 0
+	return o.Password != nil && o.CanLogin == nil && o.Superuser == nil && o.AllRows == nil && o.Inherit == nil &&
+		o.CreateRole == nil && o.CreateDB == nil && o.ValidUntil == nil && len(o.Limits)+len(o.In) == 0
 }
 
 // setRole applies the options of a statement, but for the password, to a role.
@@ -180,6 +180,8 @@ func (s *Definer) setRole(r *rights.Role, o parse.RoleOptions) error {
 	r.CanLogin = *cmp.Or(o.CanLogin, &r.CanLogin)
 	r.Superuser = *cmp.Or(o.Superuser, &r.Superuser)
 	r.AllRows = *cmp.Or(o.AllRows, &r.AllRows)
+	r.CreateRole = *cmp.Or(o.CreateRole, &r.CreateRole)
+	r.CreateDB = *cmp.Or(o.CreateDB, &r.CreateDB)
 	if o.Inherit != nil {
 		r.NoInherit = !*o.Inherit
 	}
@@ -229,7 +231,7 @@ func (s *Definer) password(p *parse.Secret) (credential.Stored, error) {
 
 // DropRole runs DROP ROLE and DROP USER.
 func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summary, error) {
-	if err := s.RequireAdmin("drop roles"); err != nil {
+	if err := s.mayManage(s.Catalog(s.Materializer), "drop roles", s.Roles(st.Names)...); err != nil {
 		return result.Summary{}, err
 	}
 	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {

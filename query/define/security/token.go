@@ -78,7 +78,7 @@ func (s *Definer) mayMakeToken(c *catalog.Catalog, owner string) error {
 	switch {
 	case s.Caller.Admin,
 		unlimited && login.Token == "" && owner == s.Caller.Name,
-		unlimited && s.Caller.May(identity.Impersonate) && !r.Superuser && !r.AllRows:
+		unlimited && s.Caller.May(identity.Impersonate) && !r.IsPrivileged():
 		return nil
 	case owner == s.Caller.Name:
 		return problem.New(problem.Forbidden, "a token makes no other tokens").WithHint("sign in with the password")
