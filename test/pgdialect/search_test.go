@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -43,6 +44,14 @@ func (s searcher) expect(sql, pattern string) {
 
 func (s searcher) another() searcher { return searcher{s.T, connect(s.T, s.url), s.url} }
 
+func (s searcher) awaitPurge() {
+	const state = `SELECT state FROM system.jobs WHERE kind = 'purge'`
+	for end := time.Now().Add(2 * time.Minute); s.run(state) != "completed" && time.Now().Before(end); {
+		time.Sleep(20 * time.Millisecond)
+	}
+	s.expect(state, `^completed$`)
+}
+
 func TestInvertedIndex(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
@@ -60,6 +69,7 @@ func TestInvertedIndex(t *testing.T) {
 	s.agreesWithScans(seed.Rand(t))
 	s.run(`INSERT INTO d VALUES (repeat('k', 9000), 'overlong'), ('p', 'private')`)
 	s.run(`PURGE FROM d WHERE id = 'p'`)
+	s.awaitPurge()
 	s.expect(`SELECT length(id) FROM d WHERE v @@ 'overlong | private'`, `^9000$`)
 	must(t, server.Stop(t.Context()))
 	if out, err := exec.Command(o.Binary, "verify", "--data", o.Data).CombinedOutput(); err != nil {
