@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/flusher/host"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -30,6 +29,7 @@ type copies struct {
 	forward   *catalog.KeyMap // to table; nil if its key was generated
 	backward  *catalog.KeyMap // to the predecessor
 	addresses map[mutation.Address]bool
+	untraced  bool // a flush has omitted the dropped columns that identify a copy, here or in an earlier table
 }
 
 func newCopies(c *catalog.Catalog, old *catalog.Table) *copies {
@@ -47,19 +47,25 @@ func (k *copies) add(last *row.Change) {
 }
 
 // include reports whether c inserts one of the copies.
-func (k *copies) include(c *row.Change) (bool, error) {
+func (k *copies) include(c *row.Change) bool {
 	if k == nil || len(k.addresses) == 0 || !k.table.IsCopied(c) {
-		return false, nil
+		return false
 	}
 	if k.forward != nil {
-		return k.addresses[addressOf(c)], nil
+		return k.addresses[addressOf(c)]
 	}
 	at, ok := k.backward.Address(c.New)
-	if !ok { // a flush has omitted the columns
-		return false, problem.New(problem.Unsupported, "some rows of %s had stopped matching the condition when the columns of its primary key were dropped",
-			k.table.QualifiedName()).WithHint("find their last values with CHANGES, and add them to the condition with OR")
+	k.untraced = k.untraced || !ok
+	return ok && k.addresses[at]
+}
+
+// warnings reports rows that the search could not follow from a predecessor of t to their copies.
+func (k *copies) warnings(t *catalog.Table) []string {
+	if k == nil || !k.untraced {
+		return nil
 	}
-	return k.addresses[at], nil
+	return []string{"some rows of " + t.QualifiedName() + " matched only before the columns of its primary key were dropped; " +
+		"their versions up to then are erased, but later versions remain unless they match"}
 }
 
 func addressOf(c *row.Change) mutation.Address {
@@ -82,6 +88,7 @@ func (pg *Purger) searchPredecessors(ctx context.Context, q manifest.PurgeReques
 		if err != nil {
 			return m, err
 		}
+		next.untraced = m.copies != nil && m.copies.untraced
 		m.copies = next
 	}
 	lost := all[len(all)-1].Predecessor()

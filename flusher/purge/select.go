@@ -169,7 +169,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 		warnings = append(warnings, "the views of "+t.QualifiedName()+" lose all of their history, because that of the table is incomplete")
 	}
 	r.Traceable = r.Traceable && upgraded
-	warnings = append(warnings, warnOfCurrentRows(t, current, upgraded)...)
+	warnings = slices.Concat(warnings, earlier.copies.warnings(t), warnOfCurrentRows(t, current, upgraded))
 	lagging, err := host.ReadTable(pg.node, t.ID, func(v *materializer.View, t *catalog.Table) ([]string, error) { return warnOfConsumers(v, t, needed) })
 	return r, append(warnings, lagging...), cmp.Or(err, pg.checkLinks(r))
 }
@@ -361,7 +361,7 @@ func (s *selection) matches(c *row.Change) (bool, error) {
 	if ok, err := s.satisfies(c); ok || err != nil {
 		return ok, err
 	}
-	return s.copies.include(c)
+	return s.copies.include(c), nil
 }
 
 func (s *selection) satisfies(c *row.Change) (bool, error) {

@@ -179,3 +179,13 @@ func TestPurgeSearchesTheHistoryBeforeAChangeOfKey(t *testing.T) {
 	s.statement("PURGE HISTORY FROM d WHERE v = 8")
 	s.want(s.statement("SELECT 'left ' || count(*) FROM CHANGES(d) WHERE id = 2"), "left 0")
 }
+
+func TestPurgeAfterTheKeyColumnIsDropped(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v INT); ALTER TABLE d ADD PRIMARY KEY (id); ALTER TABLE d DROP COLUMN _key;
+		INSERT INTO d VALUES (1, 7), (2, 7); UPDATE d SET v = 8 WHERE id = 2; ALTER TABLE d DROP COLUMN id; FLUSH TABLE d`)
+	s.want(s.statement("PURGE FROM d WHERE v = 7"), "later versions remain")
+	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
+	s.want(s.statement("SELECT 'left ' || sum(v) FROM CHANGES(d)"), "left 8")
+}
