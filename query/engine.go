@@ -126,6 +126,8 @@ type Options struct {
 	DefaultPartitions int
 	// PlaceBySchema puts the new tables of a schema into one Raft group. Otherwise they are spread.
 	PlaceBySchema bool
+	// KeepHiddenKey makes ADD PRIMARY KEY add only a constraint.
+	KeepHiddenKey bool
 	// Undo configures UNDROP. By default, drops are final.
 	Undo undo.Options
 	// DefaultHistory is the history of new tables; default unlimited.
@@ -259,7 +261,7 @@ func New(o Options) (*Engine, error) {
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,
 		CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
-		PlaceBySchema: o.PlaceBySchema, Undo: o.Undo,
+		PlaceBySchema: o.PlaceBySchema, KeepHiddenKey: o.KeepHiddenKey, Undo: o.Undo,
 		IsEndUser: func(c *identity.Caller) bool { return e.sqlSessions.IsEndUser(c) }, // connect sets sqlSessions
 	})
 	e.connect()

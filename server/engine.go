@@ -56,6 +56,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		DefaultPartitions: s.config.Storage.DefaultPartitions,
 		SmallTable:        s.config.Storage.SmallTableRows,
 		PlaceBySchema:     !s.config.Cluster.SpreadTables,
+		KeepHiddenKey:     s.config.Storage.KeepHiddenKey,
 		DecodePayload:     func(ctx context.Context, payload []byte) ([]byte, error) { return s.schemas.Decode(ctx, payload, nil) },
 		SignupRole:        s.config.Sessions.SignupRole,
 		LimitsOf:          func(c *identity.Caller) rights.Limits { return s.http.Quotas().Of(c) },

@@ -232,6 +232,8 @@ type Storage struct {
 	DefaultPartitions int        `koanf:"default_partitions" doc:"Number of partitions for a table that is created without WITH (partitions = n)."`
 	SmallTableRows    int        `koanf:"small_table_rows" doc:"Number of rows up to which a query scans a table without DuckDB. 0: DuckDB runs all scans."`
 
+	KeepHiddenKey bool `koanf:"keep_hidden_key" doc:"Whether ADD PRIMARY KEY adds only a constraint and an index, as in 0.3. The table is then not copied, and _key remains its key outside SQL."`
+
 	UndropPeriod time.Duration `koanf:"undrop_period" doc:"How long UNDROP can restore a dropped table or column. PURGE and a full disk end the period early. 0: DROP TABLE deletes the data immediately."`
 }
 

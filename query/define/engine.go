@@ -39,6 +39,8 @@ type Options struct {
 	Partitions int
 	// PlaceBySchema puts the new tables of a schema into one Raft group.
 	PlaceBySchema bool
+	// KeepHiddenKey makes ADD PRIMARY KEY add only a constraint.
+	KeepHiddenKey bool
 	// Undo configures UNDROP. By default, drops are final.
 	Undo undo.Options
 	// History is the default history of new tables.

@@ -34,6 +34,8 @@ func (s *statement) alterKeyed(ctx context.Context, c *catalog.Catalog, t *catal
 		return sum, refuseKeyChange(t, err)
 	case !s.Writer.Has(feature.Recovery) || identity.IsTemporary(t.Namespace): // only SQL sees a temporary table
 		return s.applyActions(ctx, c, st)
+	case s.engine.KeepHiddenKey:
+		return s.applyAnywhere(ctx, c, t, st)
 	case alone && first.Kind == parse.AddKey && addsPrimaryKey(first) && first.Keys[0].Index == "":
 		return s.addPrimaryKey(ctx, c, t, st)
 	}

@@ -279,6 +279,12 @@ func tableSettings(*testing.T) []setting {
 			}
 			s.want(s.body(http.MethodGet, "/metrics", ""), "kalam_materializer_idempotency_keys 3\n")
 		}},
+		{"storage.keep_hidden_key", "true", func(s *served) {
+			s.sql(`CREATE TABLE mail (id INT, due TIMESTAMPTZ); ALTER TABLE mail ADD PRIMARY KEY (id);
+				CREATE QUEUE outbox AS SELECT id FROM mail WHERE due <= now(); ALTER TABLE mail DROP CONSTRAINT mail_pkey;
+				INSERT INTO mail VALUES (1, '2020-01-01'), (1, '2020-01-01')`)
+			s.await(`SELECT count(*) FROM outbox`, "2")
+		}},
 		{"storage.undrop_period", `"0s"`, func(s *served) {
 			s.wantAnswer(`CREATE TABLE final (n INT); DROP TABLE final; UNDROP TABLE final`, "unknown_table")
 		}},
