@@ -56,6 +56,7 @@ type Preview struct {
 	places  []int                          // for each of Applied that is Done, the index of its change
 	last    map[mutation.Address]previewed // the changed rows, and the counters of their streams
 	volume  int                            // as in step
+	history previewHistory
 
 	keyBytes  int  // of changes
 	hasEvents bool // last has counters
@@ -106,7 +107,7 @@ func (p *Preview) Add(b *mutation.Batch) error {
 	p.private.record(p.step)
 	p.record(p.step)
 	p.step.overlay.Rollback()
-	p.step.constraints.Keep()
+	p.history.constraints.Keep(p.step.constraints)
 	return nil
 }
 
@@ -274,11 +275,12 @@ func (p *Preview) record(s *step) {
 	}
 	for _, d := range s.drafts {
 		if !d.stream {
-			p.last[mutation.Address{Partition: d.part.ID, Key: string(d.change.Key)}] = previewed{len(p.changes), d.state}
+			p.setLast(mutation.Address{Partition: d.part.ID, Key: string(d.change.Key)}, d.state)
 		}
 		if t := s.catalog.TableByID(d.part.ID.Table); d.change.Op == row.Inserted && t != nil && t.Kind == catalog.Events {
 			id, stream, version := eventstream.Counter(d.part.ID.Table, d.change.Key)
-			p.last[mutation.Address{Partition: id, Key: string(stream)}], p.hasEvents = previewed{state: version}, true
+			p.setLast(mutation.Address{Partition: id, Key: string(stream)}, version)
+			p.hasEvents = true
 		}
 		d.change.Timestamp = p.now
 		p.changes, p.keyBytes = append(p.changes, new(d.change)), p.keyBytes+len(d.change.Key)
@@ -429,7 +431,7 @@ func (p *Preview) Memory() int {
 	}
 	n := len(p.Applied)*perMutation + len(p.changes)*perChange + len(p.last)*perRow + len(p.outcomes)*perOutcome +
 		s.constraints.Deferred()*perCheck + len(p.private.changes)*perDefinition +
-		p.volume + p.keyBytes*keyCopies + s.applier.ProgramBytes()
+		p.volume + p.keyBytes*keyCopies + s.applier.ProgramBytes() + p.history.memory()
 	for _, o := range s.ordered {
 		n += o.Memory()
 	}

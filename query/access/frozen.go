@@ -26,7 +26,7 @@ func (p *Pending) Freeze() (*Pending, error) {
 		f.frozenAt = p.disk.Mark()
 	}
 	for id, w := range p.tables {
-		f.tables[id] = &written{mutations: w.mutations, earlier: &earlier{now: w, rows: len(w.all), seen: len(w.history)}}
+		f.tables[id] = &written{mutations: w.mutations, earlier: &earlier{now: w, rows: len(w.all), from: len(w.history), seen: len(w.history), removed: w.removed}}
 	}
 	return &f, nil
 }
@@ -71,13 +71,16 @@ func (p *Pending) Overtaken(t *catalog.Table, at mutation.Address) (bool, error)
 type earlier struct {
 	now  *written
 	rows int // the length of now.all then
+	from int // that of now.history
 
 	seen     int                         // the length of now.history that the following cover
+	removed  int                         // now.removed when seen was set
 	replaced map[*writtenRow]*row.Change // the last changes then, of rows that have changed since
 	old      written                     // those of them that are not nil
 }
 
 func (e *earlier) catchUp() {
+	e.seen, e.removed = max(e.from, e.seen-(e.now.removed-e.removed)), e.now.removed // other changes may have taken their places
 	for ; e.seen < len(e.now.history); e.seen++ {
 		if e.replaced == nil {
 			e.replaced, e.old.rows = map[*writtenRow]*row.Change{}, map[mutation.Address]*writtenRow{}

@@ -37,6 +37,7 @@ type Pending struct {
 	pins    map[mutation.Address]int64 // expected versions, problem.NoVersion for no row
 
 	keysOf   *catalog.Catalog // see AdoptKeys
+	counted  []log.TableID    // one for each call of count
 	operands int              // see Memory
 	now      int64
 	expected []mutation.Mutation
@@ -276,57 +277,13 @@ func (p *Pending) Expect(checks ...mutation.Mutation) { p.expected = append(p.ex
 // Expected returns the checks of Expect.
 func (p *Pending) Expected() []mutation.Mutation { return slices.Clip(p.expected) }
 
-// Mark is a state of a Pending. The zero value is the empty one.
-type Mark struct {
-	mutations, expected int
-	disk                *materializer.WorkspaceMark
-}
-
-// InMemory returns the state from which m has moved to disk, with the checks of m.
-func (m Mark) InMemory() Mark {
-	m.disk = nil
-	return m
-}
-
-// Mark returns the current state.
-func (p *Pending) Mark() Mark {
-	m := Mark{mutations: len(p.Batch.Mutations), expected: len(p.expected)}
-	if p.Spilled() {
-		m.disk = p.disk.Mark()
-	}
-	return m
-}
-
-// Truncate returns to an earlier state. If that is in memory and has fewer mutations, it evaluates them
-// again, and fails if another client has changed one of their rows.
-func (p *Pending) Truncate(m Mark) (err error) {
-	expected := p.expected
-	if m.expected < len(expected) {
-		expected = slices.Clone(expected[:m.expected])
-	}
-	if m.disk != nil {
-		if m.disk != p.disk.Mark() {
-			p.Memo = map[any]any{}
-		}
-		p.disk.Restore(m.disk)
-	} else if m.mutations < len(p.Batch.Mutations) || p.Spilled() {
-		p.Close()
-		kept, old := p.Batch.Mutations[:m.mutations], p.preview
-		p.Batch.Mutations = nil
-		*p = *NewPending(p.Batch, p.state, p.now)
-		err = p.Evaluate(kept)
-		p.preview.Inherit(old)
-	}
-	p.expected = expected
-	return err
-}
-
 // count records that a table has one more change, and returns its changed rows.
 func (p *Pending) count(id log.TableID) *written {
 	if p.tables[id] == nil {
 		p.tables[id] = &written{rows: map[mutation.Address]*writtenRow{}}
 	}
 	p.tables[id].mutations++
+	p.counted = append(p.counted, id)
 	return p.tables[id]
 }
 

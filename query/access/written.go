@@ -33,6 +33,7 @@ type written struct {
 	orders    map[uint32]*writtenOrder         // by the ID of an index, 0 for the key
 
 	undo    []*row.Change // for each change, the previous one of its row or nil
+	removed int           // the number of changes that were taken from the end of history
 	earlier *earlier      // replaces all rows in a frozen Pending
 }
 
