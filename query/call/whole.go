@@ -24,6 +24,8 @@ type Whole struct {
 	Hold int
 	// Repeated tells that a write has searched for its rows again after a conflict.
 	Repeated bool
+	// InDuckDB tells that its queries with callbacks must not begin in the row executor.
+	InDuckDB bool
 
 	after []func() error
 }

@@ -121,6 +121,10 @@ func (h *handler) routine(subject string, args []datum.Value) (v datum.Value, _ 
 	if f.Volatility == routinedef.Volatile {
 		return h.journal.Do(subject, args, true, func() (datum.Value, error) { return h.invoke(f, args) })
 	}
+	if f.Volatility == routinedef.Stable && h.shared.Isolation == nil && h.Terms.Interactive() != nil { // the translation has not seen the call
+		h.Snapshot = true
+		return v, errRestart
+	}
 	key := callback.Key(subject, args)
 	if v, ok := h.stable[key]; ok {
 		return v, nil

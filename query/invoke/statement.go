@@ -20,8 +20,8 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// errSurplus makes write.Interactive.Attempt undo the statement and keep its locks.
-var errSurplus = fmt.Errorf("functions were called for outdated rows: %w", duck.ErrCatalogChanged)
+// errRestart makes write.Interactive.Attempt undo the statement and keep its locks.
+var errRestart = fmt.Errorf("the statement must start again: %w", duck.ErrCatalogChanged)
 
 // maxAttempts bounds a statement that keeps finding further rows that others are changing.
 const maxAttempts = 100
@@ -42,39 +42,46 @@ type Statement struct {
 	Writes *write.Engine
 	Main   Part
 	Steps  []Step
-	// Modifies reports that it has a write in WITH.
-	Modifies bool
+	// Snapshot makes all parts and their STABLE functions read one snapshot, even at READ COMMITTED.
+	Snapshot bool
 	// View returns the current catalog as the session sees it.
 	View func() *pgcatalog.View
 	// Builtin computes a function that uses the session. It must check the name and the arguments.
 	Builtin func(ctx context.Context, name string, args []datum.Value) (datum.Value, error)
+
+	inDuckDB bool // see call.Whole
 }
 
 // Run runs the statement. out gets its result only after all parts have succeeded.
 func (s *Statement) Run(ctx context.Context, out result.Sink) error {
 	held := s.Writes.Disk.NewResults()
 	defer held.Close()
-	attempt := func(c *call.Call) error {
+	err := s.repeat(ctx, func(c *call.Call) error {
 		held.Close()
 		return (&execution{Statement: s, shared: *c}).run(ctx, held)
-	}
-	var err error
-	switch x := s.Terms.Interactive(); {
-	case x == nil:
-		err = attempt(s.Call)
-	case s.Modifies && s.Call.Isolation == nil:
-		err = x.Attempt(ctx, func() error { return x.InSnapshot(ctx, s.Call, attempt) })
-	default:
-		for range maxAttempts {
-			if err = x.Attempt(ctx, func() error { return attempt(s.Call) }); !errors.Is(err, errSurplus) {
-				break
-			}
-		}
-	}
+	})
 	if err != nil {
 		return err
 	}
 	return held.Send(out, s.Writes.Log.Position())
+}
+
+// repeat calls attempt until it asks for no restart.
+func (s *Statement) repeat(ctx context.Context, attempt func(*call.Call) error) error {
+	x := s.Terms.Interactive()
+	if x == nil {
+		return attempt(s.Call)
+	}
+	err := errRestart
+	for i := 0; i < maxAttempts && errors.Is(err, errRestart); i++ {
+		err = x.Attempt(ctx, func() error {
+			if s.Snapshot && s.Call.Isolation == nil {
+				return x.InSnapshot(ctx, s.Call, attempt)
+			}
+			return attempt(s.Call)
+		})
+	}
+	return err
 }
 
 // execution is one attempt to run a Statement.
@@ -86,7 +93,7 @@ type execution struct {
 }
 
 func (e *execution) run(ctx context.Context, out result.Sink) (err error) {
-	whole := &call.Whole{Writes: slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Write != nil })}
+	whole := &call.Whole{InDuckDB: e.inDuckDB, Writes: slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Write != nil })}
 	if e.shared.Frozen == nil {
 		if e.shared.Frozen, err = e.Terms.Changes().Freeze(); err != nil {
 			return err
@@ -128,8 +135,13 @@ func (e *execution) runPart(ctx context.Context, run Part, outer []datum.Value, 
 	defer func() { h.returned.Close() }()
 	c.Calls = h
 	err := run(ctx, &c, out)
-	if e.shared.Whole.Repeated && ctx.Err() == nil && h.journal.HasSurplus() { // which may also have caused err
-		return errSurplus
+	switch {
+	case ctx.Err() != nil || !h.journal.HasSurplus():
+	case e.shared.Whole.Repeated: // the surplus may also have caused err
+		return errRestart
+	case !e.inDuckDB && (err == nil || h.failed != nil): // the next attempt would fall back too
+		e.inDuckDB = true
+		return errRestart
 	}
 	return cmp.Or(h.failed, err)
 }

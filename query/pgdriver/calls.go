@@ -33,7 +33,7 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 		}()
 	}
 	s := p.invocation(c, p.part(st))
-	s.Modifies = st.Modifies
+	s.Snapshot = st.Modifies || st.Stable
 	for i, step := range st.Steps {
 		s.Steps = append(s.Steps, invoke.Step{Step: step, Run: p.part(st.steps[i])})
 	}

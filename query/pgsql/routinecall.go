@@ -92,7 +92,7 @@ func (a caller) invocation(r *pgfunc.RoutineCall, subject callback.Routine, resu
 		subject.Args = callback.TypesOf(each(r.Args, func(x typed) pgvalue.Column { return pgvalue.Column{Type: x.Type} }))
 	}
 	kind := cmp.Or(when(r.Volatility == routinedef.Volatile, callback.Volatile), callback.Stable)
-	a.staging.transacts = true
+	a.staging.transacts, a.staging.stable = true, a.staging.stable || r.Volatility == routinedef.Stable
 	return a.callback(kind.Of(subject.String()), result, pgfunc.Nodes(r.Args)...)
 }
 

@@ -71,9 +71,11 @@ type Statement struct {
 	// Calls reports that the statement has callbacks or Steps. The next four fields apply only then.
 	Calls     bool
 	Steps     []*Step
-	Builtins  []string // the names of Options.Effects that it calls
-	Transacts bool     // it needs an interactive transaction
-	Modifies  bool     // it has a write in WITH
+	Builtins  []string          // the names of Options.Effects that it calls
+	Inlined   []*catalog.Object // the functions whose bodies a definition or a live query contains
+	Stable    bool              // it calls a STABLE routine
+	Transacts bool              // it needs an interactive transaction
+	Modifies  bool              // it has a write in WITH
 	// Procedure is set for CALL.
 	Procedure *Procedure
 	// Analyzed is false if the statement is one of Kalam's own, whose parameters are unknown too.

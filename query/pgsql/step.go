@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -50,6 +51,7 @@ type staging struct {
 	returned  *returned // of the last write
 
 	calls, effects, transacts bool
+	stable                    bool
 	builtins                  []string
 	ordersCalls               bool // the translation would differ with Options.ordered
 	skipsSequence             bool // a sequence function is in a branch
@@ -91,7 +93,8 @@ func (g *staging) needsOrder(st *Statement) bool {
 // finish completes the translated statement.
 func (g *staging) finish(st *Statement) {
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
-	st.Steps, st.Builtins = g.steps, g.builtins
+	st.Steps, st.Builtins, st.Stable = g.steps, g.builtins, g.stable
+	st.Inlined = each(g.inlined, func(r *routinedef.Routine) *catalog.Object { return r.Object })
 	st.Transacts = g.transacts || st.Query == nil || slices.ContainsFunc(g.steps, func(s *Step) bool { return s.Write != nil || locks(s.Query) })
 }
 

@@ -106,6 +106,9 @@ func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, change
 	if e.OnlyDuckDB || c.Local != nil && !c.Local.Settings.UsesIndexes() {
 		return fallback("enable_indexscan is off")
 	}
+	if p.calls && c.Whole != nil && c.Whole.InDuckDB {
+		return fallback("a fallback would repeat its volatile functions")
+	}
 	*r = shortRead{env: exec.Env{State: e.Materializer, Catalog: p.catalog, Changes: changes, User: c.Restricted(), SmallTable: e.SmallTable, Room: c.RowLimit()}}
 	if r.variant, r.env.Params, err = p.variantFor(c); err != nil {
 		return err

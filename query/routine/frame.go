@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/cursor"
+	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/plpgsql"
 	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/session"
@@ -33,6 +34,8 @@ type frame struct {
 	base  *call.Call     // with the owner's rights, if the routine has them
 	call  *call.Call     // base with the current transaction, role and settings
 	cache *cache         // for call
+
+	snapshot *isolation.Transaction // of the calling statement, if the routine is not volatile; may be nil
 
 	readOnly  bool
 	mayFinish bool // COMMIT and ROLLBACK are allowed

@@ -70,8 +70,9 @@ func (r *Runner) Invoke(ctx context.Context, c *call.Call, o *catalog.Object, ar
 	default:
 		return row(make([]datum.Value, len(columns)))
 	}
-	if d.Volatility != routinedef.Volatile {
+	if d.Volatility != routinedef.Volatile && !d.Procedure {
 		f.base.Frozen, f.call.Frozen = c.Frozen, c.Frozen // both are its own copies
+		f.snapshot = c.Isolation
 	}
 	return f.as(o, func() error {
 		p, err := f.function(o, args, columns)

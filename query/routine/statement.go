@@ -117,7 +117,7 @@ func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value,
 		return write.ErrNeedsTransaction
 	}
 	ctx = pgdriver.WithTask(ctx, nil)
-	err := f.block.Nest(ctx, *f.call, s.piece, func(c *call.Call, terms write.Terms) error {
+	err := f.block.Nest(ctx, *f.call, f.snapshot, s.piece, func(c *call.Call, terms write.Terms) error {
 		if c.Params = params; s.Nested == nil {
 			return f.driver.Sessions.Run(ctx, c, s.piece, terms, out)
 		}

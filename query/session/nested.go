@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -64,8 +65,9 @@ func (b *Block) Within(c *call.Call) *call.Call {
 	return c
 }
 
-// Nest runs a statement within another one. Like any statement, it sees all earlier commits.
-func (b *Block) Nest(ctx context.Context, c call.Call, piece parse.Piece, run func(*call.Call, write.Terms) error) error {
+// Nest runs a statement within another one. At READ COMMITTED, it reads a snapshot, or sees all earlier
+// commits if that is nil.
+func (b *Block) Nest(ctx context.Context, c call.Call, snapshot *isolation.Transaction, piece parse.Piece, run func(*call.Call, write.Terms) error) error {
 	if b.tx == nil {
 		return errFailed
 	}
@@ -81,7 +83,7 @@ func (b *Block) Nest(ctx context.Context, c call.Call, piece parse.Piece, run fu
 		return err
 	}
 	tx := b.tx
-	c.Isolation = tx.Isolation
+	c.Isolation = cmp.Or(tx.Isolation, snapshot)
 	if err = run(&c, tx.Terms(&c)); b.tx != tx {
 		return err
 	}
@@ -139,7 +141,7 @@ func (b *Block) Restart(ctx context.Context, commit, chain bool) (err error) {
 // so that a repeated request runs no part twice.
 func (b *Block) commitPart(ctx context.Context, c *call.Call) error {
 	var sum result.Summary
-	once, replayed := b.implicit.once, false
+	once, replayed := b.implicit.once.Part(), false
 	once.Result, once.OnReplay = nil, func() { replayed = true }
 	err := b.Commit(ctx, c, once, &sum)
 	if b.local.Settings.End(err == nil); replayed {

@@ -34,6 +34,19 @@ func (o Once) HasReceipt() bool { return o.Progress != nil && o.Progress.noted =
 // Recall returns the batch that an earlier request has applied for the statement, if there is one.
 func (e *Engine) Recall(o Once, now int64) (materializer.Remembered, bool, error) {
 	r, found, err := e.Materializer.Recall(o.key(), now, e.Writer.IdempotencyLimits().Age)
+	return r, found && (r.Fingerprint == o.Fingerprint || r.Fingerprint == o.Part().Fingerprint), err
+}
+
+// Part returns the Once for a commit within a procedure. It takes the key, but does not prove that the
+// statement has ended.
+func (o Once) Part() Once {
+	o.Fingerprint = ^o.Fingerprint
+	return o
+}
+
+// RecallWhole is like Recall, but ignores the batch of a Part.
+func (e *Engine) RecallWhole(o Once, now int64) (materializer.Remembered, bool, error) {
+	r, found, err := e.Recall(o, now)
 	return r, found && r.Fingerprint == o.Fingerprint, err
 }
 
