@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -40,6 +41,22 @@ func (e *Engine) answerAgain(ctx context.Context, c *call.Call, piece parse.Piec
 		return failed
 	}
 	return (&result.Table{}).Send(out, sum)
+}
+
+// answerWithoutResult lets a retry continue after a committed statement that has no result to reproduce.
+func (e *Engine) answerWithoutResult(ctx context.Context, x transaction, failed error) error {
+	if word := x.pieces[x.first].FirstWord(); !problem.Is(failed, problem.AlreadyApplied) || word != "notify" && word != "do" {
+		return failed
+	}
+	r, found, err := e.writes.RecallWhole(x.once, x.call.Now)
+	if !found {
+		return cmp.Or(err, failed)
+	}
+	if err := e.Log.Reach(ctx, r.Position); err != nil {
+		return x.blame(ctx, x.first, err)
+	}
+	x.once.Note(r.WriteReceipt)
+	return result.Table{}.Send(x.out, Summary{Position: r.Position})
 }
 
 // recall replaces the refusal of a request if an earlier request has applied the refused statement

@@ -149,7 +149,7 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pie
 		default:
 			if err = e.run(ctx, c, pieces[i], terms, out); write.NeedsTransaction(err) {
 				x.triggers = write.FiresTriggers(err)
-				err = e.answerTriggered(ctx, x, e.transactLocking(ctx, x))
+				err = e.answerTriggered(ctx, x, e.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
 				break
 			}
 			err = x.blame(ctx, i, e.answerAgain(ctx, c, pieces[i], terms.Once, out, err))

@@ -34,13 +34,22 @@ func (e *Engine) runScheduled(ctx context.Context, j schedule.Job, key string) (
 	if err = s.Run(ctx, r, out); err == nil && s.Status() != Idle {
 		err = problem.New(problem.WrongState, "the command has BEGIN without COMMIT")
 	}
-	if errors.Is(err, session.ErrPartlyCommitted) { // a repetition would find the key and report success
+	if errors.Is(err, session.ErrPartlyCommitted) { // it cannot be repeated
 		err = problem.New(problem.WrongState, "%s", problem.As(err).Message)
+	} else if problem.Is(err, problem.AlreadyApplied) && !e.hasFinished(&r, &owner) {
+		err = problem.New(problem.WrongState, "the run was interrupted after a commit, and may not have finished")
 	}
 	if out.count == 1 {
 		return "1 row", err
 	}
 	return fmt.Sprint(out.count, " rows"), err
+}
+
+// hasFinished reports whether an earlier attempt has committed all of the last statement of a request.
+func (e *Engine) hasFinished(r *Request, caller *identity.Caller) bool {
+	pieces, _ := parse.SplitVerbatim(r.SQL) // the request has run
+	_, found, err := e.writes.RecallWhole(e.once(r, caller).Statement(len(pieces)), clock.Micros(e.Clock))
+	return found && err == nil
 }
 
 // asTransaction encloses several statements in a transaction, unless they control their own.

@@ -70,3 +70,18 @@ func TestSchedulesArePausedInACopy(t *testing.T) {
 	k.eventually("the job runs", func() bool { return len(k.sql(`FROM system.schedule_runs WHERE status = 'succeeded'`)[0].Rows) > 0 })
 	k.halt()
 }
+
+func TestScheduleThatIsInterruptedAfterACommitFails(t *testing.T) {
+	t.Parallel()
+	k := newKillRig(t)
+	k.start()
+	k.sql(`CREATE TABLE ticks (n INT);
+		SELECT cron.schedule('1 second', $$DO 'BEGIN INSERT INTO ticks VALUES (1); COMMIT; PERFORM pg_sleep(3600); END'$$)`)
+	k.eventually("the run commits", func() bool { return len(k.sql(`FROM ticks`)[0].Rows) > 0 })
+	k.halt()
+	k.start()
+	const ended = `SELECT status FROM system.schedule_runs WHERE status <> 'running'`
+	k.eventually("the run ends", func() bool { return len(k.sql(ended)[0].Rows) > 0 })
+	shows(t, k.server, map[string]string{ended: `[["failed"]]`})
+	k.halt()
+}
