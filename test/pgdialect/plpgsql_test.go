@@ -56,3 +56,35 @@ func TestBodiesOverHTTP(t *testing.T) {
 	_, err = client.SQL(ctx, "DO $$ BEGIN ASSERT count(*) = 2 FROM t; END $$")
 	must(t, err)
 }
+
+func TestRetryContinuesAfterStatementsWithoutResults(t *testing.T) {
+	s := startProcess(t)
+	client, c := process.Client{URL: s.URL}, connect(t, urlOf(s))
+	send := func() error {
+		const script = `{"sql": "NOTIFY news; DO 'BEGIN INSERT INTO t VALUES (1); END'; INSERT INTO later VALUES (2)"}`
+		return client.Call(t.Context(), "POST", "/v1/sql", "application/json", strings.NewReader(script), http.Header{"Idempotency-Key": {"k"}}, nil)
+	}
+	expect(t, c, "CREATE TABLE t (n int)", "[]")
+	wantRefusal(t, send(), "404 unknown_table")
+	expect(t, c, "CREATE TABLE later (n int)", "[]")
+	must(t, send())
+	must(t, send())
+	expect(t, c, "SELECT * FROM t, later", "[[1 2]]")
+}
+
+func TestAsOfInBodies(t *testing.T) {
+	s := startProcess(t)
+	client := process.Client{URL: s.URL}
+	results, err := client.SQL(t.Context(), `CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1); UPDATE t SET v = 2;
+		CREATE FUNCTION past(p text) RETURNS SETOF int LANGUAGE plpgsql AS $$
+		DECLARE n int := (SELECT v FROM t AS OF POSITION (p));
+		BEGIN
+			RETURN NEXT n;
+			SELECT x.v + t.v INTO n FROM public.t AS OF POSITION $1 x, t;
+			RETURN NEXT n;
+			FOR n IN SELECT v FROM t x AS OF POSITION (p) LOOP RETURN NEXT n; END LOOP;
+			RETURN QUERY SELECT v FROM t AS OF POSITION (p);
+		END $$`)
+	must(t, err)
+	expect(t, connect(t, urlOf(s)), fmt.Sprintf("SELECT past('%s')", results[1].Position), "[[1] [3] [1] [1]]")
+}

@@ -59,7 +59,7 @@ func Parse(h Header, body string, types Types) (f *Function, err error) {
 	f = &Function{Header: h}
 	f.Found = f.add(Variable{Name: "found", Type: pgvalue.Builtin(pgvalue.Bool)})
 	scope := f.declareParams(&Scope{name: "found", label: h.Name, variable: f.Found})
-	s := stubber{text: body, types: types, seen: scope}
+	s := stubber{text: must(hideAsOf(body)), types: types, seen: scope}
 	f.Conflict = s.options()
 	tree := must(parseStub(h, s.stub(h)))
 	c := converter{Function: f, types: types, scope: scope, sections: s.sections}

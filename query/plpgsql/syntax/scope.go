@@ -30,7 +30,7 @@ func (s *Scope) Find(path []string) (v *Variable, fields []string) {
 func (s *Scope) with(label, name string, v *Variable) *Scope { return &Scope{s, name, label, v} }
 
 // statement returns a statement that sees the names of s.
-func (s *Scope) statement(text string) *SQL { return &SQL{Text: text, Scope: s} }
+func (s *Scope) statement(text string) *SQL { return &SQL{Text: restoreAsOf(text), Scope: s} }
 
 // expression is statement for an expression. It returns nil if text is empty.
 func (s *Scope) expression(text string) *SQL {
