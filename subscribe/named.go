@@ -45,7 +45,7 @@ func (r *Registry) resolve(q *Request, caller identity.Caller) (*stored.Row, err
 		return nil, err
 	}
 	q.key = row.Key
-	differs := q.SQL != "" && !row.Matches(q.SQL, q.namespace(), q.Params)
+	differs := q.SQL != "" && !q.matches(row)
 	switch {
 	case q.Name != "" && !row.Options.Named:
 		return nil, problem.New(problem.DuplicateLiveQuery, "the name %s is taken", q.Name).WithHint("choose another one")
@@ -102,7 +102,10 @@ func (q *Request) restore(r *stored.Row) (err error) {
 	if q.Ack == stored.AckClient && !q.Replace && r.Position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest || q.offset != nil) {
 		q.Since, q.From = nil, nil
 	}
-	q.SQL, q.Replace, q.Translated = r.SQL, false, r.Options.Translated
+	if q.Source == "" {
+		q.SQL, q.Source, q.Translated = r.SQL, r.Options.Source, r.Options.Translated
+	}
+	q.Replace = false
 	if q.From == nil && q.Since == nil {
 		q.From, q.atStored = r.Position, true
 	}

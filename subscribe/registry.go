@@ -126,6 +126,9 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err != nil {
 		return nil, err
 	}
+	if err := q.renewFunctions(ctx); err != nil {
+		return nil, err
+	}
 	q.prepareMarks()
 	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
@@ -161,6 +164,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		before.life.Dismiss(resumedElsewhere(s.ID()))
 	}
 	s.producer.CatchUp()
+	s.followFunctions(r.options.Materializer.Catalog())
 	return s, nil
 }
 
@@ -249,6 +253,7 @@ func (r *Registry) followCatalog(c *catalog.Catalog) {
 	r.results.FollowCatalog(c)
 	for _, s := range r.all() {
 		s.producer.FollowCatalog(c)
+		s.followFunctions(c)
 	}
 }
 

@@ -58,6 +58,12 @@ type Request struct {
 	Timeout    time.Duration
 	Memory     size.Bytes
 
+	// Functions are those whose bodies the translation has put into SQL. Source is then the client's text.
+	Functions []*catalog.Object
+	Source    string
+	// Translate translates SQL from PostgreSQL's dialect, when a stored query with a Source is resumed.
+	Translate func(context.Context, *Request) error
+
 	offset *log.Offset // of the first change to send; it overrides the value of Since
 
 	withheld bool // authorizeStart has replaced From with a position that causes a reset

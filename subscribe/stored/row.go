@@ -144,7 +144,8 @@ type QueryOptions struct {
 	Rerun bool        `json:"rerun,omitempty"`
 	Reads [][2]string `json:"reads,omitempty"`
 
-	Translated bool `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
+	Translated bool   `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
+	Source     string `json:"source,omitempty"`     // the original text, if the translation has inlined functions
 }
 
 func (o QueryOptions) encode() []byte {

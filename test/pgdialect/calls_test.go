@@ -1,10 +1,17 @@
 package pgdialect
 
 import (
+	"bufio"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"kalamlog.dev/kalam/test/process"
 )
 
 // Concurrent workers take each job once, and all parts of their statement read the same state.
@@ -52,19 +59,71 @@ func TestCallsWriteOnceAfterConflict(t *testing.T) {
 	for _, arg := range []string{"random()", "v", "id"} {
 		expect(t, admin, "DELETE FROM calls", "[]")
 		expect(t, holder, "BEGIN; UPDATE t SET v = v + 100 WHERE id = 2", "[]")
-		done := make(chan struct{}, 1)
-		go func() {
-			expect(t, waiter, "BEGIN; UPDATE t SET v = v + noted("+arg+"::text); COMMIT", "[]")
-			done <- struct{}{}
-		}()
-		for waits := false; !waits && len(done) == 0; {
-			results, err := admin.Exec(t.Context(), "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'").ReadAll()
-			must(t, err)
-			waits = len(results[0].Rows) > 0
-		}
-		expect(t, holder, "COMMIT", "[]")
-		<-done
+		commitWhenBlocking(t, holder, func() { expect(t, waiter, "BEGIN; UPDATE t SET v = v + noted("+arg+"::text); COMMIT", "[]") })
 		expect(t, admin, "SELECT count(*) FROM calls", "[[3]]")
 	}
 	expect(t, admin, "SELECT v FROM t ORDER BY id", "[[4] [305] [6]]")
+}
+
+// A STABLE function misses a commit that follows the start of its statement, and a volatile one sees it.
+func TestStableFunctionsReadTheSnapshot(t *testing.T) {
+	url := startKalam(t)
+	writer, reader := connect(t, url), connect(t, url)
+	const body = `LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN (SELECT v FROM t); END'`
+	expect(t, writer, `CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0);
+		CREATE FUNCTION earlier() RETURNS int STABLE `+body+`; CREATE FUNCTION latest() RETURNS int `+body+`;
+		CREATE VIEW ahead AS SELECT earlier() - v AS n FROM t`, "[]")
+	for sql, want := range map[string]string{
+		"SELECT earlier() - v FROM t": "[[0]]", "SELECT n FROM ahead": "[[0]]", "SELECT latest() - v, earlier() - v FROM t": "[[1 0]]",
+	} {
+		expect(t, writer, "BEGIN; SELECT pg_advisory_xact_lock(1); UPDATE t SET v = v + 1", "[]")
+		commitWhenBlocking(t, writer, func() { expect(t, reader, sql, want) })
+	}
+}
+
+// commitWhenBlocking commits the transaction of holder as soon as run waits for a lock.
+func commitWhenBlocking(t *testing.T, holder *pgconn.PgConn, run func()) {
+	t.Helper()
+	done := make(chan struct{}, 1)
+	go func() {
+		run()
+		done <- struct{}{}
+	}()
+	for waits := false; !waits && len(done) == 0; {
+		results, err := holder.Exec(t.Context(), "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'").ReadAll()
+		must(t, err)
+		waits = len(results[0].Rows) > 0
+	}
+	expect(t, holder, "COMMIT", "[]")
+	<-done
+}
+
+func TestLiveQueryFollowsItsFunction(t *testing.T) {
+	client := process.Client{URL: startProcess(t).URL}
+	_, err := client.SQL(t.Context(), "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)")
+	must(t, err)
+	const withText = "&dialect=postgres&sql=SELECT+label(id)+FROM+t"
+	var events *bufio.Scanner
+	await := func(text string) {
+		for events.Scan() {
+			if strings.Contains(events.Text(), text) {
+				return
+			}
+		}
+		t.Fatalf("no event has %q: %v", text, events.Err())
+	}
+	for i, query := range []string{withText, withText, ""} {
+		_, err := client.SQL(t.Context(), fmt.Sprintf("CREATE OR REPLACE FUNCTION label(n int) RETURNS text IMMUTABLE LANGUAGE sql RETURN 'body %d row ' || n::text", i))
+		must(t, err)
+		if i > 0 {
+			await("was replaced")
+		}
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, client.URL+"/v1/subscribe?name=labels"+query, nil)
+		must(t, err)
+		reply, err := (&http.Client{Timeout: time.Minute}).Do(request)
+		must(t, err)
+		defer reply.Body.Close()
+		events = bufio.NewScanner(reply.Body)
+		await(fmt.Sprintf("body %d row 1", i))
+	}
 }

@@ -112,9 +112,14 @@ func (r *liveRequest) parse(lastEventID string) (subscribe.Request, error) {
 
 // translate replaces the text and the parameters of a query in PostgreSQL's dialect.
 func (s *Handler) translate(ctx context.Context, dialect string, q *subscribe.Request) error {
+	q.Translate = s.fromPostgres
 	if postgres, err := request.IsPostgres(dialect); !postgres || q.SQL == "" {
 		return err
 	}
+	return s.fromPostgres(ctx, q)
+}
+
+func (s *Handler) fromPostgres(ctx context.Context, q *subscribe.Request) error {
 	piece, err := parse.SubscribedQuery(q.SQL)
 	if err != nil {
 		return err
@@ -126,6 +131,9 @@ func (s *Handler) translate(ctx context.Context, dialect string, q *subscribe.Re
 	}
 	if err := s.Engine.Run(ctx, r, new(result.Buffer)); err != nil {
 		return err
+	}
+	if q.Functions = task.Inlined; len(q.Functions) > 0 {
+		q.Source = q.SQL
 	}
 	q.SQL, q.Params, q.Translated = task.SQL, task.Values, true
 	return nil

@@ -1,0 +1,41 @@
+package subscribe
+
+import (
+	"bytes"
+	"context"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/subscribe/stored"
+)
+
+// errFunctionChanged has a code after which the clients subscribe again by themselves.
+var errFunctionChanged = problem.New(problem.Overloaded, "a function of the live query was replaced or dropped").
+	WithState("40001").WithHint("subscribe again")
+
+// followFunctions ends s if its text has the body of a function that differs in c.
+func (s *Subscription) followFunctions(c *catalog.Catalog) {
+	for _, then := range s.request.Functions {
+		if now := c.ObjectByID(then.ID); now == nil || !bytes.Equal(now.Definition, then.Definition) {
+			s.life.Dismiss(errFunctionChanged)
+		}
+	}
+}
+
+// matches reports whether q has the query of a row, whose functions may have been replaced since.
+func (q *Request) matches(row *stored.Row) bool {
+	sql := q.SQL
+	if q.Source != "" && q.Source == row.Options.Source {
+		sql = row.SQL
+	}
+	return row.Matches(sql, q.namespace(), q.Params)
+}
+
+// renewFunctions gives a query that is resumed without its text the present bodies of its functions.
+func (q *Request) renewFunctions(ctx context.Context) error {
+	if q.Source == "" || len(q.Functions) > 0 || q.Translate == nil {
+		return nil
+	}
+	q.SQL = q.Source
+	return q.Translate(ctx, q)
+}
