@@ -23,6 +23,7 @@ func (r *rows) depends(from, on address, kind string) {
 
 func pgDepend(s *snapshot, r *rows) {
 	s.triggerDependencies(r)
+	s.cron.dependencies(s, r)
 	for _, c := range s.classes {
 		if c.builtin == nil && c.index == nil {
 			s.classDependencies(r, c)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/textsearch"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -26,7 +27,7 @@ const (
 var Extensions = []Extension{
 	{Name: "btree_gin", Version: "1.3", Comment: "scalar columns in gin indexes"},
 	{Name: "btree_gist", Version: "1.7", Comment: "scalar columns in gist indexes"},
-	{Name: "pg_cron", Version: "1.6", Comment: "scheduled statements", Fixed: true},
+	{Name: cronExtension, Version: "1.6", Comment: "scheduled statements", Fixed: true},
 	{Name: StatementsExtension, Version: "1.10", Comment: "statistics of statements", Fixed: true},
 	{Name: "pg_trgm", Version: "1.6", Comment: "similarity of texts by their trigrams"},
 	{Name: "pgcrypto", Version: "1.3", Comment: "hashes, passwords and encryption"},
@@ -81,7 +82,10 @@ func pgExtension(s *snapshot, r *rows) {
 		r.add("oid", extensionOID, "extname", Database, "extowner", rootOID, "extnamespace", catalogSchemaOID, "extversion", "1.0")
 	}
 	for _, e := range Extensions {
-		if o := s.Installed(e.Name); o != nil {
+		if e.Name == cronExtension && s.cron != nil {
+			r.add("oid", s.cron.extension.ID, "extname", e.Name, "extowner", RoleOID(s.cron.extension.Owner), "extnamespace", catalogSchemaOID,
+				"extversion", e.Version, "extconfig", []uint32{s.cron.jobs.oid}, "extcondition", []datum.Value{datum.TextOf("")})
+		} else if o := s.Installed(e.Name); o != nil {
 			r.add("oid", o.ID, "extname", e.Name, "extowner", RoleOID(o.Owner), "extnamespace", s.schemaOID(cmp.Or(o.Namespace, pgCatalog)),
 				"extrelocatable", !e.Fixed, "extversion", e.Version)
 		}

@@ -48,6 +48,7 @@ type snapshot struct {
 	constraints []*constraint
 	enums       []*datum.Enum
 	defined     []*definedType
+	cron        *dumpedCron // may be nil
 	objects     map[uint32]any
 	named       map[[2]string]*class
 	grants      map[rights.Object][]*rights.Grant
@@ -119,6 +120,7 @@ func (v *View) open(server Server) *snapshot {
 	}
 	s.loadEnums()
 	s.loadTypes()
+	s.cron = loadCron(s)
 	return s
 }
 

@@ -105,6 +105,9 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	} else if len(columns) == 0 {
 		return problem.New(problem.Unsupported, "COPY FROM needs at least one column")
 	}
+	if r.IsCronJobs() {
+		return t.copyJobs(ctx, p, columns, out)
+	}
 	insert := parse.Insert{Table: parse.TableName{Namespace: r.Namespace, Name: r.Name}, ColumnPositions: make([]int, len(columns)), OverridesSystem: true}
 	for _, c := range columns {
 		insert.Columns = append(insert.Columns, c.Name)

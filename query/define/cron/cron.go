@@ -36,7 +36,7 @@ var Declarations = map[string][]string{
 }
 
 // arguments are those of any of the functions. NULL stands for an omitted one.
-type arguments struct{ job, schedule, command, database, user, active datum.Value }
+type arguments struct{ job, schedule, command, database, user, active, id datum.Value }
 
 // editor plans one call.
 type editor struct {
@@ -47,14 +47,14 @@ type editor struct {
 	jobs  []schedule.Job
 }
 
-// Call runs one of Declarations.
+// Call runs one of Declarations. A further argument of schedule_in_database is the preferred ID of a new job.
 func Call(ctx context.Context, s *object.Statement, name string, args []datum.Value) (answer datum.Value, _ error) {
 	if name == "cron.schedule" && len(args) == 2 {
 		args = []datum.Value{datum.TextOf(""), args[0], args[1]}
 	}
-	a := slices.Concat(args, make([]datum.Value, 5))
+	a := slices.Concat(args, make([]datum.Value, 6))
 	err := s.Edit(ctx, func(d *ddl.Editor) (err error) {
-		e := editor{Statement: s, arguments: arguments{a[0], a[1], a[2], a[3], a[4], a[5]}, edit: d}
+		e := editor{Statement: s, arguments: arguments{a[0], a[1], a[2], a[3], a[4], a[5], a[6]}, edit: d}
 		if e.state, err = s.Materializer.View(); err != nil {
 			return err
 		}
@@ -119,6 +119,9 @@ func (e *editor) create(owner string) (id datum.Value, _ error) {
 	if len(e.jobs) >= maxJobs || own >= maxJobsOfUser && !e.Caller.Admin {
 		return id, problem.New(problem.Unsupported, "a cluster can have %d schedules, and a user %d", maxJobs, maxJobsOfUser).
 			WithState("54000").WithHint("use a queue for work that belongs to single rows")
+	}
+	if !e.id.IsNull() && e.id.Int() <= math.MaxInt32 {
+		d.JobID = max(d.JobID, e.id.Int())
 	}
 	if e.active.IsNull() {
 		e.active = datum.BoolOf(true)

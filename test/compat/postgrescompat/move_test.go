@@ -107,3 +107,12 @@ func TestDumpsOfATableThatKeepsItsHiddenKey(t *testing.T) {
 	s.psql("DROP VIEW v; ALTER TABLE u DROP COLUMN _key")
 	s.wantStoredKeys("u")
 }
+
+func TestDumpHasSchedules(t *testing.T) {
+	t.Parallel()
+	s, again := startKalam(t), startKalam(t)
+	s.psql(`SELECT cron.schedule('gone', '@yearly', 'SELECT 1'), cron.schedule('kept', '@yearly', 'SELECT 2'), cron.schedule('@monthly', 'SELECT 3');
+		SELECT cron.unschedule('gone'), cron.alter_job(3, active => false)`)
+	again.psql(s.run("pg_dump"))
+	s.equal(again.psql("TABLE cron.job ORDER BY jobid"), s.psql("TABLE cron.job ORDER BY jobid"))
+}

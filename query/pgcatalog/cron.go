@@ -1,0 +1,56 @@
+package pgcatalog
+
+import (
+	"cmp"
+	"slices"
+
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
+)
+
+const cronExtension, cronSchema, cronJobs = "pg_cron", "cron", "job"
+
+// IsCronJobs reports whether r is cron.job.
+func (r *Relation) IsCronJobs() bool {
+	return r.Namespace == cronSchema && r.Name == cronJobs && r.Query != ""
+}
+
+// dumpedCron presents the schedules to pg_dump as pg_cron does: as a configuration table of the extension,
+// whose rows are dumped without its definition.
+type dumpedCron struct {
+	extension *catalog.Object // even if it is not installed
+	jobs      *class
+}
+
+// loadCron returns nil unless a dump has schedules.
+func loadCron(s *snapshot) *dumpedCron {
+	visible := func(o *catalog.Object) bool { return s.Caller.Admin || o.Owner == s.Caller.Name }
+	if !s.Dumping || !slices.ContainsFunc(s.Catalog.Objects(catalog.ScheduleObject), visible) || s.classIn(cronSchema, cronJobs) != nil {
+		return nil
+	}
+	columns := slices.DeleteFunc(s.columns(catalog.SystemNamespace, cronTables[cronJobs]), func(c Column) bool {
+		return c.Name == "nodename" || c.Name == "nodeport" // they are NULL, which pg_cron rejects
+	})
+	for i := range columns {
+		columns[i].Number = int16(i + 1)
+	}
+	if !slices.Contains(s.namespaces, cronSchema) {
+		s.namespaces = append(s.namespaces, cronSchema)
+	}
+	return &dumpedCron{
+		extension: cmp.Or(s.Installed(cronExtension), &catalog.Object{ID: hashedOID(cronExtension), Owner: rights.Root}),
+		jobs:      s.addClass(&class{oid: hashedOID(cronSchema, cronJobs), namespace: cronSchema, name: cronJobs, kind: "r", builtin: &declaration{columns: columns}}),
+	}
+}
+
+// dependencies adds the members of the extension to pg_depend. d may be nil.
+func (d *dumpedCron) dependencies(s *snapshot, r *rows) {
+	if d == nil {
+		return
+	}
+	extension := address{"pg_extension", d.extension.ID, 0}
+	r.depends(d.jobs.address(0), extension, "e")
+	if !s.Catalog.HasNamespace(cronSchema) || !s.knows(cronSchema) {
+		r.depends(address{"pg_namespace", s.schemaOID(cronSchema), 0}, extension, "e")
+	}
+}
