@@ -292,6 +292,7 @@ func (e *Engine) connect() {
 		Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Sessions: e.sqlSessions, Policies: e.policies,
 		Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce, NoteRefusal: e.noteRefusal,
 		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
+		Started: clock.Micros(e.Clock),
 	}
 	e.prepared = &prepare.Engine{Log: e.Log, Materializer: e.Materializer, Policies: e.policies, Reads: e.reads, Writes: e.writes, Columns: e.columns}
 }

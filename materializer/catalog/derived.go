@@ -3,6 +3,7 @@ package catalog
 import (
 	"encoding/json"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
@@ -74,6 +75,9 @@ type Generation struct {
 	UserColumn int            `json:"user_column,omitempty"` // the position in Query of the first column of a User table
 	Views      []byte         `json:"views,omitempty"`       // digest of the plain views that Query reads
 }
+
+// ManualRefresh is the Refresh of a generation that runs its query only once. It needs feature.Routines.
+const ManualRefresh = limit.Duration(1_000_000 * time.Hour)
 
 // Expiry has the options with which a plan frees its state and removes old rows.
 type Expiry struct {

@@ -71,7 +71,7 @@ func invalid(format string, args ...any) *problem.Error {
 }
 
 func checkSchema(t *catalog.Table, s *row.Schema) error {
-	if len(s.Columns) == 0 || catalog.IsHiddenKey(&s.Columns[len(s.Columns)-1]) {
+	if len(s.Columns) == 0 {
 		return invalid("a table without columns")
 	}
 	if len(s.Columns) > catalog.MaxColumns {

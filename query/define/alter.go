@@ -113,7 +113,8 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 			return nil, call.At(err, action.Position)
 		}
 	}
-	if err := a.followDomains(ctx, c); err != nil {
+	mayBeEmpty := a.Translated && a.Writer.Has(feature.Routines) || len(a.Schema().Columns) >= len(t.Schema().Columns)
+	if err := cmp.Or(checkHasColumns(a.Schema(), mayBeEmpty), a.followDomains(ctx, c)); err != nil {
 		return nil, err
 	}
 	// An invalid definition is refused before any row is read. The checks below may still change it.

@@ -32,7 +32,7 @@ func (s *statement) columnType(t datum.Type) (datum.Type, error) {
 	switch builtin := pgvalue.Named(name.Name); {
 	case o != nil && authorize.For(c, s.Caller).SeesObject(o):
 		resolved = defined.Type
-	case builtin.IsAliased() && (name.Namespace == "" || name.Namespace == "pg_catalog"):
+	case (builtin.IsAliased() || builtin.IsIdentifier()) && (name.Namespace == "" || name.Namespace == "pg_catalog"):
 		resolved = builtin.Stored()
 	case c.HasName(namespace, name.Name) && authorize.For(c, s.Caller).SeesName(namespace, name.Name):
 		return t, problem.New(problem.Unsupported, "a column cannot have the row type of a relation").At(name.Position).WithHint("use CREATE TYPE ... AS")

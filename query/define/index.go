@@ -26,7 +26,7 @@ func (e *Engine) CreateIndex(ctx context.Context, of call.Statement, once write.
 }
 
 // indexViewKey runs CREATE UNIQUE INDEX on a materialized view. Nothing could enforce such an index,
-// so the query of the view must imply it.
+// so the query of the view must imply it. Otherwise, PostgreSQL's dialect creates an ordinary index.
 func (s *statement) indexViewKey(ctx context.Context, st parse.AlterTable) (result.Summary, error) {
 	if err := s.Writer.Require(ctx, feature.Pipelines, "a unique index of a materialized view"); err != nil {
 		return result.Summary{}, err
@@ -61,7 +61,11 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 		if err := d.Apply(); err != nil {
 			return nil, err
 		}
-		return d.Add(nil, derived.CheckUniqueIndexes(d.Catalog.TableByID(t.ID))).Result()
+		err = derived.CheckUniqueIndexes(d.Catalog.TableByID(t.ID))
+		if s.Translated && problem.Is(err, problem.Unsupported) {
+			return ms, nil
+		}
+		return d.Add(nil, err).Result()
 	})
 	if err == nil && !exists && s.Transaction() == nil {
 		err = s.engine.builder.wait(ctx, s.NamespaceOf(st.Table), name)
@@ -69,6 +73,9 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 	}
 	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists {
 		sum.Warnings = indexWarnings(ix)
+		if unique && !ix.Unique {
+			sum.Warnings = append(sum.Warnings, fmt.Sprintf("index %q is created without UNIQUE, because the query of the view may return duplicates", name))
+		}
 	}
 	return sum, err
 }

@@ -116,6 +116,9 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 	for i, name := range def.Options.PartitionBy {
 		def.Options.PartitionBy[i] = schema.Spelling(name)
 	}
+	if err := checkHasColumns(schema, s.Writer.Has(feature.Routines)); err != nil {
+		return nil, err
+	}
 	def.Versions = []*row.Schema{schema}
 	a := ddl.Alter(def)
 	for _, check := range st.Checks {
@@ -131,6 +134,14 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 		}
 	}
 	return a.Table(), nil
+}
+
+// checkHasColumns refuses a table that has only its hidden key, unless that is allowed.
+func checkHasColumns(s *row.Schema, allowed bool) error {
+	if n := len(s.Columns); allowed || n == 0 || !catalog.IsHiddenKey(&s.Columns[n-1]) {
+		return nil
+	}
+	return problem.New(problem.InvalidDefinition, "a table without columns")
 }
 
 func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {

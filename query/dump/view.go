@@ -187,7 +187,11 @@ func derivedOptions(t *catalog.Table, shared catalog.TableOptions) *options {
 		with.text("type", string(t.Kind))
 		with.number("partitions", int64(t.Partitions))
 	}
-	with.duration("refresh", time.Duration(g.Refresh))
+	if g.Refresh == catalog.ManualRefresh {
+		with.text("refresh", "manual")
+	} else {
+		with.duration("refresh", time.Duration(g.Refresh))
+	}
 	if g.Budget != matview.DefaultBudget {
 		with.number("budget", g.Budget)
 	}

@@ -150,6 +150,9 @@ const tick = 100 * time.Millisecond
 
 // due returns the time of the next refresh or tick, or 0 if there is none.
 func (r *round) due() int64 {
+	if r.generation.Refresh == catalog.ManualRefresh && r.status.Refreshed == 0 {
+		return 1 // the first result is due at once
+	}
 	if interval := time.Duration(r.generation.Refresh); interval > 0 {
 		return r.Log.Corrected(r.status.Refreshed) + interval.Microseconds()
 	}

@@ -260,12 +260,14 @@ func builtinName(n *pg.TypeName) (name string, modifiers []int) {
 	return strings.TrimPrefix(strings.Join(names(n.GetNames()), "."), "pg_catalog."), modifiers
 }
 
-// aliasedType translates the types of columns whose modifiers need a datum.Alias.
+// aliasedType translates the types of columns that need a datum.Alias, and have modifiers or a reserved name.
 func aliasedType(n *pg.TypeName) (typ datum.Type, ok bool) {
 	switch name, modifiers := builtinName(n); {
 	case name == "numeric" && (len(modifiers) == 1 || len(modifiers) == 2):
 		typ, ok = datum.WideDecimal(modifiers[0], append(modifiers, 0)[1])
-	case (name == "bit" || name == "varbit") && (modifiers == nil || len(modifiers) == 1 && modifiers[0] > 0):
+	case name == "oid" && modifiers == nil:
+		typ, ok = datum.Type{Kind: datum.BigInt, Alias: &datum.Alias{Name: name}}, true
+	case (name == "bit" || name == "varbit") && (modifiers == nil || len(modifiers) == 1 && modifiers[0] > 0), name == "timetz" && len(modifiers) <= 1:
 		typ, ok = datum.Type{Kind: datum.Text, Alias: &datum.Alias{Name: name, Modifiers: modifiers}}, true
 	}
 	for range n.GetArrayBounds() {

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -108,6 +109,7 @@ func (l library) addLookups() {
 	l.addTotal("current_schemas(bool) _name", func(s *snapshot, a arguments) any {
 		return each(either(a.isTrue(0), s.path, s.explicitPath()), s.Schema)
 	})
+	l.addTotal("pg_postmaster_start_time() timestamptz", func(s *snapshot, _ arguments) any { return datum.IntOf(datum.TimestampTZ, s.Started).String() })
 	l.addTotal("pg_my_temp_schema() oid", func(s *snapshot, _ arguments) any { return when(s.knows(s.Temporary), s.schemaOID(s.Temporary)) })
 	l.addTotal("pg_get_userbyid(oid) name", func(s *snapshot, a arguments) any {
 		return cmp.Or(s.knownRoles()[a.oid(0)], "unknown (OID="+a.text(0)+")")

@@ -24,6 +24,7 @@ import (
 // Server provides what the catalog does not record.
 type Server struct {
 	Zone              *time.Location
+	Started, Now      int64 // of the node and the transaction, in microseconds
 	DefaultPartitions int
 	Size              func(*catalog.Table) (bytes int64, _ error)
 	Position          func(*catalog.Sequence) (value int64, called bool, _ error)

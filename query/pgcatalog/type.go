@@ -86,7 +86,7 @@ func alignment(d pgvalue.Definition) string {
 		return either(d.Element < firstUserOID && alignment(pgvalue.Builtin(d.Element).Definition()) == "d", "d", "i")
 	case d.Category == 'R':
 		return alignment(pgvalue.Builtin(d.OID).Subtype().Definition())
-	case d.Length == 8 || d.OID == pgvalue.Interval || d.OID == pgvalue.Record || d.Category == 'C':
+	case d.Length == 8 || d.OID == pgvalue.Interval || d.OID == pgvalue.TimeTZ || d.OID == pgvalue.Record || d.Category == 'C':
 		return "d"
 	case d.Length == 1 || d.Length >= 16 || d.OID == pgvalue.Unknown:
 		return "c"

@@ -43,6 +43,7 @@ type Driver struct {
 	Sequences         *sequence.Service
 	Activity          *activity.Tracker
 	DefaultPartitions int
+	Started           int64 // when the node started, in microseconds
 }
 
 // Run runs or describes one statement, or runs the Task of ctx in its place.

@@ -100,6 +100,10 @@ func effects(name string) []string {
 		return []string{"set_config(text, text, bool) text"}
 	case "pg_trigger_depth":
 		return []string{name + "() int4"}
+	case "txid_current":
+		return []string{name + "() int8"}
+	case "pg_current_xact_id":
+		return []string{name + "() xid8"}
 	case "pg_export_snapshot":
 		return []string{name + "() text"}
 	case "pg_notify":
@@ -152,6 +156,8 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 		return void, nil
 	case "pg_trigger_depth":
 		return datum.IntOf(datum.Integer, int64(p.Local.TriggerDepth)), nil
+	case "txid_current", "pg_current_xact_id":
+		return p.transactionID(), nil
 	case "pg_export_snapshot":
 		id, err := p.driver.Sessions.Snapshots.Add(p.Isolation)
 		return datum.TextOf(id), err
@@ -166,6 +172,18 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 		return void, nil
 	}
 	return p.advisory(ctx, name, args)
+}
+
+// transactionID assigns the transaction an ID that is unique in the cluster, unless it has one.
+func (p *processor) transactionID() datum.Value {
+	id := &p.number
+	if x := p.terms.Interactive(); x != nil {
+		id = &x.Number
+	}
+	if *id == 0 {
+		*id = p.IDs.Snowflake(clock.Micros(p.driver.Clock))
+	}
+	return datum.IntOf(datum.BigInt, *id)
 }
 
 func (p *processor) signalBackend(pid int64, fatal error) (datum.Value, error) {

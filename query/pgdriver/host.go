@@ -17,8 +17,8 @@ func (p *processor) host(ctx context.Context) duck.Host {
 
 func (p *processor) server(ctx context.Context, o pgsql.Options) pgcatalog.Server {
 	return pgcatalog.Server{
-		Activity: p.driver.Activity,
-		Zone:     p.zone(), DefaultPartitions: p.driver.DefaultPartitions, Size: p.driver.Descriptions.Size,
+		Activity: p.driver.Activity, Started: p.driver.Started, Now: p.Now,
+		Zone: p.zone(), DefaultPartitions: p.driver.DefaultPartitions, Size: p.driver.Descriptions.Size,
 		Position: func(q *catalog.Sequence) (int64, bool, error) {
 			at, err := p.driver.Sequences.Position(ctx, q)
 			return at.Value, at.Called, err

@@ -30,6 +30,7 @@ type processor struct {
 	inlined   []string // the parts of the session whose values it contains
 	constants []constantParam
 	warnings  []string
+	number    int64 // write.Interactive.Number, outside a transaction
 
 	variables pgsql.Variables // while a statement of a routine is translated
 	converted bool            // the parameters have their types
@@ -112,6 +113,9 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	}
 	if st.DropAtCommit != "" && !p.Describe {
 		return p.createUntilCommit(ctx, &c, st, sink)
+	}
+	if st.PlanAsJSON {
+		return p.runWithCalls(ctx, &c, st, &jsonPlan{Sink: sink, plan: map[string]string{}})
 	}
 	return p.runWithCalls(ctx, &c, st, sink)
 }

@@ -39,7 +39,7 @@ func aggregateSignatures() []Signature {
 		return computeAtScale(scale, "div", exactSum(e, c), countOf(e, c)), nil
 	})
 	o.emitAggregate("sum avg", "interval", "(T) T", sumOfIntervals)
-	o.emitAggregate("min max", numberTypes+" oid text bpchar date time timestamp timestamptz interval inet anyarray anyenum", "(T) T",
+	o.emitAggregate("min max", numberTypes+" oid xid8 uuid text bpchar date time timetz timestamp timestamptz interval inet anyarray anyenum", "(T) T",
 		func(e *Env, c Call) (Expr, error) {
 			return Expr{Node: e.fillTemplate(c.Name+"$($1$)", c), Type: c.Args[0].Type}, nil
 		})

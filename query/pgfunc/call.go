@@ -161,6 +161,7 @@ func systemSignatures() []Signature {
 	o.aggregate("first last", "", "(anyelement) anyelement", "$n$($1$)")
 	o.aggregate("count_if", "", "(bool) int8", "CAST(sum$(CAST($1 AS INTEGER)$) AS BIGINT)")
 	o.aggregate("median", "float8", "(T) T", "median$($1$)")
+	o.scalar("pg_column_size", "", "(any) int4", columnSize)
 	o.emit("pg_typeof", "any unknown", "(T) regtype", func(c Call) Expr {
 		x := c.Args[0]
 		oid := castAs(sqltree.Int(x.Type.OID), pgvalue.Builtin(pgvalue.RegType))
@@ -177,4 +178,23 @@ func systemSignatures() []Signature {
 		})
 	}
 	return o
+}
+
+// columnSize is the size of a type of fixed length. For other values, it is that of their bytes or text,
+// plus PostgreSQL's header.
+func columnSize(e *Env, c Call) (r Result, err error) {
+	x := c.Args[0]
+	if size := x.Type.Definition().Length; size > 0 {
+		r.Node = sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN $2 END)", x.Node, sqltree.Int(int(size)))
+		return r, nil
+	}
+	if x.Type.OID != pgvalue.Bytea {
+		if x, err = e.textFormat(x); err != nil {
+			return r, err
+		}
+	}
+	if x, err = e.callScalar("octet_length", x); err == nil {
+		r.Node = sqltree.Fill("($1 + 4)", x.Node)
+	}
+	return r, err
 }

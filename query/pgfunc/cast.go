@@ -127,6 +127,10 @@ func (e *Env) convertTime(x Expr, to pgvalue.Type) Expr {
 	switch {
 	case x.Type.OID == to.OID:
 		return x
+	case x.Type.OID == pgvalue.TimeTZ, to.OID == pgvalue.TimeTZ: // each of these types reads the text of the others
+		iso := &Env{Zone: e.Zone}
+		text := iso.formatCall("pg_output", x.Type, x.Node, sqltree.Int(x.Type.OID), sqltree.False)
+		return keyAs(castAs(iso.formatCall("pg_input", to, text, sqltree.Int(to.OID)), asKey(to)).Node, to)
 	case to.OID == pgvalue.Interval:
 		return castAs(sqltree.Fill("CAST($1 AS TEXT)", x.Node), to)
 	case x.Type.OID == pgvalue.Interval:
@@ -194,6 +198,8 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 		return mapElements(x, applyModifier(Expr{Node: LambdaItem, Type: baseOf(x.Type)}, to))
 	case to.OID == pgvalue.Varchar:
 		node = sqltree.Call.With("left", x.Node, sqltree.Int(width))
+	case to.OID == pgvalue.TimeTZ:
+		return keyAs(sqltree.Call.With("pg_round_timetz", withKeys(x).Node, sqltree.Int(to.Modifier())), to)
 	case to.OID == pgvalue.VarBit:
 		node = sqltree.Call.With("left", x.Node, sqltree.Int(to.Modifier()))
 	case to.OID == pgvalue.Bit:
@@ -306,8 +312,9 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 // formatCall adds the time zone and the style to a call if the text format of t depends on them.
 func (e *Env) formatCall(name string, t pgvalue.Type, args ...*sqltree.Node) *sqltree.Node {
 	style := e.Notation.Affecting(baseOf(t), name == "pg_input")
-	escapes := baseOf(t).OID == pgvalue.Bytea && style != ""                                                                      // replicas of earlier releases would ignore this style
-	if escapes || baseOf(t).Subtype().OID == pgvalue.TimestampTZ && (!e.zoneIsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
+	escapes := baseOf(t).OID == pgvalue.Bytea && style != "" // replicas of earlier releases would ignore this style
+	zoned := baseOf(t).Subtype().OID == pgvalue.TimestampTZ || t.OID == pgvalue.TimeTZ && name == "pg_input"
+	if escapes || zoned && (!e.zoneIsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
 		name, args = name+"_in_zone", append(args, e.zoneName())
 	}
 	if style != "" {

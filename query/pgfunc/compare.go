@@ -30,6 +30,8 @@ func comparedAs(l, r pgvalue.Type) (pgvalue.Type, bool) {
 		t = pgvalue.Builtin(pgvalue.Inet)
 	case l.OID == r.OID && !oneOf(l, pgvalue.Unknown, pgvalue.Varchar):
 		return withoutModifier(l), baseOf(l).OID != pgvalue.JSON
+	case l.OID == pgvalue.XID && r.OID == pgvalue.Int4:
+		return l, true
 	case l.IsArray() || r.IsArray():
 		return l, false
 	case either(pgvalue.BPChar) && either(pgvalue.Varchar):

@@ -77,6 +77,14 @@ func withKeys(x Expr) Expr {
 	return castAs(sqltree.Call.With("pg_input", x.Node, sqltree.Int(x.Type.OID)), asKey(x.Type))
 }
 
+// keyAs converts a scalar from the form of a query to that in which t holds it.
+func keyAs(key *sqltree.Node, t pgvalue.Type) Expr {
+	if isStoredKey(t) {
+		key = sqltree.Call.With("pg_output", key, sqltree.Int(t.OID), sqltree.False)
+	}
+	return Expr{Node: key, Type: t}
+}
+
 // convertStored is convert if one of the types is a stored address or range.
 func (e *Env) convertStored(x Expr, to pgvalue.Type) (Expr, error) {
 	switch {

@@ -17,6 +17,7 @@ func textSignatures() []Signature {
 	o.template("lower md5", "", "(text) text", "$n($1)")
 	o.template("upper initcap reverse", "", "(text) text", "pg_$n($1)")
 	o.template("ascii", "", "(text) int4", "ascii($1)")
+	o.template("hashtextextended", "", "(text, int8) int8", "pg_$n($*)")
 	o.template("hashtext", "", "(text) int4", "pg_$n($1)")
 	o.template("chr", "", "(int4) text", "pg_chr($1)")
 	o.scalar("btrim", "", "(text, text?) text", spelled("trim($1, $2)", "' '"))

@@ -16,7 +16,7 @@ func clockSignatures() []Signature {
 	var o overloadSet
 	o.template("now current_timestamp transaction_timestamp statement_timestamp", "", "() timestamptz", "now()")
 	o.template("clock_timestamp", "", "() timestamptz", "pg_$n()")
-	for name, t := range map[string]string{"current_date": "date", "localtimestamp": "timestamp", "localtime": "time"} {
+	for name, t := range map[string]string{"current_date": "date", "localtimestamp": "timestamp", "localtime": "time", "current_time": "timetz"} {
 		o.scalar(name, t, "() T", func(e *Env, _ Call) (Result, error) { return Result{Expr: e.nowAs(pgvalue.Named(t))}, nil })
 	}
 	o.scalar("age", timestampTypes, "(T) interval", func(e *Env, c Call) (Result, error) {

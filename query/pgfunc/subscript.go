@@ -38,7 +38,7 @@ func (e *Env) Slice(x Expr, low, high *Expr) (Expr, error) {
 // listPosition converts a subscript to a position that counts from 1 and is never negative.
 func (e *Env) listPosition(x Expr, index *Expr, omitted int) (*sqltree.Node, error) {
 	if !x.Type.IsArray() {
-		return nil, problem.New(problem.TypeMismatch, "cannot subscript type %s because it does not support subscripting", x.Type).WithState("42804")
+		return nil, cannotSubscript(x.Type)
 	}
 	if index == nil {
 		return sqltree.Int(omitted), nil
@@ -55,4 +55,49 @@ func (e *Env) listPosition(x Expr, index *Expr, omitted int) (*sqltree.Node, err
 		return sqltree.Fill("greatest($1, 0)", i.Node), err
 	}
 	return sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN greatest($1, 0) END)", i.Node), err
+}
+
+// WithElement returns an array or jsonb after an assignment to its subscripts.
+func (e *Env) WithElement(whole Expr, subscripts []Expr, value Expr) (Expr, error) {
+	switch t := whole.Type; {
+	case t.OID == pgvalue.JSONB:
+		return e.withMember(whole, subscripts, value)
+	case !t.IsArray():
+		return whole, cannotSubscript(t)
+	case len(subscripts) > 1 || t.Element().IsArray():
+		return whole, notSupported("an assignment to an element of a multidimensional array")
+	}
+	index, err := e.Coerce(subscripts[0], pgvalue.Builtin(pgvalue.Int4), Assignment)
+	if err != nil {
+		return whole, err
+	}
+	element := withoutModifier(whole.Type.Element())
+	if value, err = e.Coerce(value, element, Assignment); err != nil {
+		return whole, err
+	}
+	if element.OID == pgvalue.Numeric { // the column rounds or refuses further digits
+		element = covering([]pgvalue.Type{whole.Type.Element(), value.Type})
+	}
+	return arrayOfTexts(sqltree.Call.With("pg_array_assign", whole.Node, index.Node, value.Node), element), nil
+}
+
+func (e *Env) withMember(doc Expr, subscripts []Expr, value Expr) (_ Expr, err error) {
+	path, empty := make([]Expr, len(subscripts)), "{}"
+	if isIntegerType(subscripts[0].Type) {
+		empty = "[]"
+	}
+	for i, x := range subscripts {
+		if path[i], err = e.Coerce(x, pgvalue.Builtin(pgvalue.Text), Assignment); err != nil {
+			return doc, err
+		}
+	}
+	if value, err = e.Coerce(value, pgvalue.Builtin(pgvalue.JSONB), Assignment); err != nil {
+		return doc, err
+	}
+	const template = "pg_jsonb_assign(coalesce($1, CAST($2 AS JSONB)), $3, $4)"
+	return exprOf(pgvalue.JSONB, sqltree.Fill(template, doc.Node, sqltree.String.With(empty), sqltree.Array.Of(Nodes(path)...), value.Node)), nil
+}
+
+func cannotSubscript(t pgvalue.Type) error {
+	return problem.New(problem.TypeMismatch, "cannot subscript type %s because it does not support subscripting", t).WithState("42804")
 }

@@ -79,7 +79,7 @@ func WithModifiers(t pgvalue.Type, modifiers []int) (_ pgvalue.Type, err error) 
 				WithHint("the precision can be at most 1000, and the scale between 0 and the precision")
 		}
 		return numericOf(n, scale, false), nil
-	case categoryOf(t) == 'V' && len(modifiers) == 1 && n > 0:
+	case len(modifiers) == 1 && (categoryOf(t) == 'V' && n > 0 || t.OID == pgvalue.TimeTZ && n >= 0):
 		t.Held.Alias = &datum.Alias{Name: t.Definition().Name, Modifiers: modifiers}
 		return t, nil
 	case !oneOf(t, pgvalue.Numeric, pgvalue.Varchar, pgvalue.BPChar, pgvalue.Time, pgvalue.Timestamp, pgvalue.TimestampTZ):
@@ -106,7 +106,7 @@ var castContexts = func() map[[2]uint32]Context {
 			}
 		}
 	}
-	for _, widening := range []string{numbers, "date timestamp timestamptz", "time interval", "cidr inet"} {
+	for _, widening := range []string{numbers, "date timestamp timestamptz", "time interval", "time timetz", "cidr inet"} {
 		add(Assignment, widening, widening)
 		for from, wider, ok := strings.Cut(widening, " "); ok; from, wider, ok = strings.Cut(wider, " ") {
 			add(Implicit, from, wider)
@@ -121,6 +121,7 @@ var castContexts = func() map[[2]uint32]Context {
 	add(Assignment, "oid "+regs, "int4 int8")
 	add(Assignment, texts, "char")
 	add(Assignment, "timestamp timestamptz", "time")
+	add(Assignment, "timestamptz", "timetz")
 	add(Assignment, "json jsonb", "json jsonb")
 	add(Implicit, "bit varbit", "bit varbit")
 	add(Explicit, "bit", "int4 int8")

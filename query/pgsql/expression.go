@@ -36,11 +36,16 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 		x = caller{a}.once(x, location(n))
 	}
 	a.noteOrigin(n, x.Node)
+	limitGrowth(a, x, n)
+	return x
+}
+
+// limitGrowth adds x, the translation of n, to the size of the statement.
+func limitGrowth(a *analyzer, x typed, n *pg.Node) {
 	a.written += x.Node.Size()
 	if a.written > 16<<20+200*len(a.text) {
 		a.invalid(location(n), "54001", "the expression is too complex")
 	}
-	return x
 }
 
 func (a *analyzer) exprs(list []*pg.Node, s *scope) []typed {
@@ -233,7 +238,7 @@ func (a *analyzer) checkRepeatable(x typed, at int32) {
 }
 
 func (a *analyzer) checkCollation(name []*pg.Node, at int32) {
-	if !slices.Contains([]string{"", "default", "C", "POSIX", "ucs_basic"}, lastWord(name)) {
+	if !slices.Contains([]string{"", "default", "C", "POSIX", "ucs_basic", "C.utf8", "C.UTF-8", "pg_c_utf8"}, lastWord(name)) {
 		a.check(at, problem.New(problem.Unsupported, "collation %q is not supported", lastWord(name)).WithHint("text is compared byte by byte"))
 	}
 }

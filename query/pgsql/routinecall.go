@@ -123,7 +123,7 @@ func (a caller) builtin(f *pg.FuncCall, c pgfunc.Call, s *scope) (r pgfunc.Resul
 		kind = cmp.Or(when(a.ordered && s.sets, kind), callback.Session)
 	}
 	if a.mustInline() {
-		a.fail(f.Location, problem.Unsupported, "%s is not supported in a definition or a live query", name)
+		a.check(f.Location, problem.New(problem.Unsupported, "%s is not supported in a definition or a live query", name).Because(errNotInlinable))
 	}
 	env := a.env
 	env.Functions = func(string) []pgfunc.Signature {

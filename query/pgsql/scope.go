@@ -127,10 +127,10 @@ func (a *analyzer) findColumn(ref *pg.ColumnRef, s *scope) *column {
 	table, name := qualified(ref.Fields)
 	if table != "" {
 		src, in := a.qualifier(ref, s)
-		return in.use(a.pick(src.columns, name, ref.Location))
+		return in.use(pickInFrom(a, from{sources: []*source{src}, columns: src.columns}, name, ref.Location))
 	}
 	for ; s != nil; s = s.parent {
-		if c := a.pick(s.columns, name, ref.Location); c != nil {
+		if c := pickInFrom(a, s.from, name, ref.Location); c != nil {
 			return s.use(c)
 		}
 	}

@@ -76,6 +76,8 @@ type Statement struct {
 	Stable    bool              // it calls a STABLE routine
 	Transacts bool              // it needs an interactive transaction
 	Modifies  bool              // it has a write in WITH
+	// PlanAsJSON is set for EXPLAIN (FORMAT JSON), whose SQL returns the plan as rows.
+	PlanAsJSON bool
 	// Procedure is set for CALL.
 	Procedure *Procedure
 	// Analyzed is false if the statement is one of Kalam's own, whose parameters are unknown too.
@@ -254,13 +256,15 @@ func (a *analyzer) explain(s *pg.ExplainStmt) string {
 		switch o := n.GetDefElem(); {
 		case o.Defname == "analyze" && isOn(o.Arg):
 			sql = "EXPLAIN ANALYZE "
+		case o.Defname == "format" && o.Arg.GetString_().GetSval() == "json":
+			a.out.PlanAsJSON = true
 		case o.Defname == "format" && o.Arg.GetString_().GetSval() != "text":
 			a.unsupported(o.Location, "this format of EXPLAIN")
 		}
 	}
 	a.out.QueryAt = len(sql)
 	sql += a.statement(s.Query)
-	a.out.Columns, a.out.Write = nil, nil
+	a.out.Columns, a.out.Write = when(a.out.PlanAsJSON, []pgvalue.Column{{Name: "QUERY PLAN", Type: pgvalue.Builtin(pgvalue.JSON)}}), nil
 	return sql
 }
 

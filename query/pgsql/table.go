@@ -82,7 +82,7 @@ func (d *definer) columnType(c *pg.ColumnDef) pgvalue.Type {
 	if name := t.UserName(); name != nil {
 		c.TypeName.Names = each([]string{name.Namespace, lastWord(c.TypeName.Names)}, pg.MakeStrNode)
 	}
-	if t.IsAliased() || t.Domain != nil {
+	if t.IsAliased() || t.IsIdentifier() || t.Domain != nil {
 		t.Domain = nil // the table has its constraints
 		return pgfunc.AsStored(t)
 	}

@@ -203,9 +203,12 @@ func (w writer) declareXmax() {
 }
 
 func (w writer) sets(list []*pg.Node, s *scope) *sqltree.Node {
-	var items []*sqltree.Node
 	s.clause = "UPDATE"
+	items := w.partialSets(list, s)
 	for i, n := range list {
+		if isPartial(n) {
+			continue
+		}
 		c, value := w.column(n), n.GetResTarget().Val
 		m := value.GetMultiAssignRef()
 		if row := m.GetSource().GetRowExpr(); row != nil && len(row.Args) == int(m.Ncolumns) {

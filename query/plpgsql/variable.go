@@ -7,6 +7,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonb"
+	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 )
@@ -116,8 +119,9 @@ func (a *Activation) replaced(v *syntax.Variable, whole Value, steps []syntax.St
 
 func (a *Activation) replacedElement(v *syntax.Variable, array Value, steps []syntax.Step, value Value) Value {
 	if array.Type.Held.Kind == datum.JSONB {
-		check(problem.New(problem.Unsupported, "an assignment to a subscript of jsonb is not supported").WithHint("use jsonb_set"))
-	} else if !array.Type.IsArray() {
+		return a.replacedMember(array, steps, value)
+	}
+	if !array.Type.IsArray() {
 		fail("42804", "cannot subscript type %s because it does not support subscripting", array.Type)
 	}
 	var old []datum.Value
@@ -147,4 +151,19 @@ func (a *Activation) replacedElement(v *syntax.Variable, array Value, steps []sy
 		fail("2202E", "array subscript out of range")
 	}
 	return Value{Type: array.Type, Datum: datum.ListOf(all)}
+}
+
+func (a *Activation) replacedMember(doc Value, steps []syntax.Step, value Value) Value {
+	old, path := doc.Datum.RawString(), make([]datum.Value, len(steps))
+	for i, step := range steps {
+		if step.Index == nil {
+			fail("42804", "type jsonb is not a composite type")
+		}
+		path[i] = a.evaluate(step.Index).Datum
+	}
+	if old == "" && path[0].Kind() == datum.Text {
+		old = "{}"
+	}
+	member := a.part(value, pgvalue.Builtin(pgvalue.JSONB))
+	return Value{Type: doc.Type, Datum: must(jsonb.Assign(meter.DefaultBudget(), old, path, member.RawString()))}
 }

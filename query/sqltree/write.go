@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -48,7 +49,9 @@ func Write(n *Node) (st parse.Statement) {
 
 // evaluable converts an optional expression. ok is false if only a query can evaluate it.
 func (c *converter) evaluable(n *Node) (_ expr.Node, ok bool) {
-	if n.Contains(func(n *Node) bool { return n.Kind == Query || n.IsCall(parse.RecordFunction, callback.Function) }) {
+	if n.Contains(func(n *Node) bool {
+		return n.Kind == Query || n.IsCall(parse.RecordFunction, callback.Function, pgeval.RowVersion)
+	}) {
 		return nil, false
 	}
 	inner := converter{current: new(parse.Relational), target: c.target}

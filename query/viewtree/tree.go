@@ -39,6 +39,10 @@ type tree struct {
 
 // Explain describes the operators of g, each above its inputs. progress is zero if g has not started.
 func Explain(g *catalog.Generation, inputs []matview.Input, progress *dataflow.Progress, out Output) (err error) {
+	if g.Refresh == catalog.ManualRefresh {
+		out.Add("refresh", "the query runs at each REFRESH MATERIALIZED VIEW")
+		return nil
+	}
 	if g.Plan == nil {
 		out.Add("refresh", "the query runs every %s", time.Duration(g.Refresh))
 		return nil

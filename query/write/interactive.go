@@ -44,6 +44,8 @@ type Interactive struct {
 
 	Isolation *isolation.Transaction // nil at READ COMMITTED
 
+	Number int64 // the result of txid_current, or 0 before its first call
+
 	notifications notify.Pending
 
 	engine  *Engine

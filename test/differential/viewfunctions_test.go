@@ -67,7 +67,7 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	c.MustExec(samplesTable)
 	c.MustExec(samplesRows)
 	refused := func(sql, want string) {
-		if _, err := c.Exec("CREATE MATERIALIZED VIEW no AS " + sql); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := c.Exec("CREATE OR REPLACE MATERIALIZED VIEW no AS " + sql); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", sql, err)
 		}
 	}

@@ -44,6 +44,18 @@ func ZoneHistory(name string) *time.Location {
 	return nil
 }
 
+// ZoneNames returns the names for which ZoneHistory has a zone, in their usual letter case.
+func ZoneNames() (all []string) {
+	for line := range strings.Lines(zoneTable) {
+		for _, name := range strings.Fields(line)[2:] {
+			if zoneHistories()[strings.ToLower(name)] != nil {
+				all = append(all, name)
+			}
+		}
+	}
+	return all
+}
+
 // zoneAliases has names that DuckDB knows and the tz database lacks.
 var zoneAliases = map[string]string{
 	"act": "Australia/Darwin", "aet": "Australia/Sydney", "agt": "America/Buenos_Aires", "art": "Africa/Cairo",

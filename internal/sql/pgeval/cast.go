@@ -37,6 +37,12 @@ func castFunctions() []builtin.Extension {
 	}
 }
 
+func timeTZFunctions() []builtin.Extension {
+	return []builtin.Extension{define("pg_round_timetz(BLOB, BIGINT) BLOB", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+		return pgvalue.RoundTimeTZ(v[0], int(v[1].Int())), nil
+	})}
+}
+
 // styled passes f the type whose OID is the second argument, and a style. The fixed arguments are
 // optionally followed by a DateStyle or IntervalStyle.
 func styled(fixed int, f func(*meter.Budget, []datum.Value, pgvalue.Type, pgvalue.Style) (datum.Value, error)) zonedEvaluator {

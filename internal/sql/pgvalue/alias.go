@@ -2,6 +2,7 @@ package pgvalue
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -31,6 +32,13 @@ var textForms = map[uint32]textForm{
 func (t Type) IsAliased() bool {
 	element, _ := base(t)
 	return element.IsComposite() && !element.IsAnonymous() || t.IsKeyed() || textForms[element.OID].canonical != nil
+}
+
+// IsIdentifier reports whether t, or its elements, have a type of PostgreSQL's catalog that a column can
+// have. The column stores a text or a number with a datum.Alias.
+func (t Type) IsIdentifier() bool {
+	element, _ := base(t)
+	return t.OID != OIDVector && slices.Contains([]uint32{Name, OID, XID, XID8}, element.OID)
 }
 
 // Stored is the inverse of Of. It omits the domain, whose definition has its stored type.
@@ -86,6 +94,13 @@ func (t Type) MissingZeros() int { return max(0, t.declared(1)-int(t.Held.Scale)
 
 func normalize(text string, stored datum.Type) (datum.Value, error) {
 	t := Of(stored)
+	if t.OID == TimeTZ && t.Modifier() >= 0 {
+		key, err := Style{Zone: time.UTC}.parseTimeTZ(text)
+		if err != nil {
+			return key, err
+		}
+		return t.heldKey(RoundTimeTZ(key, t.declared(0)), nil)
+	}
 	v, err := ParseText(text, t, time.UTC)
 	switch n, limit := len(v.RawString()), t.declared(0); {
 	case err != nil || limit == 0:

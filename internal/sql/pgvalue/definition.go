@@ -15,6 +15,7 @@ const (
 	Bytea         = 17
 	Date          = 1082
 	Time          = 1083
+	TimeTZ        = 1266
 	Timestamp     = 1114
 	TimestampTZ   = 1184
 	Interval      = 1186
@@ -27,6 +28,7 @@ const (
 	Char          = 18
 	OID           = 26
 	XID           = 28
+	XID8          = 5069
 	RegProc       = 24
 	RegProcedure  = 2202
 	RegClass      = 2205
@@ -93,6 +95,7 @@ var Definitions = []Definition{
 	{Char, 1002, "char", "\"char\"", 'Z', 1, datum.Text, 0},
 	{OID, 1028, "oid", "oid", 'N', 4, datum.BigInt, 0},
 	{XID, 1011, "xid", "xid", 'U', 4, datum.BigInt, 0},
+	{XID8, 271, "xid8", "xid8", 'U', 8, datum.BigInt, 0},
 	{RegProc, 1008, "regproc", "regproc", 'N', 4, datum.BigInt, 0},
 	{RegProcedure, 2207, "regprocedure", "regprocedure", 'N', 4, datum.BigInt, 0},
 	{RegClass, 2210, "regclass", "regclass", 'N', 4, datum.BigInt, 0},
@@ -107,6 +110,7 @@ var Definitions = []Definition{
 	{RegDictionary, 3770, "regdictionary", "regdictionary", 'U', 4, datum.Text, 0},
 	{NodeTree, 0, "pg_node_tree", "pg_node_tree", 'Z', -1, datum.Text, 0},
 	{ACLItem, 1034, "aclitem", "aclitem", 'U', 12, datum.Text, 0},
+	{TimeTZ, 1270, "timetz", "time with time zone", 'D', 12, datum.Blob, 0},
 	{Inet, 1041, "inet", "inet", 'I', -1, datum.Blob, 0},
 	{CIDR, 651, "cidr", "cidr", 'I', -1, datum.Blob, 0},
 	{MACAddr, 1040, "macaddr", "macaddr", 'U', 6, datum.Text, 0},

@@ -6,15 +6,15 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-// IsKeyed reports whether t is a network address, a range, or an array of them. A query holds such a
-// value as a key: a Blob with the equality and the order of the type. It returns the value as text.
+// IsKeyed reports whether t is a network address, a range, a timetz, or an array of them. A query holds
+// such a value as a key: a Blob with the equality and the order of the type. It returns the value as text.
 // A column stores canonical text, so the Held of its type is Text.
 func (t Type) IsKeyed() bool {
 	d := byOID[t.OID]
 	return d != nil && isKeyed(d.OID)
 }
 
-func isKeyed(oid uint32) bool { return isAddress(oid) || subtypeOf(oid) != 0 }
+func isKeyed(oid uint32) bool { return isAddress(oid) || oid == TimeTZ || subtypeOf(oid) != 0 }
 
 func isAddress(oid uint32) bool { return oid == Inet || oid == CIDR }
 
@@ -30,6 +30,9 @@ func (st Style) parseKeyed(text string, oid uint32) (datum.Value, error) {
 	if isAddress(oid) {
 		return parseAddress(text, oid)
 	}
+	if oid == TimeTZ {
+		return st.parseTimeTZ(text)
+	}
 	return st.parseRange(text, Builtin(oid).Subtype())
 }
 
@@ -37,12 +40,18 @@ func (st Style) appendKeyed(dst []byte, key datum.Value, oid uint32) []byte {
 	if isAddress(oid) {
 		return AppendAddress(dst, AddressOf(key), oid == CIDR)
 	}
+	if oid == TimeTZ {
+		return timeTZOf(key).appendText(dst)
+	}
 	return st.appendRange(dst, RangeOf(key), Builtin(oid).Subtype())
 }
 
 func (st Style) parseBinaryKeyed(src []byte, oid uint32) (datum.Value, error) {
 	if isAddress(oid) {
 		return parseBinaryAddress(src, oid)
+	}
+	if oid == TimeTZ {
+		return parseBinaryTimeTZ(src)
 	}
 	return st.parseBinaryRange(src, Builtin(oid).Subtype())
 }
@@ -58,6 +67,9 @@ func (st Style) appendBinaryKeyed(dst []byte, text string, t *Type) ([]byte, err
 	}
 	if isAddress(t.OID) {
 		return appendBinaryAddress(dst, AddressOf(key), t.OID), nil
+	}
+	if t.OID == TimeTZ {
+		return timeTZOf(key).appendBinary(dst), nil
 	}
 	return st.appendBinaryRange(dst, RangeOf(key), t.Subtype())
 }

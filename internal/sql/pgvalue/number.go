@@ -18,14 +18,14 @@ import (
 const maxDigits = 38
 
 // isOID reports whether t is an unsigned number of 32 bits, such as oid or regclass.
-func isOID(t *Type) bool { return t.Held.Kind == datum.BigInt && t.OID != Int8 }
+func isOID(t *Type) bool { return t.Held.Kind == datum.BigInt && size(t) == 4 }
 
 // size returns the number of bytes of an integer or float in binary format.
 func size(t *Type) int {
 	switch t.OID {
 	case Int2:
 		return 2
-	case Int8, Float8:
+	case Int8, Float8, XID8:
 		return 8
 	}
 	return 4

@@ -43,6 +43,8 @@ type derivation struct {
 	generation catalog.Generation
 	inPlace    bool // generation is the active one with other options, and needs no build
 	warnings   []string
+
+	needsRefresh bool // the query or its privileges were refused for an incremental view
 }
 
 func (d *derivation) define(ctx context.Context) error {
@@ -146,6 +148,7 @@ func (d *derivation) explainRefusal(p *problem.Error) error {
 }
 
 func (d *derivation) withRefreshHint(p *problem.Error) error {
+	d.needsRefresh = true
 	if p.Hint != "" {
 		return p
 	}

@@ -46,7 +46,10 @@ func (s *Definer) derive(ctx context.Context, st parse.CreateDerived) (_ *deriva
 			return nil, err
 		}
 	}
-	return d, d.define(ctx)
+	if err = d.define(ctx); d.fallsBack(err) {
+		return d.withManualRefresh(ctx, problem.As(err))
+	}
+	return d, err
 }
 
 // requireBuilds checks the feature version. A transaction can start several builds that depend on each

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -91,6 +92,10 @@ func (d *derivation) setDerivedOption(o parse.Option) (err error) {
 	g := &d.generation
 	switch o.Name {
 	case "refresh":
+		if o.Value == manual && d.Writer.Has(feature.Routines) {
+			g.Refresh = catalog.ManualRefresh
+			return nil
+		}
 		g.Refresh, err = option.DurationWithin(o, time.Second)
 	case "lease", "attempts", "start":
 		return option.SetQueue(&d.queue, o)

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
@@ -83,13 +84,21 @@ func (r *Clause) add(s call.Statement, n expr.Node, alias string) error {
 // CheckUncommitted refuses the columns whose values are known only after the commit. r may be nil.
 func (r *Clause) CheckUncommitted() error {
 	for i := 0; r != nil && i < len(r.Items); i++ {
-		for _, name := range expr.ColumnsIn(r.Items[i].Expr) {
+		for _, name := range expr.ColumnsIn(expr.Rewrite(r.Items[i].Expr, withoutVersion)) {
 			if name == datafile.OffsetColumn || name == "_timestamp" {
 				return problem.New(problem.Unsupported, "%s is not known before the transaction commits", name).WithHint("read it after COMMIT")
 			}
 		}
 	}
 	return nil
+}
+
+// withoutVersion hides xmin, which may be an estimate: one that is too low can only cause a conflict.
+func withoutVersion(n expr.Node) expr.Node {
+	if c, ok := n.(expr.Call); ok && c.Name == pgeval.RowVersion {
+		return expr.Literal{}
+	}
+	return n
 }
 
 // Fields returns the columns that RETURNING may use: those of the table, _partition, _offset
