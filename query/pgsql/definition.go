@@ -198,7 +198,9 @@ func (d *definer) resolveObjects(n *pg.Node) bool {
 		for _, o := range s.AlterDefaultPrivilegesStmt.Options {
 			d.objects(pg.ObjectType_OBJECT_SCHEMA, o.GetDefElem().GetArg().GetList().GetItems()...)
 		}
-	case *pg.Node_AlterSeqStmt, *pg.Node_TruncateStmt, *pg.Node_RefreshMatViewStmt:
+	case *pg.Node_RefreshMatViewStmt:
+		s.RefreshMatViewStmt.SkipData = false // a view is always populated
+	case *pg.Node_AlterSeqStmt, *pg.Node_TruncateStmt:
 	default:
 		return false
 	}

@@ -83,8 +83,14 @@ func (s *Definer) awaitAll(ctx context.Context, tables []*catalog.Table) (warnin
 func (s *Definer) awaitGeneration(ctx context.Context, t *catalog.Table) (warnings []string, _ error) {
 	var status matview.Status
 	number, built := t.Derived.Last, false
+	awaited := t.Derived.Generation(number)
 	err := s.awaitView(ctx, t.ID, func(t *catalog.Table) (_ bool, err error) {
 		g := t.Derived.Generation(number)
+		for _, later := range t.Derived.Generations() {
+			if g == nil && awaited != nil && later.Number > number && later.Query == awaited.Query { // a refresh has overtaken it
+				g = later
+			}
+		}
 		if g == nil {
 			return true, nil
 		}

@@ -4,6 +4,7 @@ package derived
 
 import (
 	"context"
+	"reflect"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -123,6 +124,7 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 	if err := s.requireBuilds(ctx); err != nil {
 		return result.Summary{}, err
 	}
+	s.awaitRefresh(ctx, st)
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownDerived(c, st.View, false)
 		switch {
@@ -136,7 +138,7 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 			return nil, nil
 		case st.Cancel:
 			return ddl.Edit(c).ReplaceTable(ddl.WithNext(t, nil), s.Now).Result()
-		case t.Derived.Next != nil:
+		case t.Derived.Next != nil && !isRefreshing(t): // a newer refresh replaces an unfinished one
 			return nil, problem.New(problem.InvalidDefinition, "%s is already being rebuilt", t.QualifiedName()).WithHint("ALTER MATERIALIZED VIEW ... CANCEL cancels that")
 		case t.Derived.Active.Outdated != nil:
 			edit := ddl.Edit(c)
@@ -156,6 +158,27 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 		return sum, err
 	}
 	return s.awaitBuilt(ctx, st.View)
+}
+
+// isRefreshing reports whether the next generation of t only repeats the active one.
+func isRefreshing(t *catalog.Table) bool {
+	if t.Derived.Next == nil || t.Derived.Active == nil {
+		return false
+	}
+	next := *t.Derived.Next
+	next.Number = t.Derived.Active.Number
+	return reflect.DeepEqual(&next, t.Derived.Active)
+}
+
+// awaitRefresh lets a running refresh finish before st starts another. A transaction cannot wait, because
+// its locks may block that refresh.
+func (s *Definer) awaitRefresh(ctx context.Context, st parse.Rebuild) {
+	if st.Cancel || s.Transaction() != nil {
+		return
+	}
+	if t, err := s.ownDerived(s.Materializer.Catalog(), st.View, false); err == nil && isRefreshing(t) {
+		_, _ = s.awaitGeneration(ctx, t) // its own statement reports a failure
+	}
 }
 
 // CheckAlterable rejects changes to the columns and constraints of a derived table.
