@@ -34,13 +34,6 @@ func definesTenancy(text string, statement parse.Statement) bool {
 	names := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(word string) bool { return len(parse.Keywords(text, word)) > 0 })
 	}
-	isRecent := func(condition parse.Part) bool {
-		if condition.Empty() {
-			return false
-		}
-		q, err := parse.ParsePolicy(condition.Of(text), parse.TableName{}, false)
-		return err == nil && q.Recent
-	}
 	readsSession := names(builtin.SettingFunction, builtin.SessionUserFunction)
 	switch x := statement.(type) {
 	case parse.CreateRole, parse.AlterRole:
@@ -49,11 +42,7 @@ func definesTenancy(text string, statement parse.Statement) bool {
 		return true
 	case parse.CreateView:
 		return readsSession || len(x.Options) > 0
-	case parse.CreatePolicy:
-		return readsSession || isRecent(x.Using) || isRecent(x.Check)
-	case parse.AlterPolicy:
-		return readsSession || isRecent(x.Using) || isRecent(x.Check)
-	case parse.CreateDerived:
+	case parse.CreatePolicy, parse.AlterPolicy, parse.CreateDerived:
 		return readsSession
 	case parse.CreateTable:
 		return readsSession || names("session_user")

@@ -105,7 +105,8 @@ func (k *Checker) TableFor(a identity.Access, namespace, name string) (*catalog.
 // failed with err. It is the same error as for an existing table that is hidden from the caller, in
 // which case err is nil.
 func (k *Checker) Missing(a identity.Access, namespace, name string, err error) error {
-	if err != nil && (problem.As(err) == nil || k.SeesSchema(namespace)) {
+	writesView := k.catalog.StoredView(namespace, name) != nil && k.catalog.Rights().OnView(&k.caller, namespace, name)&a&identity.Write != 0
+	if err != nil && (problem.As(err) == nil || k.SeesSchema(namespace) || writesView) {
 		return err
 	}
 	return deniedOrMissing(k.caller, a, namespace, name)

@@ -72,8 +72,8 @@ func (k *Checker) isNamedBy(o *catalog.Object) bool {
 
 // isUserOf reports whether the caller has signed in and knows a namespace.
 func (k *Checker) isUserOf(namespace string) bool {
-	return k.catalog.Rights().IsMember(&k.caller, rights.Authenticated) && k.reaches(namespace) &&
-		(namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
+	signedIn := k.catalog.Rights().IsMember(&k.caller, rights.Authenticated) || k.caller.Login.Assumed() && k.caller.Name != rights.Anonymous
+	return signedIn && k.reaches(namespace) && (namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
 }
 
 // hasRoutineIn reports whether isNamedBy is true for a routine of a namespace.

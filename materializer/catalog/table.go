@@ -73,6 +73,8 @@ type Table struct {
 
 	// Comments has the comments of columns by ID, and that of the table under 0.
 	Comments map[uint32]string `json:"comments,omitempty"`
+	// PolicyComments has comments by the names of policies. It needs feature.Routines.
+	PolicyComments map[string]string `json:"policy_comments,omitempty"`
 
 	FormerNames []FormerName `json:"former_names,omitempty"` // oldest first
 

@@ -29,6 +29,9 @@ func (e *Engine) Comment(ctx context.Context, of call.Statement, once write.Once
 	if err := s.Writer.Require(ctx, feature.Transactions, "COMMENT ON"); err != nil {
 		return result.Summary{}, err
 	}
+	if st.Noun == "policy" {
+		return e.Security(of, once).CommentOnPolicy(ctx, st)
+	}
 	return s.Edit(s.admitWriters(ctx), func(d *ddl.Editor) error { return call.At(s.comment(ctx, d, st), st.Name.Position) })
 }
 

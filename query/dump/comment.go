@@ -2,6 +2,7 @@ package dump
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -53,6 +54,9 @@ func tableComments(t *catalog.Table) (all []Comment) {
 	for _, ix := range t.ListedIndexes() {
 		add("index", ix.Name, ix.Comment)
 	}
+	for _, name := range slices.Sorted(maps.Keys(t.PolicyComments)) {
+		add("policy", name, t.PolicyComments[name])
+	}
 	return withText(all...)
 }
 
@@ -62,7 +66,7 @@ func (s *Script) comments(all []Comment) {
 		switch c.Kind {
 		case "column":
 			on += "." + sqlquote.Ident(c.Part)
-		case "constraint":
+		case "constraint", "policy":
 			on = sqlquote.Ident(c.Part) + " ON " + on
 		case "index":
 			on = qualified(c.Namespace, c.Part)

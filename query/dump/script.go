@@ -84,8 +84,8 @@ func (s *Script) All(ctx context.Context) error {
 	for _, t := range s.tables() {
 		s.keys(t, false)
 		s.ownedSequences(t)
-		s.comments(tableComments(t))
 		s.policies(t)
+		s.comments(tableComments(t))
 	}
 	s.objects(func(*catalog.Object) bool { return true })
 	s.privileges()
@@ -109,8 +109,8 @@ func (s *Script) Table(ctx context.Context, t *catalog.Table) error {
 	s.keys(t, false)
 	s.rowSecurity(t)
 	s.ownedSequences(t)
-	s.comments(tableComments(t))
 	s.policies(t)
+	s.comments(tableComments(t))
 	for _, o := range s.Catalog.ObjectsOn(t.ID) {
 		s.Object(o)
 	}

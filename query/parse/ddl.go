@@ -325,14 +325,14 @@ func (t *translator) comment(s *pg.CommentStmt) (_ Statement, err error) {
 	c := Comment{Text: s.Comment, Noun: map[pg.ObjectType]string{
 		pg.ObjectType_OBJECT_TABLE: "table", pg.ObjectType_OBJECT_MATVIEW: "materialized view", pg.ObjectType_OBJECT_VIEW: "view",
 		pg.ObjectType_OBJECT_COLUMN: "column", pg.ObjectType_OBJECT_TABCONSTRAINT: "constraint", pg.ObjectType_OBJECT_INDEX: "index",
-		pg.ObjectType_OBJECT_SEQUENCE: "sequence",
+		pg.ObjectType_OBJECT_SEQUENCE: "sequence", pg.ObjectType_OBJECT_POLICY: "policy",
 	}[s.Objtype]}
 	path := names(s.Object.GetList().GetItems())
 	switch c.Noun {
 	case "":
 		return nil, problem.New(problem.Unsupported, "this kind of object cannot have a comment").At(1).
 			WithHint("tables, columns, constraints, indexes, views and sequences can")
-	case "column", "constraint":
+	case "column", "constraint", "policy":
 		c.Part, path = path[len(path)-1], path[:len(path)-1]
 	}
 	c.Name, err = t.pathName(path)

@@ -15,6 +15,11 @@ import (
 
 // node translates an expression.
 func (t *translator) node(n *pg.Node) (expr.Node, error) {
+	if t.policy != nil {
+		if x, err := rewritePolicyForm(t, n); x != nil || err != nil {
+			return x, err
+		}
+	}
 	switch e := n.GetNode().(type) {
 	case *pg.Node_AConst:
 		return t.constant(e.AConst)

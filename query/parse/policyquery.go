@@ -18,7 +18,8 @@ import (
 // subqueries have tables, at most one item and WHERE. PolicyName decodes its columns.
 type PolicyQuery struct {
 	Relational
-	Recent bool // a subquery has a join or LIMIT, which require feature.Routines
+	Recent bool // a subquery has a form that requires feature.Routines
+	forms  int  // see maxForms
 	piece  Piece
 	stored bool
 }
@@ -148,8 +149,7 @@ func areInnerJoins(items ...*pg.Node) bool {
 // FROM is just its expression. stored accepts what earlier releases did, so that tables stay readable.
 func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool) error {
 	exists, scalar := l.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK, l.SubLinkType == pg.SubLinkType_EXPR_SUBLINK
-	in := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK && (len(l.OperName) == 0 || names(l.OperName)[0] == "=")
-	if !in && !exists && !scalar || q == nil {
+	if !isIn(l) && !exists && !scalar || q == nil {
 		return t.unsupported(l.Location, "this subquery is not supported in a policy").
 			WithHint("write x IN (SELECT column FROM table WHERE ...), EXISTS (SELECT ...) or x = (SELECT ...)")
 	}

@@ -103,6 +103,7 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 				return text, "pg_class"
 			}
 		}
+		return "", "pg_class"
 	}
 	if g := s.trigger(oid); g != nil {
 		return when(column == 0, g.Object.Comment), "pg_trigger"
@@ -116,6 +117,13 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 	for _, o := range s.visibleObjects(catalog.SchemaObject) {
 		if oid == s.schemaOID(o.Namespace) {
 			return when(column == 0, o.Comment), "pg_namespace"
+		}
+	}
+	for _, c := range s.tables() {
+		for name, text := range c.table.PolicyComments {
+			if oid == hashedOID("policy", c.oid, name) {
+				return when(column == 0, text), "pg_policy"
+			}
 		}
 	}
 	return when(oid == schemaOIDs[public] && column == 0, "standard public schema"), "pg_namespace"
@@ -138,6 +146,11 @@ func pgDescription(s *snapshot, r *rows) {
 	}
 	for _, t := range s.defined {
 		add(t.DeclaredOID(), 0)
+	}
+	for _, c := range s.tables() {
+		for name := range c.table.PolicyComments {
+			add(hashedOID("policy", c.oid, name), 0)
+		}
 	}
 	for _, k := range s.constraints {
 		add(k.oid, 0)

@@ -3,11 +3,11 @@ package policy
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // binding is the work of one For.
@@ -195,7 +196,7 @@ func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.No
 	if c.Node == nil {
 		return truth(true), nil
 	}
-	var failed error
+	var failed, unset error // the call for a setting that is not set remains, because CASE may guard it
 	out := expr.Rewrite(c.Node, func(n expr.Node) expr.Node {
 		if cast, ok := n.(expr.Cast); ok && !strict {
 			return possible(t, cast)
@@ -203,26 +204,34 @@ func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.No
 		if b, ok := n.(expr.Binary); ok {
 			return unknownOfNullList(b)
 		}
-		call, ok := n.(expr.Call)
-		if !ok || failed != nil {
-			return n
+		if choice, ok := n.(expr.Case); ok && failed == nil && unset != nil {
+			return withoutDeadBranches(t, choice)
 		}
-		if call.Name == memberCall {
+		call, ok := n.(expr.Call)
+		switch {
+		case !ok || failed != nil || unset != nil && slices.ContainsFunc(call.Args, readsSetting):
+		case call.Name == parse.AmongCall:
+			n, failed = among(t, call, false)
+		case call.Name == memberCall:
 			i := memberOf(call)
 			m := c.Members[i]
 			n, failed = b.member(t, m, call.Args[1:], strict || m.Scalar || !onlyAddsRows(c.Node, i))
-			return n
-		}
-		if v, ok, err := b.callerValue(call); ok || err != nil {
-			failed = err
-			return v
+		default:
+			if v, ok, err := b.callerValue(call); problem.Is(err, problem.UnknownSetting) {
+				unset = err
+			} else if ok || err != nil {
+				n, failed = v, err
+			}
 		}
 		return n
 	})
-	if failed == nil && expr.CallsNamed(c.Node, builtin.SettingFunction) {
-		return simplified(t, out)
+	switch {
+	case failed != nil || !readsSetting(c.Node):
+		return out, failed
+	case unset != nil && readsSetting(out):
+		return nil, unset
 	}
-	return out, failed
+	return simplified(t, out)
 }
 
 // memberOf returns the index of the subquery for which a memberCall stands.

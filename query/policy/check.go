@@ -14,13 +14,13 @@ import (
 
 // Check returns an error if a condition over the rows of t cannot be that of a policy, or if caller,
 // who makes the policy, may not read the tables in its subqueries as a whole. Tables without a
-// schema are in the one called namespace.
-func Check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, namespace, sql string) error {
+// schema are in the one called namespace. recent reports that the condition requires feature.Routines.
+func Check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, namespace, sql string) (recent bool, _ error) {
 	read, err := planOf(c, t, namespace, sql, false)
 	if err != nil {
-		return err
+		return false, err
 	}
-	return (&checker{catalog: c, caller: caller, namespace: namespace}).condition(t, read.condition)
+	return read.query.Recent, (&checker{catalog: c, caller: caller, namespace: namespace}).condition(t, read.condition)
 }
 
 type checker struct {
@@ -40,6 +40,10 @@ func (k *checker) condition(t *catalog.Table, c condition) error {
 	n := expr.Rewrite(c.Node, func(n expr.Node) expr.Node {
 		call, ok := n.(expr.Call)
 		if !ok || failed != nil {
+			return n
+		}
+		if call.Name == parse.AmongCall {
+			n, failed = among(t, call, true)
 			return n
 		}
 		if call.Name == memberCall {

@@ -39,14 +39,16 @@ type membership struct {
 // lowering converts a plan to a condition whose subqueries are not correlated.
 type lowering struct {
 	*plan.Query
-	names  map[plan.Column]bind.Name
-	tables map[*plan.Scan]*parse.Relation
-	err    error // the first one
+	names   map[plan.Column]bind.Name
+	tables  map[*plan.Scan]*parse.Relation
+	stored  bool  // see planOf
+	scalars int   // the correlated scalar subqueries so far
+	err     error // the first one
 }
 
-// lower returns the condition of a policy's plan.
-func lower(r bind.Result) (condition, error) {
-	w := &lowering{Query: r.Query, names: map[plan.Column]bind.Name{}, tables: map[*plan.Scan]*parse.Relation{}}
+// lower returns the condition of a policy's plan. recent is like parse.PolicyQuery.Recent.
+func lower(r bind.Result, stored bool) (_ condition, recent bool, _ error) {
+	w := &lowering{Query: r.Query, stored: stored, names: map[plan.Column]bind.Name{}, tables: map[*plan.Scan]*parse.Relation{}}
 	for _, s := range r.Sources {
 		w.tables[s.Scan] = s.Written
 	}
@@ -54,7 +56,7 @@ func lower(r bind.Result) (condition, error) {
 		w.names[name.Column] = name
 	}
 	b := w.open(r.Root, r.Outputs[0].Column)
-	return condition{Node: w.named(b.where), Members: b.members}, w.err
+	return condition{Node: w.named(b.where), Members: b.members}, w.scalars > 0, w.err
 }
 
 // named replaces the columns of the plan with their names in their tables.
@@ -77,7 +79,7 @@ func (w *lowering) open(n *plan.Node, value plan.Column) *block {
 		b.item, n = b.expand(p.Value.Node), n.Inputs[0]
 	}
 	if j, ok := n.Op.(*plan.Join); ok && len(j.On) == 1 && len(n.Inputs) == 1 {
-		b.where, n = b.expand(j.On[0].Node), n.Inputs[0]
+		b.where, n = b.filter(j.On[0].Node), n.Inputs[0]
 	}
 	if b.scans = scansOf(n); len(b.scans) == 0 {
 		b.scans = []*plan.Scan{nil}
@@ -133,7 +135,7 @@ func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node
 		m.Columns = append(m.Columns, b.named(b.item))
 	}
 	if m.Scalar && b.readsOuter(b.where) {
-		b.refuse("a scalar subquery of a policy cannot refer to the row", "write EXISTS (SELECT 1 FROM t WHERE t.column = x AND ...)")
+		b.refuse("a scalar subquery of a policy cannot refer to the row here", "write EXISTS (SELECT 1 FROM t WHERE t.column = x AND ...)")
 	}
 	var own []expr.Node
 	for _, n := range expr.Conjuncts(b.where) {

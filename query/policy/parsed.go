@@ -53,7 +53,8 @@ func planOf(c *catalog.Catalog, t *catalog.Table, namespace, sql string, stored 
 	if err != nil {
 		return planned{}, q.Locate(err)
 	}
-	lowered, err := lower(r)
+	lowered, recent, err := lower(r, stored)
+	q.Recent = q.Recent || recent
 	return planned{condition: lowered, query: q, sources: r.Sources[1:], names: r.Names}, q.Locate(err)
 }
 

@@ -2,7 +2,9 @@ package policy
 
 import (
 	"cmp"
+	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -70,4 +72,32 @@ func readsRows(n expr.Node) bool {
 		return true
 	}
 	return false
+}
+
+func readsSetting(n expr.Node) bool { return expr.CallsNamed(n, builtin.SettingFunction) }
+
+// withoutDeadBranches replaces with NULL the parts of CASE that read a setting and that constant
+// conditions exclude.
+func withoutDeadBranches(t *catalog.Table, n expr.Case) expr.Node {
+	drop := func(dead bool, part *expr.Node) {
+		if dead && readsSetting(*part) {
+			*part = expr.Literal{}
+		}
+	}
+	taken := false
+	n.Whens = slices.Clone(n.Whens)
+	for i := range n.Whens {
+		w := &n.Whens[i]
+		drop(taken, &w.Cond)
+		test := w.Cond
+		if n.Operand != nil {
+			test = expr.Binary{Op: "=", L: n.Operand, R: w.Cond}
+		}
+		v, of, _ := constantOf(t, test) // it fails for a setting that is not set
+		holds := v.Kind() == datum.Bool && v.Bool()
+		drop(taken || of.Kind == datum.Bool && !holds, &w.Then)
+		taken = taken || holds
+	}
+	drop(taken, &n.Else)
+	return n
 }

@@ -3,8 +3,10 @@ package security
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -36,7 +38,7 @@ func (s *Definer) CreatePolicy(ctx context.Context, st parse.CreatePolicy) (resu
 		if t.RowSecurity != catalog.RowSecurityDisabled {
 			warnings = derived.ProtectDependents(s.Definition, d, t)
 		}
-		return d.Add(s.statePolicy(c, mutation.Insert, &rights.Policy{
+		return d.Add(s.statePolicy(ctx, c, mutation.Insert, &rights.Policy{
 			Table: t.ID, Name: st.Name, Restrictive: st.Restrictive, For: st.For, To: s.Roles(st.To), Using: s.condition(st.Using), Check: s.condition(st.Check),
 			Schema: s.Namespace,
 		}, st.Using, st.Check)).Result()
@@ -58,7 +60,8 @@ func (s *Definer) AlterPolicy(ctx context.Context, st parse.AlterPolicy) (result
 				return nil, problem.New(problem.DuplicatePolicy, "policy %q for table %q already exists", st.Rename, t.Name)
 			}
 			p.Name = st.Rename
-			return ddl.Edit(c).Add(s.putPolicy(c, mutation.Insert, &p, parse.Part{}, parse.Part{})).Add(dropPolicyRow(c, old)).Result()
+			return ddl.Edit(c).Add(s.putPolicy(ctx, c, mutation.Insert, &p, parse.Part{}, parse.Part{})).Add(dropPolicyRow(c, old)).
+				Add(s.moveComment(c, t, old.Name, p.Name)).Result()
 		}
 		if st.HasTo {
 			p.To = s.Roles(st.To)
@@ -70,9 +73,9 @@ func (s *Definer) AlterPolicy(ctx context.Context, st parse.AlterPolicy) (result
 			p.Check = s.condition(st.Check)
 		}
 		if st.Using.Empty() && st.Check.Empty() {
-			return s.putPolicy(c, mutation.Upsert, &p, st.Using, st.Check)
+			return s.putPolicy(ctx, c, mutation.Upsert, &p, st.Using, st.Check)
 		}
-		return s.statePolicy(c, mutation.Upsert, &p, st.Using, st.Check)
+		return s.statePolicy(ctx, c, mutation.Upsert, &p, st.Using, st.Check)
 	})
 }
 
@@ -87,7 +90,7 @@ func (s *Definer) DropPolicy(ctx context.Context, st parse.DropPolicy) (result.S
 			return nil, err
 		}
 		ms, _, err := s.secure(c, t)
-		return ddl.Edit(c).Add(ms, err).Add(dropPolicyRow(c, p)).Result()
+		return ddl.Edit(c).Add(ms, err).Add(dropPolicyRow(c, p)).Add(s.moveComment(c, t, p.Name, "")).Result()
 	})
 }
 
@@ -97,24 +100,61 @@ func (s *Definer) secure(c *catalog.Catalog, t *catalog.Table) (ms []mutation.Mu
 	if t.PoliciesSince != 0 {
 		return nil, t.PoliciesSince, nil
 	}
+	next := s.secured(c, t)
+	ms, err = ddl.Edit(c).ReplaceTable(next, s.Now).Result()
+	return ms, next.PoliciesSince, err
+}
+
+// secured returns a copy of t as secure leaves it.
+func (s *Definer) secured(c *catalog.Catalog, t *catalog.Table) *catalog.Table {
 	next := ddl.Alter(t).Table()
+	if t.PoliciesSince != 0 {
+		return next
+	}
 	next.RowSecurity = cmp.Or(t.RowSecurity, catalog.RowSecurityEnabled)
 	next.PoliciesSince = max(s.Now, 1)
 	for _, p := range c.Rights().Policies(t.ID) { // the clock may have gone back
 		next.PoliciesSince = max(next.PoliciesSince, p.Created+1)
 	}
-	ms, err = ddl.Edit(c).ReplaceTable(next, s.Now).Result()
-	return ms, next.PoliciesSince, err
+	return next
+}
+
+// CommentOnPolicy runs COMMENT ON POLICY.
+func (s *Definer) CommentOnPolicy(ctx context.Context, st parse.Comment) (result.Summary, error) {
+	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		t, p, err := s.policy(c, st.Name, st.Part)
+		if err := cmp.Or(err, s.Writer.Require(ctx, feature.Routines, "COMMENT ON POLICY")); err != nil {
+			return nil, err
+		}
+		return s.setComments(c, t, map[string]string{p.Name: st.Text})
+	})
+}
+
+// moveComment gives the comment of a policy to another name, or removes it if that is empty.
+func (s *Definer) moveComment(c *catalog.Catalog, t *catalog.Table, from, to string) ([]mutation.Mutation, error) {
+	if t.PolicyComments[from] == "" {
+		return nil, nil
+	}
+	return s.setComments(c, t, map[string]string{from: "", to: t.PolicyComments[from]})
+}
+
+// setComments also secures the table, so that DROP POLICY never has to replace it twice.
+func (s *Definer) setComments(c *catalog.Catalog, t *catalog.Table, byPolicy map[string]string) ([]mutation.Mutation, error) {
+	next := s.secured(c, t)
+	next.PolicyComments = maps.Collect(maps.All(t.PolicyComments))
+	maps.Copy(next.PolicyComments, byPolicy)
+	maps.DeleteFunc(next.PolicyComments, func(name, text string) bool { return name == "" || text == "" })
+	return ddl.Edit(c).ReplaceTable(next, s.Now).Result()
 }
 
 // statePolicy is putPolicy for a policy that gets new conditions.
-func (s *Definer) statePolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
+func (s *Definer) statePolicy(ctx context.Context, c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
 	ms, since, err := s.secure(c, c.TableByID(p.Table))
 	if err != nil {
 		return nil, err
 	}
 	p.Created = max(s.Now, since)
-	put, err := s.putPolicy(c, op, p, using, check)
+	put, err := s.putPolicy(ctx, c, op, p, using, check)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +195,7 @@ func policyOf(c *catalog.Catalog, t *catalog.Table, name string) *rights.Policy 
 
 // putPolicy checks a policy and returns the mutation that stores it. using and check are the parts
 // of the statement that its conditions stand in.
-func (s *Definer) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
+func (s *Definer) putPolicy(ctx context.Context, c *catalog.Catalog, op mutation.Op, p *rights.Policy, using, check parse.Part) ([]mutation.Mutation, error) {
 	for _, role := range p.To {
 		if !c.Rights().Exists(role) {
 			return nil, problem.New(problem.UnknownRole, "role %q does not exist", role)
@@ -171,7 +211,11 @@ func (s *Definer) putPolicy(c *catalog.Catalog, op mutation.Op, p *rights.Policy
 		if part.Empty() {
 			continue
 		}
-		if err := policy.Check(c, s.Caller, c.TableByID(p.Table), p.Schema, part.Of(s.Text)); err != nil {
+		recent, err := policy.Check(c, s.Caller, c.TableByID(p.Table), p.Schema, part.Of(s.Text))
+		if err == nil && recent {
+			err = s.Writer.Require(ctx, feature.Routines, "this subquery in a policy")
+		}
+		if err != nil {
 			return nil, s.Locate(s.Inner(err, part.Of(s.Text)))
 		}
 	}
