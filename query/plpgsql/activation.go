@@ -34,7 +34,8 @@ type Activation struct {
 
 type slot struct {
 	Value
-	bytes int
+	bytes  int
+	pushed []datum.Value // the elements of Value with spare capacity, or nil
 }
 
 // failure is an error on its way to a handler, or to Run.

@@ -60,6 +60,8 @@ func (a *Activation) command(action any) {
 	switch x := action.(type) {
 	case *syntax.Assign:
 		a.assign(x.Target, a.evaluate(x.Value))
+	case *syntax.Append:
+		a.extend(x)
 	case *syntax.Execute:
 		a.execute(x)
 	case *syntax.Call:

@@ -45,8 +45,10 @@ func (v *Value) Unpacked() ([]datum.Value, error) {
 	return v.Type.Unpack(v.Datum)
 }
 
+// perValue estimates the overhead of an element or a field, in bytes.
+const perValue = 48
+
 func (v *Value) size() int {
-	const perValue = 48
 	n := v.Datum.Size()
 	if v.Datum.Kind() == datum.List {
 		n += perValue * len(v.Datum.List())

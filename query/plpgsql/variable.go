@@ -73,7 +73,7 @@ func (a *Activation) store(v *syntax.Variable, value Value) {
 	}
 	s, bytes := &a.slots[v.Slot], value.size()
 	check(a.Host.Reserve(bytes - s.bytes))
-	*s = slot{value, bytes}
+	*s = slot{Value: value, bytes: bytes}
 }
 
 func (a *Activation) setFound(found bool) {
@@ -86,8 +86,15 @@ func (a *Activation) assign(t syntax.Target, value Value) {
 	if t.Constant {
 		fail("22005", "variable %q is declared CONSTANT", t.Name)
 	}
-	if len(t.Steps) > 0 {
-		value = a.replaced(t.Variable, a.slots[t.Slot].Value, t.Steps, value)
+	if s := &a.slots[t.Slot]; len(t.Steps) == 1 && t.Steps[0].Index != nil && a.canPush(t.Variable) {
+		index := a.subscript(t.Steps[0])
+		if index == len(s.elements())+1 {
+			a.push(t.Variable, value)
+			return
+		}
+		value = a.replacedElement(t.Variable, s.Value, index, t.Steps, value)
+	} else if len(t.Steps) > 0 {
+		value = a.replaced(t.Variable, s.Value, t.Steps, value)
 	}
 	a.store(t.Variable, a.convert(value, t.Type))
 }
@@ -109,7 +116,13 @@ func (a *Activation) replaced(v *syntax.Variable, whole Value, steps []syntax.St
 		return value
 	}
 	if steps[0].Index != nil {
-		return a.replacedElement(v, whole, steps, value)
+		if whole.Type.Held.Kind == datum.JSONB {
+			return a.replacedMember(whole, steps, value)
+		}
+		if !whole.Type.IsArray() {
+			fail("42804", "cannot subscript type %s because it does not support subscripting", whole.Type)
+		}
+		return a.replacedElement(v, whole, a.subscript(steps[0]), steps, value)
 	}
 	i := must(fieldIndex(v, &whole, steps[0].Field))
 	row := Value{Type: whole.Type, Fields: slices.Clone(must(whole.Unpacked()))}
@@ -117,18 +130,13 @@ func (a *Activation) replaced(v *syntax.Variable, whole Value, steps []syntax.St
 	return row
 }
 
-func (a *Activation) replacedElement(v *syntax.Variable, array Value, steps []syntax.Step, value Value) Value {
-	if array.Type.Held.Kind == datum.JSONB {
-		return a.replacedMember(array, steps, value)
-	}
-	if !array.Type.IsArray() {
-		fail("42804", "cannot subscript type %s because it does not support subscripting", array.Type)
-	}
-	var old []datum.Value
-	if !array.IsNull() {
-		old = array.Datum.List()
-	}
-	index, element := int(a.integer(steps[0].Index, "array subscript in assignment")), array.Type.Fitting(array.Datum).Element()
+func (a *Activation) subscript(s syntax.Step) int {
+	return int(a.integer(s.Index, "array subscript in assignment"))
+}
+
+// replacedElement is replaced for an array. index is the value of the first step.
+func (a *Activation) replacedElement(v *syntax.Variable, array Value, index int, steps []syntax.Step, value Value) Value {
+	old, element := array.elements(), array.Type.Fitting(array.Datum).Element()
 	if array.Type.FromZero {
 		index++
 	}

@@ -29,7 +29,9 @@ func arrayFunctions() []builtin.Extension {
 			}
 			return datum.TextOf(string(out)), nil
 		}),
-		define("pg_cardinality(LIST) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) { return intResult(len(flattened(v[0]))) }),
+		define("pg_cardinality(LIST) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+			return intResult(cardinality(v[0].List()))
+		}),
 		define("pg_array_contains(LIST, LIST) BOOLEAN", arraySearch(true)),
 		define("pg_array_overlap(LIST, LIST) BOOLEAN", arraySearch(false)),
 		calledOnNull(define("pg_array_cat(LIST, LIST) JSON", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
@@ -71,6 +73,16 @@ func dimensions(v datum.Value) (lengths []int) {
 		lengths = append(lengths, len(v.List()))
 	}
 	return lengths
+}
+
+func cardinality(elements []datum.Value) int {
+	n := len(elements)
+	for i := range elements {
+		if elements[i].Kind() == datum.List {
+			n += cardinality(elements[i].List()) - 1
+		}
+	}
+	return n
 }
 
 // flattened returns a new slice with the elements of all dimensions of an array, which may be NULL.

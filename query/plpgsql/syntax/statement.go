@@ -77,7 +77,7 @@ func (c *converter) command(kind string, n node) (name string, action any) {
 	into := c.into(n.Get("target.*"))
 	switch kind {
 	case "assign":
-		return "assignment", c.assignment(textOf(n, "expr"))
+		return "assignment", asAppend(c.assignment(textOf(n, "expr")))
 	case "execsql":
 		return "SQL statement", &Execute{Source: c.source(n, "sqlstmt"), Into: into, Strict: n.Get("strict").Bool()}
 	case "dynexecute":

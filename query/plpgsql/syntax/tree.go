@@ -105,6 +105,12 @@ type (
 		Target Target
 		Value  *SQL
 	}
+	// Append is an Assign that adds to the end of its own array.
+	Append struct {
+		*Assign
+		Tail    *SQL
+		General string // the query that computes the value from the array $1 and the tail $2
+	}
 	// Choice is IF or CASE.
 	Choice struct {
 		Operand  *Assign // of a simple CASE
