@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/profile"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/schedule"
 	"kalamlog.dev/kalam/query/session"
@@ -31,7 +34,15 @@ func (e *Engine) runScheduled(ctx context.Context, j schedule.Job, key string) (
 	ctx = identity.NewContext(ctx, owner)
 	s, out := e.OpenSession(), &rowCounter{Rows: func([]datum.Value) error { return nil }}
 	defer s.Close(ctx)
-	if err = s.Run(ctx, r, out); err == nil && s.Status() != Idle {
+	err = s.Do(ctx, func(b *session.Block) error {
+		settings := e.sqlSessions.SettingContext(&call.Call{Caller: owner, Postgres: true})
+		for _, assignment := range profile.Defaults(e.Materializer.Catalog(), &owner) {
+			name, value, _ := strings.Cut(assignment, "=")
+			_ = b.Local().Settings.Configure(name, value, settings) // a connection also skips a default that has become invalid
+		}
+		return e.request(ctx, r, b, out)
+	})
+	if err == nil && s.Status() != Idle {
 		err = problem.New(problem.WrongState, "the command has BEGIN without COMMIT")
 	}
 	if errors.Is(err, session.ErrPartlyCommitted) { // it cannot be repeated

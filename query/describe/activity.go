@@ -22,7 +22,7 @@ func (s *System) statementTables() []*duck.Computed {
 	}
 }
 
-func (s *System) runningStatements(caller identity.Caller) (rows [][]datum.Value) {
+func (s *System) runningStatements(_ *catalog.Catalog, caller identity.Caller) (rows [][]datum.Value) {
 	for _, r := range s.Activity.Running(&caller) {
 		elapsed := float64(s.Clock.Now().Sub(r.Started)) / float64(time.Millisecond)
 		var done datum.Value
@@ -38,7 +38,7 @@ func (s *System) runningStatements(caller identity.Caller) (rows [][]datum.Value
 	return rows
 }
 
-func (s *System) statementStatistics(caller identity.Caller) (rows [][]datum.Value) {
+func (s *System) statementStatistics(_ *catalog.Catalog, caller identity.Caller) (rows [][]datum.Value) {
 	for _, t := range s.Activity.Totals(&caller) {
 		var read datum.Value
 		if t.Usage.Path != "" {

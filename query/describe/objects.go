@@ -28,13 +28,16 @@ func (s *System) objectTables() []*duck.Computed {
 	}
 }
 
+// stateReader computes rows from the catalog of a transaction and the committed state.
+type stateReader func(*catalog.Catalog, *materializer.View, identity.Caller) ([][]datum.Value, error)
+
 // fromState returns a duck.Computed.RowsFor that reads the committed state, and logs its errors.
-func (s *System) fromState(read func(*materializer.View, identity.Caller) ([][]datum.Value, error)) func(identity.Caller) [][]datum.Value {
-	return func(caller identity.Caller) (rows [][]datum.Value) {
+func (s *System) fromState(read stateReader) func(*catalog.Catalog, identity.Caller) [][]datum.Value {
+	return func(c *catalog.Catalog, caller identity.Caller) (rows [][]datum.Value) {
 		v, err := s.Materializer.View()
 		if err == nil {
 			defer v.Close()
-			rows, err = read(v, caller)
+			rows, err = read(c, v, caller)
 		}
 		if err != nil {
 			s.Logger.Error("a table of the server cannot be read", "error", err)
@@ -43,8 +46,7 @@ func (s *System) fromState(read func(*materializer.View, identity.Caller) ([][]d
 	}
 }
 
-func objects(v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
-	c := v.Catalog()
+func objects(c *catalog.Catalog, _ *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
 	for _, o := range c.AllObjects() {
 		if o.Kind == catalog.ScheduleObject || o.Kind == catalog.SchemaObject || !authorize.For(c, caller).ListsObject(o) {
 			continue
@@ -72,9 +74,9 @@ func seesJobsOf(caller identity.Caller, owner string) bool {
 	return caller.Admin || caller.Name == owner && !caller.Login.Foreign && caller.Login.Scope == nil
 }
 
-func schedules(v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
+func schedules(c *catalog.Catalog, v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
 	var null datum.Value
-	jobs, err := schedule.Jobs(v.Catalog(), v)
+	jobs, err := schedule.Jobs(c, v)
 	for _, j := range jobs {
 		if seesJobsOf(caller, j.Owner) {
 			rows = append(rows, []datum.Value{
@@ -86,7 +88,7 @@ func schedules(v *materializer.View, caller identity.Caller) (rows [][]datum.Val
 	return rows, err
 }
 
-func scheduleRuns(v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
+func scheduleRuns(_ *catalog.Catalog, v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
 	for r, err := range schedule.Runs(v) {
 		if err != nil {
 			return nil, err

@@ -32,7 +32,7 @@ type Computed struct {
 	// Private means that the rows may quote user data, so Shows also applies to monitoring roles.
 	Private bool
 	// RowsFor replaces Rows and Shows in a Private table whose values depend on the caller.
-	RowsFor func(caller identity.Caller) [][]datum.Value
+	RowsFor func(c *catalog.Catalog, caller identity.Caller) [][]datum.Value
 	// Hosted, if not nil, returns the column names of a table that Read.Host supplies.
 	Hosted func() []string
 
@@ -92,7 +92,7 @@ func (t *Computed) fill(ctx context.Context, conn *Conn, c *catalog.Catalog) err
 // fillFor puts the rows that a caller sees into a table of the connection's transaction.
 func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *catalog.Catalog, caller identity.Caller) error {
 	if t.RowsFor != nil {
-		return t.put(ctx, conn, "temp", "main", t.RowsFor(caller))
+		return t.put(ctx, conn, "temp", "main", t.RowsFor(c, caller))
 	}
 	rows := slices.DeleteFunc(t.Rows(c), func(row []datum.Value) bool { return !t.Shows(c, caller, row) })
 	for i := 0; t.Mask != nil && i < len(rows); i++ {

@@ -22,14 +22,15 @@ type dumpedCron struct {
 	jobs      *class
 }
 
-// loadCron returns nil unless a dump has schedules.
+// loadCron returns nil unless the extension is installed or a dump has schedules.
 func loadCron(s *snapshot) *dumpedCron {
 	visible := func(o *catalog.Object) bool { return s.Caller.Admin || o.Owner == s.Caller.Name }
-	if !s.Dumping || !slices.ContainsFunc(s.Catalog.Objects(catalog.ScheduleObject), visible) || s.classIn(cronSchema, cronJobs) != nil {
+	dumped := s.Dumping && slices.ContainsFunc(s.Catalog.Objects(catalog.ScheduleObject), visible)
+	if !dumped && s.Installed(cronExtension) == nil || s.classIn(cronSchema, cronJobs) != nil {
 		return nil
 	}
 	columns := slices.DeleteFunc(s.columns(catalog.SystemNamespace, cronTables[cronJobs]), func(c Column) bool {
-		return c.Name == "nodename" || c.Name == "nodeport" // they are NULL, which pg_cron rejects
+		return s.Dumping && (c.Name == "nodename" || c.Name == "nodeport") // they are NULL, which pg_cron rejects
 	})
 	for i := range columns {
 		columns[i].Number = int16(i + 1)

@@ -25,7 +25,8 @@ type writer struct {
 
 func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
 	if a.relation(r).Query != "" {
-		a.fail(r.Location, problem.Unsupported, "relation %q is read-only", r.Relname)
+		hint := when(r.Schemaname == "cron", "use cron.alter_job and cron.unschedule; the server removes old runs itself")
+		a.check(r.Location, problem.New(problem.Unsupported, "relation %q is read-only", r.Relname).WithHint("%s", hint))
 	}
 	a.names.add(sqltree.Excluded.Text)
 	w := writer{analyzer: a, table: a.table(r), scope: &scope{parent: a.staging.enclosing}}
