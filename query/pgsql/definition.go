@@ -68,6 +68,8 @@ func (a *analyzer) refuse(n *pg.Node) {
 	case *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt:
 		p = problem.New(problem.Unsupported, "rules and event triggers are not supported").
 			WithHint("use a trigger on the table, or read the changes of definitions in system.audit_log")
+	case *pg.Node_DefineStmt:
+		p = p.WithHint("users cannot define operators, aggregates, collations or base types; use a function, for example on the result of array_agg")
 	case *pg.Node_CreateRangeStmt:
 		p = problem.New(problem.Unsupported, "user-defined range types are not supported")
 	case *pg.Node_CreatedbStmt, *pg.Node_DropdbStmt:

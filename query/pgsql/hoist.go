@@ -43,9 +43,12 @@ func (h *hoisting) apply(n *sqltree.Node) *sqltree.Node {
 }
 
 // effectsLast splits a query, so that its functions with effects are called after its other conditions, its
-// order and its limit have been applied. DuckDB would call them for whole vectors of rows before that.
+// order and its limit have been applied. DuckDB would call them for whole vectors of rows before that. The
+// other routines in the select list follow a sort with a limit too, because calls are expensive.
 func (a stager) effectsLast(q *query, s *scope) *query {
-	if !a.staging.effects || len(q.from) == 0 || q.distinct || s.unnests || q.selectList().Calls("GROUPING") {
+	isTop := a.staging.calls && a.staging.allowed && s.outermost && len(q.order) > 0 && q.tail.limit != nil && q.tail.locking == nil
+	isLate := func(n *sqltree.Node) bool { return n.HasEffects() || isTop && n.Contains(isStableCall) }
+	if !a.staging.effects && !isTop || len(q.from) == 0 || q.distinct || s.unnests || q.selectList().Calls("GROUPING") {
 		return q
 	}
 	alias := sqltree.Name.With(a.names.add("input"))
@@ -56,7 +59,7 @@ func (a stager) effectsLast(q *query, s *scope) *query {
 	h.moved.targets, h.moved.with = nil, nil
 	outer := &query{with: q.with, oneRow: q.oneRow, targets: each(q.targets, func(t target) target {
 		sorted := slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return by.Node.Equal(t.Node) })
-		if t.Node.HasEffects() && !sorted {
+		if isLate(t.Node) && !sorted {
 			t.typed = typed{Node: h.apply(t.Node), Type: t.Type}
 		} else if !isFixed(t.typed) {
 			t.typed = typed{Node: h.move(t.typed), Type: t.Type}
@@ -67,7 +70,7 @@ func (a stager) effectsLast(q *query, s *scope) *query {
 		h.moveCondition(outer)
 	}
 	own := outer.selectList().Replace(func(n *sqltree.Node) *sqltree.Node { return when(n.Is(sqltree.Query), sqltree.Null) })
-	if outer.where == nil && !outer.selectList().HasEffects() || own.Contains(isQueryOrAggregate) {
+	if outer.where == nil && !isLate(outer.selectList()) || own.Contains(isQueryOrAggregate) {
 		return q
 	}
 	inner := &h.moved
@@ -76,6 +79,11 @@ func (a stager) effectsLast(q *query, s *scope) *query {
 	}
 	outer.from = []*sqltree.Node{sqltree.As.Of(inner.nested(), alias)}
 	return outer
+}
+
+func isStableCall(n *sqltree.Node) bool {
+	kind, _ := callback.Split(n.Target())
+	return kind == callback.Stable
 }
 
 // moveCondition gives the outer query the conditions with effects, and the limit that follows them.

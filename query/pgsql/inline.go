@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -46,22 +47,43 @@ func (a caller) inlined(r *pgfunc.RoutineCall, at int32) (x typed, ok bool) {
 		a.inline(r, at, func(in inliner) { x = in.value() })
 		return x, true
 	}
-	isComplex := func(n *sqltree.Node) bool { return isQueryOrAggregate(n) || n.Target() != "" }
-	if a.stores || r.Language != "sql" || r.Definer || len(r.Settings) > 0 || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
-		return x, false
-	}
-	before := *a.staging
-	if succeeds(func() {
-		in := a.newInliner(r)
+	ok = a.tryInline(r, func(in inliner) {
 		require(in.isExpression() && !hasSubquery(in.tree))
 		x = in.value()
 		require(!x.Node.Contains(isComplex) && !pgfunc.IsVolatile(x))
-	}) {
-		return x, true
+	})
+	return x, ok
+}
+
+// asSubquery returns the body of a function in FROM, so that the conditions of its caller reach its tables.
+// It returns nil if that could change the meaning or the order of the rows.
+func (a caller) asSubquery(r *pgfunc.RoutineCall, columns []pgvalue.Column) (q *query) {
+	steps := len(a.staging.steps)
+	ok := r.Set && r.Volatility != routinedef.Volatile && a.tryInline(r, func(in inliner) {
+		visit(in.tree, func(st *pg.SelectStmt) {
+			require(len(st.SortClause)+len(st.LockingClause) == 0 && st.WithClause == nil)
+		})
+		q = in.rows(columns)
+		body := typed{Node: q.nested()}
+		require(len(a.staging.steps) == steps && !body.Node.HasEffects() && !pgfunc.IsVolatile(body))
+	})
+	return when(ok, q)
+}
+
+func isComplex(n *sqltree.Node) bool { return isQueryOrAggregate(n) || n.Target() != "" }
+
+// tryInline calls translate if a function need not keep its call, and reports whether that has succeeded.
+func (a caller) tryInline(r *pgfunc.RoutineCall, translate func(inliner)) bool {
+	if a.stores || r.Language != "sql" || r.Definer || len(r.Settings) > 0 || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
+		return false
+	}
+	before := *a.staging
+	if succeeds(func() { translate(a.newInliner(r)) }) {
+		return true
 	}
 	before.inlinings = a.staging.inlinings
 	*a.staging = before
-	return x, false
+	return false
 }
 
 // inlinedRows returns the query of a function that must be inlined.

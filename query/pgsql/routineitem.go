@@ -20,6 +20,7 @@ func (a caller) item(item *pg.RangeFunction, s *scope) (_ from, ok bool) {
 	if len(item.Functions) > 1 || a.candidates(f) == nil {
 		return from{}, false
 	}
+	locking := len(s.tree.GetLockingClause()) > 0
 	s = s.within(s.from)
 	s.clause = "functions in FROM"
 	used, guarded := s.watchAll(), a.inputGuard(s.parent)
@@ -38,7 +39,10 @@ func (a caller) item(item *pg.RangeFunction, s *scope) (_ from, ok bool) {
 	var q *query
 	if a.mustInline() {
 		q = a.inlinedRows(r, columns, f.Location)
-	} else {
+	} else if len(used()) == 0 && len(item.Coldeflist) == 0 && !item.Ordinality && !locking {
+		q = a.asSubquery(r, columns)
+	}
+	if q == nil {
 		numbers := a.invocation(r, subject, pgvalue.Builtin(pgvalue.Int8).Array()).Node
 		if len(used()) == 0 { // both executors evaluate such a subquery once
 			numbers = selectFrom(nil, numbers)
