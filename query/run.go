@@ -59,6 +59,9 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	}
 	now := e.Clock.Now()
 	c := e.newCall(ctx, caller, &r, b, now)
+	if b == nil {
+		defer func() { c.Local.Advisory.ReleaseFrom(ctx, 0) }() // a large write has a transaction without a block
+	}
 	if err := e.composeCall(ctx, c, &r); err != nil {
 		return err
 	}

@@ -21,7 +21,8 @@ type Local struct {
 	Prepared map[string]*Prepared
 	Drawn    drafting.Drawn
 	Cursors  cursor.Set
-	Notices  []string // see Call.Notice
+	Advisory *lock.Advisory // nil before the first lock
+	Notices  []string       // see Call.Notice
 	// Translations is a cache of package pgdriver, and Functions one of package invoke.
 	Translations, Functions any
 	// ProcessID is the result of pg_backend_pid.
@@ -31,7 +32,6 @@ type Local struct {
 
 	// Session is the *session.Session. Without one, it and the following fields are zero.
 	Session      any
-	Advisory     *lock.Advisory
 	Temporary    string // the schema of temporary objects, which need not exist
 	DropAtCommit []log.TableID
 	Listener     *notify.Listener // nil without a connection

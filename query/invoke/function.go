@@ -129,6 +129,9 @@ func (f *function) arguments(values []datum.Value) (args []call.Typed, _ error) 
 	return args, nil
 }
 
+// budget is the memory that a running routine shares with its callers; see call.Call.Frame.
+type budget interface{ Reserve(bytes int) error }
+
 // invoke runs a function.
 func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _ error) {
 	c := &h.shared
@@ -137,7 +140,11 @@ func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _
 		return none, cmp.Or[error](err, callback.ErrNoHandler)
 	}
 	var all []datum.Value
-	room := c.RowLimit()
+	room, reserved := c.RowLimit(), 0
+	caller, nested := c.Frame.(budget)
+	if nested {
+		defer func() { _ = caller.Reserve(-reserved) }() // a release cannot fail
+	}
 	err = c.Routines.Invoke(h.ctx, c, f.Object, args, f.columns, func(row []datum.Value) (err error) {
 		var v datum.Value
 		if f.rows {
@@ -147,6 +154,11 @@ func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _
 		}
 		if all, room = append(all, v), room-v.Size(); room < 0 {
 			return problem.New(problem.TooExpensive, "the result of function %s takes more than %s", f.Name, size.Bytes(c.RowLimit()))
+		}
+		if err == nil && nested && f.Set { // each level of a recursion may hold a partial result
+			if err = caller.Reserve(v.Size()); err == nil {
+				reserved += v.Size()
+			}
 		}
 		return err
 	})

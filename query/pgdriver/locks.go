@@ -21,8 +21,8 @@ import (
 
 // advisory runs a function that takes or releases one advisory lock.
 func (p *processor) advisory(ctx context.Context, name string, args []datum.Value) (none datum.Value, _ error) {
-	if p.session() == nil {
-		return none, problem.New(problem.Unsupported, "advisory locks need a session")
+	if p.session() == nil && !strings.Contains(name, "_xact_") {
+		return none, problem.New(problem.Unsupported, "%s needs a session", name).WithHint("pg_advisory_xact_lock needs none")
 	}
 	claim := advisoryClaim(args, strings.HasSuffix(name, "_shared"))
 	if strings.Contains(name, "_unlock") {

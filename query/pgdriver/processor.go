@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
@@ -152,7 +153,12 @@ func (p *processor) params(st *translation) (values []datum.Value, err error) {
 	}
 	values = slices.Clone(p.Params)
 	for i, t := range st.Params {
-		if values[i], err = p.style().Convert(values[i], t); err != nil {
+		if values[i].Kind() == datum.JSON && (t.IsComposite() || t.IsArray() && t.Element().IsComposite()) {
+			values[i], err = pgeval.FromJSON(p.style(), t, values[i].Str())
+		} else {
+			values[i], err = p.style().Convert(values[i], t)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

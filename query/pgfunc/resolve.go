@@ -181,6 +181,9 @@ func unresolvedAs(label string, c Call, candidates int) error {
 	types := make([]string, len(c.Args))
 	for i, x := range c.Args {
 		types[i] = x.Type.String()
+		if named := i - len(c.Args) + len(c.Names); named >= 0 {
+			types[i] = c.Names[named] + " => " + types[i]
+		}
 	}
 	reason, state := "does not exist", "42883"
 	if candidates > 0 {

@@ -9,11 +9,22 @@ import (
 	"kalamlog.dev/kalam/query/call"
 )
 
+// confirmAdvisory is Session.confirmAdvisory for a block that may have no session.
+func (b *Block) confirmAdvisory(ctx context.Context) (epoch string, err error) {
+	if s := Of(b.local); s != nil {
+		return s.confirmAdvisory(ctx)
+	}
+	if epoch, err = b.local.Advisory.Confirm(ctx); err != nil {
+		return "", call.AsProblem(ctx, err)
+	}
+	return epoch, nil
+}
+
 // confirmAdvisory returns the epoch of the session's advisory locks. If they are lost, it aborts the
 // transaction. It also ends the connection if a lock was to outlast that, because PostgreSQL's clients
-// assume that they hold a lock while they are connected. s may be nil, and is otherwise locked.
+// assume that they hold a lock while they are connected. The caller holds mu.
 func (s *Session) confirmAdvisory(ctx context.Context) (epoch string, err error) {
-	if s == nil || !s.block.local.Advisory.Active() {
+	if !s.block.local.Advisory.Active() {
 		return "", nil
 	}
 	lasting := s.block.local.Advisory.Lasting()

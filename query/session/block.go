@@ -246,7 +246,7 @@ func (b *Block) prepareCommit(ctx context.Context, c *call.Call) error {
 	if err != nil {
 		return err
 	}
-	epoch, err := Of(b.local).confirmAdvisory(ctx)
+	epoch, err := b.confirmAdvisory(ctx)
 	if err == nil {
 		b.tx.ExpectEpoch(epoch)
 	}

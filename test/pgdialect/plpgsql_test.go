@@ -88,3 +88,28 @@ func TestAsOfInBodies(t *testing.T) {
 	must(t, err)
 	expect(t, connect(t, urlOf(s)), fmt.Sprintf("SELECT past('%s')", results[1].Position), "[[1] [3] [1] [1]]")
 }
+
+func TestCallByNameWithRowsAndLocks(t *testing.T) {
+	s := startProcess(t)
+	client, c := process.Client{URL: s.URL}, connect(t, urlOf(s))
+	expect(t, c, `CREATE TYPE line AS (sku text, n int); CREATE TABLE lines (sku text, n int);
+		CREATE FUNCTION place(head line, rest line[]) RETURNS void LANGUAGE sql
+		AS 'SELECT pg_advisory_xact_lock(1); INSERT INTO lines SELECT * FROM unnest(head || rest)'`, "[]")
+	const body = `{"function": "place", "args": {"head": {"n": 1, "sku": "a"}, "rest": [{"sku": "b", "n": 2}]}}`
+	must(t, client.Call(t.Context(), "POST", "/v1/sql", "application/json", strings.NewReader(body), nil, nil))
+	expect(t, c, "SELECT *, pg_try_advisory_lock(1) FROM lines ORDER BY n", "[[a 1 t] [b 2 t]]")
+}
+
+func TestRecursionSharesItsMemory(t *testing.T) {
+	expect(t, connect(t, startKalam(t)), `CREATE FUNCTION deep() RETURNS SETOF text LANGUAGE plpgsql
+		AS $$ BEGIN RETURN NEXT repeat('x', 1000000); PERFORM deep(); END $$; SELECT deep()`, "53200")
+}
+
+func TestOutdatedBodyIsAWarningInKalamsDialect(t *testing.T) {
+	client := process.Client{URL: startProcess(t).URL}
+	results, err := client.SQL(t.Context(), "CREATE TABLE t (id INT); CREATE FUNCTION f(t) RETURNS text LANGUAGE sql AS 'SELECT $1.name'")
+	must(t, err)
+	if w := results[1].Warnings; len(w) != 1 {
+		t.Errorf("the warnings are %q", w)
+	}
+}

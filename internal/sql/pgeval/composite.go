@@ -188,6 +188,11 @@ func populateRecord(st pgvalue.Style, t pgvalue.Type, v []datum.Value) (datum.Va
 	return t.Fit(fields)
 }
 
+// FromJSON converts a document to a type as json_populate_record converts a member.
+func FromJSON(st pgvalue.Style, t pgvalue.Type, document string) (datum.Value, error) {
+	return populateField(st, t, datum.Value{}, gjson.Parse(document))
+}
+
 func populateField(st pgvalue.Style, t pgvalue.Type, old datum.Value, member gjson.Result) (_ datum.Value, err error) {
 	switch {
 	case member.Type == gjson.Null:

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/routinedef"
 )
 
@@ -68,6 +69,9 @@ func (s definer) grant(ctx context.Context, st *pg.GrantStmt) error {
 func (s definer) granted(st *pg.GrantStmt, name *pg.Node) ([]*catalog.Object, error) {
 	if st.Targtype != pg.GrantTargetType_ACL_TARGET_ALL_IN_SCHEMA {
 		o, err := find(s.Statement, st.Objtype, name)
+		if st.IsGrant && problem.Is(err, problem.UnknownFunction) && isBuiltin(name.GetObjectWithArgs()) {
+			return nil, nil // everybody may call it
+		}
 		return []*catalog.Object{o}, err
 	}
 	c, namespace := s.View().Catalog, s.View().Namespace(name.GetString_().GetSval())
@@ -78,6 +82,13 @@ func (s definer) granted(st *pg.GrantStmt, name *pg.Node) ([]*catalog.Object, er
 		r, err := routinedef.Decode(o)
 		return o.Namespace != namespace || err == nil && !pgcatalog.IsOfType(r, st.Objtype)
 	}), c.CheckNamespace(namespace)
+}
+
+func isBuiltin(f *pg.ObjectWithArgs) bool {
+	schema, name := f.Objname[0].GetString_().GetSval(), f.Objname[len(f.Objname)-1].GetString_().GetSval()
+	return pgfunc.ExtensionOf(name) != "" || (len(f.Objname) == 1 || schema == "pg_catalog") && slices.ContainsFunc(pgfunc.Builtins(), func(b pgfunc.Builtin) bool {
+		return b.Name == name && (f.ArgsUnspecified || len(b.Params) == len(f.Objargs))
+	})
 }
 
 func (s definer) grantOn(d *ddl.Editor, o catalog.Object, st *pg.GrantStmt) error {
