@@ -230,7 +230,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 		return err
 	}
 	terms.Interactive().ActAs(&c.Caller)
-	if !c.Translated && piece.IsPostgres() {
+	if !c.Translated && (piece.IsPostgres() || !c.Postgres && e.postgres.DefinesCall(c, piece)) {
 		c = new(*c)
 		c.Postgres, c.Native = true, !c.Postgres
 	}

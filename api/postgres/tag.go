@@ -28,7 +28,7 @@ func commandTag(sql string) string {
 		return word + " TABLE"
 	case "DECLARE", "CLOSE":
 		return word + " CURSOR"
-	case "CREATE", "ALTER", "DROP", "REFRESH", "DISCARD":
+	case "CREATE", "ALTER", "DROP", "REFRESH", "DISCARD", "REASSIGN":
 		return definitionTag(word, sql[first.End:])
 	case "GRANT", "REVOKE":
 		if findOuter(sql, "on").Kind == parse.TokenEnd {

@@ -72,8 +72,10 @@ func (k *Checker) isNamedBy(o *catalog.Object) bool {
 
 // isUserOf reports whether the caller has signed in and knows a namespace.
 func (k *Checker) isUserOf(namespace string) bool {
+	o := k.catalog.Object(catalog.SchemaObject, namespace, "")
+	usage := o != nil && (k.isNamedBy(o) || slices.Contains(o.Grantees, rights.Everybody))
 	signedIn := k.catalog.Rights().IsMember(&k.caller, rights.Authenticated) || k.caller.Login.Assumed() && k.caller.Name != rights.Anonymous
-	return signedIn && k.reaches(namespace) && (namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
+	return signedIn && k.reaches(namespace) && (usage || namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
 }
 
 // hasRoutineIn reports whether isNamedBy is true for a routine of a namespace.

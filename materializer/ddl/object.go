@@ -129,14 +129,14 @@ func (e *Editor) redirectObjects(before *catalog.Catalog, old, next catalog.Use)
 	return e
 }
 
-// removeFromObjects removes the settings of a role, and its privileges on objects.
+// removeFromObjects removes the privileges of a role on objects.
 func (e *Editor) removeFromObjects(role string) *Editor {
 	for _, stored := range e.Catalog.ObjectsNaming(role) {
 		o := *stored
 		o.Grantees = slices.DeleteFunc(slices.Clone(o.Grantees), func(name string) bool { return name == role })
 		e.check(e.PutObject(o, nil, 0).Apply())
 	}
-	return e.removeObjects(e.Catalog.ObjectsNamed(catalog.SettingsObject, "", role)...)
+	return e
 }
 
 // CheckRename returns an error if the definition of an object has the name of u.

@@ -48,17 +48,15 @@ func (e *Editor) ChangeRole(r *rights.Role, now int64) *Editor {
 // password. It is an error if the role owns an object or is named in a policy.
 func (e *Editor) DropRole(name string) *Editor {
 	_, err := e.Catalog.FindRole(name)
-	e.check(err, checkOwnsNothing(e.Catalog, name)).removeFromObjects(name)
+	e.check(err, checkOwnsNothing(e.Catalog, name))
+	RevokeAll(e, name)
+	e.removeObjects(e.Catalog.ObjectsNamed(catalog.SettingsObject, "", name)...)
 	r := e.Catalog.Rights()
 	for _, group := range r.Groups(name) {
 		e.removeMembership(group, name)
 	}
 	for _, member := range r.Members(name) {
 		e.removeMembership(name, member)
-	}
-	e.removeGrants(r.Grants(name)...)
-	for _, g := range r.DefaultsNaming(name) {
-		e.removeGrants(g).ifExists() // one statement may drop both the creator and the grantee
 	}
 	for _, t := range r.TokensOf(name) {
 		e.DropToken(t.ID)
@@ -69,6 +67,19 @@ func (e *Editor) DropRole(name string) *Editor {
 	e.removeCredentials(name, credential.Password, credential.SCRAM, credential.Lockout)
 	kind, key := DroppedRoleKey(name)
 	return e.remove(catalog.SystemRoles, datum.TextOf(name)).PutCredential(kind, key, "true")
+}
+
+// RevokeAll removes the privileges of a role on the objects of others, and its default privileges.
+func RevokeAll(e *Editor, role string) {
+	r := e.removeFromObjects(role).Catalog.Rights()
+	for _, g := range r.Grants(role) {
+		if g.Access&identity.Own == 0 {
+			e.removeGrants(g)
+		}
+	}
+	for _, g := range r.DefaultsNaming(role) {
+		e.removeGrants(g).ifExists() // one statement may name both the creator and the grantee
+	}
 }
 
 // AddMember plans GRANT role TO member.

@@ -2,6 +2,7 @@ package rights
 
 import (
 	"cmp"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -56,12 +57,18 @@ func (r *Rights) mayAssume(name string, login *identity.Login, role string) bool
 		return false
 	case name == role || user != nil && user.Superuser:
 		return true
-	case role == Authenticated: // it cannot be granted
-		return r.IsWithin(name, Impersonator)
+	case role == Authenticated:
+		return r.isGateway(name)
 	case target.IsPrivileged() && r.isDelegated(login):
 		return false
 	}
 	return r.IsWithin(name, role)
+}
+
+// isGateway reports whether a role may choose Authenticated.
+func (r *Rights) isGateway(name string) bool {
+	role := r.Role(name)
+	return name == Impersonator || role != nil && role.Gateway || slices.ContainsFunc(r.Groups(name), r.isGateway)
 }
 
 // isDelegated reports whether an impersonator has made the token of a login. Impersonators cannot act for

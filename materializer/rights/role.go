@@ -40,6 +40,9 @@ type Attributes struct {
 	NoInherit  bool `json:"no_inherit,omitempty"`  // it has the privileges of its groups only after SET ROLE
 	CreateRole bool `json:"create_role,omitempty"` // it manages the roles that are not Protected
 	CreateDB   bool `json:"create_db,omitempty"`   // it is only reported, because there is one database
+
+	// Gateway records a grant of Authenticated, which apply rejects as a membership. It allows SET ROLE.
+	Gateway bool `json:"gateway,omitempty"`
 }
 
 // IsPrivileged reports whether r has an attribute that neither its members nor impersonators get.

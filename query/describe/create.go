@@ -11,12 +11,14 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
 )
 
 // ShowCreate answers SHOW CREATE with one statement in each row.
 func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.ShowCreate) (result.Table, result.Summary, error) {
 	s := &dump.Script{Catalog: st.Catalog(e.Materializer), Reads: e.Reads, Call: st.Call, Sequences: e.Sequences}
+	s.Sources = &dump.Sources{Text: pgsql.SourceText, Inlined: pgsql.InlinedSource}
 	var err error
 	switch {
 	case x.Noun == "index":

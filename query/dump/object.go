@@ -14,6 +14,9 @@ import (
 func (s *Script) define(o *catalog.Object) (name string, _ error) {
 	switch o.Kind {
 	case catalog.SchemaObject:
+		if len(o.Grantees) > 0 {
+			s.addf("GRANT USAGE ON SCHEMA %s TO %s", sqlquote.Ident(o.Namespace), sqlquote.Idents(o.Grantees))
+		}
 		return "SCHEMA " + sqlquote.Ident(o.Namespace), nil
 	case catalog.RoutineObject:
 		return s.routine(o)

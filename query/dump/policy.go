@@ -48,6 +48,9 @@ func (s *Script) policies(t *catalog.Table) {
 		if !exact {
 			s.warnf("policy %q of %s may not have the same meaning in a new statement; state it again with ALTER POLICY", p.Name, t.QualifiedName())
 		}
+		if using, check := s.writtenCondition(p.Using), s.writtenCondition(p.Check); (using != "" || p.Using == "") && (check != "" || p.Check == "") {
+			p.Using, p.Check = using, check // a statement has one dialect
+		}
 		s.addf("CREATE POLICY %s ON %s%s", sqlquote.Ident(p.Name), nameOf(t), policyClauses(p))
 	}
 }

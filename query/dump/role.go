@@ -26,6 +26,9 @@ func (s *Script) roles() {
 			visit(group)
 		}
 		s.addf("%s", createRole(all.Role(name), all.Groups(name)))
+		if all.Role(name).Gateway {
+			s.addf("GRANT %s TO %s", rights.Authenticated, sqlquote.Ident(name))
+		}
 		s.warnOfACLs(name)
 	}
 	for _, r := range all.Roles() {

@@ -25,6 +25,7 @@ type Script struct {
 	Call    *call.Call
 
 	Sequences *sequence.Service
+	Sources   *Sources // may be nil
 
 	Statements []string // without semicolons
 	Warnings   []string

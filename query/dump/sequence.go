@@ -48,7 +48,7 @@ func (s *Script) columnSource(t *catalog.Table, c row.Column) string {
 	switch q := s.Catalog.SequenceByID(c.Sequence()); {
 	case c.Generated != nil:
 		return " " + Generated(c)
-	case c.Default == nil, c.Default.OfDomain, s.isLateDefault(c):
+	case c.Default == nil, c.Default.OfDomain, s.isLateDefault(c), s.written(c.Default.Source) != "":
 		return ""
 	case q == nil:
 		return " DEFAULT " + withFunctions(s.columnDefault(t, c), c.Default.Source)
@@ -69,6 +69,8 @@ func (s *Script) lateDefaults(t *catalog.Table) {
 	for _, c := range t.Schema().Columns {
 		if s.isLateDefault(c) {
 			s.addf("ALTER TABLE %s ALTER COLUMN %s SET DEFAULT %s", nameOf(t), sqlquote.Ident(c.Name), NextValue(s.Catalog, c))
+		} else if c.Default != nil && !c.Default.OfDomain && s.written(c.Default.Source) != "" {
+			s.addf("ALTER TABLE %s ALTER COLUMN %s SET DEFAULT %s", nameOf(t), sqlquote.Ident(c.Name), s.written(c.Default.Source))
 		}
 	}
 }

@@ -2,6 +2,7 @@ package dump
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -58,7 +59,7 @@ func (s *Script) baseTable(t *catalog.Table) {
 		case c.Guard != nil, c.Domain != nil: // belongs to a running statement or a domain
 		case c.NotNull == "" && c.Unproven:
 			s.addf("ALTER TABLE %s ADD %s NOT VALID", nameOf(t), s.check(t, c))
-		case t.Topic == nil: // part of CREATE TABLE
+		case t.Topic == nil && s.written(c.Source) == "": // part of CREATE TABLE
 		case c.NotNull != "":
 			s.addf("ALTER TABLE %s ALTER COLUMN %s SET NOT NULL", nameOf(t), sqlquote.Ident(c.NotNull))
 		default:
@@ -81,7 +82,7 @@ func (s *Script) createTable(t *catalog.Table) {
 		lines = append(lines, when(t.KeyName != "", "CONSTRAINT "+sqlquote.Ident(t.KeyName)+" ")+"PRIMARY KEY ("+sqlquote.Idents(key)+")")
 	}
 	for _, c := range t.Checks {
-		if c.Guard == nil && c.Domain == nil && c.NotNull == "" && !c.Unproven {
+		if c.Guard == nil && c.Domain == nil && c.NotNull == "" && !c.Unproven && s.written(c.Source) == "" {
 			lines = append(lines, s.check(t, c))
 		}
 	}
@@ -153,7 +154,7 @@ func (s *Script) check(t *catalog.Table, c catalog.Constraint) string {
 		sql = "(" + sql + ")"
 	}
 	if c.Source.HasFunctions() {
-		sql = "(" + withFunctions(sql, c.Source) + ")"
+		sql = "(" + cmp.Or(s.written(c.Source), withFunctions(sql, c.Source)) + ")"
 	}
 	return "CONSTRAINT " + sqlquote.Ident(c.Name) + " CHECK " + sql
 }

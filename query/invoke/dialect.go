@@ -49,9 +49,15 @@ func (r *resolver) mayCall() bool {
 	for isAny(first, "create or replace temp temporary") {
 		first = parse.TokenAt(r.text, first.End)
 	}
-	if !isAny(first, "select with from values insert update delete merge explain view") {
-		return false
-	}
+	return isAny(first, "select with from values insert update delete merge explain view") && r.namesFunction()
+}
+
+// NamesFunction reports whether a statement may call a user's function.
+func NamesFunction(piece parse.Piece, o pgsql.Options) bool {
+	return (&resolver{Options: o, text: piece.Text()}).namesFunction()
+}
+
+func (r *resolver) namesFunction() bool {
 	var last [3]parse.Token
 	for t := range parse.Tokens(r.text) {
 		if t.IsSymbol("(") && r.overloads(last[0], last[1], last[2]) != nil {

@@ -23,7 +23,7 @@ type Grant struct {
 	Tables  []TableName
 	Roles   []string
 
-	Usage     bool // USAGE on schemas, which every role has
+	Usage     bool // USAGE on schemas
 	Sequences bool // Tables are sequences, and Schemas stand for their current sequences
 }
 

@@ -1,6 +1,9 @@
 package parse
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Postgres is a statement for which Piece.IsPostgres is true. Only its syntax has been checked.
 type Postgres struct{}
@@ -17,6 +20,25 @@ var (
 
 // IsPostgres reports whether a statement is in PostgreSQL's dialect, whatever that of its request.
 func (p Piece) IsPostgres() bool { return p.tokens.isPostgres() }
+
+// DefinesExpression reports whether a statement defines a policy, or begins by adding a check or a default
+// to a table. It is false if the expression is the stored form of a translation.
+func (p Piece) DefinesExpression() bool {
+	rest := p.tokens.defined()
+	switch noun := rest.next(); {
+	case !noun.Is("policy") && !noun.Is("table"), strings.Contains(p.text, SourceFunction+"("), strings.Contains(p.text, "/* PostgreSQL"):
+		return false
+	case noun.Is("policy"):
+		return true
+	}
+	rest = rest[len(rest.qualifiedName()):]
+	verb := rest.next()
+	if verb.Is("alter") || rest.peek().Is("constraint") {
+		rest.skip("column", "constraint")
+		rest.next()
+	}
+	return verb.Is("add") && rest.next().Is("check") || verb.Is("alter") && rest.next().Is("set") && rest.next().Is("default")
+}
 
 // MayDefineObject reports whether a statement may create, alter or drop a catalog.Object.
 func (p Piece) MayDefineObject() bool {
@@ -36,7 +58,7 @@ func (ts tokens) callsCron() bool {
 func (ts tokens) definesPostgresObject() bool {
 	rest := ts.defined()
 	switch noun := rest.next(); {
-	case ts.definesProfile():
+	case ts.definesProfile(), noun.Is("owned"), ts.peek().Is("reassign"):
 		return true
 	case ts.peek().Is("grant"), ts.peek().Is("revoke"):
 		return ts.granted().namesRoutines()

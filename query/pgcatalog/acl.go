@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -143,7 +144,15 @@ func (s *snapshot) columnACL(c *class, stored *row.Column) []string {
 
 func (s *snapshot) schemaACL(namespace string) []string {
 	owner := s.schemaOwner(namespace)
-	all := acl(s.grantsOn(nil, rights.Object{Schema: namespace}, identity.Create), onSchemas, owner)
+	granted := s.grantsOn(map[string]identity.Access{}, rights.Object{Schema: namespace}, identity.Create)
+	if o := s.Catalog.Object(catalog.SchemaObject, namespace, ""); o != nil {
+		for _, role := range o.Grantees {
+			if (s.showsRole(role) || s.owns(o.Parent())) && (role != rights.Everybody || s.Schema(namespace) != public) {
+				granted[role] |= privileges['U'].access
+			}
+		}
+	}
+	all := acl(granted, onSchemas, owner)
 	if s.Schema(namespace) != public {
 		return all
 	}

@@ -74,6 +74,13 @@ func (d *Driver) ResolveCalls(c *call.Call, piece parse.Piece) (parse.Piece, err
 	return invoke.Resolve(piece, (&processor{driver: d, Call: c}).options(cat))
 }
 
+// DefinesCall reports whether a statement defines an expression that calls a user's function. Like the
+// function, it is then in PostgreSQL's dialect.
+func (d *Driver) DefinesCall(c *call.Call, piece parse.Piece) bool {
+	return c.Local != nil && piece.DefinesExpression() &&
+		invoke.NamesFunction(piece, (&processor{driver: d, Call: c}).options(c.Catalog(d.Materializer)))
+}
+
 // builtin is runEffect for a name and arguments that a client may have chosen.
 func (p *processor) builtin(ctx context.Context, name string, args []datum.Value) (datum.Value, error) {
 	if !slices.ContainsFunc(effects(name), func(declaration string) bool { return pgfunc.Takes(declaration, args) }) {

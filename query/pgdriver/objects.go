@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/define/extension"
 	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/define/owned"
 	"kalamlog.dev/kalam/query/define/triggers"
 	"kalamlog.dev/kalam/query/define/usertype"
 	"kalamlog.dev/kalam/query/duck"
@@ -34,6 +35,7 @@ func objectKinds() []object.Kind {
 		extension.Kind(),
 		callsite.Kind(),
 		triggers.Kind(),
+		owned.Kind(),
 	}
 }
 

@@ -111,3 +111,21 @@ func TestCreateRole(t *testing.T) {
 	n.admin("ALTER USER hr NOCREATEROLE")
 	wantAnswer(t, hr, "CREATE ROLE x", "42501")
 }
+
+func TestGateway(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin("CREATE USER pool NOINHERIT PASSWORD '" + rootPassword + `'; GRANT authenticated TO pool;
+		CREATE SCHEMA api; CREATE FUNCTION api.f() RETURNS int SECURITY DEFINER RETURN 7; GRANT USAGE ON SCHEMA api TO authenticated;
+		CREATE VIEW v AS SELECT 1 AS a; GRANT ALL ON v TO authenticated`)
+	pool := n.login("pool", rootPassword)
+	wantAnswer(t, pool, "SET ROLE authenticated; SELECT current_user, api.f()", "[[authenticated 7]]")
+	wantAnswer(t, pool, "UPDATE v SET a = 2", "is a view")
+	for _, want := range []string{`GRANT authenticated TO "pool"`, `GRANT USAGE ON SCHEMA "api" TO "authenticated"`} {
+		wantAnswer(t, n.login("root", rootPassword), "SHOW CREATE ALL", want)
+	}
+	n.admin("REVOKE ALL ON SCHEMA api FROM authenticated")
+	wantAnswer(t, pool, "SELECT api.f()", "42883")
+	n.admin("REVOKE authenticated FROM pool")
+	wantAnswer(t, pool, "SELECT 1", "42501")
+}

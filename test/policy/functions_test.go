@@ -16,6 +16,8 @@ const functionSchema = `CREATE TABLE items (id int PRIMARY KEY, team int, body t
 	CREATE FUNCTION every_item() RETURNS SETOF items LANGUAGE sql AS 'TABLE items';
 	CREATE FUNCTION locked() RETURNS int LANGUAGE sql RETURN 1; REVOKE ALL ON FUNCTION locked FROM PUBLIC;
 	CREATE POLICY own ON items USING (is_in(team)); CREATE POLICY own ON members USING (is_in(team));
+	CREATE TABLE teams (id int PRIMARY KEY); INSERT INTO teams VALUES (1), (2); GRANT SELECT ON teams TO ann;
+	CREATE POLICY own ON teams USING (NOT EXISTS (SELECT FROM members JOIN items i USING (team) WHERE i.team = teams.id AND body::int > 0));
 	CREATE TABLE private (id int PRIMARY KEY, body text); CREATE VIEW part AS SELECT * FROM private WHERE id % 2 = 1;
 	GRANT ALL ON items, members, seen TO ann; GRANT SELECT ON part TO ann;
 	INSERT INTO members VALUES ('ann', 1); INSERT INTO items VALUES (1, 1, '10'), (3, 1, '30'); INSERT INTO private VALUES (1, '1')`
@@ -37,6 +39,7 @@ func TestFunctionsDoNotInterfere(t *testing.T) {
 			SELECT count(*) FROM items WHERE parsed(body) > 0 AND inlined(body) > 0
 			SELECT max(s) FROM items, spy(body) s
 			SELECT count(spy(who)) FROM members JOIN items ON parsed(body) > members.team
+			SELECT * FROM teams ORDER BY id
 			SELECT * FROM every_item() ORDER BY id
 			UPDATE items SET body = spy(body) WHERE parsed(body) > 10 RETURNING (SELECT max(spy(body)) FROM items)
 			WITH d AS (DELETE FROM items WHERE spy(body) > '2' RETURNING body) SELECT spy(body) FROM d
@@ -63,5 +66,21 @@ func TestAliasWithNameOfFunction(t *testing.T) {
 		if rows := n.admin("SELECT t(a) FROM " + from).Rows; len(rows) != 1 || string(rows[0][0]) != "2" {
 			t.Errorf("%s: got %s", from, rows)
 		}
+	}
+}
+
+func TestShowCreateHasCalls(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.admin("CREATE TABLE t (id INT PRIMARY KEY); CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE RETURN 2 * n")
+	statements := []string{
+		`ALTER TABLE "default"."t" ADD CONSTRAINT "c" CHECK (("default".twice(id) > 0))`,
+		`ALTER TABLE "default"."t" ALTER COLUMN "id" SET DEFAULT "default".twice(4)`,
+		`CREATE POLICY "p" ON "default"."t"` + "\n" + `  USING (("default".twice(id) < 9))`,
+	}
+	root := n.login("root", rootPassword)
+	for _, sql := range statements {
+		n.admin(sql)
+		wantAnswer(t, root, "SHOW CREATE TABLE t", sql)
 	}
 }

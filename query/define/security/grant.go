@@ -45,6 +45,7 @@ func (s *Definer) Grant(ctx context.Context, st parse.Grant) (result.Summary, er
 					d.Add(s.grant(c, s.Role(role), on, st))
 				}
 			}
+			s.setUsage(d, on, st)
 		}
 		if st.Revoke {
 			return withdrawal(d)
@@ -288,7 +289,9 @@ func (s *Definer) GrantRole(ctx context.Context, st parse.GrantRole) (result.Sum
 		d := ddl.Edit(c)
 		for _, role := range st.Roles {
 			for _, member := range st.Members {
-				if st.Revoke {
+				if role == rights.Authenticated {
+					d.Add(s.setGateway(ctx, c, s.Role(member), !st.Revoke))
+				} else if st.Revoke {
 					d.RemoveMember(role, s.Role(member))
 				} else {
 					d.AddMember(role, s.Role(member), s.Caller.Name, s.Now)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
@@ -201,6 +202,17 @@ func (s *Definer) setRole(r *rights.Role, o parse.RoleOptions) error {
 		}
 	}
 	return nil
+}
+
+// setGateway grants or revokes the role authenticated.
+func (s *Definer) setGateway(ctx context.Context, c *catalog.Catalog, name string, on bool) ([]mutation.Mutation, error) {
+	old, err := c.FindRole(name)
+	if err != nil || old.Gateway == on {
+		return nil, err
+	}
+	next := *old
+	next.Gateway = on
+	return ddl.Edit(c).ChangeRole(&next, s.Now).Add(nil, s.Writer.Require(ctx, feature.Routines, "a grant of authenticated")).Result()
 }
 
 // md5Hash is the form in which older versions of PostgreSQL store and dump a password.
