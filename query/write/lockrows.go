@@ -136,6 +136,9 @@ func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
 	if sql == "" {
 		return absent, nil
 	}
+	if n, err := strconv.Atoi(sql); err == nil && n >= 0 { // parsing takes longer than locking a row
+		return min(n, noLimit), nil
+	}
 	var v datum.Value
 	n, err := parse.Expr(sql)
 	if err == nil {
