@@ -20,7 +20,8 @@ func Name(kind, name string) error {
 	return nil
 }
 
-// Identifier is like Name, but allows reserved names.
+// Identifier is like Name, but allows reserved names. A dot in that of a constraint or an index needs
+// feature.Routines.
 func Identifier(kind, name string) error {
 	switch {
 	case name == "":
@@ -29,7 +30,7 @@ func Identifier(kind, name string) error {
 		return invalid("%s name %q is longer than %d bytes", kind, name, catalog.MaxNameBytes)
 	case !utf8.ValidString(name):
 		return invalid("%s name %q is not UTF-8", kind, name)
-	case strings.ContainsFunc(name, func(r rune) bool { return r == '.' || unicode.IsControl(r) }):
+	case strings.ContainsFunc(name, func(r rune) bool { return r == '.' && kind != "constraint" && kind != "index" || unicode.IsControl(r) }):
 		return invalid("%s name %q holds a dot or a control character", kind, name)
 	}
 	return nil

@@ -28,6 +28,7 @@ const (
 	Count    Kind = "count"    // the name of a relation, whose rows are counted
 	Field    Kind = "field"    // the name of a relation; the numbers of a row and a column, from 1
 	Query    Kind = "query"    // the name of a step that returns one value; the row of Outer
+	Rows     Kind = "rows"     // the name of a step that adds rows to Returned; its last parameters
 )
 
 // The names of the relations that always exist. Those of steps are # and a number.

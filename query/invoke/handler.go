@@ -75,6 +75,8 @@ func (h *handler) dispatch(target string, args []datum.Value) (v datum.Value, er
 		return datum.IntOf(datum.BigInt, int64(rows.Len())), nil
 	case callback.Query:
 		return h.query(subject, args)
+	case callback.Rows:
+		return h.rows(subject, args)
 	case callback.Session, callback.Builtin:
 		return h.builtin(kind, subject, args)
 	case callback.Stable, callback.Volatile:

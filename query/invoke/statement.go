@@ -33,6 +33,8 @@ type Part func(ctx context.Context, c *call.Call, out result.Sink) error
 type Step struct {
 	*pgsql.Step
 	Run Part
+
+	running bool // as callback.Rows, which must not be recursive
 }
 
 // Statement is a statement with callbacks. It is not safe for concurrent use.

@@ -10,11 +10,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -98,13 +100,15 @@ func effects(name string) []string {
 		return []string{currentSetting}
 	case "set_config":
 		return []string{"set_config(text, text, bool) text"}
-	case "pg_trigger_depth":
+	case "pg_trigger_depth", "inet_client_port":
 		return []string{name + "() int4"}
-	case "txid_current":
+	case "txid_current", "txid_current_if_assigned":
 		return []string{name + "() int8"}
-	case "pg_current_xact_id":
+	case "inet_client_addr":
+		return []string{name + "() inet"}
+	case "pg_current_xact_id", "pg_current_xact_id_if_assigned":
 		return []string{name + "() xid8"}
-	case "pg_export_snapshot":
+	case "pg_export_snapshot", "current_query":
 		return []string{name + "() text"}
 	case "pg_notify":
 		return []string{"pg_notify(text, text) void"}
@@ -157,7 +161,11 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 	case "pg_trigger_depth":
 		return datum.IntOf(datum.Integer, int64(p.Local.TriggerDepth)), nil
 	case "txid_current", "pg_current_xact_id":
-		return p.transactionID(), nil
+		return p.transactionID(true), nil
+	case "txid_current_if_assigned", "pg_current_xact_id_if_assigned":
+		return p.transactionID(p.Local.TriggerDepth > 0 || p.terms.Changes() != nil && !p.terms.Changes().IsEmpty()), nil
+	case "current_query", "inet_client_addr", "inet_client_port":
+		return clientFunction(name, p.session())
 	case "pg_export_snapshot":
 		id, err := p.driver.Sessions.Snapshots.Add(p.Isolation)
 		return datum.TextOf(id), err
@@ -174,16 +182,36 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 	return p.advisory(ctx, name, args)
 }
 
-// transactionID assigns the transaction an ID that is unique in the cluster, unless it has one.
-func (p *processor) transactionID() datum.Value {
+// transactionID returns an ID that is unique in the cluster, or NULL if the transaction has and gets none.
+func (p *processor) transactionID(assign bool) datum.Value {
 	id := &p.number
 	if x := p.terms.Interactive(); x != nil {
 		id = &x.Number
+	}
+	if *id == 0 && !assign {
+		return datum.Value{}
 	}
 	if *id == 0 {
 		*id = p.IDs.Snowflake(clock.Micros(p.driver.Clock))
 	}
 	return datum.IntOf(datum.BigInt, *id)
+}
+
+// clientFunction describes the client of s, which may be nil.
+func clientFunction(name string, s *session.Session) (none datum.Value, _ error) {
+	if s == nil {
+		return none, nil
+	}
+	switch address, statement := s.Client(); {
+	case name == "current_query":
+		return datum.TextOf(statement), nil
+	case !address.IsValid():
+		return none, nil
+	case name == "inet_client_port":
+		return datum.IntOf(datum.Integer, int64(address.Port())), nil
+	default:
+		return pgvalue.ParseText(address.Addr().WithZone("").String(), pgvalue.Builtin(pgvalue.Inet), time.UTC)
+	}
 }
 
 func (p *processor) signalBackend(pid int64, fatal error) (datum.Value, error) {

@@ -172,6 +172,13 @@ func (a *analyzer) columnRef(ref *pg.ColumnRef, s *scope) typed {
 		names = names[:len(names)-1]
 	}
 	src, in := a.findSource(names, s, ref.Location)
+	if last := len(names) - 1; src == nil && last > 0 && !isStar(ref.Fields) { // t.f may mean f(t)
+		call := pg.MakeFuncCallNode(names[last:], []*pg.Node{pg.MakeColumnRefNode(append(names[:last:last], pg.MakeAStarNode()), ref.Location)}, ref.Location)
+		var x typed
+		if (caller{a}).candidates(call.GetFuncCall()) != nil && succeeds(func() { x = a.expr(call, s) }) {
+			return x
+		}
+	}
 	if src == nil {
 		name := strings.Join(words(names), ".")
 		if len(names) == 1 {

@@ -178,6 +178,9 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 		return translate(text, o, reserved)
 	}
 	a.out.Params = a.paramTypes()
+	for _, s := range a.out.Steps {
+		s.numberInputs(len(a.params))
+	}
 	return new(a.out), nil
 }
 

@@ -17,12 +17,15 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
-// Step is a part of a statement that runs by itself, at most once unless it is a callback.Query. Its
-// rows are a relation that the other parts read through callbacks.
+// Step is a part of a statement that runs by itself, at most once unless it is a callback.Query or
+// callback.Rows. Its rows are a relation that the other parts read through callbacks.
 type Step struct {
 	Name         string
 	Query, Write *sqltree.Node // one is nil
 	When         Timing
+	Params       int // how many parameters precede the arguments of callback.Rows
+
+	inputs []*sqltree.Node // the placeholders of these arguments
 }
 
 // Timing tells when a Step runs.
@@ -205,12 +208,7 @@ func (a stager) lift(q *query, outer *scope) (*query, *Step) {
 	if !a.staging.allowed {
 		return q, nil
 	}
-	held := a.convert(q, func(_ int, x typed) typed {
-		if x.Type.Fields == nil || x.Type.Name != nil {
-			return x
-		}
-		return a.coerce(x, x.Type.Packed(), pgfunc.Explicit, -1)
-	}, true)
+	held := a.packed(q)
 	tree := a.complete(held.node())
 	for ; outer != nil; outer = outer.parent {
 		if slices.ContainsFunc(outer.values(), func(x typed) bool { return tree.Contains(x.Node.Equal) }) {
@@ -223,6 +221,16 @@ func (a stager) lift(q *query, outer *scope) (*query, *Step) {
 	s := a.newStep()
 	s.Query = tree
 	return a.rows(s.Name, a.all(s.Name), held.columns()), s
+}
+
+// packed converts the records of q to a form that a step can return.
+func (a stager) packed(q *query) *query {
+	return a.convert(q, func(_ int, x typed) typed {
+		if x.Type.Fields == nil || x.Type.Name != nil {
+			return x
+		}
+		return a.coerce(x, x.Type.Packed(), pgfunc.Explicit, -1)
+	}, true)
 }
 
 // values returns all columns that an expression can read from f.
@@ -253,8 +261,9 @@ func (a stager) shared(q *query, outer *scope, reader *pg.SelectStmt) *query {
 	return q
 }
 
-// locked makes a locking subquery a step if its statement has WITH. The engine runs any other.
+// locked makes a locking subquery a step if it is correlated or its statement has WITH. The engine runs any other.
 func (a stager) locked(q *query, outer *scope) *query {
+	q = a.perOuterRow(q, outer)
 	if q.tail.locking != nil && a.staging.top != nil {
 		var step *Step
 		if q, step = a.lift(q, outer); step != nil {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -113,6 +114,14 @@ func (b *backend) Record(piece parse.Piece, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.statement, b.asked = append(b.statement[:0], text[:min(len(text), longest)]...), now
+}
+
+// Client returns the address of the connection, if there is one, and the text that Record has noted.
+func (b *backend) Client() (address netip.AddrPort, statement string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	address, _ = netip.ParseAddrPort(b.address) // the zero value is not valid
+	return address, strings.ToValidUTF8(string(b.statement), "")
 }
 
 // ListSubscription shows a subscription of a connection as its running statement until done is called.

@@ -104,7 +104,13 @@ func (s *Definition) Propose(ctx context.Context, once write.Once, o log.Propose
 func (s *Definition) Write(ctx context.Context, once write.Once, o log.ProposeOptions, f Change) (materializer.WriteReceipt, error) {
 	none, f := materializer.WriteReceipt{}, s.guarded(f)
 	if x := s.Transaction(); x != nil {
-		return none, AddTo(ctx, x, f)
+		return none, AddTo(ctx, x, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+			all, err := f(c)
+			if err != nil {
+				return nil, err
+			}
+			return all, s.requireRecentFunctions(ctx, all)
+		})
 	}
 	if s.Caller.Admin && s.Local != nil { // the server's own work can wait
 		ctx = lock.WithPriority(ctx)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -19,7 +20,7 @@ func (s *Definition) requireRecentFunctions(ctx context.Context, all []mutation.
 	if s.Writer.Has(feature.Routines) || !slices.ContainsFunc(catalogstore.DefinedBy(s.Materializer.Catalog(), all), callsRecent) {
 		return nil
 	}
-	return s.Writer.Require(ctx, feature.Routines, "a definition with this function")
+	return s.Writer.Require(ctx, feature.Routines, "a definition with this function or name")
 }
 
 func callsRecent(t *catalog.Table) bool {
@@ -28,10 +29,16 @@ func callsRecent(t *catalog.Table) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted) || slices.ContainsFunc(encodedExpressions(t), func(encoded []byte) bool {
+	return hasDottedNames(t) || slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted) || slices.ContainsFunc(encodedExpressions(t), func(encoded []byte) bool {
 		n, err := expr.Decode(encoded)
 		return err == nil && expr.CallsRecent(n)
 	})
+}
+
+func hasDottedNames(t *catalog.Table) bool {
+	return slices.ContainsFunc(t.Keys, func(k *catalog.Key) bool { return strings.Contains(k.Name, ".") }) ||
+		slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return strings.Contains(ix.Name, ".") }) ||
+		slices.ContainsFunc(t.Checks, func(k catalog.Constraint) bool { return strings.Contains(k.Name, ".") })
 }
 
 // encodedExpressions returns the expressions of t. Some are empty.
