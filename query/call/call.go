@@ -62,15 +62,16 @@ type Call struct {
 	Timeout  time.Duration // of the request; 0: none
 	Describe bool          // the statements are described instead of run
 
-	Postgres     bool               // the statements have yet to be translated from PostgreSQL's dialect
-	Native       bool               // Postgres is set only because the statement has no form in Kalam's dialect
-	Translated   bool               // the statement was translated, and has PostgreSQL's meaning
-	Built        *parse.Built       // the query of a translated SELECT, or nil
-	ParamTypes   []uint32           // see query.Request
-	Unscaled     []int              // see pgsql.Statement
-	Chars        map[int]row.Char   // see pgsql.Statement
-	Aliases      map[int]datum.Type // likewise
-	LiteralStyle *pgvalue.Style     // see query.Request
+	Postgres     bool                  // the statements have yet to be translated from PostgreSQL's dialect
+	Native       bool                  // Postgres is set only because the statement has no form in Kalam's dialect
+	Translated   bool                  // the statement was translated, and has PostgreSQL's meaning
+	Built        *parse.Built          // the query of a translated SELECT, or nil
+	ParamTypes   []uint32              // see query.Request
+	Grown        map[string]datum.Type // see pgsql.Options
+	Unscaled     []int                 // see pgsql.Statement
+	Chars        map[int]row.Char      // see pgsql.Statement
+	Aliases      map[int]datum.Type    // likewise
+	LiteralStyle *pgvalue.Style        // see query.Request
 
 	Host func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
 

@@ -43,7 +43,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 // applyActions chooses how the actions are applied.
 func (s *statement) applyActions(ctx context.Context, c *catalog.Catalog, st parse.AlterTable) (result.Summary, error) {
 	t := c.TableNamed(s.NamespaceOf(st.Table), st.Table.Name)
-	st.Actions = keepingGrowth(t, st.Actions)
+	st.Actions = keepingGrowth(t, st.Actions, s.Grown)
 	switch {
 	case s.needsSteps(c, st):
 		return s.alterInSteps(ctx, c, st)

@@ -113,13 +113,16 @@ func (a *alteration) followDomains(ctx context.Context, c *catalog.Catalog) erro
 }
 
 // keepingGrowth lets a plain NUMERIC column keep its decimal places if it is given that type again.
-func keepingGrowth(t *catalog.Table, actions []parse.Alteration) []parse.Alteration {
+// The columns in grown get more.
+func keepingGrowth(t *catalog.Table, actions []parse.Alteration, grown map[string]datum.Type) []parse.Alteration {
 	actions = slices.Clone(actions)
 	for i, a := range actions {
 		if t == nil || a.Kind != parse.SetType {
 			continue
 		}
-		if place, ok := t.Schema().Column(a.Name); ok && t.Schema().Columns[place].Type.GrownFrom(a.Column.Type) {
+		if to := grown[a.Name]; to.GrownFrom(a.Column.Type) {
+			actions[i].Column.Type = to
+		} else if place, ok := t.Schema().Column(a.Name); ok && t.Schema().Columns[place].Type.GrownFrom(a.Column.Type) {
 			actions[i].Column.Type = t.Schema().Columns[place].Type
 		}
 	}

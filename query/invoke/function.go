@@ -118,7 +118,13 @@ func (f *function) arguments(values []datum.Value) (args []call.Typed, _ error) 
 		if t.IsArray() {
 			t = t.Fitting(v)
 		}
-		if !v.IsNull() && (v.Kind() != t.Held.Kind || t.IsArray() && t.Held.Base().Kind != datum.Decimal) {
+		if t.OID == pgvalue.Numeric && !v.IsNull() {
+			var err error
+			t = t.WithOwnScale()
+			if v, err = t.Hold(v); err != nil {
+				return nil, err
+			}
+		} else if !v.IsNull() && (v.Kind() != t.Held.Kind || t.IsArray() && t.Held.Base().Kind != datum.Decimal) {
 			var err error
 			if v, err = datum.Convert(v, t.Held.Plain()); err != nil {
 				return nil, err

@@ -71,6 +71,9 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 	if err = cmp.Or(p.checkInlined(piece), err); err != nil {
 		return err
 	}
+	if piece.FirstWord() == "alter" {
+		return p.alterGrowing(ctx, piece, st, out)
+	}
 	return p.execute(ctx, piece, st, out)
 }
 

@@ -44,6 +44,34 @@ func (p *processor) rescaling(ctx context.Context) func(*error) {
 	}
 }
 
+// alterGrowing runs ALTER. It starts again with more decimal places for a column that becomes a plain
+// numeric, because its constraints are translated for its scale.
+func (p *processor) alterGrowing(ctx context.Context, piece parse.Piece, st *translation, out result.Sink) error {
+	x := p.terms.Interactive()
+	if x == nil || !p.driver.Writer.Has(feature.Routines) { // a conversion asks for a transaction
+		return p.execute(ctx, piece, st, out)
+	}
+	p.Call = new(*p.Call)
+	p.Grown = map[string]datum.Type{}
+	for {
+		before := x.Savepoint()
+		err := p.execute(ctx, piece, st, out)
+		to, ok := rescale.TypeFor(err)
+		if !ok || to.Scale <= p.Grown[problem.As(err).Column].Scale {
+			return err
+		}
+		p.Grown[problem.As(err).Column] = to
+		if err := x.RollbackTo(ctx, before); err != nil {
+			return err
+		}
+		o := p.withStatementTime(p.options(p.Catalog(p.driver.Materializer)), piece)
+		o.Grown = p.Grown
+		if st, err = newTranslation(piece.Text(), o); err != nil {
+			return err
+		}
+	}
+}
+
 // grow needs no privileges besides those of the write, so only administrators learn what prevents it.
 func (p *processor) grow(ctx context.Context, x *write.Interactive, n rescale.Need) error {
 	root := &processor{driver: p.driver, Call: &call.Call{

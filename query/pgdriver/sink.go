@@ -44,7 +44,7 @@ func (s *postgresSink) Row(values []datum.Value) (err error) {
 		if t := &s.columns[i].Postgres.Type; values[i].Kind() != t.Held.Kind && !values[i].IsNull() {
 			s.row = append(s.row[:0], values...)
 			values = s.row
-			if values[i], err = datum.CastValue(values[i], t.Held.Plain()); err != nil {
+			if values[i], err = t.Hold(values[i]); err != nil {
 				return err
 			}
 		} else if t.OID == pgvalue.BPChar && !values[i].IsNull() { // columns store it without padding

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"weak"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -165,5 +166,6 @@ func (p *processor) options(c *catalog.Catalog) pgsql.Options {
 	return pgsql.Options{
 		Catalog: p.view(c), Zone: p.zone(), LiteralStyle: p.LiteralStyle, Notation: p.style().Notation,
 		Declared: p.ParamTypes, Value: p.constantParam, Functions: p.functions, Effects: effects, Relations: p.relations(),
+		ExactNumbers: p.driver.Writer.Has(feature.Routines),
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -49,6 +50,9 @@ func (e *Env) toDomain(x Expr, to pgvalue.Type, c Context) (Expr, error) {
 	x, err := e.Coerce(x, to, c)
 	if err != nil || e.Constrain == nil {
 		return x, cmp.Or(err, notSupported("a cast to domain %s in this place", domain.Name))
+	}
+	if x.Node.Implied { // the column would not see that it has rounded
+		x = fitNumeric(cmp.Or(digits.Stored(x.Node), x.Node.Arg(0)), x.Type, "exact")
 	}
 	return e.Constrain(x, domain), nil
 }
@@ -99,7 +103,7 @@ func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 func (e *Env) convertNumber(x Expr, to pgvalue.Type) (Expr, error) {
 	switch from := x.Type; {
 	case from.OID == pgvalue.JSONB:
-		return castAs(sqltree.Fill("pg_jsonb_scalar($1, 'number')", x.Node), inputType(to)), nil
+		return implied(castAs(sqltree.Fill("pg_jsonb_scalar($1, 'number')", x.Node), inputType(to))), nil
 	case isOIDType(to) && (isOIDType(from) || isRegType(to)):
 		return heldAs(x, to), nil
 	case x.Constant != nil && (isIntegerType(from) || from.OID == pgvalue.Numeric && !isIntegerType(to)):
@@ -107,7 +111,7 @@ func (e *Env) convertNumber(x Expr, to pgvalue.Type) (Expr, error) {
 	case to.OID == pgvalue.Numeric && isIntegerType(from):
 		return castAs(x.Node, numericOf(wholeDigits(from), 0, false)), nil
 	case to.OID == pgvalue.Numeric:
-		return castAs(sqltree.Call.With("pg_float_digits", x.Node, sqltree.Bool(from.OID == pgvalue.Float4)), inputType(to)), nil
+		return implied(castAs(sqltree.Call.With("pg_float_digits", x.Node, sqltree.Bool(from.OID == pgvalue.Float4)), inputType(to))), nil
 	case from.OID == pgvalue.Numeric && !isIntegerType(to) && (from.Held.Precision > 15 || to.OID == pgvalue.Float4):
 		return castAs(sqltree.Fill("CAST($1 AS TEXT)", x.plain()), to), nil // the direct cast would round twice
 	case from.OID == pgvalue.Float8 && to.OID == pgvalue.Float4 && !x.Node.Equal(LambdaItem):
@@ -189,9 +193,9 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 	case baseOf(x.Type).Held.Equal(to.Held):
 		return x
 	case to.MissingZeros() > 0:
-		return fitNumeric(x.plain(), withBase(x.Type, to), "exact")
+		return exactNumeric(x, withBase(x.Type, to))
 	case to.OID == pgvalue.Numeric:
-		return castAs(x.plain(), withBase(x.Type, to))
+		return implied(castAs(x.plain(), withBase(x.Type, to)))
 	case to.OID == pgvalue.Varchar && x.Constant != nil && len(*x.Constant) <= width:
 		return heldAs(x, withBase(x.Type, to))
 	case x.Type.IsArray():
@@ -301,6 +305,8 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 		return heldAs(x, text), err
 	case t.Held.Kind.IsInteger(), t.Held.Kind.IsJSON(), t.Held.Enum != nil, t.OID == pgvalue.UUID:
 		return castAs(x.Node, text), nil
+	case t.OID == pgvalue.Numeric && !e.Grouped && digits.Returned(x.Node) != nil:
+		return exprOf(pgvalue.Text, digits.Returned(x.Node)), nil
 	case t.OID == pgvalue.Numeric && x.Param != nil:
 		return exprOf(pgvalue.Text, sqltree.Call.With("pg_output", x.Bare, sqltree.Int(t.OID), sqltree.False)), nil
 	case base.OID == pgvalue.Record, isRegType(base), base.Held.Enum != nil:
@@ -361,7 +367,7 @@ func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {
 	}
 	node := e.formatCall("pg_input", to, x.Node, sqltree.Int(to.OID))
 	if isUnscaled(to) {
-		return fitNumeric(node, inputType(to), "exact"), nil
+		return implied(fitNumeric(node, inputType(to), "exact")), nil
 	}
 	return castAs(node, inputType(to)), nil
 }

@@ -40,7 +40,7 @@ func fromCanonical(text *sqltree.Node, t pgvalue.Type) Expr {
 		text = sqltree.Fill("CAST(pg_array_input($1) AS TEXT[])", text)
 	}
 	if isUnscaled(base) {
-		return fitNumeric(text, withBase(t, inputType(base)), "exact")
+		return implied(fitNumeric(text, withBase(t, inputType(base)), "exact"))
 	}
 	return castAs(text, t)
 }

@@ -57,6 +57,8 @@ type Env struct {
 	Notation pgvalue.Notation
 	// LiteralStyle, if not nil, has the settings with which the statement was prepared.
 	LiteralStyle *pgvalue.Style
+	// Grouped tells that expressions may have to keep their form, to match those of GROUP BY.
+	Grouped bool
 	// Constrain adds the checks of a domain to a value of its base type.
 	Constrain func(x Expr, domain pgvalue.TypeName) Expr
 	// Functions returns further overloads of a name, which depend on the catalog or the session.

@@ -1,11 +1,13 @@
 package pgfunc
 
 import (
+	"cmp"
 	"math/big"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -33,7 +35,7 @@ func Widened(x Expr) Expr {
 	if x.Type.OID != pgvalue.Numeric {
 		return x
 	}
-	return castAs(x.Node, numericOf(maxDigits, scaleOf(x.Type), isUnscaled(x.Type)))
+	return implied(castAs(x.Node, numericOf(maxDigits, scaleOf(x.Type), isUnscaled(x.Type))))
 }
 
 func isUnscaled(t pgvalue.Type) bool { return t.OID == pgvalue.Numeric && t.Held.Width != 0 }
@@ -62,6 +64,22 @@ func inputType(t pgvalue.Type) pgvalue.Type {
 		return t
 	}
 	return withoutModifier(t)
+}
+
+// implied marks the cast at the root of x if its type is a numeric without a scale.
+func implied(x Expr) Expr {
+	if isUnscaled(x.Type) {
+		x.Node = sqltree.ImpliedCast(x.Node.Text, x.Node.Arg(0))
+	}
+	return x
+}
+
+// exactNumeric converts a number to the scale of t, or fails.
+func exactNumeric(x Expr, t pgvalue.Type) Expr {
+	if x.Type.IsArray() {
+		return fitNumeric(x.plain(), t, "exact")
+	}
+	return fitNumeric(cmp.Or(digits.Stored(x.Node), x.plain()), t, "exact")
 }
 
 // fitNumeric converts a number or an array to the scale of t. If it would lose digits, the mode exact
@@ -93,7 +111,7 @@ func numericProduct(l, r Expr) Expr {
 	scale := scaleOf(l.Type) + scaleOf(r.Type)
 	precision := wholeDigits(l.Type) + wholeDigits(r.Type) + scale
 	if precision > maxDigits && scale > productScale {
-		return computeNumeric("mul", l, r)
+		return implied(computeNumeric("mul", l, r))
 	}
 	t := numericOf(precision, scale, isUnscaled(l.Type) || isUnscaled(r.Type))
 	if precision > narrowDigits && max(l.Type.Held.Precision, r.Type.Held.Precision) <= narrowDigits {
@@ -114,11 +132,11 @@ func numericQuotient(l, r Expr) Expr {
 	if !ok || divisor.Cmp(big.NewRat(1, 1)) < 0 {
 		return computeNumeric("div", l, r)
 	}
-	digits, finite := divisor.Inv(divisor).FloatPrec()
-	if kept := 16 - (wholeDigits(l.Type)-1)/4*4; !finite || scaleOf(l.Type)+digits > kept {
+	places, finite := divisor.Inv(divisor).FloatPrec()
+	if kept := 16 - (wholeDigits(l.Type)-1)/4*4; !finite || scaleOf(l.Type)+places > kept {
 		return computeNumeric("div", l, r)
 	}
-	return numericProduct(l, castAs(sqltree.Constant.With(divisor.FloatString(digits)), numericOf(digits+1, digits, true)))
+	return numericProduct(l, castAs(sqltree.Constant.With(divisor.FloatString(places)), numericOf(places+1, places, true)))
 }
 
 // isFine reports whether t has the greatest scale that a plain numeric column can get.
@@ -144,19 +162,19 @@ func numericArithmetic(op string, l, r Expr) Expr {
 
 // roundNumeric translates round, trunc, floor and ceil.
 func roundNumeric(c Call) Expr {
-	x, name, digits, constant := c.Args[0], strings.TrimSuffix(c.Name, "ing"), 0, true
+	x, name, places, constant := c.Args[0], strings.TrimSuffix(c.Name, "ing"), 0, true
 	second, whole := sqltree.Int(0), wholeDigits(x.Type)+1
 	if len(c.Args) > 1 {
 		second = c.Args[1].Node
-		digits, constant = c.Args[1].integer()
+		places, constant = c.Args[1].integer()
 	}
-	t := numericOf(whole+max(digits, 0), max(digits, 0), false)
+	t := numericOf(whole+max(places, 0), max(places, 0), false)
 	switch {
-	case !constant || digits > max(productScale, maxDigits-whole):
+	case !constant || places > max(productScale, maxDigits-whole):
 		t = numericOf(whole+scaleOf(x.Type), scaleOf(x.Type), true)
-	case name == "round" && digits >= 0:
+	case name == "round" && places >= 0:
 		return castAs(x.plain(), t)
-	case digits == 0:
+	case places == 0:
 		return castAs(sqltree.Call.With(name, x.Node), t)
 	}
 	return castAs(sqltree.Call.With("pg_numeric_fit", x.plain(), second, sqltree.String.With(name)), t)

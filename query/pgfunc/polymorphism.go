@@ -103,6 +103,9 @@ func Callback(target string, t pgvalue.Type, args ...*sqltree.Node) Expr {
 	if kind, _ := callback.Split(target); t.IsArray() && baseOf(t).OID == pgvalue.JSON && kind != callback.Query {
 		call = castAs(call, withBase(t, pgvalue.Builtin(pgvalue.Text))).Node // DuckDB would read the text of the list as JSON
 	}
+	if kind, subject := callback.Split(target); kind == callback.Stable || kind == callback.Volatile || subject == callback.Returned {
+		return implied(castAs(call, t))
+	}
 	return castAs(call, t)
 }
 

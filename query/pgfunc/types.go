@@ -194,7 +194,7 @@ func sameShape(a, b pgvalue.Type) bool {
 // heldAs converts x to a type that represents the same values.
 func heldAs(x Expr, t pgvalue.Type) Expr {
 	if !x.Type.Held.Plain().Equal(t.Held.Plain()) && t.Fields == nil {
-		x.Node = castAs(x.Node, t).Node
+		x.Node = implied(castAs(x.Node, t)).Node
 	}
 	x.Type = t
 	return x

@@ -150,6 +150,7 @@ func (a *analyzer) derived(item *sqltree.Node, name string, q *query, alias *pg.
 	src, columns := a.newSource(name, alias), q.columns()
 	for i, label := range q.labels() {
 		src.columns = append(src.columns, &column{Column: columns[i], node: sqltree.Path.Of(src.alias, label), of: src, notNull: q.targets[i].isNotNull()})
+		numerics{a}.link(src.columns[i].value(), q.targets[i].Node)
 	}
 	return a.named(sqltree.As.Of(item, src.alias), src, alias)
 }

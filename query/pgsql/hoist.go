@@ -53,8 +53,10 @@ func (a stager) effectsLast(q *query, s *scope) *query {
 	}
 	alias := sqltree.Name.With(a.names.add("input"))
 	h := &hoisting{byValue: slices.Concat(q.group, s.values()), byIdentity: s.aggregated, moved: *q}
-	h.read = func(i int, _ pgvalue.Type) *sqltree.Node {
-		return sqltree.Path.Of(alias, sqltree.Name.With(fieldName(i)))
+	h.read = func(i int, t pgvalue.Type) *sqltree.Node {
+		n := sqltree.Path.Of(alias, sqltree.Name.With(fieldName(i)))
+		numerics(a).link(typed{Node: n, Type: t}, h.moved.targets[i].Node)
+		return n
 	}
 	h.moved.targets, h.moved.with = nil, nil
 	outer := &query{with: q.with, oneRow: q.oneRow, targets: each(q.targets, func(t target) target {

@@ -37,6 +37,7 @@ func (a caller) procedure(f *pg.FuncCall) string {
 		return ""
 	}
 	q := &query{targets: each(r.Args, func(x typed) target { return target{typed: embedder(a).held(x), name: "argument"} })}
+	q = numerics(a).result(q)
 	a.out.Query, a.out.Columns = q.node(), q.columns()
 	return a.out.Query.String()
 }

@@ -13,9 +13,9 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
-	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // typeChange is one ALTER COLUMN TYPE.
@@ -31,7 +31,9 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 		d.unsupported(def.Location, "reading a column whose type the same statement changes")
 	}
 	old, to := d.expr(own, d.scope), d.columnType(def)
-	if old.Type.Held.GrownFrom(to.Held) {
+	if grown := d.Grown[name]; grown.GrownFrom(to.Held) {
+		to.Held = grown
+	} else if old.Type.Held.GrownFrom(to.Held) {
 		to = old.Type
 	}
 	using := d.must(def.Location)(d.env.Assign(d.expr(cmp.Or(def.RawDefault, own), d.scope), pgvalue.Column{Name: name, Type: to}))
@@ -39,14 +41,14 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 	if cast := def.RawDefault.GetTypeCast(); cast != nil && (to.Held.Kind != datum.Text || to.Held.Width == 0) { // a cast truncates texts
 		plain = !to.IsArray() && d.expr(cast.Arg, d.scope).Node.Equal(old.Node) && d.typeName(cast.TypeName).Held.Equal(to.Held)
 	}
-	if plain && to.OID == pgvalue.Numeric && (from.Kind == datum.Real || from.Kind == datum.Double) { // a cast would round tiny values to 0
-		digits := of(pgvalue.Text, sqltree.Call.With("pg_float_digits", old.Node, sqltree.Bool(from.Kind == datum.Real)))
-		using = d.must(def.Location)(d.env.Coerce(digits, to, pgfunc.Explicit))
+	if text := spelled(using, nil, digits.Stored); text != nil {
+		using.Node = text
 	}
 	if def.RawDefault = nil; !plain || from.Kind != to.Held.Kind && !from.Kind.IsInteger() || to.IsArray() || old.Type.OID == pgvalue.BPChar || old.Type.IsAliased() && old.Type.OID != to.OID {
 		def.RawDefault = d.placeholder(using.Node)
 	}
 	d.setColumn(name, def)
+	d.pick(d.scope.columns, name, -1).Type = to
 	return typeChange{name, old.Type, to}
 }
 

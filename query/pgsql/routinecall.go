@@ -93,7 +93,7 @@ func (a caller) invocation(r *pgfunc.RoutineCall, subject callback.Routine, resu
 	}
 	kind := cmp.Or(when(r.Volatility == routinedef.Volatile, callback.Volatile), callback.Stable)
 	a.staging.transacts, a.staging.stable = true, a.staging.stable || r.Volatility == routinedef.Stable
-	return a.callback(kind.Of(subject.String()), result, pgfunc.Nodes(r.Args)...)
+	return a.callback(kind.Of(subject.String()), result, each(r.Args, numerics(a).argument)...)
 }
 
 func (a caller) callback(target string, result pgvalue.Type, args ...*sqltree.Node) typed {

@@ -49,7 +49,7 @@ func (a caller) item(item *pg.RangeFunction, s *scope) (_ from, ok bool) {
 		}
 		q = stager(a).rows(callback.Returned, guarded(numbers), columns)
 	}
-	out := a.derived(q.nested(), r.Name, q, item.Alias)
+	out := numerics(a).derived(r.Name, q, item.Alias)
 	out.sources[0].scalar = len(columns) == 1 && !r.Result.IsComposite() && len(item.Coldeflist) == 0
 	return out, true
 }

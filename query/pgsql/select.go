@@ -54,6 +54,8 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 			src.nullable = src.nullable || hasSets
 		}
 		s.sets, s.branch.opaque = true, a.groupsByExpression(st, s)
+		defer func(outer bool) { a.env.Grouped = outer }(a.env.Grouped)
+		a.env.Grouped = a.env.Grouped || s.branch.opaque || len(st.GroupClause) > 0 && len(heldTexts(s.values())) > 0
 		q.targets = a.targets(st.TargetList, s)
 		s.sets = false
 		q.where = a.condition(st.WhereClause, s.within(s.from), "WHERE")
@@ -113,6 +115,7 @@ func (a *analyzer) values(lists []*pg.Node, s *scope) from {
 	for i := range rows[0] {
 		for r, x := range a.unify("VALUES", -1, each(rows, func(row []typed) typed { return row[i] })...) {
 			rows[r][i] = x
+			numerics{a}.link(rows[0][i], x.Node)
 		}
 		q.targets = append(q.targets, target{typed: rows[0][i], name: "column" + strconv.Itoa(i+1)})
 	}
@@ -151,6 +154,7 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	for i, t := range left.targets {
 		common := a.unify(op, -1, t.typed, right.targets[i].typed)[0].Type
 		q.targets = append(q.targets, target{typed: typed{Node: sqltree.Opaque.With("#" + strconv.Itoa(i+1)), Type: common}, name: t.name})
+		numerics{a}.link(q.targets[i].typed, t.Node, right.targets[i].Node)
 	}
 	if self != nil && self.referenced {
 		a.checkRecursion(self, q.targets)

@@ -45,6 +45,10 @@ type Options struct {
 	// JSONAsText makes the SQL return JSON columns as text. The events of a live query could not
 	// otherwise distinguish JSON's null from NULL.
 	JSONAsText bool
+	// ExactNumbers tells that all replicas have the functions with which a write avoids rounding.
+	ExactNumbers bool
+	// Grown has the types that ALTER COLUMN TYPE numeric gives to columns whose values need more places.
+	Grown map[string]datum.Type
 	// Embedding is set for a statement of a routine.
 	Embedding *Embedding
 	// Standing is set for a live query, which can call only functions that are inlined.
@@ -225,6 +229,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 	default:
 		return a.definition(n)
 	}
+	a.out.Write = a.staging.guard.Apply(a.out.Write)
 	if a.staging.returned != nil {
 		step, q := stager{a}.returningStep(a.out.Write)
 		step.When, a.out.Write, a.out.Query = Before, nil, a.result(q).node()
@@ -234,7 +239,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 
 // result makes q the source of the statement's result.
 func (a *analyzer) result(q *query) *query {
-	q = a.convert(q, embedder{a}.output, true)
+	q = numerics{a}.result(a.convert(q, embedder{a}.output, true))
 	if a.JSONAsText {
 		q = a.convert(q, jsonAsText, true)
 	}

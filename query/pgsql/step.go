@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/routinedef"
@@ -59,6 +60,8 @@ type staging struct {
 	ordersCalls               bool // the translation would differ with Options.ordered
 	skipsSequence             bool // a sequence function is in a branch
 
+	guard digits.Guard
+
 	inlinings int
 	inlined   []*routinedef.Routine // where that was required
 	homes     map[string]string     // the schemas of the called functions, by name; "" for several
@@ -95,6 +98,9 @@ func (g *staging) needsOrder(st *Statement) bool {
 
 // finish completes the translated statement.
 func (g *staging) finish(st *Statement) {
+	for _, s := range g.steps {
+		s.Query, s.Write = g.guard.Apply(s.Query), g.guard.Apply(s.Write)
+	}
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
 	st.Steps, st.Builtins, st.Stable = g.steps, g.builtins, g.stable
 	st.Inlined = each(g.inlined, func(r *routinedef.Routine) *catalog.Object { return r.Object })
@@ -220,7 +226,11 @@ func (a stager) lift(q *query, outer *scope) (*query, *Step) {
 	}
 	s := a.newStep()
 	s.Query = tree
-	return a.rows(s.Name, a.all(s.Name), held.columns()), s
+	rows := a.rows(s.Name, a.all(s.Name), held.columns())
+	for i, t := range rows.targets {
+		numerics(a).link(t.typed, held.targets[i].Node)
+	}
+	return rows, s
 }
 
 // packed converts the records of q to a form that a step can return.
@@ -242,7 +252,7 @@ func (f from) values() []typed {
 			all = append(all, of(pgvalue.Bool, src.present))
 		}
 	}
-	return all
+	return append(all, heldTexts(all)...)
 }
 
 // shared makes a subquery in FROM or WITH a step if it must run exactly once. reader is the query that

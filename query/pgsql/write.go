@@ -56,11 +56,13 @@ func (a *analyzer) assigned(n *pg.Node, c pgvalue.Column, s *scope) *sqltree.Nod
 	if err != nil {
 		a.check(location(n), err)
 	}
-	return x.Node
+	return a.staging.guard.Apply(numerics{a}.stored(x, c.Type, nil).Node)
 }
 
 func (w writer) assignedQuery(q *query, columns []*column) *sqltree.Node {
-	return w.convert(q, func(i int, x typed) typed { return w.must(-1)(w.env.Assign(x, columns[i].Column)) }, false).node()
+	return w.convert(q, func(i int, x typed) typed {
+		return numerics{w.analyzer}.stored(w.must(-1)(w.env.Assign(x, columns[i].Column)), columns[i].Type, q)
+	}, false).node()
 }
 
 func columnList(columns []*column) *sqltree.Node {

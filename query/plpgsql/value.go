@@ -89,7 +89,7 @@ func (a *Activation) convert(v Value, to pgvalue.Type) Value {
 	case v.IsNull():
 		return Value{Type: to}
 	case from.OID == to.OID && to.Modifier() < 0 && from.Held.Base().Kind == to.Held.Base().Kind: // a number keeps its scale, and an array its dimensions
-		v.Type.Domain = nil
+		v.Type.Domain, v.Datum = nil, v.Type.AsShown(v.Datum)
 		return v
 	case from.IsArray() && to.IsArray():
 		return a.convertArray(v, to)
@@ -102,7 +102,7 @@ func (a *Activation) convert(v Value, to pgvalue.Type) Value {
 
 func (a *Activation) cast(v Value, to pgvalue.Type) Value {
 	x := must(a.Host.Cast(a.ctx, v.Packed(), to))
-	return Value{Type: x.Type, Datum: x.Value}
+	return Value{Type: x.Type, Datum: x.Type.AsShown(x.Value)}
 }
 
 func (a *Activation) convertArray(v Value, to pgvalue.Type) Value {

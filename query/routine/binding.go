@@ -87,6 +87,12 @@ func digitsOf(v call.Typed) datum.Type {
 	}
 	whole, fraction, _ := strings.Cut(strings.TrimLeft(v.Value.String(), "-0"), ".")
 	scale := len(fraction)
+	if v.Type.HasOwnScale() {
+		t.Width = 1
+		if scale <= step || scale <= usual && strings.HasSuffix(fraction, "0") { // as amounts of money
+			t.Width = 0
+		}
+	}
 	if t.Width != 0 { // it is shown without trailing zeros
 		scale = min((len(strings.TrimRight(fraction, "0"))+step-1)/step*step, most-len(whole))
 	}

@@ -21,7 +21,9 @@ type Node struct {
 	Args []*Node
 	// Origin is the byte of the statement at which an Excerpt begins.
 	Origin int
-	size   int
+	// Implied marks a Cast of a number whose scale the translation has chosen; see package digits.
+	Implied bool
+	size    int
 }
 
 // The constants that are keywords.
@@ -59,6 +61,13 @@ func (k Kind) Of(args ...*Node) *Node {
 		return nil
 	}
 	return k.With("", args...)
+}
+
+// ImpliedCast returns a Cast that is Implied.
+func ImpliedCast(to string, x *Node) *Node {
+	n := Cast.With(to, x)
+	n.Implied = true
+	return n
 }
 
 // Int returns an integer constant.
@@ -182,5 +191,7 @@ func (n *Node) mapArgs(f func(*Node) *Node) *Node {
 	if !changed {
 		return n
 	}
-	return n.Kind.With(n.Text, args...)
+	next := n.Kind.With(n.Text, args...)
+	next.Implied = n.Implied
+	return next
 }

@@ -220,6 +220,12 @@ func appendArrowWide(to array.Builder, v datum.Value) error {
 func appendArrowDecimal(b *array.Decimal128Builder, v datum.Value) error {
 	switch k := v.Kind(); {
 	case k == datum.Decimal:
+		if t, _ := b.Type().(*arrow.Decimal128Type); int32(v.Scale()) != t.Scale { // the result of a routine
+			var err error
+			if v, err = datum.CastValue(v, datum.DecimalType(uint8(t.Precision), uint8(t.Scale))); err != nil {
+				return err
+			}
+		}
 		hi, lo, _ := v.DecimalParts()
 		b.Append(decimal128.New(int64(hi), lo))
 	case k == datum.BigInt:

@@ -15,7 +15,7 @@ func init() {
 		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
-		recent(systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
+		recent(exactNumericFunctions(), systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
 		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions()),
 	)...)
 }

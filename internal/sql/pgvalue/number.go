@@ -260,3 +260,32 @@ func parseBinaryNumeric(src []byte) (datum.Value, error) {
 	}
 	return decimalOf(string(number[:length]), min(scale, length-4*(weight+1)), sign != 0)
 }
+
+// ownScale is the Width of a numeric whose values are shown with their own scales. With Width 1, trailing
+// zeros are not shown.
+const ownScale = 2
+
+// WithOwnScale returns the numeric t for values that keep their scales, and so need not fit t.Held.
+func (t Type) WithOwnScale() Type {
+	t.Held.Width = ownScale
+	return t
+}
+
+// HasOwnScale reports whether t is a result of WithOwnScale.
+func (t Type) HasOwnScale() bool { return t.OID == Numeric && t.Held.Width == ownScale }
+
+// Hold converts a value of another kind to that of t.
+func (t Type) Hold(v datum.Value) (datum.Value, error) {
+	if t.HasOwnScale() {
+		return parseNumeric(v.String())
+	}
+	return datum.CastValue(v, t.Held.Plain())
+}
+
+// AsShown gives a numeric of type t the scale of its text format. It returns other values unchanged.
+func (t Type) AsShown(v datum.Value) datum.Value {
+	if v.Kind() == datum.Decimal && t.Held.Width == 1 && v.Scale() > 0 {
+		v, _ = parseNumeric(string(appendNumeric(nil, v, true))) // it has no more digits
+	}
+	return v
+}

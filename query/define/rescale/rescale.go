@@ -49,18 +49,27 @@ func InTable(c *call.Call, table parse.TableName, err error) error {
 	return p.On(problem.Object{Schema: c.NamespaceOf(table), Table: table.Name, Column: p.Column})
 }
 
+// TypeFor returns the plain numeric that has the decimal places whose lack an error reports.
+func TypeFor(err error) (_ datum.Type, ok bool) {
+	if !problem.HasReason(err, problem.TooManyPlaces) {
+		return datum.Type{}, false
+	}
+	places, _ := strconv.Atoi(problem.As(err).Subject) // 0 if it is unknown
+	return datum.GrownTo(places), places > 0 && places <= datum.FineScale
+}
+
 // NeedOf returns the growth that would avoid an error, if there is any.
 func NeedOf(c *catalog.Catalog, p *problem.Error) (_ Need, ok bool) {
 	t := c.TableNamed(p.Schema, p.Table)
-	places, _ := strconv.Atoi(p.Subject) // 0 if it is unknown
-	if t == nil || p.Reason != problem.TooManyPlaces || places == 0 || places > datum.FineScale {
+	to, ok := TypeFor(p)
+	if t == nil || !ok {
 		return Need{}, false
 	}
 	place, ok := t.Schema().Column(p.Column)
 	if !ok || t.Schema().Columns[place].Type.HasAlias() || t.Schema().Columns[place].Type.Kind != datum.Decimal {
 		return Need{}, false
 	}
-	return Need{t.Namespace, t.Name, p.Column, datum.GrownTo(places)}, true
+	return Need{t.Namespace, t.Name, p.Column, to}, true
 }
 
 // Grower changes columns in the transaction of its statement, whose caller must be root.
