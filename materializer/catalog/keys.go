@@ -336,3 +336,14 @@ func (k *Key) IsPrimary() bool { return k.ID == 0 || k.Primary }
 func (t *Table) AddedPrimaryKey() *Key {
 	return t.findKey(func(k *Key) bool { return k.Primary && k.Guard == nil })
 }
+
+// SourceOf returns the source of the condition or of an expression of k, or nil. Sources has those of
+// Where and Parts in this order, so they are known only if none is missing.
+func (k *Key) SourceOf(encoded []byte) *expr.Source {
+	all := slices.DeleteFunc(append([]KeyPart{{Expr: k.Where}}, k.Parts...), func(p KeyPart) bool { return p.Expr == nil })
+	i := slices.IndexFunc(all, func(p KeyPart) bool { return slices.Equal(p.Expr, encoded) })
+	if i < 0 || len(all) != len(k.Sources) {
+		return nil
+	}
+	return k.Sources[i]
+}

@@ -397,6 +397,7 @@ func (a *Alteration) renameInGenerated(name, to string) error {
 			}
 			*encoded = expr.Encode(expr.Rename(a.schema.Respell(n), name, to))
 		}
+		g.Inlined = g.Inlined.Renamed(name, to)
 		a.schema.Columns[i].Generated = &g
 	}
 	return nil

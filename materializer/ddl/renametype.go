@@ -141,6 +141,7 @@ func (r Renaming) column(c row.Column, fields []datum.Field) row.Column {
 	}
 	if g := c.Generated; g != nil {
 		c.Generated = new(*g)
+		c.Generated.Inlined = r.source(g.Inlined)
 		c.Generated.Source, c.Generated.Expr = r.expression(g.Source, fields), r.expression(g.Expr, fields)
 	}
 	return c

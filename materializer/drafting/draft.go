@@ -48,6 +48,7 @@ type Drafter struct {
 	memory  slab            // for keys and rows
 
 	paddedKeys []*catalog.Key
+	postponed  []int // see PostponeCalls
 
 	generated []int           // see Table.GeneratedColumns
 	programs  []*expr.Program // of generated
@@ -88,11 +89,11 @@ func (d *Drafter) Put(op mutation.Op, values []datum.Value, set []bool) (mutatio
 		op = mutation.Insert // an event never replaces another
 	}
 	for _, k := range d.schema.Key {
-		if def := d.schema.Columns[k].Default; !set[k] && def != nil && def.Sequence != "" {
+		if def := d.schema.Columns[k].Default; !set[k] && def != nil && (def.Sequence != "" || slices.Contains(d.postponed, k)) {
 			op = mutation.Insert // a sequence that is behind the keys must not overwrite their rows
 		}
 	}
-	if d.Tentative&triggerdef.Insert != 0 || d.Tentative != 0 && op == mutation.Upsert {
+	if d.Tentative&triggerdef.Insert != 0 || d.Tentative != 0 && op == mutation.Upsert || d.Postpones(set) {
 		return d.putTentative(op, values, set)
 	}
 	r, err := d.complete(values, set)

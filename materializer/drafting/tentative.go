@@ -16,10 +16,14 @@ import (
 // reject it.
 var tentativeHeader = []byte{row.Format, 0}
 
+func isTentative(m *mutation.Mutation) bool {
+	return m.Op.IsRowOp() && bytes.HasPrefix(m.Row, tentativeHeader)
+}
+
 // NeedsTriggers reports whether triggers concern some mutations, or did when they were drafted.
 func NeedsTriggers(c *catalog.Catalog, mutations []mutation.Mutation) bool {
 	for i := range mutations {
-		if m := &mutations[i]; m.Op.IsRowOp() && bytes.HasPrefix(m.Row, tentativeHeader) {
+		if isTentative(&mutations[i]) {
 			return true
 		}
 	}
@@ -33,14 +37,18 @@ func (d *Drafter) putTentative(op mutation.Op, values []datum.Value, set []bool)
 		Partition: log.Partition{Table: d.table.ID, ID: d.keyless}, Row: slices.Clone(tentativeHeader),
 	}
 	r = d.scratch()
+	var postponed []byte
 	for i := range d.schema.Columns {
-		if c := &d.schema.Columns[i]; c.Generated == nil {
+		if !set[i] && slices.Contains(d.postponed, i) {
+			postponed = datum.AppendValue(postponed, datum.IntOf(datum.Integer, int64(i)))
+		} else if c := &d.schema.Columns[i]; c.Generated == nil {
 			if r[i], err = d.columnValue(c, values[i], set[i]); err != nil {
 				return m, nil, err
 			}
 		}
 		m.Row = datum.AppendValue(m.Row, r[i])
 	}
+	m.Row = append(m.Row, postponed...)
 	if err = d.matchPadding(r); err == nil && !slices.ContainsFunc(d.schema.Key, func(i int) bool { return r[i].IsNull() }) {
 		m.Partition, m.Key, err = d.locate(r)
 	}

@@ -121,7 +121,7 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 	}
 	stored := &row.Generation{Source: expr.Encode(def.Generated), Expr: expr.Encode(p.ToStore(n))}
 	if def.Source != nil && g.Writer.Has(feature.Routines) {
-		stored.Functions = def.Source.Functions
+		stored.Inlined = def.Source
 	}
 	return stored, g.adaptCasts(schema.Fields(), &stored.Expr)
 }

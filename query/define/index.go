@@ -3,6 +3,7 @@ package define
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -51,7 +52,7 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 			return nil, nil
 		}
 		for i := 0; st.Name == "" && (i == 0 || c.IndexedTable(t.Namespace, name) != nil); i++ {
-			name = defaultKeyName(t, st.Key.Parts, "idx", i)
+			name = defaultKeyName(t, st.Key, "idx", i)
 		}
 		ms, err := s.createIndex(c, t, name, st.Key)
 		if err != nil || !unique {
@@ -125,7 +126,8 @@ func (s *statement) resolveParts(t *catalog.Table, k *catalog.Key, st parse.Key)
 	for i, style := range st.Styles {
 		k.Parts[i].Class, k.Parts[i].Desc, k.Parts[i].NullsFirst = style.Class, style.Desc, style.NullsFirst
 	}
-	if k.Method = st.Method; len(st.Sources) > 0 && s.source(st.Sources[0]) != nil {
+	k.Method = st.Method
+	if slices.ContainsFunc(st.Sources, func(given *expr.Source) bool { return s.source(given) != nil }) {
 		k.Sources = st.Sources
 	}
 	k.Include, err = columnIDs(t, st.Include)

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -25,7 +26,7 @@ import (
 func (s *statement) withKeys(ctx context.Context, c *catalog.Catalog, def *catalog.Table, st parse.CreateTable) (*catalog.Table, error) {
 	if s.Translated && st.KeyName == "" && len(st.Key) > 0 { // a renamed table keeps the name of its key
 		for i := 1; c.IndexedTable(def.Namespace, cmp.Or(st.KeyName, def.PrimaryKeyName())) != nil; i++ {
-			st.KeyName = defaultKeyName(def, nil, "pkey", i)
+			st.KeyName = defaultKeyName(def, parse.Key{}, "pkey", i)
 		}
 	}
 	if len(st.Keys) == 0 && st.KeyName == "" {
@@ -147,7 +148,7 @@ func (a *alteration) keyName(c *catalog.Catalog, st parse.Key) (string, error) {
 		suffix = "key"
 	}
 	for i := 0; ; i++ {
-		name := defaultKeyName(a.Table(), st.Parts, suffix, i)
+		name := defaultKeyName(a.Table(), st, suffix, i)
 		if err := a.CheckKeyName(c, name, unique); !problem.Is(err, problem.DuplicateTable) && !problem.Is(err, problem.DuplicateObject) {
 			return name, err
 		}
@@ -155,9 +156,12 @@ func (a *alteration) keyName(c *catalog.Catalog, st parse.Key) (string, error) {
 }
 
 // defaultKeyName returns the name that PostgreSQL tries after n others were taken.
-func defaultKeyName(t *catalog.Table, parts []expr.Node, suffix string, n int) string {
+func defaultKeyName(t *catalog.Table, k parse.Key, suffix string, n int) string {
 	var columns []string
-	for _, n := range parts {
+	for i, n := range k.Parts {
+		if i < len(k.Written) && k.Written[i] != "" {
+			n = expr.Column{Name: k.Written[i]}
+		}
 		switch n := n.(type) {
 		case expr.Column:
 			columns = append(columns, n.Name)
@@ -181,6 +185,11 @@ func (a *alteration) applyWithKeys(ctx context.Context, c *catalog.Catalog, acti
 	switch kind := action.Kind; {
 	case kind == parse.AddColumn && exists && action.Lenient, kind == parse.TuneStorage:
 		return nil
+	case repeatsRequiredKey(t, action):
+		if name := action.Keys[0].Name; name != "" && name != t.PrimaryKeyName() {
+			return a.changeKey(ctx, c, *keys[0], parse.Alteration{Kind: parse.RenameConstraint, To: name})
+		}
+		return nil
 	case kind == parse.AlterConstraint:
 		return a.setDeferrable(k, action)
 	case k != nil && !k.IsIndex && (kind == parse.DropConstraint || kind == parse.RenameConstraint || kind == parse.ValidateConstraint):
@@ -196,6 +205,18 @@ func (a *alteration) applyWithKeys(ctx context.Context, c *catalog.Catalog, acti
 	}
 	a.SyncPrimaryIndex(false)
 	return a.addKeys(ctx, c, action)
+}
+
+// repeatsRequiredKey reports whether an action adds the primary key that t has got from dump.KeyOption.
+func repeatsRequiredKey(t *catalog.Table, action parse.Alteration) bool {
+	if action.Kind != parse.AddKey || len(action.Keys) != 1 {
+		return false
+	}
+	k := action.Keys[0]
+	return k.Primary && !k.Deferrable && len(k.Parts) > 0 && slices.EqualFunc(k.Parts, dump.RequiredKey(t), func(n expr.Node, name string) bool {
+		column, _ := n.(expr.Column)
+		return column.Name == name
+	})
 }
 
 // setDeferrable applies ALTER CONSTRAINT to k, which is nil if no key has the name.

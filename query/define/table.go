@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
@@ -91,7 +92,12 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 		Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name, Kind: catalog.Shared,
 	}
 	for _, o := range st.Options {
-		if err := s.engine.options.Set(def, o); err != nil {
+		if o.Name == dump.KeyOption {
+			if len(st.Key) > 0 && !slices.Equal(st.Key, option.Names(o)) {
+				return nil, option.Invalid(o, "the columns of PRIMARY KEY")
+			}
+			st.Key = option.Names(o)
+		} else if err := s.engine.options.Set(def, o); err != nil {
 			return nil, err
 		}
 	}

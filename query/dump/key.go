@@ -24,9 +24,9 @@ func KeyKind(k *catalog.Key) string {
 // KeyDefinition returns the clause that defines a key of t, without its name.
 func KeyDefinition(c *catalog.Catalog, t *catalog.Table, k *catalog.Key) string {
 	if k.IsIndex {
-		return KeyKind(k) + " " + indexDefinition(t, k, t.ShownParts(k))
+		return KeyKind(k) + " " + indexDefinition(t, k, t.ShownParts(k), asStored)
 	}
-	sql := KeyKind(k) + when(k.NullsEqual, " NULLS NOT DISTINCT") + " " + partList(t, k, t.ShownParts(k)) + included(t, k)
+	sql := KeyKind(k) + when(k.NullsEqual, " NULLS NOT DISTINCT") + " " + partList(t, k, t.ShownParts(k), asStored) + included(t, k)
 	if r := k.References; r != nil {
 		if to := c.Target(t, k); to.Key != nil {
 			sql += " REFERENCES " + nameOf(to.Table) + " (" + sqlquote.Idents(to.Table.PartNames(to.Key, r.Order)) + ")"
@@ -49,15 +49,15 @@ func included(t *catalog.Table, k *catalog.Key) string {
 	return when(names != nil, " INCLUDE ("+sqlquote.Idents(names)+")")
 }
 
-func indexDefinition(t *catalog.Table, k *catalog.Key, places []int) string {
-	sql := when(k.Method != "", "USING "+k.Method+" ") + partList(t, k, places) + included(t, k) + when(k.NullsEqual, " NULLS NOT DISTINCT")
+func indexDefinition(t *catalog.Table, k *catalog.Key, places []int, spell spelling) string {
+	sql := when(k.Method != "", "USING "+k.Method+" ") + partList(t, k, places, spell) + included(t, k) + when(k.NullsEqual, " NULLS NOT DISTINCT")
 	if k.Where != nil {
-		sql += " WHERE " + conditionSQL(t.PartNode(catalog.KeyPart{Expr: k.Where}))
+		sql += " WHERE " + spell(conditionSQL(t.PartNode(catalog.KeyPart{Expr: k.Where})), k.SourceOf(k.Where))
 	}
 	return sql
 }
 
-func partList(t *catalog.Table, k *catalog.Key, places []int) string {
+func partList(t *catalog.Table, k *catalog.Key, places []int, spell spelling) string {
 	if len(places) == 0 { // one row for each user
 		places = []int{0}
 	}
@@ -66,7 +66,7 @@ func partList(t *catalog.Table, k *catalog.Key, places []int) string {
 		if k.Parts[place].Expr == nil {
 			list[i] = sqlquote.Ident(list[i])
 		} else {
-			list[i] = "(" + list[i] + ")"
+			list[i] = "(" + spell(list[i], k.SourceOf(k.Parts[place].Expr)) + ")"
 		}
 		list[i] += k.Parts[place].Modifiers()
 	}
@@ -96,7 +96,7 @@ func (s *Script) Key(t *catalog.Table, k *catalog.Key) {
 		k.Include = append(slices.Clip(k.Include), t.Schema().Columns[place].ID)
 	}
 	if k.IsIndex {
-		s.addf("CREATE UNIQUE INDEX %s ON %s %s", sqlquote.Ident(k.Name), nameOf(t), indexDefinition(t, k, t.ShownParts(k)))
+		s.addf("CREATE UNIQUE INDEX %s ON %s %s", sqlquote.Ident(k.Name), nameOf(t), indexDefinition(t, k, t.ShownParts(k), s.spellingOf(k)))
 	} else {
 		s.addf("ALTER TABLE %s ADD CONSTRAINT %s %s", nameOf(t), sqlquote.Ident(k.Name), KeyDefinition(s.Catalog, t, k))
 	}

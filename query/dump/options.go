@@ -50,11 +50,25 @@ func (o *options) duration(name string, d time.Duration) {
 }
 
 // Options returns the WITH options of a table, materialized view or queue, each as name = literal.
+// They include a RequiredKey, because pg_dump adds constraints only after the rows.
 func Options(t *catalog.Table) []string {
 	if t.Derived != nil {
 		return *derivedOptions(t, t.Options)
 	}
-	return *tableOptions(t, t.Options)
+	with := tableOptions(t, t.Options)
+	with.text(KeyOption, strings.Join(RequiredKey(t), ", "))
+	return *with
+}
+
+// KeyOption is the option that declares a primary key.
+const KeyOption = "primary_key"
+
+// RequiredKey returns the columns of the primary key if t cannot be created without it, and otherwise nil.
+func RequiredKey(t *catalog.Table) []string {
+	if t.Derived != nil || t.Topic != nil || t.Kind == catalog.User || t.Kind == catalog.Shared && len(t.Options.PartitionBy) == 0 {
+		return nil
+	}
+	return visibleNames(t, t.Schema().Key)
 }
 
 func tableOptions(t *catalog.Table, shared catalog.TableOptions) *options {

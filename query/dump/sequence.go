@@ -36,7 +36,7 @@ func Generation(c row.Column) string {
 func Generated(c row.Column) string {
 	switch {
 	case c.Generated != nil:
-		return "GENERATED ALWAYS AS (" + withFunctions(Generation(c), &expr.Source{Functions: c.Generated.Functions}) + ") STORED"
+		return "GENERATED ALWAYS AS (" + withFunctions(Generation(c), c.Generated.Inlined) + ") STORED"
 	case c.Identity() != "":
 		return "GENERATED " + string(c.Identity()) + " AS IDENTITY"
 	}

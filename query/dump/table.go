@@ -192,7 +192,7 @@ func (s *Script) Index(t *catalog.Table, ix *catalog.Index) {
 	for i := range places {
 		places[i] = i
 	}
-	s.addf("CREATE %sINDEX %s ON %s %s", when(ix.Unique, "UNIQUE "), sqlquote.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places))
+	s.addf("CREATE %sINDEX %s ON %s %s", when(ix.Unique, "UNIQUE "), sqlquote.Ident(ix.Name), nameOf(t), indexDefinition(t, k, places, s.spellingOf(k)))
 }
 
 // withFunctions adds the source to an expression that depends on users' functions. source may be nil.
@@ -200,6 +200,10 @@ func withFunctions(sql string, source *expr.Source) string {
 	if source == nil || len(source.Functions) == 0 {
 		return sql
 	}
+	return withSource(sql, source)
+}
+
+func withSource(sql string, source *expr.Source) string {
 	text, _ := json.Marshal(source) // it has only plain fields
 	return parse.SourceFunction + "(" + sql + ", " + sqlquote.String(string(text)) + ")"
 }

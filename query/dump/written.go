@@ -1,6 +1,11 @@
 package dump
 
-import "kalamlog.dev/kalam/internal/sql/expr"
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
 
 // Sources reads the sources of translated expressions. Package pgsql, which imports this one, has both functions.
 type Sources struct {
@@ -24,4 +29,21 @@ func (s *Script) writtenCondition(stored string) string {
 	}
 	source, functions := s.Sources.Inlined(stored)
 	return s.written(&expr.Source{SQL: source, Functions: []string{functions}})
+}
+
+// spelling prints an expression of an index, given its stored form and its source.
+type spelling func(stored string, source *expr.Source) string
+
+func asStored(stored string, _ *expr.Source) string { return stored }
+
+// spellingOf chooses one spelling for all expressions of k, because a statement has one dialect.
+func (s *Script) spellingOf(k *catalog.Key) spelling {
+	calls := func(p catalog.KeyPart) bool { return k.SourceOf(p.Expr).HasFunctions() }
+	switch {
+	case !k.SourceOf(k.Where).HasFunctions() && !slices.ContainsFunc(k.Parts, calls):
+		return asStored
+	case s.complete || s.Sources == nil || slices.ContainsFunc(k.Sources, func(x *expr.Source) bool { return x.SQL == "" }):
+		return withSource
+	}
+	return func(_ string, source *expr.Source) string { return s.Sources.Text(source) }
 }

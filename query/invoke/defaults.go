@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -15,15 +16,10 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// isCalled reports whether the default of a column calls a function that was not inlined.
-func isCalled(c row.Column) bool {
-	return c.Default != nil && c.Default.Source != nil && c.Default.Source.Called
-}
-
 // mayCall reports whether an INSERT or COPY may leave a column of t to such a default.
 func mayCall(in *parse.Insert, t *catalog.Table) bool {
 	return slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool {
-		return isCalled(c) && (!slices.Contains(in.Columns, c.Name) || !in.Select.Empty() ||
+		return drafting.CallsFunction(&c) && (!slices.Contains(in.Columns, c.Name) || !in.Select.Empty() ||
 			slices.ContainsFunc(in.Rows, func(values []expr.Node) bool { return slices.Contains(values, nil) }))
 	})
 }
@@ -40,7 +36,7 @@ func WithDefaults(ctx context.Context, c *call.Call, cat *catalog.Catalog, st pa
 	}
 	own := *c
 	own.Defaults = func(column *row.Column) func() (datum.Value, error) {
-		if !isCalled(*column) {
+		if !drafting.CallsFunction(column) {
 			return c.Defaults.Of(column)
 		}
 		return func() (v datum.Value, err error) {

@@ -35,6 +35,7 @@ type resolver struct {
 	pgsql.Options
 	text    string
 	tokens  []parse.Token
+	isView  bool
 	changed bool
 	err     error // the first one
 }
@@ -49,6 +50,7 @@ func (r *resolver) mayCall() bool {
 	for isAny(first, "create or replace temp temporary") {
 		first = parse.TokenAt(r.text, first.End)
 	}
+	r.isView = first.Is("view")
 	return isAny(first, "select with from values insert update delete merge explain view") && r.namesFunction()
 }
 
@@ -160,9 +162,10 @@ func (r *resolver) call(first, open int, clause string) string {
 	}
 	written, values := r.arguments(open)
 	name := r.text[r.tokens[first].Start:r.tokens[open].End]
-	tree, err := pgsql.TranslateCall(head+name+strings.Join(written, ", ")+")", r.Options)
-	if !tree.Is(sqltree.Group) && tree.HasEffects() && len(parse.Keywords(r.text, "limit")) > 0 {
-		err = problem.New(problem.Unsupported, "in Kalam's dialect, a statement with LIMIT cannot call a volatile function").WithHint("use PostgreSQL's dialect")
+	inlines := !r.isView && !strings.ContainsAny(strings.Join(values, ""), "(?") // such arguments can be repeated
+	tree, err := pgsql.TranslateCall(head+name+strings.Join(written, ", ")+")", inlines, r.Options)
+	if !tree.Is(sqltree.Group) && tree.HasEffects() && len(parse.Keywords(r.text, "limit")) > 0 && mayHaveEffects(r.Options, r.at(open-1).Name(), map[string]bool{}) {
+		err = problem.New(problem.Unsupported, "in Kalam's dialect, a statement with LIMIT cannot call a function with effects").WithHint("use PostgreSQL's dialect")
 	}
 	r.fail(first, err)
 	r.changed = true

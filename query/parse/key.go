@@ -15,6 +15,7 @@ type Key struct {
 	Parts      []expr.Node
 	Where      expr.Node
 	Sources    []*expr.Source
+	Written    []string    // for the Parts of an index that have inlined functions, their names before that
 	Styles     []PartStyle // of Parts, in an index
 	Method     string      // empty: btree
 	Include    []string

@@ -21,14 +21,15 @@ var (
 // IsPostgres reports whether a statement is in PostgreSQL's dialect, whatever that of its request.
 func (p Piece) IsPostgres() bool { return p.tokens.isPostgres() }
 
-// DefinesExpression reports whether a statement defines a policy, or begins by adding a check or a default
-// to a table. It is false if the expression is the stored form of a translation.
+// DefinesExpression reports whether a statement defines a policy or an index, or begins by adding a
+// check or a default to a table. It is false if the expression is the stored form of a translation.
 func (p Piece) DefinesExpression() bool {
 	rest := p.tokens.defined()
+	rest.skip("unique")
 	switch noun := rest.next(); {
-	case !noun.Is("policy") && !noun.Is("table"), strings.Contains(p.text, SourceFunction+"("), strings.Contains(p.text, "/* PostgreSQL"):
+	case !noun.Is("policy") && !noun.Is("index") && !noun.Is("table"), strings.Contains(p.text, SourceFunction+"("), strings.Contains(p.text, "/* PostgreSQL"):
 		return false
-	case noun.Is("policy"):
+	case !noun.Is("table"):
 		return true
 	}
 	rest = rest[len(rest.qualifiedName()):]

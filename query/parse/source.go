@@ -24,10 +24,26 @@ func takeSource(n *pg.Node) *expr.Source {
 	return s
 }
 
-func takeIndexSources(s *pg.IndexStmt) []*expr.Source {
-	all := []*expr.Source{takeSource(s.WhereClause)}
+func takeIndexSources(s *pg.IndexStmt) (all []*expr.Source, written []string) {
+	all = []*expr.Source{takeSource(s.WhereClause)}
 	for _, n := range s.IndexParams {
 		all = append(all, takeSource(n.GetIndexElem().Expr))
+		written = append(written, writtenName(all[len(all)-1]))
 	}
-	return slices.DeleteFunc(all, func(s *expr.Source) bool { return s == nil })
+	return slices.DeleteFunc(all, func(s *expr.Source) bool { return s == nil }), written
+}
+
+// writtenName returns the name that PostgreSQL gives a part of an index, if that calls users' functions.
+func writtenName(s *expr.Source) string {
+	if !s.HasFunctions() {
+		return ""
+	}
+	t := TokenAt(s.SQL, 0) // an operator has parentheses
+	if dot := TokenAt(s.SQL, t.End); dot.IsSymbol(".") {
+		t = TokenAt(s.SQL, dot.End)
+	}
+	if t.Name() == "" || !TokenAt(s.SQL, t.End).IsSymbol("(") {
+		return "expr"
+	}
+	return t.Name()
 }

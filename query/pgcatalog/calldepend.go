@@ -33,8 +33,8 @@ func (s *snapshot) callDependencies(r *rows) {
 		for _, a := range s.columnsOf(c) {
 			switch stored, own := c.stored(a), (address{"pg_attrdef", defaultOID(c, a), 0}); {
 			case !c.hasDefault(stored):
-			case stored.Generated != nil:
-				add(own, stored.Generated.Functions)
+			case stored.Generated != nil && stored.Generated.Inlined != nil:
+				add(own, stored.Generated.Inlined.Functions)
 			case stored.Default != nil && stored.Default.Source != nil:
 				add(own, stored.Default.Source.Functions)
 			}

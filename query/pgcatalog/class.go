@@ -51,7 +51,7 @@ func (s *snapshot) withTriggers() map[uint32]bool {
 
 // options returns the WITH options that differ from their defaults.
 func (s *snapshot) options(t *catalog.Table) (all []string) {
-	for _, option := range dump.Options(t) {
+	for _, option := range when(!s.HidesOptions, dump.Options(t)) {
 		name, value, _ := strings.Cut(option, " = ")
 		if value[0] == '\'' {
 			value = sqlquote.Unquote(value)

@@ -109,11 +109,11 @@ func pgIndex(s *snapshot, r *rows) {
 			r.set("indisunique", true, "indnullsnotdistinct", k.NullsEqual, "indisprimary", k.IsPrimary(), "indimmediate", !k.Deferrable)
 		}
 		if ix.declared.Where != nil {
-			r.set("indpred", s.nodeTree(func(pretty bool) string { return s.expression(ix.of, ix.declared.Where, pretty) }))
+			r.set("indpred", s.nodeTree(func(pretty bool) string { return s.indexExpression(ix, ix.declared.Where, pretty) }))
 		}
 		if computed := slices.DeleteFunc(slices.Clone(ix.parts), func(p catalog.KeyPart) bool { return p.Expr == nil }); len(computed) > 0 {
 			r.set("indexprs", s.nodeTree(func(pretty bool) string {
-				return strings.Join(each(computed, func(p catalog.KeyPart) string { return s.expression(ix.of, p.Expr, pretty) }), ", ")
+				return strings.Join(each(computed, func(p catalog.KeyPart) string { return s.indexExpression(ix, p.Expr, pretty) }), ", ")
 			}))
 		}
 	}
@@ -138,7 +138,7 @@ func (s *snapshot) indexDefinition(c *class, column int, pretty bool) string {
 		if p.Expr == nil {
 			return Identifier(ix.of.table.ColumnOf(p).Name)
 		}
-		sql := s.expression(ix.of, p.Expr, pretty)
+		sql := s.indexExpression(ix, p.Expr, pretty)
 		return either(isCall(sql), sql, "("+sql+")")
 	})
 	if column < 0 || column > len(parts) {
@@ -157,13 +157,24 @@ func (s *snapshot) indexDefinition(c *class, column int, pretty bool) string {
 		" USING " + ix.method() + " (" + strings.Join(parts[:len(ix.parts)], ", ") + ")" + includeClause(ix.of.table, ix.declared) +
 		when(ix.key != nil && ix.key.NullsEqual, " NULLS NOT DISTINCT")
 	if ix.declared.Where != nil {
-		sql += " WHERE " + s.expression(ix.of, ix.declared.Where, pretty)
+		sql += " WHERE " + s.indexExpression(ix, ix.declared.Where, pretty)
 	}
 	return sql
 }
 
+// indexExpression prints the condition or an expression of an index.
+func (s *snapshot) indexExpression(ix *index, encoded []byte, pretty bool) string {
+	if t, source := ix.of.table, ix.declared.SourceOf(encoded); source.HasFunctions() {
+		return s.source(source, pgvalue.Column{Type: expressionType(t, t.PartNode(catalog.KeyPart{Expr: encoded}))}, pretty)
+	}
+	return s.expression(ix.of, encoded, pretty)
+}
+
 // isCall reports whether an expression is a function call.
 func isCall(sql string) bool {
+	if dot := parse.TokenAt(sql, parse.TokenAt(sql, 0).End); dot.IsSymbol(".") {
+		sql = sql[dot.End:]
+	}
 	depth, outer := 0, 0
 	for t := range parse.Tokens(sql) {
 		outer += when(depth == 0, 1)

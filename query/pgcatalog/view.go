@@ -22,6 +22,8 @@ type View struct {
 	Path []string
 	// Temporary is the namespace of pg_temp, which need not exist yet. It is empty without a session.
 	Temporary string
+	// HidesOptions omits the options of tables, which PostgreSQL would reject.
+	HidesOptions bool
 	// Dumping is set while row_security is off, as in the sessions of pg_dump.
 	Dumping bool
 	Search  setting.Search

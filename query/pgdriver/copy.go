@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/invoke"
 	"kalamlog.dev/kalam/query/parse"
@@ -58,7 +59,7 @@ func (t CopyTable) resolve(p *processor) (r *pgcatalog.Relation, columns []pgval
 }
 
 func (t CopyTable) run(ctx context.Context, p *processor, _ parse.Piece, out result.Sink) error {
-	_, columns, err := t.resolve(p)
+	r, columns, err := t.resolve(p)
 	if err != nil {
 		return err
 	}
@@ -68,6 +69,9 @@ func (t CopyTable) run(ctx context.Context, p *processor, _ parse.Piece, out res
 	}
 	for i, c := range columns {
 		names[i] = sqlquote.Ident(c.Name)
+	}
+	if stored := p.visibleCatalog().TableNamed(r.Namespace, r.Name); stored != nil && stored.Kind == catalog.Events {
+		table += " ORDER BY _offset" // in which they can be appended again
 	}
 	pieces, err := parse.SplitVerbatim("SELECT " + strings.Join(names, ", ") + " FROM ONLY " + table)
 	if err != nil {

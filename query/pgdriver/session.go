@@ -59,7 +59,8 @@ func (p *processor) view(c *catalog.Catalog) *pgcatalog.View {
 	return &pgcatalog.View{
 		Catalog: c, Caller: p.Caller, Path: p.Local.Settings.Path(p.Namespace), Temporary: p.Caller.Login.Temporary,
 		Computed: p.driver.Reads.Computed, SessionRows: p.sessionRows, Dumping: !p.Local.Settings.RowSecurity(),
-		Search: p.Local.Settings.Search(),
+		HidesOptions: !p.Local.Settings.ShowsTableOptions(),
+		Search:       p.Local.Settings.Search(),
 	}
 }
 

@@ -60,6 +60,32 @@ func NamedType(text string, o Options) (t pgvalue.Type, err error) {
 	return t, err
 }
 
+// Types resolves the types of the variables of a routine.
+type Types struct{ Options }
+
+// Named implements syntax.Types.
+func (t Types) Named(text string) (pgvalue.Type, error) {
+	return NamedType(strings.TrimSpace(text), t.Options)
+}
+
+// Row implements syntax.Types.
+func (t Types) Row(schema, name string) (pgvalue.Type, error) {
+	if row, err := t.Catalog.Type(schema, name); err == nil && row.IsComposite() {
+		return row, nil
+	}
+	r, err := t.Catalog.Relation(schema, name)
+	if err != nil {
+		return pgvalue.Type{}, err
+	}
+	var fields []pgvalue.Column
+	for _, c := range r.Columns {
+		if !c.Hidden {
+			fields = append(fields, c.Column)
+		}
+	}
+	return pgvalue.RowOf(fields), nil
+}
+
 // embedder applies Options.Embedding, which may be nil.
 type embedder struct{ *analyzer }
 

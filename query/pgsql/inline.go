@@ -48,7 +48,7 @@ func (a caller) inlined(r *pgfunc.RoutineCall, at int32) (x typed, ok bool) {
 		return x, true
 	}
 	ok = a.tryInline(r, func(in inliner) {
-		require(in.isExpression() && !hasSubquery(in.tree))
+		require(in.tree == nil || in.isExpression() && !hasSubquery(in.tree))
 		x = in.value()
 		require(!x.Node.Contains(isComplex) && !pgfunc.IsVolatile(x))
 	})
@@ -74,7 +74,11 @@ func isComplex(n *sqltree.Node) bool { return isQueryOrAggregate(n) || n.Target(
 
 // tryInline calls translate if a function need not keep its call, and reports whether that has succeeded.
 func (a caller) tryInline(r *pgfunc.RoutineCall, translate func(inliner)) bool {
-	if a.stores || r.Language != "sql" || r.Definer || len(r.Settings) > 0 || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
+	if a.stores || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
+		return false
+	}
+	isPlain := r.Language == "sql" && !r.Definer && len(r.Settings) == 0 && !a.staging.onlyIndexed
+	if !isPlain && (r.Set || !isIndexed(a.Catalog.Catalog, r.Routine)) { // only the body can match an index
 		return false
 	}
 	before := *a.staging
@@ -104,7 +108,7 @@ func (a caller) inline(r *pgfunc.RoutineCall, at int32, translate func(inliner))
 	err := attempt(func() { translate(a.newInliner(r)) })
 	if p := problem.As(err); p != nil && !errors.Is(err, errNotInlinable) {
 		err = problem.New(problem.Unsupported, "function %s cannot be used in a definition or a live query: %s", r.Name, p.Message).
-			WithHint("such a function must consist of one SELECT or RETURN, and have no effects").Because(errNotInlinable)
+			WithHint("such a function must consist of one query, or of assignments, IF, CASE and RETURN, and have no effects").Because(errNotInlinable)
 	}
 	a.check(cmp.Or(when(a.depth > 0, int32(-1)), at), err)
 	a.staging.inlined = append(a.staging.inlined, r.Routine)
@@ -128,8 +132,8 @@ func attempt(f func()) (err error) {
 type inliner struct {
 	*analyzer
 	called *pgfunc.RoutineCall
-	tree   *pg.Node
-	outer  *scope // has the parameters
+	tree   *pg.Node // nil if a reducer must translate the body
+	outer  *scope   // has the parameters
 }
 
 var onlyReturn = regexp.MustCompile(`(?is)^(?:\s|--[^\n]*\n)*begin(?:\s|--[^\n]*\n)+return\b(\s+query\b)?(.*;)(?:\s|--[^\n]*\n)*end[\s;]*$`)
@@ -140,7 +144,8 @@ func (a caller) newInliner(r *pgfunc.RoutineCall) inliner {
 		text = when(m[1] == "", "SELECT ") + m[2]
 	}
 	in := inliner{analyzer: a.nested(text, view), called: r}
-	in.need(succeeds(func() { in.tree = queryTree(text) }), "its body is not one query")
+	isQuery := text != "" && succeeds(func() { in.tree = queryTree(text) })
+	in.need(isQuery || r.Language != "sql" && !r.Set, "its body is not one query")
 	in.need(!slices.ContainsFunc(r.Args, pgfunc.IsVolatile), "an argument is volatile")
 	for _, s := range r.Settings {
 		in.need(s.Name == "search_path" || s.Name == "row_security" && r.Definer, "it sets "+s.Name)
@@ -164,7 +169,7 @@ func (in inliner) need(condition bool, otherwise string) {
 
 // checkDefiner refuses what would need the identity of the owner. Only a policy can read tables with it.
 func (in inliner) checkDefiner() {
-	if in.definer == "" {
+	if in.definer == "" || in.tree == nil {
 		return
 	}
 	visit(in.tree, func(n *pg.Node) {
@@ -214,7 +219,9 @@ func (in inliner) strictness() *sqltree.Node {
 func (in inliner) value() (x typed) {
 	r, st := in.called, in.tree.GetSelectStmt()
 	in.need(!r.Set && r.Result.Fields == nil && r.Result.OID != pgvalue.Record && r.Routine.Result.Builtin != "void", "it does not return one plain value")
-	if in.isExpression() {
+	if in.tree == nil {
+		x = reduce(in)
+	} else if in.isExpression() {
 		in.outer.clause = "an inlined function"
 		x = in.coerce(in.expr(firstItem(in.tree), in.outer), in.declared(r.Result), pgfunc.Assignment, -1)
 	} else {

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/routinedef"
@@ -31,6 +32,17 @@ func (a caller) functionsIn(translate func()) []string {
 	all := each(a.staging.inlined[before:], func(r *routinedef.Routine) string { return callback.RoutineOf(r.Object).String() })
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// isIndexed reports whether an index has inlined a function.
+func isIndexed(c *catalog.Catalog, r *routinedef.Routine) bool {
+	id := callback.RoutineOf(r.Object).String()
+	calls := func(k *catalog.Key) bool {
+		return k != nil && slices.ContainsFunc(k.Sources, func(s *expr.Source) bool { return slices.Contains(s.Functions, id) })
+	}
+	return slices.ContainsFunc(c.Tables(), func(t *catalog.Table) bool {
+		return slices.ContainsFunc(t.Keys, calls) || slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return calls(ix.Declared) })
+	})
 }
 
 // sourceComment returns the comment that records a source.
@@ -125,5 +137,5 @@ func (d *definer) generation(n *pg.Node, column string) *pg.Node {
 	if len(functions) == 0 {
 		return d.placeholder(node)
 	}
-	return d.sourced(node, expr.Source{Functions: functions})
+	return d.withSource(node, n)
 }

@@ -192,14 +192,15 @@ func (a caller) qualifyCalls(tree *pg.Node) {
 }
 
 // TranslateCall translates the call in SELECT f(...) or SELECT * FROM f(...), for a statement in Kalam's
-// dialect. The result is an expression or a subquery.
-func TranslateCall(text string, o Options) (call *sqltree.Node, _ error) {
+// dialect. The result is an expression or a subquery. With inlines, it may be the body of a function that
+// an index uses, which can repeat the arguments.
+func TranslateCall(text string, inlines bool, o Options) (call *sqltree.Node, _ error) {
 	tree, err := Parse(text)
 	if err != nil {
 		return nil, err
 	}
 	a := newAnalyzer(text, o)
-	a.stores = true // inlining could repeat the arguments
+	a.stores, a.staging.onlyIndexed = !inlines, true
 	err = attempt(func() {
 		q := a.result(a.query(tree.GetSelectStmt(), new(scope)))
 		if call = q.nested(); len(q.from) == 0 {

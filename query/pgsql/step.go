@@ -62,9 +62,10 @@ type staging struct {
 
 	guard digits.Guard
 
-	inlinings int
-	inlined   []*routinedef.Routine // where that was required
-	homes     map[string]string     // the schemas of the called functions, by name; "" for several
+	onlyIndexed bool // no other functions are inlined
+	inlinings   int
+	inlined     []*routinedef.Routine // where that was required
+	homes       map[string]string     // the schemas of the called functions, by name; "" for several
 }
 
 // begin prepares for the statement n.

@@ -3,7 +3,6 @@ package routine
 import (
 	"encoding/binary"
 	"strconv"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -143,28 +142,4 @@ func (p *program) emitter(row func([]datum.Value) error) func(plpgsql.Value) err
 	}
 }
 
-// types implements syntax.Types.
-type types struct{ pgsql.Options }
-
-func (f *frame) types() types { return types{f.driver.Options(f.call)} }
-
-func (t types) Named(text string) (pgvalue.Type, error) {
-	return pgsql.NamedType(strings.TrimSpace(text), t.Options)
-}
-
-func (t types) Row(schema, name string) (pgvalue.Type, error) {
-	if row, err := t.Catalog.Type(schema, name); err == nil && row.IsComposite() {
-		return row, nil
-	}
-	r, err := t.Catalog.Relation(schema, name)
-	if err != nil {
-		return pgvalue.Type{}, err
-	}
-	var fields []pgvalue.Column
-	for _, c := range r.Columns {
-		if !c.Hidden {
-			fields = append(fields, c.Column)
-		}
-	}
-	return pgvalue.RowOf(fields), nil
-}
+func (f *frame) types() pgsql.Types { return pgsql.Types{Options: f.driver.Options(f.call)} }

@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/invoke"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/write"
@@ -32,8 +33,12 @@ func (b *Block) WriteBatch(ctx context.Context, c *call.Call, batch *write.Batch
 	defer b.End(ctx)
 	b.receipt = new(materializer.WriteReceipt)
 	err := b.Begin(ctx, c, setting.Modes{})
+	var inner *call.Call
 	if err == nil {
-		err = b.tx.WriteBatch(ctx, b.Within(c), batch)
+		inner, err = invoke.WithDefaults(ctx, b.Within(c), b.tx.Catalog(), nil)
+	}
+	if err == nil {
+		err = b.tx.WriteBatch(ctx, inner, batch)
 	}
 	if err == nil {
 		err = b.Commit(ctx, c, write.Once{}, new(result.Summary))

@@ -24,6 +24,7 @@ var postgresDefinitions = slices.Concat([]definition{
 	},
 	{name: "is_superuser", kind: "bool", show: func(_ *State, c *Context) string { return onOff(c.Admin) }},
 	choice("client_min_messages", "notice", "debug5 debug4 debug3 debug2 debug1 debug log info notice warning error"),
+	boolean("kalam.table_options", "on"),
 	boolean("row_security", "on"),
 	boolean("default_transaction_deferrable", "off"),
 	{
@@ -133,6 +134,9 @@ func (v *Values) Sends(level string) bool {
 
 // RowSecurity reports whether row policies may apply. If not, a statement that is subject to them fails.
 func (v *Values) RowSecurity() bool { return v.texts.get("row_security", "on") == "on" }
+
+// ShowsTableOptions reports whether pg_class has the options that PostgreSQL lacks.
+func (v *Values) ShowsTableOptions() bool { return v.texts.get("kalam.table_options", "on") == "on" }
 
 // UsesIndexes reports whether queries may run on keys and indexes.
 func (v *Values) UsesIndexes() bool { return v.texts.get("enable_indexscan", "on") == "on" }

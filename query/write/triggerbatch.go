@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/triggerdef"
@@ -76,8 +77,14 @@ func (x *Interactive) writeRows(ctx context.Context, c *call.Call, b *Batch, row
 	if t == nil || t.Schema().Version != rows[0].Schema {
 		return problem.New(problem.Overloaded, "the table was altered during the write").NothingWritten().WithHint("try again")
 	}
+	d := drafting.NewDrafter(t, c.Caller, c.Now, c.IDs)
+	d.Defaults = c.Defaults
 	var events triggerdef.Events
 	for _, r := range rows {
+		if err := d.Resume(&r.Mutation); err != nil {
+			b.Failed = r.Tag
+			return err
+		}
 		events |= triggerdef.EventsOf(&r.Mutation)
 	}
 	f := s.newFiring(t, events, trigger.Assigned(t, b.Mutations...))

@@ -154,7 +154,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		return err
 	}
 	if w.header.Transactional && drafting.NeedsTriggers(s.o.Materializer.Catalog(), w.batch.Mutations) {
-		return errcode.New(errcode.InvalidRecord, "a Kafka transaction cannot fire triggers; use an idempotent producer without transactions")
+		return errcode.New(errcode.InvalidRecord, "a Kafka transaction cannot fire triggers or call functions; use an idempotent producer without transactions")
 	}
 	also := identity.Access(0)
 	if t.Kind != catalog.Stream && t.Kind != catalog.Events {

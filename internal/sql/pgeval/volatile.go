@@ -23,7 +23,7 @@ const Random = "pg_random"
 const CalledDefault = "pg_called_default"
 
 func calledDefault(*meter.Budget, []datum.Value) (datum.Value, error) {
-	return datum.Value{}, problem.New(problem.Unsupported, "a default that calls a function is computed only by SQL statements").
+	return datum.Value{}, problem.New(problem.Unsupported, "a default that calls a function cannot be computed in this kind of write").
 		WithHint("give the column a value")
 }
 

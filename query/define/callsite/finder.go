@@ -108,7 +108,7 @@ func (f *finder) columns() {
 	for _, c := range f.table.Schema().Columns {
 		name, table, column := "column "+c.Name+" of table "+f.table.Name, "ALTER TABLE "+f.tableName(), " COLUMN "+sqlquote.Ident(c.Name)
 		switch {
-		case c.Generated != nil && slices.Contains(c.Generated.Functions, f.function):
+		case c.Generated != nil && f.isIn(c.Generated.Inlined):
 			f.add(site{name: name, drop: table + " DROP" + column + " CASCADE", stores: true})
 		case c.Default != nil && f.isIn(c.Default.Source):
 			s := site{name: "default value for " + name, drop: table + " ALTER" + column + " DROP DEFAULT"}

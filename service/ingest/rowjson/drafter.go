@@ -85,7 +85,7 @@ type Drafter struct {
 // column defaults, in microseconds.
 func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *drafting.IDs, mode Mode, cond Precondition) *Drafter {
 	return &Drafter{
-		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: drafting.NewDrafter(t, caller, now, ids),
+		Table: t, Mode: mode, Cond: cond, decoder: newDecoder(t, caller.AllRows), drafter: drafting.NewDrafter(t, caller, now, ids).PostponeCalls(),
 	}
 }
 
@@ -218,7 +218,7 @@ func (d *Drafter) put(cond Precondition, values []datum.Value, set []bool) (muta
 	if d.Mode == Insert || cond.Absent {
 		op = mutation.Insert
 	}
-	if len(d.Keep) > 0 {
+	if len(d.Keep) > 0 || cond.Exists && d.drafter.Postpones(set) {
 		if op == mutation.Insert {
 			return mutation.Mutation{}, problem.New(problem.InvalidValue, "a new row has no stored values to keep")
 		}
