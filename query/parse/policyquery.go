@@ -24,6 +24,9 @@ type PolicyQuery struct {
 	stored bool
 }
 
+// AnyRowCall encloses the item of a scalar subquery with LIMIT 1.
+const AnyRowCall = "\x00any"
+
 const policyPrefix = "SELECT "
 
 // ParsePolicy parses a condition on a table. stored also accepts what only earlier releases did.
@@ -80,6 +83,7 @@ func (t *translator) policySubquery(l *pg.SubLink) (expr.Node, error) {
 	if err := t.checkSubquery(l, q, t.policy.stored); err != nil {
 		return nil, err
 	}
+	t.policy.Recent = t.policy.Recent || q.LimitCount != nil
 	if len(q.FromClause) == 0 {
 		return t.node(q.TargetList[0].GetResTarget().GetVal())
 	}
@@ -87,10 +91,12 @@ func (t *translator) policySubquery(l *pg.SubLink) (expr.Node, error) {
 	term, inner := Term{Kind: ExistsTerm, Query: r}, translator{Piece: t.Piece, relational: r, policy: t.policy}
 	var errs [4]error
 	errs[0] = addPolicyTables(&inner, q.FromClause...)
-	t.policy.Recent = t.policy.Recent || q.LimitCount != nil
 	if l.SubLinkType != pg.SubLinkType_EXISTS_SUBLINK {
 		term.Kind, r.Items = ScalarTerm, make([]SelectItem, 1)
 		r.Items[0].Expr, errs[2] = inner.node(q.TargetList[0].GetResTarget().GetVal())
+		if q.LimitCount != nil {
+			r.Items[0].Expr = expr.Call{Name: AnyRowCall, Args: []expr.Node{r.Items[0].Expr}}
+		}
 	}
 	if l.Testexpr != nil {
 		term.Kind = InTerm
@@ -158,7 +164,8 @@ func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool)
 	plain := plainSelect(q) || stored && len(q.DistinctClause) > 0 && q.HavingClause == nil || distinct && len(q.GroupClause) == 0 && q.HavingClause == nil && q.WithClause == nil
 	tables := len(q.FromClause) > 0 && areInnerJoins(q.FromClause...)
 	noTable := scalar && len(q.FromClause) == 0 && q.WhereClause == nil
-	limited := q.LimitCount != nil && (!exists || q.LimitCount.GetAConst().GetIval().GetIval() < 1)
+	limit := q.LimitCount.GetAConst().GetIval().GetIval()
+	limited := q.LimitCount != nil && (!exists || limit < 1) && (!scalar || limit != 1 || len(q.SortClause) > 0)
 	if !plain || !tables && !noTable || limited || q.LimitOffset != nil {
 		return t.unsupported(l.Location, "a subquery of a policy reads tables and their inner joins with ON, without GROUP BY or LIMIT").
 			WithHint("put one within the other: x IN (SELECT a FROM t WHERE b IN (SELECT ...))")

@@ -217,7 +217,7 @@ func (in inliner) strictness() *sqltree.Node {
 
 // value returns the result of a function that returns one value.
 func (in inliner) value() (x typed) {
-	r, st := in.called, in.tree.GetSelectStmt()
+	r := in.called
 	in.need(!r.Set && r.Result.Fields == nil && r.Result.OID != pgvalue.Record && r.Routine.Result.Builtin != "void", "it does not return one plain value")
 	if in.tree == nil {
 		x = reduce(in)
@@ -225,16 +225,22 @@ func (in inliner) value() (x typed) {
 		in.outer.clause = "an inlined function"
 		x = in.coerce(in.expr(firstItem(in.tree), in.outer), in.declared(r.Result), pgfunc.Assignment, -1)
 	} else {
-		q := in.rows([]pgvalue.Column{{Name: r.Name, Type: r.Result}})
-		in.need(st.LimitCount == nil || q.tail.limit.Equal(sqltree.Int(1)), "it has another limit than 1")
-		// A policy has no LIMIT. It fails instead of choosing one of several rows.
-		q.tail.limit = when(!q.oneRow && (in.Standing || in.stores || len(q.order) > 0), sqltree.Int(1))
-		x = typed{Node: q.nested(), Type: q.targets[0].Type}
+		x = in.firstValue(in.rows([]pgvalue.Column{{Name: r.Name, Type: r.Result}}))
 	}
 	if strict := in.strictness(); strict != nil {
 		return typed{Node: onlyIf(strict, x.Node), Type: x.Type}
 	}
 	return typed{Node: x.Node, Type: x.Type, Constant: x.Constant, Null: x.Null}
+}
+
+// firstValue returns the first value of q, the translation of in.tree.
+func (in inliner) firstValue(q *query) typed {
+	limited := in.tree.GetSelectStmt().LimitCount != nil
+	in.need(len(q.targets) == 1, "its query has several columns")
+	in.need(!limited || q.tail.limit.Equal(sqltree.Int(1)), "it has another limit than 1")
+	// Without an explicit LIMIT, a policy fails instead of choosing one of several rows.
+	q.tail.limit = when(!q.oneRow && (limited || in.Standing || in.stores || len(q.order) > 0), sqltree.Int(1))
+	return typed{Node: q.nested(), Type: q.targets[0].Type}
 }
 
 // declared returns the type to which a result is converted. A number keeps its digits.

@@ -55,7 +55,7 @@ func (r *reducer) run(path []syntax.Statement) (x typed) {
 	case *syntax.Append:
 		x = r.assign(s.Assign, path[1:])
 	case *syntax.Execute:
-		r.need(s.Static != nil && len(s.Into) == 1, "it runs an SQL statement")
+		r.need(s.Static != nil && len(s.Into) == 1 && !s.Strict, "it runs an SQL statement")
 		x = r.assign(&syntax.Assign{Target: s.Into[0], Value: s.Static}, path[1:])
 	case *syntax.Choice:
 		x = r.choose(*s, path[1:])
@@ -124,9 +124,13 @@ func (r *reducer) evaluate(sql *syntax.SQL, to pgvalue.Type) typed {
 	x := null
 	if sql != nil {
 		r.text, r.seen = sql.Text, sql.Scope
-		r.need(succeeds(func() { r.tree = queryTree(sql.Text) }) && r.isExpression(), "it runs an SQL statement")
+		r.need(succeeds(func() { r.tree = queryTree(sql.Text) }), "it runs an SQL statement")
 		r.checkDefiner()
-		x = r.expr(firstItem(r.tree), r.outer)
+		if r.isExpression() {
+			x = r.expr(firstItem(r.tree), r.outer)
+		} else {
+			x = r.firstValue(r.query(r.tree.GetSelectStmt(), &scope{parent: r.outer}))
+		}
 	}
 	switch {
 	case to.OID == 0:

@@ -33,6 +33,7 @@ type membership struct {
 	Scalar bool
 
 	definer string // the role whose rows it reads, or empty for the caller
+	anyRow  bool   // a Scalar takes the least of several values
 	wasIn   bool   // a correlated IN has become EXISTS, which is false where IN is NULL
 }
 
@@ -70,6 +71,7 @@ type block struct {
 	scans       []*plan.Scan
 	item, where expr.Node
 	members     []membership
+	anyRow      bool // see parse.AnyRowCall
 }
 
 // open returns the block of a query whose result is value.
@@ -77,6 +79,9 @@ func (w *lowering) open(n *plan.Node, value plan.Column) *block {
 	b := &block{lowering: w, item: plan.Ref(value)}
 	if p, ok := n.Op.(*plan.Project); ok {
 		b.item, n = b.expand(p.Value.Node), n.Inputs[0]
+	}
+	if call, ok := b.item.(expr.Call); ok && call.Name == parse.AnyRowCall {
+		b.item, b.anyRow = call.Args[0], true
 	}
 	if j, ok := n.Op.(*plan.Join); ok && len(j.On) == 1 && len(n.Inputs) == 1 {
 		b.where, n = b.filter(j.On[0].Node), n.Inputs[0]
@@ -127,7 +132,7 @@ func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node
 	if len(b.scans) > 1 {
 		b.nestJoins()
 	}
-	m = membership{Table: b.written().Table, definer: parse.DefinerOf(b.written().Alias), Scalar: kind == plan.Single}
+	m = membership{Table: b.written().Table, definer: parse.DefinerOf(b.written().Alias), Scalar: kind == plan.Single, anyRow: b.anyRow}
 	if kind != plan.Exists {
 		if b.readsOuter(b.item) {
 			b.refuse("the subquery gives a column of the row, not of its own table", "")

@@ -63,7 +63,7 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 	case q.probes && (q.found.size > maxListed || b.live && q.found.size > maxEager):
 		return q.probe(), nil
 	case q.scalar:
-		return q.value()
+		return q.value(m.anyRow)
 	}
 	tuples, err := q.found.sorted()
 	return q.condition(t, tuples), err
@@ -206,8 +206,8 @@ func (q *subquery) valuesOf(row datum.Row) (values []datum.Value, ok bool, err e
 }
 
 // value returns the result of a scalar subquery, which is NULL if it has found no row.
-func (q *subquery) value() (expr.Node, error) {
-	if q.found.rows > 1 {
+func (q *subquery) value(anyRow bool) (expr.Node, error) {
+	if q.found.rows > 1 && !anyRow {
 		return nil, problem.New(problem.Cardinality, "more than one row of %s returned by a subquery used as an expression", q.of.QualifiedName()).
 			WithHint("compare with IN (SELECT ...) if there may be several")
 	}
