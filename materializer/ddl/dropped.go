@@ -81,6 +81,11 @@ func (e *Editor) PutPolicy(p *rights.Policy) *Editor {
 	return e.putEntity(mutation.Insert, catalog.SystemPolicies, p)
 }
 
+// ReplacePolicy is PutPolicy for a policy that exists.
+func (e *Editor) ReplacePolicy(p *rights.Policy) *Editor {
+	return e.putEntity(mutation.Upsert, catalog.SystemPolicies, p)
+}
+
 // ExpectRole makes the batch fail if r has been dropped, even if another role has taken its name.
 func (e *Editor) ExpectRole(r *rights.Role) *Editor {
 	return e.remove(catalog.SystemRoles, datum.TextOf(r.Name)).expect("created", datum.IntOf(datum.TimestampTZ, r.Created))

@@ -90,11 +90,12 @@ func withID(ids []uint32, from, to uint32) []uint32 {
 }
 
 // Grow gives a plain NUMERIC column more decimal places, and has its indexes built again. All values
-// that the column has ever had must fit the new type. It requires feature.Routines.
+// that the column has ever had must fit the new type, and the caller must adapt the generated columns.
+// It requires feature.Routines.
 func (a *Alteration) Grow(place int, to datum.Type) error {
 	c := &a.schema.Columns[place]
 	def, err := convertedDefault(c, to)
-	if err = cmp.Or(a.checkRetypable(place), err); err != nil {
+	if err != nil {
 		return err
 	}
 	if def != c.Default {

@@ -139,5 +139,5 @@ func (s *statement) holdingDefault(c parse.ColumnDef) datum.Type {
 		return c.Type
 	}
 	places, _ := strconv.Atoi(problem.As(err).Subject) // it is a number
-	return datum.GrownTo(min(places, datum.FineScale))
+	return c.Type.WithBase(datum.GrownTo(min(places, datum.FineScale)))
 }

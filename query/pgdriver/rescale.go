@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -143,6 +144,11 @@ func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, colu
 	held := heldInput{rows: p.driver.Writes.Disk.NewRows()}
 	defer held.rows.Close()
 	var needs []rescale.Need
+	var before write.Savepoint
+	x := p.terms.Interactive()
+	if x != nil {
+		before = x.Savepoint()
+	}
 	err := run(nil, func() (write.Source, error) {
 		source, err := open()
 		if err != nil {
@@ -158,15 +164,25 @@ func (p *processor) copyGrowing(ctx context.Context, table parse.TableName, colu
 		}
 		return held.source, nil
 	}, out)
-	if !errors.Is(err, errInputHeld) {
-		return err
-	}
-	if !errors.Is(held.end, io.EOF) {
+	if errors.Is(err, errInputHeld) && !errors.Is(held.end, io.EOF) {
 		return &write.CopyError{Err: held.end, Line: held.line}
 	}
-	err = p.growAndCopy(ctx, needs, func() (write.Source, error) { return held.source, nil }, run, out)
-	if _, final := errors.AsType[*write.CopyError](err); err != nil && !final {
-		return &write.CopyError{Err: err}
+	for err != nil && errors.Is(held.end, io.EOF) {
+		if !errors.Is(err, errInputHeld) { // only the write finds what an array or a generated column needs
+			to, ok := rescale.TypeFor(err)
+			if !ok {
+				break
+			}
+			n := rescale.Need{Namespace: table.Namespace, Table: table.Name, Column: problem.As(err).Column, To: to}
+			if slices.Contains(needs, n) || x != nil && x.RollbackTo(ctx, before) != nil {
+				break
+			}
+			needs, held.next = append(needs, n), 0
+		}
+		err = p.growAndCopy(ctx, needs, func() (write.Source, error) { return held.source, nil }, run, out)
+		if _, final := errors.AsType[*write.CopyError](err); err != nil && !final {
+			return &write.CopyError{Err: err}
+		}
 	}
 	return err
 }

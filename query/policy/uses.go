@@ -137,3 +137,13 @@ func CheckTranslated(c *catalog.Catalog, t *catalog.Table, column string) error 
 	}
 	return nil
 }
+
+// Reading returns the policies that use a column of t.
+func Reading(c *catalog.Catalog, t *catalog.Table, column string) (all []*rights.Policy) {
+	for _, u := range uses(c, t.ID) {
+		if !u.free && strings.EqualFold(u.column, column) && !slices.Contains(all, u.policy) {
+			all = append(all, u.policy)
+		}
+	}
+	return all
+}

@@ -93,7 +93,7 @@ func TestNumericGrowth(t *testing.T) {
 	t.Parallel()
 	url, ctx := startKalam(t), t.Context()
 	c := connect(t, url)
-	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric, was numeric, copied numeric, k numeric UNIQUE)", "[]")
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric, was numeric, copied numeric, k numeric UNIQUE DEFERRABLE)", "[]")
 	expect(t, c, "CREATE ROLE writer; GRANT INSERT ON t TO writer", "[]")
 	expect(t, c, "INSERT INTO t VALUES (0, 1.5, 1e27)", "[]")
 	expect(t, c, "UPDATE t SET v = 2.5, was = 1", "[]")
@@ -129,4 +129,35 @@ func TestRefusedCopyGrowsNoColumn(t *testing.T) {
 		t.Fatalf("got %s, %v", tag, err)
 	}
 	expect(t, c, "UPDATE t SET a = 1e20 RETURNING b", "[["+fine+"]]")
+}
+
+func TestNumericIsNotRoundedSilently(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (v numeric); CREATE TABLE s (f float8); INSERT INTO s VALUES (1.5e-25)", "[]")
+	expect(t, c, "CREATE FUNCTION same(x numeric) RETURNS numeric LANGUAGE plpgsql AS 'BEGIN RETURN x; END'", "[]")
+	for _, grow := range []string{"1", "1e-18", "1e-21"} {
+		expect(t, c, "INSERT INTO t VALUES ("+grow+")", "[]")
+		for _, rows := range []string{
+			"SELECT 1 + f::numeric FROM s",
+			"VALUES (same(1e-25))",
+			"VALUES ('1e-25'::jsonb::numeric)",
+			"SELECT sum(f::numeric) FROM s",
+			"SELECT DISTINCT f::numeric FROM s",
+			"SELECT f::numeric FROM s GROUP BY 1",
+			"SELECT 1 UNION ALL SELECT abs(f::numeric) FROM s",
+			"WITH q AS (SELECT same(1e-25) AS x) SELECT x FROM q",
+			"SELECT x FROM (VALUES (1), ((SELECT f::numeric FROM s))) q (x)",
+			"SELECT v * 1e-15 * 1e-15 FROM t",
+		} {
+			expect(t, c, "INSERT INTO t "+rows, "22003")
+		}
+	}
+}
+
+func TestCopyGrowsArraysAndGeneratedColumns(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (a numeric, l numeric[], g numeric GENERATED ALWAYS AS (a * 2) STORED)", "[]")
+	_, err := c.CopyFrom(t.Context(), strings.NewReader("1\t{1}\n0.30000000000000004\t{1e-20}\n"), "COPY t (a, l) FROM STDIN")
+	must(t, err)
+	expect(t, c, "SELECT sum(g), sum(l[1]) FROM t", "[[2.60000000000000008 1.00000000000000000001]]")
 }

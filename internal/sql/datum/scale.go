@@ -22,13 +22,19 @@ func WideDecimal(precision, scale int) (_ Type, ok bool) {
 	return t, precision > numeric.MaxPrecision && precision <= most && scale >= 0 && scale <= precision
 }
 
-// CanGrow reports whether t is a plain NUMERIC whose column can get more decimal places.
+// CanGrow reports whether t is a plain NUMERIC, or a list of it, whose column can get more decimal places.
 func (t Type) CanGrow() bool {
+	if t.Elem != nil {
+		return t.Alias == nil && t.Elem.CanGrow()
+	}
 	return t.Kind == Decimal && t.Width != 0 && t.Alias == nil && t.Scale < FineScale
 }
 
 // GrownFrom reports whether t is the plain NUMERIC old with more decimal places.
 func (t Type) GrownFrom(old Type) bool {
+	if t.Elem != nil || old.Elem != nil {
+		return t.Elem != nil && old.Elem != nil && old.CanGrow() && t.Alias == nil && t.Elem.GrownFrom(*old.Elem)
+	}
 	return old.CanGrow() && t.Kind == Decimal && t.Width != 0 && t.Alias == nil && t.Scale > old.Scale
 }
 
@@ -42,10 +48,24 @@ func GrownTo(places int) Type {
 	return t
 }
 
-// WholeDigits returns how many digits a Decimal has before the point. It is 0 for other values.
-func (v Value) WholeDigits() int {
+// WithBase returns base, as a list with the dimensions of t if that has any.
+func (t Type) WithBase(base Type) Type {
+	if t.Elem == nil {
+		return base
+	}
+	return ListType(t.Elem.WithBase(base))
+}
+
+// WholeDigits returns how many digits a Decimal has before the point, or the greatest such number in a
+// list. It is 0 for other values.
+func (v Value) WholeDigits() (most int) {
+	if v.kind == List {
+		for _, e := range v.List() {
+			most = max(most, e.WholeDigits())
+		}
+	}
 	if v.kind != Decimal {
-		return 0
+		return most
 	}
 	return max(0, v.Unscaled().Digits10()-int(v.scale))
 }

@@ -27,7 +27,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -37,7 +36,7 @@ var ErrGrown = fmt.Errorf("a numeric column has grown: %w", duck.ErrCatalogChang
 // Need is a column that lacks decimal places.
 type Need struct {
 	Namespace, Table, Column string
-	To                       datum.Type
+	To                       datum.Type // of the elements, if it is an array
 }
 
 // InTable adds the table to the error of a translated write if it may be a Need.
@@ -66,7 +65,7 @@ func NeedOf(c *catalog.Catalog, p *problem.Error) (_ Need, ok bool) {
 		return Need{}, false
 	}
 	place, ok := t.Schema().Column(p.Column)
-	if !ok || t.Schema().Columns[place].Type.HasAlias() || t.Schema().Columns[place].Type.Kind != datum.Decimal {
+	if !ok || t.Schema().Columns[place].Type.HasAlias() || t.Schema().Columns[place].Type.Base().Kind != datum.Decimal {
 		return Need{}, false
 	}
 	return Need{t.Namespace, t.Name, p.Column, to}, true
@@ -95,7 +94,11 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 		return err
 	}
 	place, ok := t.Schema().Column(n.Column)
-	if !ok || !n.To.GrownFrom(t.Schema().Columns[place].Type) {
+	if !ok {
+		return nil
+	}
+	old := t.Schema().Columns[place].Type
+	if n.To = old.WithBase(n.To); !n.To.GrownFrom(old) {
 		return nil
 	}
 	d := ddl.Edit(c)
@@ -112,6 +115,9 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 	if err == nil {
 		err = g.Transaction().Define(ctx, c, all)
 	}
+	if err == nil {
+		err = g.followPolicies(ctx, c, t, n.Column)
+	}
 	if err != nil {
 		return err
 	}
@@ -121,7 +127,8 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 // plan changes the column, and translates the constraints again that have casts for its old type.
 func (g Grower) plan(d *ddl.Editor, t *catalog.Table, place int, to datum.Type) error {
 	a, name := ddl.Alter(t), t.Schema().Columns[place].Name
-	if err := cmp.Or(checkKeys(t, place), policy.CheckType(d.Catalog, t, name, func(string) bool { return true }), a.Grow(place, to)); err != nil {
+	builds, err := renewKeys(d.Catalog, t, a, place)
+	if err := cmp.Or(err, a.Grow(place, to), followGenerated(t, a, place, g.Options(d.Catalog))); err != nil {
 		return err
 	}
 	for _, old := range t.Checks {
@@ -133,36 +140,25 @@ func (g Grower) plan(d *ddl.Editor, t *catalog.Table, place int, to datum.Type) 
 			return obstacle("constraint %q cannot be adapted", old.Name)
 		}
 		k, _ := a.FindCheck(old.Name) // it is a copy of old
-		if k.Expr, err = encode(sql, a.Schema()); err != nil {
+		if k.Expr, err = encode(sql, a.Schema(), func(n expr.Node) expr.Node { return n }); err != nil {
 			return err
 		}
 	}
-	return d.ReplaceTable(a.Table(), g.Now).Err()
+	return d.ReplaceTable(a.Table(), g.Now).Add(builds, nil).Err()
 }
 
-func encode(sql string, s *row.Schema) ([]byte, error) {
+// encode returns the stored form of an expression, after adapt has changed it.
+func encode(sql string, s *row.Schema, adapt func(expr.Node) expr.Node) ([]byte, error) {
 	n, err := parse.Expr(sql)
 	if err != nil {
 		return nil, err
 	}
+	n = adapt(n)
 	program, err := expr.Compile(n, s.Fields())
 	if err != nil {
 		return nil, err
 	}
 	return expr.Encode(program.ToStore(n)), nil
-}
-
-func checkKeys(t *catalog.Table, place int) error {
-	s := t.Schema()
-	if s.IsKey(place) || slices.ContainsFunc(t.Keys, func(k *catalog.Key) bool { return k.Uses(s, place) }) {
-		return obstacle("it is part of a key")
-	}
-	for _, ix := range t.Indexes {
-		if t.Declaration(ix).ComputesWith(s, s.Columns[place].Name) {
-			return obstacle("index %q computes with it", ix.Name)
-		}
-	}
-	return nil
 }
 
 func obstacle(format string, args ...any) error {

@@ -45,13 +45,13 @@ func (r room) checkChange(t *catalog.Table, column uint32, c *row.Change) error 
 // checkValues verifies that a type holds all values of a column that anyone can still read: those of
 // the current rows, the transaction's changes, the history and the log.
 func (g Grower) checkValues(ctx context.Context, t *catalog.Table, c *row.Column, to datum.Type) error {
-	r, x := room(to.Precision-to.Scale), g.Transaction()
+	r, x := room(to.Base().Precision-to.Base().Scale), g.Transaction()
 	now := *g.Call
 	now.CatchUp = g.Log.NewCatchUp() // the lock may have waited for other writers
 	if err := now.CatchUp.Wait(ctx); err != nil {
 		return err
 	}
-	if err := cmp.Or(g.checkQuery(ctx, &now, r, c.Name, sqlquote.Qualified(t.Namespace, t.Name)), r.checkPending(x, t, c.ID)); err != nil {
+	if err := cmp.Or(g.checkQuery(ctx, &now, r, c, sqlquote.Qualified(t.Namespace, t.Name)), r.checkPending(x, t, c.ID)); err != nil {
 		return err
 	}
 	old := x.Catalog().Committed().TableByID(t.ID)
@@ -59,7 +59,7 @@ func (g Grower) checkValues(ctx context.Context, t *catalog.Table, c *row.Column
 		return nil
 	}
 	now.Definitions = nil
-	err := g.checkQuery(ctx, &now, r, old.Schema().Columns[old.Schema().ColumnByID(c.ID)].Name, "CHANGES("+sqlquote.Qualified(old.Namespace, old.Name)+")")
+	err := g.checkQuery(ctx, &now, r, &old.Schema().Columns[old.Schema().ColumnByID(c.ID)], "CHANGES("+sqlquote.Qualified(old.Namespace, old.Name)+")")
 	for _, p := range t.LogPartitions() {
 		if err == nil {
 			err = g.eachChange(ctx, p, func(change *row.Change) error { return r.checkChange(t, c.ID, change) })
@@ -84,8 +84,12 @@ func (r room) checkPending(x *write.Interactive, t *catalog.Table, column uint32
 	return err
 }
 
-func (g Grower) checkQuery(ctx context.Context, c *call.Call, r room, column, source string) error {
-	text := "SELECT max(abs(" + sqlquote.Ident(column) + ")) FROM " + source
+func (g Grower) checkQuery(ctx context.Context, c *call.Call, r room, column *row.Column, source string) error {
+	name := sqlquote.Ident(column.Name)
+	for t := column.Type; t.Elem != nil; t = *t.Elem {
+		source = "(SELECT unnest(" + name + ") AS " + name + " FROM " + source + ") AS elements"
+	}
+	text := "SELECT max(abs(" + name + ")) FROM " + source
 	plan, err := g.Reads.Plan(ctx, c, c.Catalog(g.Materializer), parse.Select{Text: text})
 	if err != nil {
 		return err
