@@ -55,7 +55,7 @@ type Generation struct {
 	Source []byte `json:"source"` // as the user wrote it
 	Expr   []byte `json:"expr"`   // with the conversion to the column's type
 
-	Inlined *expr.Source `json:"inlined,omitempty"` // nil unless it calls users' functions
+	Inlined *expr.Source `json:"inlined,omitempty"` // nil unless Source has inlined functions or exact arithmetic
 }
 
 // Prepare computes and stores the layout of s, which is otherwise computed for each row. It must be

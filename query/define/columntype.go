@@ -117,12 +117,11 @@ func (a *alteration) followDomains(ctx context.Context, c *catalog.Catalog) erro
 func keepingGrowth(t *catalog.Table, actions []parse.Alteration, grown map[string]datum.Type) []parse.Alteration {
 	actions = slices.Clone(actions)
 	for i, a := range actions {
+		actions[i].Column.Type = a.Column.Type.Grown(grown[a.Name])
 		if t == nil || a.Kind != parse.SetType {
 			continue
 		}
-		if to := grown[a.Name]; to.GrownFrom(a.Column.Type) {
-			actions[i].Column.Type = to
-		} else if place, ok := t.Schema().Column(a.Name); ok && t.Schema().Columns[place].Type.GrownFrom(a.Column.Type) {
+		if place, ok := t.Schema().Column(a.Name); ok && t.Schema().Columns[place].Type.GrownFrom(actions[i].Column.Type) {
 			actions[i].Column.Type = t.Schema().Columns[place].Type
 		}
 	}
@@ -139,5 +138,5 @@ func (s *statement) holdingDefault(c parse.ColumnDef) datum.Type {
 		return c.Type
 	}
 	places, _ := strconv.Atoi(problem.As(err).Subject) // it is a number
-	return c.Type.WithBase(datum.GrownTo(min(places, datum.FineScale)))
+	return c.Type.Grown(datum.GrownTo(min(places, datum.FineScale)))
 }

@@ -35,8 +35,10 @@ func Generation(c row.Column) string {
 // Generated returns the GENERATED clause of a column without the options of its sequence, or "".
 func Generated(c row.Column) string {
 	switch {
+	case c.Generated != nil && c.Generated.Inlined == nil:
+		return "GENERATED ALWAYS AS (" + Generation(c) + ") STORED"
 	case c.Generated != nil:
-		return "GENERATED ALWAYS AS (" + withFunctions(Generation(c), c.Generated.Inlined) + ") STORED"
+		return "GENERATED ALWAYS AS (" + withSource(Generation(c), c.Generated.Inlined) + ") STORED"
 	case c.Identity() != "":
 		return "GENERATED " + string(c.Identity()) + " AS IDENTITY"
 	}

@@ -93,7 +93,7 @@ func (s *snapshot) checkCondition(c *class, encoded []byte, source *expr.Source,
 func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 	stored := c.stored(a)
 	switch q := s.Catalog.SequenceByID(stored.Sequence()); {
-	case stored.Generated != nil && stored.Generated.Inlined.HasFunctions():
+	case stored.Generated != nil && stored.Generated.Inlined != nil && stored.Generated.Inlined.SQL != "":
 		return s.source(stored.Generated.Inlined, a.Column, pretty)
 	case stored.Generated != nil:
 		return s.restate(Expression, c, dump.Generation(*stored), pretty, a.Column)

@@ -134,8 +134,10 @@ func isPortable(n *sqltree.Node) bool {
 func (d *definer) generation(n *pg.Node, column string) *pg.Node {
 	var node *sqltree.Node
 	functions := caller{d.analyzer}.functionsIn(func() { node, _ = d.value(n, column) })
-	if len(functions) == 0 {
+	t := d.pick(d.scope.columns, column, -1).Type
+	exact := d.staging.guard.Apply(numerics{d.analyzer}.stored(typed{Node: node, Type: t}, t, nil).Node)
+	if len(functions) == 0 && exact == node {
 		return d.placeholder(node)
 	}
-	return d.withSource(node, n)
+	return d.withSource(exact, n)
 }

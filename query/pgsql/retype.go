@@ -31,9 +31,7 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 		d.unsupported(def.Location, "reading a column whose type the same statement changes")
 	}
 	old, to := d.expr(own, d.scope), d.columnType(def)
-	if grown := d.Grown[name]; grown.GrownFrom(to.Held) {
-		to.Held = grown
-	} else if old.Type.Held.GrownFrom(to.Held) {
+	if to.Held = to.Held.Grown(d.Grown[name]); old.Type.Held.GrownFrom(to.Held) {
 		to = old.Type
 	}
 	using := d.must(def.Location)(d.env.Assign(d.expr(cmp.Or(def.RawDefault, own), d.scope), pgvalue.Column{Name: name, Type: to}))

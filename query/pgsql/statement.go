@@ -47,7 +47,7 @@ type Options struct {
 	JSONAsText bool
 	// ExactNumbers tells that all replicas have the functions with which a write avoids rounding.
 	ExactNumbers bool
-	// Grown has the types that ALTER COLUMN TYPE numeric gives to columns whose values need more places.
+	// Grown has the types that ALTER TABLE gives to plain numeric columns whose values need more places.
 	Grown map[string]datum.Type
 	// Embedding is set for a statement of a routine.
 	Embedding *Embedding

@@ -95,7 +95,9 @@ func (d *definer) columnType(c *pg.ColumnDef) pgvalue.Type {
 // setColumn adds a column to the scope, or changes its type.
 func (d *definer) setColumn(name string, def *pg.ColumnDef) {
 	others := slices.DeleteFunc(d.scope.columns, func(c *column) bool { return c.Name == name })
-	d.scope.columns = append(others, &column{Column: pgvalue.Column{Name: name, Type: d.columnType(def)}, node: sqltree.Name.With(name)})
+	t := d.columnType(def)
+	t.Held = t.Held.Grown(d.Grown[name])
+	d.scope.columns = append(others, &column{Column: pgvalue.Column{Name: name, Type: t}, node: sqltree.Name.With(name)})
 	d.scope.sources[0].columns = d.scope.columns
 }
 

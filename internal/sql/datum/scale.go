@@ -48,12 +48,15 @@ func GrownTo(places int) Type {
 	return t
 }
 
-// WithBase returns base, as a list with the dimensions of t if that has any.
-func (t Type) WithBase(base Type) Type {
-	if t.Elem == nil {
-		return base
+// Grown gives t or its elements a result of GrownTo, if they can grow to that. Otherwise it returns t.
+func (t Type) Grown(to Type) Type {
+	switch {
+	case t.Elem != nil && t.CanGrow():
+		return ListType(t.Elem.Grown(to))
+	case to.GrownFrom(t):
+		return to
 	}
-	return ListType(t.Elem.WithBase(base))
+	return t
 }
 
 // WholeDigits returns how many digits a Decimal has before the point, or the greatest such number in a

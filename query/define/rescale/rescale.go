@@ -98,7 +98,7 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 		return nil
 	}
 	old := t.Schema().Columns[place].Type
-	if n.To = old.WithBase(n.To); !n.To.GrownFrom(old) {
+	if n.To = old.Grown(n.To); !n.To.GrownFrom(old) {
 		return nil
 	}
 	d := ddl.Edit(c)

@@ -107,7 +107,7 @@ func (s definer) storedType(n *pg.TypeName, collation *pg.CollateClause) (none d
 	}
 	stored := t.Stored()
 	if stored.CanGrow() { // it cannot do so later
-		stored = stored.WithBase(datum.GrownTo(datum.FineScale))
+		stored = stored.Grown(datum.GrownTo(datum.FineScale))
 	}
 	switch element := pgvalue.Of(stored.Base()).Definition(); {
 	case element.Category == 'P' || element.Category == 'X':

@@ -32,8 +32,8 @@ func (s *server) native(sql string) string {
 func TestTypeChangeKeepsDigits(t *testing.T) {
 	t.Parallel()
 	s := startKalam(t)
-	s.psql(`CREATE TABLE t (n numeric(30,18), f float8, s text, l numeric(30,18)[], d numeric(30,18) DEFAULT 1e-12);
-		INSERT INTO t VALUES (1e-12, 1e-30, '0.000000000001', '{0.000000000001}', 1)`)
+	s.psql(`CREATE TABLE t (n numeric(30,24), f float8, s text, l numeric(30,24)[], d numeric(30,24) DEFAULT 1e-22);
+		INSERT INTO t VALUES (1e-22, 1e-30, '1e-22', '{1e-22}', 1)`)
 	changes := []string{"n TYPE numeric", "f TYPE numeric", "s TYPE numeric USING s::numeric", "l TYPE numeric[]"}
 	for _, change := range append(changes, "d TYPE numeric") {
 		if _, err := s.answers()("ALTER TABLE t ALTER " + change); err == nil || !strings.Contains(err.Error(), "digits") {
