@@ -31,7 +31,8 @@ type Path struct {
 	Covering bool // rows may lack Raw and Row; see Covers and DecodeEntry
 	Wanted   int  // the number of rows after which the caller will probably stop, or 0
 
-	unique bool // each range has at most one row
+	within *Path // has all rows that Search must find; may be nil
+	unique bool  // each range has at most one row
 	layout predicate.Index
 	listed int  // leading columns that the condition fixes
 	ranged bool // and it limits the one behind them

@@ -16,11 +16,47 @@ import (
 
 // Searching narrows a path through the key to the rows that an inverted index finds. It remains a range
 // of the key for all other purposes, so it includes each row in that range that a transaction has changed.
-func (p *Path) Searching(s *postings.Search) *Path {
+// within, which may be nil, is the path for the other conditions. It narrows the search if it is short.
+func (p *Path) Searching(s *postings.Search, within *Path) *Path {
+	if within != nil && within.Limited() && (within.Index != nil || s.HasPrefix()) {
+		p.within = within
+	}
 	if n := len(p.Ranges); n > 0 {
 		p.Search, p.Ranges = s, []storage.Range{{Start: p.Ranges[0].Start, End: p.Ranges[n-1].End}}
 	}
 	return p
+}
+
+// candidates returns the keys on p.within, or nil if there is no such path.
+func (p *Path) candidates(v *materializer.View) postings.Candidates {
+	if p.within == nil {
+		return nil
+	}
+	return func(partition log.PartitionID, most int) (keys [][]byte, ok bool) {
+		part := *p.within
+		part.Partitions, part.User, part.Covering = []log.PartitionID{partition}, "", part.Index != nil
+		if part.isShared() {
+			most *= len(p.Partitions)
+		}
+		for r, err := range part.Rows(v, true) {
+			if err != nil || most == 0 { // the search works without them
+				return nil, false
+			}
+			most--
+			if r.Partition == partition {
+				keys = append(keys, bytes.Clone(r.Key))
+			}
+		}
+		slices.SortFunc(keys, bytes.Compare)
+		return keys, true
+	}
+}
+
+// FindsFew estimates whether a search finds at most some rows, at the cost of reading as many entries.
+func (p *Path) FindsFew(v *materializer.View, most int) bool {
+	return p.Search == nil || !slices.ContainsFunc(p.Partitions, func(partition log.PartitionID) bool {
+		return !p.Search.IsRare(v, p.Table, partition, 1+most/len(p.Partitions))
+	})
 }
 
 // match is the next key that a search has found in a partition. It is nil at the end.
@@ -37,7 +73,7 @@ func (p *Path) matches(v *materializer.View) iter.Seq2[*match, error] {
 		var err error
 		r := p.Ranges[0]
 		for i := 0; i < len(p.Partitions) && err == nil; i++ {
-			m := &match{cursor: p.Search.Open(v, p.Table, p.Partitions[i]), partition: p.Partitions[i]}
+			m := &match{cursor: p.Search.Open(v, p.Table, p.Partitions[i], p.candidates(v)), partition: p.Partitions[i]}
 			m.key, err = m.cursor.Next(r.Start)
 			heads = append(heads, m)
 		}

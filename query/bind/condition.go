@@ -61,6 +61,9 @@ func (b *binder) escapedPrefix(like expr.Binary) string {
 }
 
 func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.Bound) {
+	if call, ok := b.assertedCall(s.Node); ok {
+		return b.boundsOfAll(call), nil
+	}
 	switch n := s.Node.(type) {
 	case expr.Column:
 		all = b.comparison(n, "=", expr.Literal{Value: datum.BoolOf(true)})
@@ -79,6 +82,8 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 	case expr.Call:
 		if n.Name == textsearch.MatchFunction && len(n.Args) == 2 {
 			all = b.comparison(n.Args[0], "@@", n.Args[1])
+		} else {
+			all = b.networkBounds(n)
 		}
 	case expr.Case:
 		all = b.boundsOfAll(b.chosen(n))
@@ -90,6 +95,22 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 		all = append(all, b.convertedBounds(s.Node)...)
 	}
 	return all, branches
+}
+
+// assertedCall returns the call in f(x) = true or f(x) IS TRUE, which query builders write for f(x).
+func (b *binder) assertedCall(n expr.Node) (call expr.Call, ok bool) {
+	var truth expr.Node = expr.Literal{Value: datum.BoolOf(true)}
+	if test, _ := n.(expr.Unary); test.Op == "IS TRUE" {
+		call, ok = test.X.(expr.Call)
+	} else if equal, _ := n.(expr.Binary); equal.Op == "=" {
+		call, ok = equal.L.(expr.Call)
+		truth = equal.R
+	}
+	if !ok || call.Name != textsearch.MatchFunction && call.Name != networkTest {
+		return call, false
+	}
+	s, err := b.compile(truth, false)
+	return call, err == nil && b.isConstant(s) && b.haveSameValue(truth, expr.Literal{Value: datum.BoolOf(true)})
 }
 
 // boundsOfAll returns the bounds of a conjunction, which may be nil.

@@ -62,7 +62,11 @@ func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.Creat
 			return nil, err
 		}
 		s.place(c, def)
-		if t, all, err = ddl.Edit(c).CreateHidden(def, s.Log.Node(), name, s.Now); err != nil {
+		a := ddl.Alter(def)
+		if _, err := s.inheritChecks(ctx, c, a); err != nil {
+			return nil, err
+		}
+		if t, all, err = ddl.Edit(c).CreateHidden(a.Table(), s.Log.Node(), name, s.Now); err != nil {
 			return nil, call.At(err, st.Table.Table.Position)
 		}
 		owner, err := s.Owner()

@@ -60,7 +60,7 @@ type explainer struct {
 	lines    []string
 	scans    []*scan
 	sorts    bool
-	branches bool // an operator has several inputs
+	branches bool // an operator has several inputs or paths
 }
 
 func (w *explainer) add(op operator, indent string) {
@@ -71,6 +71,8 @@ func (w *explainer) add(op operator, indent string) {
 	switch op := op.(type) {
 	case *scan:
 		w.scans = append(w.scans, op)
+	case *orderTrial:
+		w.branches = true
 	case *sorter:
 		w.sorts = true
 	}

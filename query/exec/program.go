@@ -50,9 +50,10 @@ type Env struct {
 
 	Serializable bool // it may read more, because DuckDB cannot report which keys it has read
 
-	refuted []int        // the indexes of the premises that do not hold
-	byGuard []*plan.Scan // these take the paths of a guard
-	hidden  int          // the rows that guards have rejected in wide scans
+	refuted  []int        // the indexes of the premises that do not hold
+	byGuard  []*plan.Scan // these take the paths of a guard
+	bySearch []*plan.Scan // these have no orderTrial
+	hidden   int          // the rows that guards have rejected in wide scans
 }
 
 // candidates returns the rows of a scan that its guards leave.
@@ -133,6 +134,9 @@ func (p *Program) tree(e *Env) *tree {
 		shape = append(shape, 'p', byte(i>>16), byte(i>>8), byte(i))
 	}
 	for i, s := range p.query.Scans {
+		if slices.Contains(e.bySearch, s) {
+			shape = append(shape, 's', byte(i>>8), byte(i))
+		}
 		if len(e.Guards[s]) == 0 {
 			continue
 		}
@@ -193,7 +197,12 @@ func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
 		if !ok {
 			return r, err
 		}
-		read, e.byGuard = r.Read, append(e.byGuard, replan.scan)
+		if replan.bySearch {
+			e.bySearch = append(e.bySearch, replan.scan)
+		} else {
+			e.byGuard = append(e.byGuard, replan.scan)
+		}
+		read = r.Read
 		r.Release()
 	}
 }

@@ -32,7 +32,7 @@ func (r *route) path(x *run, op *plan.Scan) (*access.Path, error) {
 		rows.Narrow(place, &limit)
 	}
 	if r.search != nil {
-		return r.search.path(x, rows)
+		return r.search.path(x, rows, r.index)
 	}
 	switch path := access.Through(r.index, rows, r.order); {
 	case path != nil && len(path.Keys)+len(path.Ranges) == 0:

@@ -271,10 +271,13 @@ func (s *scan) source(x *run) (_ access.Rows, most int, _ error) {
 // minHidden is the number of hidden rows from which a scan considers the paths of its guards.
 const minHidden = 64
 
-// replanError ends an execution in which a scan should take the paths of a guard.
-type replanError struct{ scan *plan.Scan }
+// replanError ends an execution in which a scan should take the paths of a guard, or its search.
+type replanError struct {
+	scan     *plan.Scan
+	bySearch bool
+}
 
-func (replanError) Error() string { return "exec: a guard has shorter paths" }
+func (replanError) Error() string { return "exec: a scan has shorter paths" }
 
 // guardPaths returns paths to all visible rows with at most the given number of entries, or nil.
 func (s *scan) guardPaths(x *run, most int) ([]*access.Path, error) {
@@ -301,5 +304,5 @@ func (s *scan) countHidden(x *run) error {
 	if paths, err := s.guardPaths(x, x.hidden); paths == nil || err != nil {
 		return err
 	}
-	return replanError{s.Scan}
+	return replanError{scan: s.Scan}
 }

@@ -31,17 +31,24 @@ func isMatch(b *plan.Bound) bool { return b.Relation == plan.Matches }
 func (p *planner) throughSearch(op *plan.Scan, want need, bounds []*plan.Bound) estimate {
 	others := slices.DeleteFunc(slices.Clone(bounds), isMatch)
 	rows := p.assume(op, others)
-	r := route{search: searchFor(op, rows, bounds), sample: access.Through(nil, rows, nil)}
-	if _, _, unique := access.To(rows, nil).Shape(); unique || r.search == nil || p.looksUpForJoin(op, others) {
+	sorted := access.To(rows, nil)
+	r := route{index: sorted.Index, search: searchFor(op, rows, bounds), sample: access.Through(nil, rows, nil)}
+	if _, _, unique := sorted.Shape(); unique || r.search == nil || p.looksUpForJoin(op, others) {
 		return p.throughSorted(op, want, others)
 	}
-	r.keep(op, predicate.Index{}, others)
+	r.keep(op, rows.Index(r.index), others)
 	s := p.newScan(op, r)
 	s.wide = true
 	e := estimate{op: s, rows: listRows, cost: prefixRows, path: indexPath}
 	p.evaluates(&e, r.search.queries...)
 	for _, b := range r.bounds {
 		p.evaluates(&e, b.Values...)
+	}
+	if p.mayTryOrder(op, want) {
+		ordered := p.throughSorted(op, want, others)
+		if in, _ := ordered.op.(*scan); in.whole == nil && len(in.routes[0].order) > 0 {
+			e.op, e.ordered, e.lazy = &orderTrial{in, r}, ordered.ordered, e.lazy.Union(ordered.lazy)
+		}
 	}
 	return e
 }
@@ -75,8 +82,8 @@ func searchFor(op *plan.Scan, rows *predicate.Rows, bounds []*plan.Bound) *textS
 	return nil
 }
 
-// path is route.path.
-func (s *textSearch) path(x *run, rows *predicate.Rows) (*access.Path, error) {
+// path is route.path. sorted is the best index for the other bounds, or nil for the key.
+func (s *textSearch) path(x *run, rows *predicate.Rows, sorted *catalog.Index) (*access.Path, error) {
 	var all *textsearch.Query
 	for _, value := range s.queries {
 		v, err := x.eval(value)
@@ -94,5 +101,5 @@ func (s *textSearch) path(x *run, rows *predicate.Rows) (*access.Path, error) {
 		return nil, errUnsearchable
 	}
 	x.searches = true
-	return access.Through(nil, rows, nil).Searching(search), nil
+	return access.Through(nil, rows, nil).Searching(search, access.Through(sorted, rows, nil)), nil
 }

@@ -21,6 +21,7 @@ const (
 	firstLoad      = 64 // entries of a prefix
 	loadGrowth     = 8
 	maxLoadedBytes = 32 << 20 // of all prefixes and partitions together
+	maxCandidates  = 1 << 16  // of all partitions together
 )
 
 // Search is a search in one part of an index.
@@ -55,20 +56,53 @@ type Cursor struct {
 // It returns nil at the end. from never decreases.
 type seeker func(from []byte) []byte
 
-// Open returns a cursor for a partition of t.
-func (s *Search) Open(v *materializer.View, t *catalog.Table, p log.PartitionID) *Cursor {
-	c := &Cursor{search: s, view: v, table: t, partition: p, room: maxLoadedBytes / t.Partitions}
-	if slices.ContainsFunc(s.query.Terms(), func(term *textsearch.Query) bool { return term.Prefix }) {
-		c.loaded = map[*textsearch.Query][][]byte{}
-		for most := firstLoad; c.room > 0 && !c.load(s.query, most); {
-			most *= loadGrowth
-		}
+// Candidates returns the sorted keys of a partition that the other conditions of a statement leave. ok is
+// false if there are more than most.
+type Candidates func(p log.PartitionID, most int) (keys [][]byte, ok bool)
+
+// HasPrefix reports whether the query has a prefix, whose entries must be loaded.
+func (s *Search) HasPrefix() bool {
+	return slices.ContainsFunc(s.query.Terms(), func(term *textsearch.Query) bool { return term.Prefix })
+}
+
+// IsRare reports whether terms with at most some entries in a partition narrow the search.
+func (s *Search) IsRare(v *materializer.View, t *catalog.Table, p log.PartitionID, most int) bool {
+	return s.newCursor(v, t, p).load(s.query, most)
+}
+
+func (s *Search) newCursor(v *materializer.View, t *catalog.Table, p log.PartitionID) *Cursor {
+	return &Cursor{search: s, view: v, table: t, partition: p, room: maxLoadedBytes / t.Partitions, loaded: map[*textsearch.Query][][]byte{}}
+}
+
+// Open returns a cursor for a partition of t. others may be nil.
+func (s *Search) Open(v *materializer.View, t *catalog.Table, p log.PartitionID, others Candidates) *Cursor {
+	c := s.newCursor(v, t, p)
+	c.root = c.loadShortest(others)
+	if c.list(s.Index, catalog.PostingPrefix(s.part, "")).seek(nil) == nil { // all rows are indexed
+		c.root = intersection(c.root, c.seeker(s.query))
 	}
-	c.root = c.seeker(s.query)
-	if c.root == nil || c.list(s.Index, catalog.PostingPrefix(s.part, "")).seek(nil) != nil { // a row is not indexed
+	if c.root == nil {
 		c.root = c.list(nil, nil).seek
 	}
 	return c
+}
+
+// loadShortest loads longer and longer lists until one narrows the search. It returns a seeker if that is
+// the list of others.
+func (c *Cursor) loadShortest(others Candidates) seeker {
+	for most := firstLoad; c.room > 0; most *= loadGrowth {
+		competes := others != nil && most*c.table.Partitions <= maxCandidates
+		if !competes && !c.search.HasPrefix() || c.load(c.search.query, most) {
+			break
+		}
+		if !competes {
+			continue
+		}
+		if keys, ok := others(c.partition, most); ok {
+			return among(keys)
+		}
+	}
+	return nil
 }
 
 // Next returns the first key that is not less than from, or nil. from must never decrease.
@@ -121,14 +155,8 @@ func (c *Cursor) seeker(q *textsearch.Query) seeker {
 	case q.Op == textsearch.Term:
 		return c.list(c.search.Index, catalog.PostingPrefix(c.search.part, q.Lexeme)).seek
 	}
-	switch left, right := c.seeker(q.Left), c.seeker(q.Right); {
-	case q.Op == textsearch.Or:
-		return union(left, right)
-	case left == nil:
-		return right
-	case right == nil:
-		return left
-	default:
-		return intersection(left, right)
+	if q.Op == textsearch.Or {
+		return union(c.seeker(q.Left), c.seeker(q.Right))
 	}
+	return intersection(c.seeker(q.Left), c.seeker(q.Right))
 }

@@ -76,6 +76,12 @@ func union(a, b seeker) seeker {
 // intersection returns the greater bound of its operands. It does not search further, because a
 // rarer term elsewhere in the query may skip more.
 func intersection(a, b seeker) seeker {
+	if a == nil {
+		return b
+	}
+	if b == nil {
+		return a
+	}
 	return func(from []byte) []byte {
 		x, y := a(from), b(from)
 		if x == nil || y != nil && bytes.Compare(y, x) < 0 {

@@ -78,6 +78,13 @@ func IsRecent(name string) bool {
 	return slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.Recent && f.Name == name })
 }
 
+// NeedsQuery reports whether a name is that of an Extension or an elementary function that a write cannot
+// evaluate by itself.
+func NeedsQuery(name string) bool {
+	return elementary(name) != nil ||
+		slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.QueryOnly && !f.Volatile && f.Name == name })
+}
+
 func (f *Extension) accepts(arguments int) bool {
 	return arguments >= len(f.Parameters)-f.Optional && (f.Variadic || arguments <= len(f.Parameters))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
@@ -104,7 +105,16 @@ func searching(declaration string, at int, f searcher) builtin.Extension {
 
 func matchVector(s *textsearch.Search, m textsearch.Meter, v []datum.Value) (datum.Value, error) {
 	matches, err := s.Matches(m, v[0].Str())
-	return datum.BoolOf(matches), err
+	return datum.BoolOf(matches), cmp.Or(checkVector(v[0].Str()), err)
+}
+
+// checkVector rejects a document in place of a vector. Kalam's dialect has one type for both, but the
+// lexemes of a vector are always quoted.
+func checkVector(text string) error {
+	if text == "" || text[0] == '\'' {
+		return nil
+	}
+	return problem.New(problem.TypeMismatch, "a text search needs a vector, but got plain text").WithHint("convert the text with to_tsvector")
 }
 
 // ranking takes optional weights, a vector, a query and an optional normalization.
@@ -121,7 +131,7 @@ func ranking(f func(*textsearch.Search, textsearch.Meter, string, textsearch.Ran
 			r.Normalization = int(v[2].Int())
 		}
 		rank, err := f(s, m, v[0].Str(), r)
-		return datum.FloatOf(datum.Real, float64(rank)), err
+		return datum.FloatOf(datum.Real, float64(rank)), cmp.Or(checkVector(v[0].Str()), err)
 	}
 }
 

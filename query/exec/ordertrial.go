@@ -1,0 +1,60 @@
+package exec
+
+import (
+	"errors"
+	"slices"
+
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/plan"
+)
+
+// fewMatches is the number of matches that are sorted without trying the order first.
+const fewMatches = 128
+
+// orderTrial finds the first matches of a text search by reading rows in the requested order, which is
+// faster for common words. It gives up when it has read about half as many rows as the search would.
+type orderTrial struct {
+	in     *scan
+	search route
+}
+
+// mayTryOrder excludes scans with hidden rows, whose words would decide which visible rows are tested.
+func (p *planner) mayTryOrder(op *plan.Scan, want need) bool {
+	return want.limit != nil && len(want.order) > 0 && p.env.Calls == nil && !slices.Contains(p.env.bySearch, op) &&
+		len(p.env.Guards[op]) == 0 && (p.env.User == "" || op.Table.Kind != catalog.User)
+}
+
+func (t *orderTrial) describe() (string, []operator) {
+	return t.search.String() + " and a sort, or for common words", []operator{t.in}
+}
+
+func (t *orderTrial) run(x *run, emit func() error) error {
+	path, err := t.search.path(x, t.in.Scan)
+	if errors.Is(err, errUnsearchable) {
+		return t.in.run(x, emit)
+	} else if path == nil {
+		return err
+	}
+	v, err := x.view()
+	if err != nil {
+		return err
+	}
+	giveUp, read, most := replanError{scan: t.in.Scan, bySearch: true}, 0, fewMatches
+	if path.FindsFew(v, most) {
+		return giveUp
+	}
+	err = t.in.run(x, func() error {
+		read++
+		if 2*read > most {
+			most *= 2
+			if path.FindsFew(v, most) {
+				return giveUp
+			}
+		}
+		return emit()
+	})
+	if _, failed := errors.AsType[*Fallback](err); failed {
+		return giveUp
+	}
+	return err
+}
