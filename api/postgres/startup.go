@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query/errorclass"
 	"kalamlog.dev/kalam/query/profile"
+	"kalamlog.dev/kalam/query/session"
 )
 
 // The codes of start-up packets other than protocol versions.
@@ -57,10 +58,10 @@ func (s startup) run() error {
 		return err
 	}
 	s.send(&pgproto3.AuthenticationOk{})
-	if p.database != "" && p.database != databaseName {
+	if p.database != "" && p.database != databaseName && p.database != session.MaintenanceDatabase {
 		return pgError("3D000", "database %q does not exist", p.database).WithHint("the only database is %s", databaseName)
 	}
-	return s.open(caller, p.settings)
+	return s.open(caller, p.database, p.settings)
 }
 
 // negotiate answers requests for encryption, and returns the start-up message.
@@ -138,7 +139,7 @@ func (s startup) ask(question pgproto3.BackendMessage, answer pgproto3.FrontendM
 }
 
 // open begins the session of an authenticated caller.
-func (s startup) open(caller identity.Caller, settings []parameter) (err error) {
+func (s startup) open(caller identity.Caller, database string, settings []parameter) (err error) {
 	if err := identity.Require(identity.NewContext(s.life, caller), identity.Connect); err != nil {
 		return err
 	}
@@ -153,6 +154,9 @@ func (s startup) open(caller identity.Caller, settings []parameter) (err error) 
 	}
 	s.session.Connect(caller, s.address, s.interrupt)
 	s.session.SetRows(s.objects.rows)
+	if database == session.MaintenanceDatabase {
+		s.session.RestrictToMaintenance()
+	}
 	if err := s.applyProfile(&caller); err != nil {
 		return err
 	}

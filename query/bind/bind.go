@@ -5,6 +5,7 @@
 package bind
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -83,6 +85,7 @@ type binder struct {
 	inputs    plan.Set
 	known     map[string]plan.Column // inputs by their encoded expressions
 	inlineAll bool
+	searches  bool // it has a text search, for which even slow functions are faster than DuckDB
 	ordered   bool // the reader of the current query depends on the order of its rows
 }
 
@@ -168,7 +171,11 @@ func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 	case b.Stored:
 		return expr.CompileInView(n, b.Fields, filter)
 	}
-	return expr.CompileInQuery(b.budget, n, b.Fields, filter)
+	p, err := expr.CompileInQuery(b.budget, n, b.Fields, filter)
+	if _, lacks := errors.AsType[*funckind.SelectOnly](err); lacks && b.searches {
+		return expr.CompileInView(n, b.Fields, filter)
+	}
+	return p, err
 }
 
 // compile compiles a bound expression, or with filter a condition.

@@ -26,7 +26,7 @@ type block struct {
 	keys       []expr.Node // of GROUP BY
 	groupings  []item      // the arguments of GROUPING, as lists
 	windows    []window
-	elements   []item    // the lists of unnest in the select list of a stored query
+	elements   []item    // the lists of unnest in the select list
 	current    expr.Node // the element within a call of parse.EachElement
 	clause     clause
 	generates  bool // it has called a random function

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/textsearch"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
@@ -101,7 +102,9 @@ func (b *block) call(c expr.Call) expr.Node {
 		return b.jsonGroup(c)
 	case kind == funckind.Random:
 		return b.generate(c)
-	case c.Name == "unnest" && len(c.Args) == 1 && b.Stored:
+	case c.Name == textsearch.MatchFunction:
+		b.searches = true
+	case c.Name == "unnest" && len(c.Args) == 1 && (b.Stored || b.searches && b.Translated):
 		return b.element(b.bind(c.Args[0]))
 	case len(b.jsonbMembers(c)) == 1:
 		return b.element(b.bind(b.jsonbMembers(c)[0]))

@@ -34,8 +34,12 @@ type Local struct {
 	Session      any
 	Temporary    string // the schema of temporary objects, which need not exist
 	DropAtCommit []log.TableID
+	Maintenance  bool             // it may change only roles; see session.MaintenanceDatabase
 	Listener     *notify.Listener // nil without a connection
 }
+
+// ReadOnly reports whether the current statement must not change data.
+func (l *Local) ReadOnly() bool { return l.Maintenance || l.Settings.Modes().ReadOnly }
 
 // Prepared is a statement with the types of its parameters and result.
 type Prepared struct {

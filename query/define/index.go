@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -72,8 +73,8 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 		err = s.engine.builder.wait(ctx, s.NamespaceOf(st.Table), name)
 		sum.Position = s.Log.Position()
 	}
-	if _, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists {
-		sum.Warnings = indexWarnings(ix)
+	if t, ix := s.Catalog(s.Materializer).Index(s.NamespaceOf(st.Table), name); ix != nil && !exists {
+		sum.Warnings = indexWarnings(t, ix)
 		if unique && !ix.Unique {
 			sum.Warnings = append(sum.Warnings, fmt.Sprintf("index %q is created without UNIQUE, because the query of the view may return duplicates", name))
 		}
@@ -82,8 +83,16 @@ func (s *statement) addIndex(ctx context.Context, st parse.CreateIndex, unique b
 }
 
 // indexWarnings tells what a new index does not speed up.
-func indexWarnings(ix *catalog.Index) []string {
+func indexWarnings(t *catalog.Table, ix *catalog.Index) []string {
+	isAddress := func(place int) bool {
+		oid := pgvalue.Of(t.Schema().Columns[place].Type).OID
+		return oid == pgvalue.Inet || oid == pgvalue.CIDR
+	}
 	switch {
+	case ix.IsUnused() && t.Derived != nil && slices.ContainsFunc(ix.Declared.Parts, func(p catalog.KeyPart) bool { return p.Expr != nil }):
+		return []string{fmt.Sprintf("index %q is recorded but not used: a materialized view can index only its columns, so add the expression to its query", ix.Name)}
+	case slices.ContainsFunc(t.IndexedColumns(ix), isAddress):
+		return []string{fmt.Sprintf("index %q finds addresses by equality and by subnet, but not by their order", ix.Name)}
 	case ix.IsUnused():
 		return []string{fmt.Sprintf("index %q is recorded but not used: only a btree or hash index, or a gin or gist index on a tsvector, speeds up queries", ix.Name)}
 	case ix.IsInverted() && len(ix.Inverted) < len(ix.Declared.Parts):

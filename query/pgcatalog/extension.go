@@ -27,6 +27,7 @@ const (
 var Extensions = []Extension{
 	{Name: "btree_gin", Version: "1.3", Comment: "scalar columns in gin indexes"},
 	{Name: "btree_gist", Version: "1.7", Comment: "scalar columns in gist indexes"},
+	{Name: "moddatetime", Version: "1.0", Comment: "a trigger that records the time of an update"},
 	{Name: cronExtension, Version: "1.6", Comment: "scheduled statements", Fixed: true},
 	{Name: StatementsExtension, Version: "1.10", Comment: "statistics of statements", Fixed: true},
 	{Name: "pg_trgm", Version: "1.6", Comment: "similarity of texts by their trigrams"},

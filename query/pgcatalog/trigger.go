@@ -25,6 +25,9 @@ func (s *snapshot) eachTrigger(r *rows, f func(*class, *triggerdef.Trigger)) {
 
 func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty bool) dump.TriggerText {
 	x := dump.TriggerText{Quote: Identifier, Table: s.relationName(t.Namespace, t.Name), Function: g.Builtin, Condition: g.Condition(t, Identifier)}
+	if schema := s.ExtensionQualifier(g.Builtin); schema != "" { // the function is named after its extension
+		x.Function = Identifier(schema) + "." + g.Builtin
+	}
 	if f := g.Function(s.Catalog); f != nil {
 		visible := s.Objects(catalog.RoutineObject, "", f.Name)
 		x.Function = either(len(visible) > 0 && visible[0].Namespace == f.Namespace, Identifier(f.Name), s.Qualified(f.Namespace, f.Name))

@@ -95,7 +95,7 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	switch {
 	case t.Failure != nil: // the engine repeats a statement after some errors, but the rows are gone
 		return t.Failure
-	case p.Local.Settings.Modes().ReadOnly:
+	case p.Local.ReadOnly():
 		return problem.New(problem.ReadOnlyTransaction, "cannot execute COPY FROM in a read-only transaction")
 	case t.Steps && p.terms.Transaction != nil:
 		return problem.New(problem.WrongState, "COPY with ATOMIC false cannot run inside a transaction block").WithState("25001")

@@ -141,7 +141,7 @@ func (p *processor) runDefinition(ctx context.Context, s *object.Statement, acti
 
 // cron runs a function of pg_cron. The query that calls it cannot start again, so it retries by itself.
 func (p *processor) cron(ctx context.Context, name string, args []datum.Value) (answer datum.Value, _ error) {
-	if p.Local.Settings.Modes().ReadOnly {
+	if p.Local.ReadOnly() {
 		return answer, problem.New(problem.ReadOnlyTransaction, "cannot execute %s() in a read-only transaction", name)
 	}
 	s, err := p.objectStatement("ALTER SCHEDULE " + expr.SQL(expr.Literal{Value: args[0]}) + " -- " + name) // for the audit log

@@ -17,7 +17,7 @@ func (p *processor) createTemporarySchema(ctx context.Context) error {
 		return problem.New(problem.Unsupported, "temporary objects need a session")
 	case !p.Caller.May(identity.Create) && !profile.Allows(p.Catalog(p.driver.Materializer), &p.Caller, profile.Temporary):
 		return problem.New(problem.Forbidden, "permission denied to create temporary objects").WithHint("they require CREATE on any schema, or TEMPORARY on the database")
-	case p.Describe || p.Local.Settings.Modes().ReadOnly || p.Catalog(p.driver.Materializer).HasNamespace(name):
+	case p.Describe || p.Local.ReadOnly() || p.Catalog(p.driver.Materializer).HasNamespace(name):
 		return nil
 	}
 	return p.driver.Definitions.CreateTemporarySchema(ctx, p.Call)

@@ -182,6 +182,10 @@ func (e *Env) Quantified(op string, x, array Expr, all bool) (_ Expr, err error)
 		array = Expr{Node: sqltree.Call.With("flatten", array.Node), Type: array.Type.Element()}
 	}
 	item := Expr{Node: LambdaItem, Type: array.Type.Element()}
+	if list, _ := array.Node.Unwrap(sqltree.Group); op == "@@" && !all && x.Type.OID == pgvalue.TSVector && item.Type.OID == pgvalue.TSQuery &&
+		x.Node.Is(sqltree.Path) && list.Is(sqltree.Array) && len(list.Args) > 0 {
+		return matchesAny(x.Node, list.Args), nil
+	}
 	switch {
 	case isComparisonOperator(op):
 		x, item, err = e.Comparands(op, x, item)

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/textsearch"
 	"kalamlog.dev/kalam/query/setting"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -91,6 +92,15 @@ func DefaultSearch(name string, s setting.Search) []Signature {
 		all[i].Template = strings.ReplaceAll(all[i].Template, "$C", "'"+strings.TrimPrefix(s.Value(setting.SearchConfig), "pg_catalog.")+"'")
 	}
 	return all
+}
+
+// matchesAny translates @@ ANY to a condition that can use an index.
+func matchesAny(vector *sqltree.Node, queries []*sqltree.Node) Expr {
+	tests := make([]*sqltree.Node, len(queries))
+	for i, q := range queries {
+		tests[i] = sqltree.Call.With(textsearch.MatchFunction, vector, q)
+	}
+	return exprOf(pgvalue.Bool, sqltree.Group.Of(sqltree.Chain("OR", tests...)))
 }
 
 // CheckOrdered refuses the types of text search, whose texts do not have PostgreSQL's order.

@@ -48,7 +48,7 @@ func (a *analyzer) definition(n *pg.Node) string {
 		return a.text
 	}
 	if !d.translateExpressions(n) && !d.resolveObjects(n) {
-		a.refuse(n)
+		a.check(0, unsupportedStatement(n, a.text))
 	}
 	d.resolveNames(n.ProtoReflect())
 	empty, _ := pg.Parse("") // for the version, which Deparse checks
@@ -60,24 +60,6 @@ func (a *analyzer) definition(n *pg.Node) string {
 		}
 		return t.Text
 	})
-}
-
-func (a *analyzer) refuse(n *pg.Node) {
-	p := problem.New(problem.Unsupported, "this statement is not supported")
-	switch n.Node.(type) {
-	case *pg.Node_CreateEventTrigStmt, *pg.Node_RuleStmt:
-		p = problem.New(problem.Unsupported, "rules and event triggers are not supported").
-			WithHint("use a trigger on the table, or read the changes of definitions in system.audit_log")
-	case *pg.Node_DefineStmt:
-		p = p.WithHint("users cannot define operators, aggregates, collations or base types; use a function, for example on the result of array_agg")
-	case *pg.Node_CreateRangeStmt:
-		p = problem.New(problem.Unsupported, "user-defined range types are not supported")
-	case *pg.Node_CreatedbStmt, *pg.Node_DropdbStmt:
-		p = p.WithHint("the only database is kalam; use schemas")
-	case *pg.Node_PrepareStmt, *pg.Node_ExecuteStmt, *pg.Node_DeallocateStmt, *pg.Node_CopyStmt, *pg.Node_DeclareCursorStmt, *pg.Node_FetchStmt, *pg.Node_ClosePortalStmt:
-		p = p.WithHint("send it by itself through PostgreSQL's protocol")
-	}
-	a.check(0, p)
 }
 
 // placeholder returns a node that is printed as n, or nil if n is nil. Its name is longer than any

@@ -17,12 +17,27 @@ import (
 )
 
 // fromClause adds the items of a FROM clause to s, and returns their translation.
-func (a *analyzer) fromClause(items []*pg.Node, s *scope) []*sqltree.Node {
-	return each(items, func(n *pg.Node) *sqltree.Node {
+func (a *analyzer) fromClause(items []*pg.Node, s *scope) (all []*sqltree.Node) {
+	for i, n := range items {
 		item := a.fromItem(n, s)
+		if call := searchQueryCall(n, item); call != nil && a.Standing && (len(all) > 0 || i+1 < len(items)) {
+			item.columns[0].node = a.expr(call, s.within(s.from)).Node // a live query without a join is incremental
+		} else {
+			all = append(all, item.node)
+		}
 		s.from = a.beside(s.from, item)
-		return item.node
-	})
+	}
+	return all
+}
+
+// searchQueryCall returns the call of an item that only names the query of a text search, or nil.
+func searchQueryCall(n *pg.Node, item from) *pg.Node {
+	if n.GetRangeFunction() == nil || len(item.columns) != 1 || item.columns[0].Type.OID != pgvalue.TSQuery {
+		return nil
+	}
+	call := n.GetRangeFunction().Functions[0].GetList().Items[0]
+	_, name := qualified(call.GetFuncCall().GetFuncname())
+	return when(strings.HasSuffix(name, "to_tsquery"), call)
 }
 
 // beside combines the names of two items.

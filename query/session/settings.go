@@ -71,8 +71,11 @@ func Show(s *setting.State, name string, c *setting.Context) (result.Table, erro
 
 // CheckWritable refuses a change in a read-only transaction. A translation is checked instead of its source.
 func CheckWritable(c *call.Call, piece parse.Piece) error {
-	if !c.Local.Settings.Modes().ReadOnly || c.Describe || c.Postgres || piece.UsesSession() || classify.ReadsOnly(piece) {
+	if !c.Local.ReadOnly() || c.Describe || c.Postgres || piece.UsesSession() || classify.ReadsOnly(piece) {
 		return nil
+	}
+	if !c.Local.Settings.Modes().ReadOnly {
+		return checkMaintenance(piece)
 	}
 	return problem.New(problem.ReadOnlyTransaction, "a read-only transaction can neither change nor lock anything")
 }

@@ -16,14 +16,18 @@ import (
 	"kalamlog.dev/kalam/query/spool"
 )
 
-// builtins are the trigger functions of pg_catalog.
+// ModDateTime names an extension and its only function.
+const ModDateTime = "moddatetime"
+
+// builtins are the trigger functions of pg_catalog and of extensions.
 var builtins = map[string]func(context.Context, *call.Call, *call.Trigger) ([]datum.Value, error){
 	"suppress_redundant_updates_trigger": suppressRedundant,
 	"tsvector_update_trigger":            updateVector,
+	ModDateTime:                          setModified,
 }
 
 // IsBuiltin reports whether pg_catalog has a trigger function.
-func IsBuiltin(name string) bool { return builtins[name] != nil }
+func IsBuiltin(name string) bool { return builtins[name] != nil && name != ModDateTime }
 
 func errMisused(t *call.Trigger, usage string) error {
 	return problem.New(problem.InvalidDefinition, "the function of trigger %q must be called %s", t.Name, usage).WithState("39P01")
@@ -37,6 +41,24 @@ func suppressRedundant(_ context.Context, _ *call.Call, t *call.Trigger) ([]datu
 		return nil, nil
 	}
 	return t.New, nil
+}
+
+// setModified takes the column that gets the time of the transaction.
+func setModified(ctx context.Context, c *call.Call, t *call.Trigger) ([]datum.Value, error) {
+	if t.When != "BEFORE" || t.Old == nil || t.New == nil || len(t.Args) != 1 {
+		return nil, errMisused(t, "before each updated row, with one column")
+	}
+	place := slices.IndexFunc(t.Row.Fields, func(f pgvalue.Column) bool {
+		return f.Name == t.Args[0] && (f.Type.OID == pgvalue.Timestamp || f.Type.OID == pgvalue.TimestampTZ)
+	})
+	if place < 0 {
+		return nil, errMisused(t, "with a column of type timestamp or timestamptz")
+	}
+	sql := "SELECT pg_catalog.now()::" + t.Row.Fields[place].Type.Definition().Name
+	return t.New, c.Routines.Run(ctx, c, sql, nil, result.Rows(func(now []datum.Value) error {
+		t.New[place] = now[0]
+		return nil
+	}))
 }
 
 // updateVector takes a tsvector column, a configuration, and text columns.

@@ -82,7 +82,7 @@ func (s *statement) isOvertaken(t *catalog.Table, m *mutation.Mutation) (bool, e
 
 // CallSequence computes one call of a sequence function.
 func (e *Engine) CallSequence(ctx context.Context, c *call.Call, terms Terms, name string, args []datum.Value) (none datum.Value, _ error) {
-	if (name == "nextval" || name == "setval") && c.Local.Settings.Modes().ReadOnly {
+	if (name == "nextval" || name == "setval") && c.Local.ReadOnly() {
 		return none, problem.New(problem.ReadOnlyTransaction, "cannot execute %s() in a read-only transaction", name)
 	}
 	s, f := e.start(call.Statement{Call: c}, terms, nil), expr.Call{Name: name}

@@ -41,6 +41,27 @@ func cryptoFunctions() []builtin.Extension {
 		})),
 		queryOnly(define("pg_pgp_sym_decrypt(BLOB, TEXT, TEXT?) TEXT", decrypt(datum.Text))),
 		queryOnly(define("pg_pgp_sym_decrypt_bytea(BLOB, TEXT, TEXT?) BLOB", decrypt(datum.Blob))),
+		queryOnly(define("pg_encrypt(BLOB, BLOB, TEXT, BLOB?) BLOB", withCipher((*pgcrypto.Cipher).Encrypt))),
+		queryOnly(define("pg_decrypt(BLOB, BLOB, TEXT, BLOB?) BLOB", withCipher((*pgcrypto.Cipher).Decrypt))),
+		define("pg_armor(BLOB) TEXT", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+			return datum.TextOf(pgcrypto.Armor([]byte(v[0].Str()))), nil
+		}),
+		queryOnly(define("pg_dearmor(TEXT) BLOB", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+			data, err := pgcrypto.Dearmor(v[0].Str())
+			return datum.BlobOf(data), err
+		})),
+	}
+}
+
+// withCipher takes data, a key, the name of a cipher and an optional initialization vector.
+func withCipher(f func(*pgcrypto.Cipher, []byte) ([]byte, error)) builtin.Evaluator {
+	return func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+		c, err := pgcrypto.NewCipher(v[2].Str(), v[1].Str(), optionalText(v, 3, ""))
+		if err != nil {
+			return datum.Value{}, err
+		}
+		data, err := f(c, []byte(v[0].Str()))
+		return datum.BlobOf(data), err
 	}
 }
 

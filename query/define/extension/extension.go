@@ -74,7 +74,14 @@ func available(name, version string) (e pgcatalog.Extension, _ error) {
 			return e, nil
 		}
 	}
-	return e, problem.New(problem.Unsupported, "extension %q is not available", name).WithHint("the extensions are %s", strings.Join(names, ", "))
+	hint := cmp.Or(alternatives[name], "the extensions are "+strings.Join(names, ", "))
+	return e, problem.New(problem.Unsupported, "extension %q is not available", name).WithHint("%s", hint)
+}
+
+// alternatives tells what replaces some missing extensions.
+var alternatives = map[string]string{
+	"citext": "use text, with an index on lower(column)",
+	"hstore": "use jsonb; to_jsonb(NEW) converts a row",
 }
 
 func create(ctx context.Context, s *object.Statement, d *ddl.Editor, st *pg.CreateExtensionStmt) error {

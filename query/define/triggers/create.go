@@ -98,6 +98,9 @@ func (c *creation) setFunction() error {
 	switch {
 	case err != nil:
 		return err
+	case i < 0 && name == trigger.ModDateTime && c.s.View().Installed(name) != nil:
+		c.Builtin = name
+		return nil
 	case i < 0:
 		return problem.New(problem.UnknownFunction, "function %s() does not exist", name)
 	case all[i].Result.Builtin != "trigger":
