@@ -4,10 +4,15 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Store copies tuples into a table that exists until the snapshot is closed, and returns its name.
@@ -35,4 +40,19 @@ func (s *Snapshot) Store(ctx context.Context, types []datum.Type, tuples iter.Se
 		}
 	}
 	return "temp.main." + name, nil
+}
+
+// Agrees reports whether the snapshot has the same rows of a table as v.
+func (s *Snapshot) Agrees(v *materializer.View, t *catalog.Table) bool {
+	ends, err := endsOf(v, t)
+	return err == nil && slices.ContainsFunc(s.mirrorSnapshots, func(m mirrorSnapshot) bool {
+		return m.next.table != nil && m.next.table.ID == t.ID && maps.Equal(m.next.ends, ends)
+	})
+}
+
+// StoreRows returns a subquery that has the columns of a table's view, but only the given rows.
+func (s *Snapshot) StoreRows(ctx context.Context, t *catalog.Table, rows []row.Change) (string, error) {
+	s.named++
+	name := "found" + strconv.Itoa(s.named)
+	return "(" + storedRows(t, VisibleColumns(t), name) + ")", s.storeChanges(ctx, name, t, slices.Values(rows))
 }

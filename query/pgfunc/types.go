@@ -125,6 +125,7 @@ var castContexts = func() map[[2]uint32]Context {
 	add(Assignment, "json jsonb", "json jsonb")
 	add(Implicit, "bit varbit", "bit varbit")
 	add(Explicit, "bit", "int4 int8")
+	add(Explicit, "int4 int8", "bit")
 	add(Explicit, "int4 bool", "int4 bool")
 	add(Explicit, "jsonb", "bool "+numbers)
 	return contexts

@@ -3,6 +3,7 @@ package pgsql
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/duck"
@@ -105,7 +106,8 @@ func (h *hoisting) moveCondition(outer *query) {
 // needsQuery reports whether a write cannot evaluate an expression by itself.
 func needsQuery(n *sqltree.Node) bool {
 	return n.Contains(func(n *sqltree.Node) bool {
-		return n.Is(sqltree.Query) || n.Is(sqltree.Lambda) || n.IsCall(callback.Function, duck.HostFunction, parse.RecordFunction)
+		return n.Is(sqltree.Query) || n.Is(sqltree.Lambda) || n.Is(sqltree.Call) && builtin.NeedsQuery(n.Text) ||
+			n.IsCall(callback.Function, duck.HostFunction, parse.RecordFunction)
 	})
 }
 

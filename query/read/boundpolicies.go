@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -88,8 +89,9 @@ func (e *Engine) isCurrent(s boundPolicies) bool {
 type snapshot struct {
 	*duck.Snapshot
 	policies boundPolicies
-	catalog  *catalog.Catalog // holds the caller's privileges
-	shared   bool             // pivot queries also read its views
+	catalog  *catalog.Catalog           // holds the caller's privileges
+	state    *materializer.Materializer // nil if indexes must not be used
+	shared   bool                       // pivot queries also read its views
 
 	sets map[expr.ProbeSet]string // see tableOf
 }

@@ -136,7 +136,9 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 				if source, err = p.showChanges(ctx, c, snap, s, changes); err != nil {
 					return nil, nil, err
 				}
-			} else if s.table.ID >= catalog.FirstUserTable {
+			} else if source, err = p.matches(ctx, c, snap, s); err != nil {
+				return nil, nil, err
+			} else if source == "" && s.table.ID >= catalog.FirstUserTable {
 				var pruned duck.Pruned
 				if source, pruned, err = p.prune(ctx, c, snap, s); err != nil {
 					return nil, nil, err

@@ -288,6 +288,9 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if err != nil {
 		return nil, err
 	}
+	if e.usesIndexes(c) {
+		snap.state = e.Materializer
+	}
 	if p.isolation != nil {
 		err = e.rewindToSnapshot(ctx, p.isolation, p, snap, changes)
 	} else {

@@ -101,9 +101,13 @@ func (r *shortRead) runOnView(ctx context.Context, p *Plan) (err error) {
 	return err
 }
 
+func (e *Engine) usesIndexes(c *call.Call) bool {
+	return !e.OnlyDuckDB && (c.Local == nil || c.Local.Settings.UsesIndexes())
+}
+
 // prepareShort binds the query and the caller's policies.
 func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, r *shortRead) (err error) {
-	if e.OnlyDuckDB || c.Local != nil && !c.Local.Settings.UsesIndexes() {
+	if !e.usesIndexes(c) {
 		return fallback("enable_indexscan is off")
 	}
 	if p.calls && c.Whole != nil && c.Whole.InDuckDB {

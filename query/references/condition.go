@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/textsearch"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -69,6 +70,8 @@ func (w *walker) condition(c *Conjunct, n map[string]any) expr.Node {
 			switch n["function_name"] {
 			case "~~":
 				return expr.Binary{Op: "LIKE", L: x[0], R: x[1]}
+			case textsearch.MatchFunction, "@@":
+				return expr.Call{Name: textsearch.MatchFunction, Args: x}
 			case "starts_with", "prefix", "^@":
 				return expr.Call{Name: "starts_with", Args: x}
 			}
@@ -165,8 +168,30 @@ func (w *walker) constant(n map[string]any) (expr.Node, bool) {
 		return expr.Param{Number: number}, err == nil && number > 0
 	case "CAST":
 		return w.castConstant(n)
+	case "FUNCTION":
+		return w.searchQuery(n)
 	}
 	return nil, false
+}
+
+// searchQuery converts a call that makes the query of a text search from constants.
+func (w *walker) searchQuery(n map[string]any) (expr.Node, bool) {
+	name, _ := n["function_name"].(string)
+	if !strings.Contains(name, "tsquery") && name != "pg_unaccent" {
+		return nil, false
+	}
+	call := expr.Call{Name: name}
+	for _, arg := range arguments(n) {
+		if arg["class"] == "CAST" && slices.Contains([]string{"TEXT", "VARCHAR"}, castType(arg)) { // the call converts it too
+			arg = member(arg, "child")
+		}
+		x, ok := w.constant(arg)
+		if !ok {
+			return nil, false
+		}
+		call.Args = append(call.Args, x)
+	}
+	return call, true
 }
 
 func (w *walker) castConstant(n map[string]any) (expr.Node, bool) {

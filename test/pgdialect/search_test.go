@@ -63,7 +63,12 @@ func TestInvertedIndex(t *testing.T) {
 	s.run(`CREATE TABLE d (id text PRIMARY KEY, v tsvector, w tsvector GENERATED ALWAYS AS (v) STORED)`)
 	s.run(`INSERT INTO d SELECT i, to_tsvector('simple', format('all a%s b%s c%s', i % 3, i % 41, i % 500)) FROM generate_series(1, 2500) i`)
 	s.run(`CREATE INDEX words ON d USING gin (v)`)
+	s.run(`CREATE INDEX ON d (reverse(id))`)
 	s.readsOnlyMatches()
+	s.expect(`EXPLAIN SELECT count(*) FROM d WHERE v @@ to_tsquery('c7') GROUP BY ROLLUP (id)`, `found1`)
+	if err := s.conn.Exec(t.Context(), `CREATE TABLE plain AS SELECT kalam_sql($$ts_match_vq('The Cats', plainto_tsquery('cat'))$$)::bool`).Close(); !strings.Contains(fmt.Sprint(err), "needs a vector") {
+		t.Errorf("a search in plain text: %v", err)
+	}
 	s.followsChanges()
 	s.conflictsOnlyOnMatches()
 	s.agreesWithScans(seed.Rand(t))
@@ -81,6 +86,11 @@ func (s searcher) readsOnlyMatches() {
 	for _, sql := range []string{
 		`SELECT id FROM d WHERE v @@ 'all & c7 & b:*'`,
 		`SELECT id FROM d, to_tsquery('c499:*') q WHERE v @@ q ORDER BY ts_rank(v, q) LIMIT 2`,
+		`SELECT exp(ts_rank(v, 'c7')), unnest(ARRAY[id]) FROM d WHERE (v @@ 'c7') = true`,
+		`SELECT id FROM d WHERE v @@ ANY (ARRAY['c7'::tsquery, 'none'])`,
+		`SELECT id FROM d WHERE v @@ 'all' ORDER BY id DESC LIMIT 5`,
+		`SELECT id FROM d WHERE v @@ 'c7' ORDER BY id DESC LIMIT 5`,
+		`SELECT id FROM d WHERE v @@ 'a:*' AND reverse(id) IN ('1', '2', '3', '4', '5')`,
 		`UPDATE d SET v = v || 'x' WHERE v @@ plainto_tsquery('c8')`,
 		`DELETE FROM d WHERE v @@ 'c9'`,
 	} {

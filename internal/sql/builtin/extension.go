@@ -79,10 +79,10 @@ func IsRecent(name string) bool {
 }
 
 // NeedsQuery reports whether a name is that of an Extension or an elementary function that a write cannot
-// evaluate by itself.
+// evaluate by itself. It omits the conversions of time zones, whose arguments are often constant.
 func NeedsQuery(name string) bool {
 	return elementary(name) != nil ||
-		slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.QueryOnly && !f.Volatile && f.Name == name })
+		slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.QueryOnly && !f.Volatile && f.Construct == "" && f.Name == name })
 }
 
 func (f *Extension) accepts(arguments int) bool {

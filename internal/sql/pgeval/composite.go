@@ -41,6 +41,7 @@ func compositeFunctions() []builtin.Extension {
 		calledOnNull(inStyle("pg_row_populate", "TEXT, TEXT", populateRecord)),
 		calledOnNull(define("pg_domain_check(BOOLEAN, TEXT, TEXT) BOOLEAN", checkConstraint)),
 		define("pg_bit_integer(TEXT, BIGINT) BIGINT", bitsToInteger),
+		define("pg_integer_bits(BIGINT, INTEGER) TEXT", integerToBits),
 	}
 }
 
@@ -231,4 +232,17 @@ func bitsToInteger(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 		return datum.Value{}, invalid("22003", "%s out of range", choose(width == 32, "integer", "bigint"))
 	}
 	return datum.IntOf(datum.BigInt, int64(n)<<(64-width)>>(64-width)), nil
+}
+
+// integerToBits returns the lowest bits of an integer, whose sign it extends.
+func integerToBits(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+	width := max(v[1].Int(), 1)
+	if err := cmp.Or(datum.CheckTextSize(int(width)), b.Spend(datum.Cost{Steps: width})); err != nil {
+		return datum.Value{}, err
+	}
+	bits := make([]byte, width)
+	for i := range width {
+		bits[width-1-i] = '0' + byte(v[0].Int()>>i&1)
+	}
+	return datum.TextOf(string(bits)), nil
 }

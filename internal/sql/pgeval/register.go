@@ -16,7 +16,7 @@ func init() {
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
 		recent(exactNumericFunctions(), systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
-		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions()),
+		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions(), networkFunctions()),
 	)...)
 }
 
