@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/catalogmemo"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -61,6 +62,7 @@ func keyOf(r *reader, c *call.Call, piece parse.Piece) (planKey, parse.NormalFor
 type PlanCache struct {
 	Counts cache.Counts
 	plans  *lru.Cache[planKey, *Prepared]
+	hosted *catalogmemo.Memo
 }
 
 func newPlanCache(size int) (*PlanCache, error) {
@@ -68,7 +70,7 @@ func newPlanCache(size int) (*PlanCache, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create plan cache: %w", err)
 	}
-	return &PlanCache{plans: plans}, nil
+	return &PlanCache{hosted: catalogmemo.New(), plans: plans}, nil
 }
 
 // find returns the plan for a key. It removes the plan instead if the catalog has other definitions

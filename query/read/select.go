@@ -178,7 +178,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, p *Plan, changes
 	}
 	e.Statements.WithLabelValues("duckdb").Inc()
 	st.Usage.Read("duckdb", 0)
-	return e.FromDuckDB(ctx, st, p, changes, out)
+	return e.fromMemo(ctx, st, p, changes, out)
 }
 
 // checkRequest checks the privileges and the parameters with which a plan is to run.
