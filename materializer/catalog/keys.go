@@ -30,6 +30,7 @@ type Key struct {
 	// These fields only describe the index.
 	Method  string   `json:"method,omitempty"`  // empty: btree
 	Include []uint32 `json:"include,omitempty"` // column IDs
+	Options []string `json:"options,omitempty"` // PostgreSQL's storage parameters as name=value; they require feature.Routines
 
 	References *Reference `json:"references,omitempty"` // nil unless it is a foreign key
 	Unproven   bool       `json:"unproven,omitempty"`   // older rows may lack a parent

@@ -108,7 +108,7 @@ func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name strin
 			columns = append(columns, column.Name)
 		}
 	}
-	if len(columns) == len(st.Parts) && st.Where == nil && st.Method == "" && len(st.Include) == 0 {
+	if len(columns) == len(st.Parts) && st.Where == nil && st.Method == "" && len(st.Include)+len(s.storageOptions(st)) == 0 {
 		if all, err := ddl.Edit(c).CreateIndex(t, name, columns, s.Now).Result(); err == nil || !s.Translated {
 			return all, err
 		}
@@ -118,6 +118,14 @@ func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name strin
 		return nil, err
 	}
 	return ddl.Edit(c).DeclareIndex(t, name, k, s.Writer.Has(feature.Safeguards), s.Now).Result()
+}
+
+// storageOptions returns the storage parameters that the catalog records for PostgreSQL's tools.
+func (s *statement) storageOptions(st parse.Key) []string {
+	if !s.Translated || !s.Writer.Has(feature.Routines) {
+		return nil
+	}
+	return st.Options
 }
 
 // resolveParts gives k the columns, expressions and options of st.
@@ -139,6 +147,7 @@ func (s *statement) resolveParts(t *catalog.Table, k *catalog.Key, st parse.Key)
 	if slices.ContainsFunc(st.Sources, func(given *expr.Source) bool { return s.source(given) != nil }) {
 		k.Sources = st.Sources
 	}
+	k.Options = s.storageOptions(st)
 	k.Include, err = columnIDs(t, st.Include)
 	return err
 }

@@ -57,6 +57,10 @@ func (t *translator) createIndex(s *pg.IndexStmt) (Statement, error) {
 	for _, n := range s.IndexIncludingParams {
 		k.Include = append(k.Include, n.GetIndexElem().Name)
 	}
+	for _, n := range s.Options {
+		o := option(n.GetDefElem())
+		k.Options = append(k.Options, o.Name+"="+o.Value)
+	}
 	k.Sources, k.Written = takeIndexSources(s)
 	if k.Parts, k.Where, err = t.indexElements(s.IndexParams, s.WhereClause); s.Unique {
 		return AlterTable{Table: table, Actions: []Alteration{{Kind: AddKey, Keys: []Key{k}, Lenient: s.IfNotExists}}, CreatesIndex: true}, err

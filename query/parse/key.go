@@ -19,7 +19,8 @@ type Key struct {
 	Styles     []PartStyle // of Parts, in an index
 	Method     string      // empty: btree
 	Include    []string
-	Index      string // of USING INDEX, which replaces Parts
+	Options    []string // the storage parameters of CREATE INDEX, as name=value
+	Index      string   // of USING INDEX, which replaces Parts
 	Primary    bool
 	IsIndex    bool
 	NullsEqual bool

@@ -19,6 +19,9 @@ func pgClass(s *snapshot, r *rows) {
 			"relhasindex", c.indexed, "relpersistence", either(c.namespace == s.Temporary, "t", "p"), "relchecks", c.checks,
 			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),
 			"reltype", c.rowType, "relacl", s.classACL(c), "relnatts", lazyOf(s.lastColumn, c))
+		if c.index != nil {
+			r.set("reloptions", c.index.declared.Options)
+		}
 		if c.table != nil {
 			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table), "relforcerowsecurity", c.table.ForceRowSecurity)
 		} else if c.query != nil {

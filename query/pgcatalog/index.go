@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -60,6 +61,14 @@ func includedParts(t *catalog.Table, k *catalog.Key) []catalog.KeyPart {
 func includeClause(t *catalog.Table, k *catalog.Key) string {
 	parts := includedParts(t, k)
 	return when(len(parts) > 0, " INCLUDE "+identifierList(partNames(t, parts)))
+}
+
+func optionsClause(k *catalog.Key) string {
+	options := each(k.Options, func(option string) string {
+		name, value, _ := strings.Cut(option, "=")
+		return Identifier(name) + "=" + either(Identifier(value) == value, value, sqlquote.String(value))
+	})
+	return when(len(options) > 0, " WITH ("+strings.Join(options, ", ")+")")
 }
 
 func (ix *index) classOID(a Column) uint32 {
@@ -155,7 +164,7 @@ func (s *snapshot) indexDefinition(c *class, column int, pretty bool) string {
 	}
 	sql := "CREATE " + when(ix.key != nil, "UNIQUE ") + "INDEX " + Identifier(c.name) + " ON " + either(pretty, s.relationName, s.Qualified)(c.namespace, ix.of.name) +
 		" USING " + ix.method() + " (" + strings.Join(parts[:len(ix.parts)], ", ") + ")" + includeClause(ix.of.table, ix.declared) +
-		when(ix.key != nil && ix.key.NullsEqual, " NULLS NOT DISTINCT")
+		when(ix.key != nil && ix.key.NullsEqual, " NULLS NOT DISTINCT") + optionsClause(ix.declared)
 	if ix.declared.Where != nil {
 		sql += " WHERE " + s.indexExpression(ix, ix.declared.Where, pretty)
 	}

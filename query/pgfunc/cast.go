@@ -68,6 +68,8 @@ func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 		return e.repack(x, to, Assignment)
 	case to.OID == pgvalue.Bit && isIntegerType(from):
 		return Expr{Node: sqltree.Call.With("pg_integer_bits", x.Node, sqltree.Int(max(to.Modifier(), 1))), Type: to}, nil
+	case to.OID == pgvalue.RegConfig && isOIDType(from):
+		return Expr{Node: sqltree.Call.With("pg_ts_config_name", x.Node), Type: to}, nil
 	case from.OID == pgvalue.Bit && isIntegerType(to):
 		return castAs(sqltree.Call.With("pg_bit_integer", x.Node, sqltree.Int(8*int(to.Definition().Length))), to), nil
 	case oneOf(baseOf(to), pgvalue.Record, pgvalue.Unknown):

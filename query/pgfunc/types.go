@@ -124,6 +124,7 @@ var castContexts = func() map[[2]uint32]Context {
 	add(Assignment, "timestamptz", "timetz")
 	add(Assignment, "json jsonb", "json jsonb")
 	add(Implicit, "bit varbit", "bit varbit")
+	add(Implicit, "oid", "regconfig")
 	add(Explicit, "bit", "int4 int8")
 	add(Explicit, "int4 int8", "bit")
 	add(Explicit, "int4 bool", "int4 bool")

@@ -19,6 +19,7 @@ func searchFunctions() []builtin.Extension {
 		define("plainto_tsquery(TEXT, TEXT?) TEXT", configured((*textsearch.Config).PlainQuery)),
 		define("phraseto_tsquery(TEXT, TEXT?) TEXT", configured((*textsearch.Config).PhraseQuery)),
 		define("websearch_to_tsquery(TEXT, TEXT?) TEXT", configured((*textsearch.Config).WebQuery)),
+		define("pg_ts_config_name(BIGINT) TEXT", configName),
 		define("tsquery_and(TEXT, TEXT) TEXT", joinQueries(textsearch.And)),
 		define("tsquery_or(TEXT, TEXT) TEXT", joinQueries(textsearch.Or)),
 		define("tsquery_phrase(TEXT, TEXT, INTEGER?) TEXT", joinQueries(textsearch.Phrase)),
@@ -36,6 +37,15 @@ func searchFunctions() []builtin.Extension {
 		searching("pg_ts_rank_cd(LIST, TEXT, TEXT, INTEGER?) REAL", 2, ranking((*textsearch.Search).CoverDensity)),
 		searching("ts_headline(TEXT, TEXT, TEXT, TEXT?) TEXT", 2, headline),
 	}
+}
+
+func configName(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+	for _, c := range textsearch.Configs {
+		if int64(c.OID()) == v[0].Int() {
+			return datum.TextOf(c.Name), nil
+		}
+	}
+	return datum.Value{}, invalid("42704", "text search configuration with OID %d does not exist", v[0].Int())
 }
 
 func ofQuery(declaration string, f func(*textsearch.Query) datum.Value) builtin.Extension {
