@@ -152,7 +152,7 @@ func (s startup) open(caller identity.Caller, database string, settings []parame
 	if err := cmp.Or(s.server.register(s.conn), s.authorize(s.life, false)); err != nil {
 		return err
 	}
-	s.session.Connect(caller, s.address, s.interrupt)
+	s.session.Connect(caller, s.socket.RemoteAddr().String(), s.interrupt)
 	s.session.SetRows(s.objects.rows)
 	if database == session.MaintenanceDatabase {
 		s.session.RestrictToMaintenance()

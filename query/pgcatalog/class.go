@@ -59,7 +59,7 @@ func (s *snapshot) options(t *catalog.Table) (all []string) {
 		if value[0] == '\'' {
 			value = sqlquote.Unquote(value)
 		}
-		if option = name + "=" + value; option != "type=shared" && option != "partitions="+strconv.Itoa(s.DefaultPartitions) {
+		if option = name + "=" + value; option != "type=shared" && option != "refresh=manual" && option != "partitions="+strconv.Itoa(s.DefaultPartitions) {
 			all = append(all, option)
 		}
 	}

@@ -233,6 +233,8 @@ func (e *Env) Assign(x Expr, c pgvalue.Column) (y Expr, err error) {
 		return Expr{Node: sqltree.Null, Type: c.Type, Null: true}, nil
 	case c.Table != 0 && isUnscaled(c.Type) && x.Type.Held.Kind.IsFloat(): // a cast would round a tiny value
 		return exprOf(pgvalue.Text, sqltree.Call.With("pg_float_digits", x.Node, sqltree.Bool(x.Type.OID == pgvalue.Float4))), nil
+	case isIntegerType(x.Type) && c.Type.OID == pgvalue.OID && x.Constant == nil: // its input checks the range
+		return e.castFromText(castAs(x.Node, pgvalue.Builtin(pgvalue.Text)), c.Type)
 	case isIntegerType(x.Type) && isIntegerType(c.Type):
 		y = x
 	default:

@@ -34,7 +34,7 @@ func (e *Env) Fields(x Expr) ([]Expr, error) {
 func fromCanonical(text *sqltree.Node, t pgvalue.Type) Expr {
 	base := baseOf(t)
 	switch t.Domain = nil; {
-	case categoryOf(base) == 'D', oneOf(base, pgvalue.Interval, pgvalue.Float4, pgvalue.Float8), isVectorType(t):
+	case categoryOf(base) == 'D' && !isStoredKey(base), oneOf(base, pgvalue.Interval, pgvalue.Float4, pgvalue.Float8), isVectorType(t):
 		text = sqltree.Call.With("pg_input", text, sqltree.Int(t.OID))
 	case t.IsArray():
 		text = sqltree.Fill("CAST(pg_array_input($1) AS TEXT[])", text)

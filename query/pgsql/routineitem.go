@@ -122,3 +122,18 @@ func (a caller) inlinedColumn(st *pg.SelectStmt, s *scope) *query {
 func isBare(st *pg.SelectStmt) bool {
 	return proto.Equal(st, &pg.SelectStmt{TargetList: st.TargetList, FromClause: st.FromClause, Op: st.Op, LimitOption: st.LimitOption})
 }
+
+// ofRow returns the call f(t) for which a reference t.f stands, or nil if no function takes a row of t.
+func (a caller) ofRow(ref *pg.ColumnRef, s *scope) *pg.FuncCall {
+	last := len(ref.Fields) - 1
+	if last == 0 || isStar(ref.Fields) {
+		return nil
+	}
+	src, _ := a.qualifier(ref, s)
+	row := pg.MakeColumnRefNode(append(ref.Fields[:last:last], pg.MakeAStarNode()), ref.Location)
+	f := &pg.FuncCall{Funcname: ref.Fields[last:], Args: []*pg.Node{row}, Location: ref.Location}
+	return when(slices.ContainsFunc(a.candidates(f), func(r *routinedef.Routine) bool {
+		in, own := r.Inputs(), pgvalue.TypeName{Namespace: src.relation.Namespace, Name: src.relation.Name}
+		return len(in) > 0 && in[0].Type.IsComposite() && (own.Name == "" || in[0].Type.OID == own.OID())
+	}), f)
+}

@@ -172,14 +172,10 @@ func (a *analyzer) columnRef(ref *pg.ColumnRef, s *scope) typed {
 		names = names[:len(names)-1]
 	}
 	src, in := a.findSource(names, s, ref.Location)
-	if last := len(names) - 1; src == nil && last > 0 && !isStar(ref.Fields) { // t.f may mean f(t)
-		call := pg.MakeFuncCallNode(names[last:], []*pg.Node{pg.MakeColumnRefNode(append(names[:last:last], pg.MakeAStarNode()), ref.Location)}, ref.Location)
-		var x typed
-		if (caller{a}).candidates(call.GetFuncCall()) != nil && succeeds(func() { x = a.expr(call, s) }) {
-			return x
-		}
-	}
 	if src == nil {
+		if f := (caller{a}).ofRow(ref, s); f != nil {
+			return a.callValue(f, s)
+		}
 		name := strings.Join(words(names), ".")
 		if len(names) == 1 {
 			name = `"` + name + `"`

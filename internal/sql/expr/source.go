@@ -41,5 +41,7 @@ func (s *Source) Renamed(column, to string) *Source {
 	return s
 }
 
-// HasFunctions reports whether s has a text that calls users' functions. s may be nil.
-func (s *Source) HasFunctions() bool { return s != nil && s.SQL != "" && len(s.Functions) > 0 }
+// HasFunctions reports whether s has a text that calls users' functions or is Called. s may be nil.
+func (s *Source) HasFunctions() bool {
+	return s != nil && s.SQL != "" && (len(s.Functions) > 0 || s.Called)
+}

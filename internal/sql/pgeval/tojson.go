@@ -59,7 +59,7 @@ func Shape(t pgvalue.Type, n pgvalue.Notation) (string, error) {
 		return shapeTrimmed, nil
 	case k == datum.Interval && n.Affecting(t, false) != "":
 		return shapeInterval + n.IntervalStyle() + `"`, nil
-	case t.OID == pgvalue.OID || t.OID == pgvalue.XID:
+	case t.OID == pgvalue.OID || t.OID == pgvalue.XID || t.OID == pgvalue.XID8:
 		return shapeString, nil
 	case k == datum.BigInt && t.OID != pgvalue.Int8, k == datum.Blob && t.IsKeyed():
 		return "", unsupported("converting %s to JSON without a cast to text", t)

@@ -5,7 +5,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -16,8 +15,7 @@ const manual = "manual"
 // with any of Kalam's additions expects an incremental view.
 func (d *derivation) fallsBack(err error) bool {
 	standard := d.Translated && !d.Queue && !d.Replace && len(d.Table.Options) == 0 && d.Table.Key == nil
-	readsSession := len(parse.Keywords(d.Text, builtin.SettingFunction)) > 0 // a refresh has none
-	return standard && !readsSession && d.needsRefresh && problem.As(err) != nil && d.Writer.Has(feature.Routines)
+	return standard && d.needsRefresh && problem.As(err) != nil && d.Writer.Has(feature.Routines)
 }
 
 // withManualRefresh defines the view again, so that only REFRESH changes it.
