@@ -8,8 +8,10 @@ import (
 	"kalamlog.dev/kalam/query/plan"
 )
 
-// fewMatches is the number of matches that are sorted without trying the order first.
-const fewMatches = 128
+const (
+	fewMatches   = 128  // are sorted without trying the order first
+	maxTrialRows = 4096 // common words may rarely occur together
+)
 
 // orderTrial finds the first matches of a text search by reading rows in the requested order, which is
 // faster for common words. It gives up when it has read about half as many rows as the search would.
@@ -47,7 +49,7 @@ func (t *orderTrial) run(x *run, emit func() error) error {
 		read++
 		if 2*read > most {
 			most *= 2
-			if path.FindsFew(v, most) {
+			if read > maxTrialRows || path.FindsFew(v, most) {
 				return giveUp
 			}
 		}

@@ -65,7 +65,7 @@ func TestInvertedIndex(t *testing.T) {
 	s.run(`CREATE INDEX words ON d USING gin (v)`)
 	s.run(`CREATE INDEX ON d (reverse(id))`)
 	s.readsOnlyMatches()
-	s.expect(`EXPLAIN SELECT count(*) FROM d WHERE v @@ to_tsquery('c7') GROUP BY ROLLUP (id)`, `found1`)
+	s.expect(`EXPLAIN SELECT count(*) FROM d WHERE v @@ to_tsquery('c7') GROUP BY ROLLUP (id)`, `seq scan: projections`) // of the matches, not of the table
 	if err := s.conn.Exec(t.Context(), `CREATE TABLE plain AS SELECT kalam_sql($$ts_match_vq('The Cats', plainto_tsquery('cat'))$$)::bool`).Close(); !strings.Contains(fmt.Sprint(err), "needs a vector") {
 		t.Errorf("a search in plain text: %v", err)
 	}

@@ -124,7 +124,7 @@ func checkVector(text string) error {
 	if text == "" || text[0] == '\'' {
 		return nil
 	}
-	return problem.New(problem.TypeMismatch, "a text search needs a vector, but got plain text").WithHint("convert the text with to_tsvector")
+	return problem.New(problem.TypeMismatch, "a text search needs a vector, but got plain text: use to_tsvector")
 }
 
 // ranking takes optional weights, a vector, a query and an optional normalization.
