@@ -24,9 +24,29 @@ func mayCall(in *parse.Insert, t *catalog.Table) bool {
 	})
 }
 
+// usesCalledDefaults reports whether st may compute a called default. Built-in functions such as
+// txid_current make these possible in a catalog without routines.
+func usesCalledDefaults(c *call.Call, cat *catalog.Catalog, st parse.Statement) bool {
+	var name parse.TableName
+	switch x := st.(type) {
+	case parse.Insert:
+		name = x.Table
+	case parse.Update:
+		name = x.Table
+	case parse.Merge:
+		name = x.Table
+	case parse.AlterTable:
+		return true
+	default:
+		return false
+	}
+	t := cat.TableNamed(c.NamespaceOf(name), name.Name)
+	return t != nil && slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool { return drafting.CallsFunction(&c) })
+}
+
 // WithDefaults returns a call in which the defaults of columns can call users' functions. cat is its catalog.
 func WithDefaults(ctx context.Context, c *call.Call, cat *catalog.Catalog, st parse.Statement) (*call.Call, error) {
-	if !cat.HasObjects() || c.Routines == nil {
+	if c.Routines == nil || !cat.HasObjects() && !usesCalledDefaults(c, cat, st) {
 		return c, nil
 	}
 	if in, ok := st.(parse.Insert); ok && write.TransactionOf(c) == nil { // starting again later would waste sequence values
