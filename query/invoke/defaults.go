@@ -35,7 +35,7 @@ func usesCalledDefaults(c *call.Call, cat *catalog.Catalog, st parse.Statement) 
 		name = x.Table
 	case parse.Merge:
 		name = x.Table
-	case parse.AlterTable:
+	case parse.AlterTable, nil: // nil stands for the rows of another interface
 		return true
 	default:
 		return false
