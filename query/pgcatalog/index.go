@@ -200,6 +200,12 @@ func IndexPart(t *catalog.Table, p catalog.KeyPart, restate func(Definition) str
 	}
 	n := t.PartNode(p)
 	result := []pgvalue.Column{{Type: expressionType(t, n)}}
-	sql := restate(Definition{Kind: Expression, SQL: expr.SQL(n), Namespace: t.Namespace, Name: t.Name, Columns: result, Pretty: true})
+	d := Definition{Kind: Expression, SQL: expr.SQL(n), Namespace: t.Namespace, Name: t.Name, Columns: result, Pretty: true}
+	for _, k := range t.Keys {
+		if source := k.SourceOf(p.Expr); source.HasFunctions() {
+			d.Source = source
+		}
+	}
+	sql := restate(d)
 	return either(isCall(sql), sql, "("+sql+")")
 }
