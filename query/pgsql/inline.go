@@ -147,6 +147,9 @@ func (a caller) newInliner(r *pgfunc.RoutineCall) inliner {
 	isQuery := text != "" && succeeds(func() { in.tree = queryTree(text) })
 	in.need(isQuery || r.Language != "sql" && !r.Set, "its body is not one query")
 	in.need(!slices.ContainsFunc(r.Args, pgfunc.IsVolatile), "an argument is volatile")
+	if a.defines && len(view.Path) == 0 { // as in the output of pg_dump
+		view.Path = []string{view.Schema(r.Namespace)}
+	}
 	for _, s := range r.Settings {
 		in.need(s.Name == "search_path" || s.Name == "row_security" && r.Definer, "it sets "+s.Name)
 		if s.Name == "search_path" {

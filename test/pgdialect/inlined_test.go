@@ -21,7 +21,7 @@ func TestFunctionsInDefinitionsOverHTTP(t *testing.T) {
 		CREATE FUNCTION loud(s text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN upper(s); END';
 		CREATE TABLE t (id int PRIMARY KEY DEFAULT next_id(), s text, n int DEFAULT next_id())`).Close())
 	post := func(rows string, header http.Header) error {
-		return client.Call(ctx, "POST", "/v1/tables/default/t/rows", "application/json", strings.NewReader(rows), header, nil)
+		return client.Call(ctx, "POST", "/v1/tables/default/t/rows?mode=upsert", "application/json", strings.NewReader(rows), header, nil)
 	}
 	for range 2 {
 		must(t, post(`[{"s": "A-1"}, {"s": "b-1", "n": null}, {"id": 1, "n": 1}]`, http.Header{"Idempotency-Key": {"k"}}))
