@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -64,6 +65,8 @@ func (a stager) effectsLast(q *query, s *scope) *query {
 		sorted := slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return by.Node.Equal(t.Node) })
 		if isLate(t.Node) && !sorted {
 			t.typed = typed{Node: h.apply(t.Node), Type: t.Type}
+		} else if texts := heldTexts([]typed{t.typed}); texts != nil && t.column != nil && len(q.group) == 0 {
+			t.typed = typed{Node: digits.Held(h.move(texts[0]), t.Node), Type: t.Type}
 		} else if !isFixed(t.typed) {
 			t.typed = typed{Node: h.move(t.typed), Type: t.Type}
 		}

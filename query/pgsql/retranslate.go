@@ -89,7 +89,7 @@ func RetranslateGeneration(t *catalog.Table, c row.Column, next pgvalue.Type, o 
 func RetranslatePolicy(t *catalog.Table, stored string, before, after Options) (sql string, _ error) {
 	var n *pg.Node
 	translate := func(d *definer) {
-		d.useColumnsOf(&pg.RangeVar{Schemaname: t.Namespace, Relname: t.Name})
+		d.scope = &scope{from: d.table(&pg.RangeVar{Schemaname: t.Namespace, Relname: t.Name})}
 		sql = d.policyCondition(proto.CloneOf(n)).String()
 	}
 	tokens := func(sql string) (all []string) {
@@ -101,12 +101,11 @@ func RetranslatePolicy(t *catalog.Table, stored string, before, after Options) (
 		return all
 	}
 	err := analyzeDefinition(stored, before, func(d *definer) {
-		source, _ := InlinedSource(stored)
-		if source == "" {
+		if source, _ := InlinedSource(stored); source == "" {
 			n = recovered(pgcatalog.Policy, t, stored, before)
-			return
+		} else {
+			n = firstItem(queryTree("SELECT " + source))
 		}
-		n = firstItem(queryTree("SELECT " + source))
 		translate(d)
 		require(slices.Equal(tokens(sql), tokens(stored)))
 	})
