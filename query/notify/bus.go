@@ -36,10 +36,14 @@ const separator = "\x00"
 // rowBytes is the size of the messages after which another row begins.
 const rowBytes = 64 << 10
 
+// readBytes bounds one read of the log.
+const readBytes = 16 << 10
+
 // Bus connects the sessions of a node to the notifications of its cluster. It is safe for concurrent use.
 type Bus struct {
 	log   *log.Log
 	state *materializer.Materializer
+	index index
 
 	listeners                prometheus.Gauge
 	sent, delivered, overrun prometheus.Counter

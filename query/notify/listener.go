@@ -22,6 +22,7 @@ type Notification struct {
 type Listener struct {
 	bus      *Bus
 	channels []string
+	wanted   channelSet   // may still have removed channels
 	next     []log.Offset // in each Raft group
 
 	// The last Receive has read up to seen, or has stopped at the large transaction awaited.
@@ -54,12 +55,14 @@ func (l *Listener) change(channel string, listens bool, from []log.Offset) {
 		l.channels = slices.DeleteFunc(l.channels, func(c string) bool { return c == channel || channel == "" })
 	} else if !slices.Contains(l.channels, channel) {
 		l.channels = append(l.channels, channel)
+		l.wanted.add(channel)
 	}
 	switch has := len(l.channels) > 0; {
 	case has && !had:
 		l.next = from
 		l.bus.listeners.Inc()
 	case had && !has:
+		l.wanted = channelSet{}
 		l.bus.listeners.Dec()
 	}
 }
@@ -82,7 +85,9 @@ func (l *Listener) Receive(send func(Notification) error) error {
 
 // read delivers some rows of a Raft group, up to the first that must wait.
 func (l *Listener) read(i int, send func(Notification) error) error {
-	const readBytes = 16 << 10
+	for l.next[i] < l.seen[i] && !l.bus.mayConcern(recordID{i, l.next[i]}, &l.wanted) {
+		l.next[i]++
+	}
 	if l.next[i] >= l.seen[i] {
 		return nil
 	}
