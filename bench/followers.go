@@ -27,7 +27,7 @@ type followers struct {
 }
 
 // followMany opens n live queries. It returns when each has its initial rows.
-func (b *bench) followMany(ctx context.Context, server string, n int, sql string) (*followers, error) {
+func (b liveBench) followMany(ctx context.Context, server string, n int, sql string) (*followers, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err

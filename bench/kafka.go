@@ -77,9 +77,12 @@ func figureOf(broker, work string, kind recordKind) string {
 	return fmt.Sprintf("%s, %s %s", broker, work, kind)
 }
 
+// kafkaBench measures producers and consumers.
+type kafkaBench struct{ *bench }
+
 // kafka measures Kalam beside Apache Kafka with one client, one partition and batches of the same
 // size, and plain Raft with entries of that size.
-func (b *bench) kafka(ctx context.Context) error {
+func (b kafkaBench) kafka(ctx context.Context) error {
 	ours, stop, err := b.builds(ctx)
 	if err != nil {
 		return err
@@ -105,7 +108,7 @@ func (b *bench) kafka(ctx context.Context) error {
 }
 
 // kafkaPeers measures producing and fetching as one of the works on all systems.
-func (b *bench) kafkaPeers(ctx context.Context, ours builds) (reports []peerReport, err error) {
+func (b kafkaBench) kafkaPeers(ctx context.Context, ours builds) (reports []peerReport, err error) {
 	brokers, kill, err := b.brokers(ctx, ours)
 	if err != nil {
 		return nil, err
@@ -128,7 +131,7 @@ func (b *bench) kafkaPeers(ctx context.Context, ours builds) (reports []peerRepo
 
 // streams measures how many megabytes a second a client produces and fetches, and with all the other
 // works and plain Raft too.
-func (b *bench) streams(ctx context.Context, brokers []broker, all bool, to samples) error {
+func (b kafkaBench) streams(ctx context.Context, brokers []broker, all bool, to samples) error {
 	if err := b.throughput(ctx, brokers, warmUp, false, samples{}); err != nil {
 		return err
 	}
@@ -143,7 +146,7 @@ func (b *bench) streams(ctx context.Context, brokers []broker, all bool, to samp
 }
 
 // tails measures how long a record takes from its producer to consumers at the end of a topic.
-func (b *bench) tails(ctx context.Context, at *broker, to samples) error {
+func (b kafkaBench) tails(ctx context.Context, at *broker, to samples) error {
 	for _, n := range consumersAtTail {
 		if err := at.create(ctx, recordKind{}); err != nil {
 			return err
@@ -159,7 +162,7 @@ func (b *bench) tails(ctx context.Context, at *broker, to samples) error {
 }
 
 // kafkaTable prints the medians side by side, as Markdown.
-func (b *bench) kafkaTable(brokers []broker, figures samples) {
+func (b kafkaBench) kafkaTable(brokers []broker, figures samples) {
 	fmt.Fprint(b.out, "\n  | MB/s, ms |")
 	for _, broker := range brokers {
 		fmt.Fprintf(b.out, " %s |", broker.name)
@@ -192,7 +195,7 @@ func (b *bench) kafkaTable(brokers []broker, figures samples) {
 }
 
 // reportRaw sets producers beside plain Raft.
-func (b *bench) reportRaw(figures samples) {
+func (b kafkaBench) reportRaw(figures samples) {
 	for _, work := range []string{producing, producingReady} {
 		for _, kind := range recordKinds {
 			name, raw := figureOf(ourSystem, work, kind), figureOf(rawRaft, work, kind)

@@ -19,7 +19,7 @@ import (
 
 // produce returns how many megabytes of records a second a client produces, and how many records it
 // has produced.
-func (b *bench) produce(ctx context.Context, address, topic string, kind recordKind) (rate float64, count int, err error) {
+func (b kafkaBench) produce(ctx context.Context, address, topic string, kind recordKind) (rate float64, count int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(batchBytes), kgo.MaxBufferedRecords(100_000))
 	if err != nil {
@@ -47,7 +47,7 @@ func (b *bench) produce(ctx context.Context, address, topic string, kind recordK
 
 // produceReady is produce with batches that are made before the clock starts, as those of plain Raft
 // are: the client does no work for each record. As there, the bytes of whole batches count.
-func (b *bench) produceReady(ctx context.Context, address, topic string, kind recordKind) (rate float64, err error) {
+func (b kafkaBench) produceReady(ctx context.Context, address, topic string, kind recordKind) (rate float64, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address))
 	if err != nil {
 		return 0, err
@@ -122,7 +122,7 @@ func fetchTogether(ctx context.Context, address, topic string, size, count int) 
 
 // tail measures the time from the call that produces a record until each of n consumers has it, who
 // wait at the end of the topic.
-func (b *bench) tail(ctx context.Context, name, address, topic string, n int, to samples) error {
+func (b kafkaBench) tail(ctx context.Context, name, address, topic string, n int, to samples) error {
 	ctx, cancel := context.WithTimeout(ctx, b.each+time.Minute)
 	defer cancel()
 	producer, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0))

@@ -36,8 +36,11 @@ func liveRow(id int, body string) []byte {
 	return fmt.Appendf(nil, `{"id":%d,"room":"lobby","author":"user-%d","body":"%s%c"}`, id, id%100, body, tracer)
 }
 
+// liveBench measures live queries.
+type liveBench struct{ *bench }
+
 // freshLive starts a server with the table for the live measurements.
-func (b *bench) freshLive(ctx context.Context) (*process.Server, error) {
+func (b liveBench) freshLive(ctx context.Context) (*process.Server, error) {
 	// A Kafka listener would reserve file descriptors that the live queries need.
 	s, err := b.freshWith(ctx, process.Options{Env: whenTold, Args: []string{"--kafka="}})
 	if err != nil {
@@ -51,7 +54,7 @@ func (b *bench) freshLive(ctx context.Context) (*process.Server, error) {
 }
 
 // liveOpen measures the memory of idle live queries, and checks that each gets every change once.
-func (b *bench) liveOpen(ctx context.Context) error {
+func (b liveBench) liveOpen(ctx context.Context) error {
 	s, err := b.freshLive(ctx)
 	if err != nil {
 		return err
@@ -93,7 +96,7 @@ func (b *bench) liveOpen(ctx context.Context) error {
 
 // liveFanout measures how many events per second the server sends to many subscribers of the same
 // query, for rows that are written one by one and many at a time.
-func (b *bench) liveFanout(ctx context.Context) error {
+func (b liveBench) liveFanout(ctx context.Context) error {
 	s, err := b.freshLive(ctx)
 	if err != nil {
 		return err
@@ -145,7 +148,7 @@ func (b *bench) liveFanout(ctx context.Context) error {
 
 // liveStopped measures how a subscriber that reads nothing affects writes and the memory of the
 // server.
-func (b *bench) liveStopped(ctx context.Context) error {
+func (b liveBench) liveStopped(ctx context.Context) error {
 	s, err := b.freshLive(ctx)
 	if err != nil {
 		return err
@@ -184,7 +187,7 @@ func (b *bench) liveStopped(ctx context.Context) error {
 }
 
 // liveStored measures how long it takes to resume stored live queries after a crash.
-func (b *bench) liveStored(ctx context.Context) error {
+func (b liveBench) liveStored(ctx context.Context) error {
 	dir := filepath.Join(b.dir, "stored")
 	start := func() (*process.Server, error) {
 		ctx, cancel := context.WithTimeout(ctx, startLimit)

@@ -44,13 +44,13 @@ type tracker struct {
 }
 
 // liveJoins compares a live join of three tables with its SELECT, and with a live query on one table.
-func (b *bench) liveJoins(ctx context.Context) error {
+func (b liveBench) liveJoins(ctx context.Context) error {
 	s, err := b.fresh(ctx, append(slices.Clone(whenTold), "KALAM_AUTH_ROOT_PASSWORD="+notesPassword)...)
 	if err != nil {
 		return err
 	}
 	defer s.Kill()
-	t := &tracker{bench: b, node: s, arrivals: make(chan arrival, 1)}
+	t := &tracker{bench: b.bench, node: s, arrivals: make(chan arrival, 1)}
 	if err := t.load(ctx, max(1, b.rows/ticketsPerUser)); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (b *bench) peers(ctx context.Context) error {
 		reports = append(reports, more...)
 	}
 	if b.works == "" || slices.Contains(strings.Split(b.works, ","), "topics") {
-		topics, err := b.kafkaPeers(ctx, ours)
+		topics, err := kafkaBench{b}.kafkaPeers(ctx, ours)
 		if err != nil {
 			return err
 		}

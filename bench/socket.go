@@ -14,7 +14,7 @@ import (
 )
 
 // liveSocket measures one-row writes and key reads that are pipelined on one WebSocket.
-func (b *bench) liveSocket(ctx context.Context) error {
+func (b liveBench) liveSocket(ctx context.Context) error {
 	s, err := b.freshLive(ctx)
 	if err != nil {
 		return err

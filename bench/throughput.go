@@ -27,11 +27,11 @@ type topicWork struct {
 // throughput produces records of a kind to a new topic of each broker, and fetches them; with all it
 // does the other works too, and sets plain Raft beside Kalam's producers. The brokers take short turns:
 // the machine's speed changes by more within a minute than they differ.
-func (b *bench) throughput(ctx context.Context, brokers []broker, kind recordKind, all bool, to samples) error {
+func (b kafkaBench) throughput(ctx context.Context, brokers []broker, kind recordKind, all bool, to samples) error {
 	if err := inTurns(1, brokers, func(at *broker) error { return at.create(ctx, kind) }); err != nil {
 		return err
 	}
-	run := topicRun{bench: b, kind: kind, produced: map[string]int{}}
+	run := topicRun{bench: b.bench, kind: kind, produced: map[string]int{}}
 	for _, work := range run.works(all) {
 		withRaw := all && !kind.rows && strings.HasPrefix(work.name, producing)
 		err := inTurns(work.turns, brokers, func(at *broker) error {
@@ -75,13 +75,13 @@ func (r topicRun) works(all bool) []topicWork {
 }
 
 func (r topicRun) producing(ctx context.Context, at *broker) (float64, error) {
-	rate, count, err := r.produce(ctx, at.address, at.topic, r.kind)
+	rate, count, err := kafkaBench{r.bench}.produce(ctx, at.address, at.topic, r.kind)
 	r.produced[at.name] += count
 	return rate, err
 }
 
 func (r topicRun) producingReady(ctx context.Context, at *broker) (float64, error) {
-	return r.produceReady(ctx, at.address, at.topic, r.kind)
+	return kafkaBench{r.bench}.produceReady(ctx, at.address, at.topic, r.kind)
 }
 
 // fetched is how many records a consumer reads.
@@ -104,7 +104,7 @@ func (r topicRun) fetchingCold(ctx context.Context, at *broker) (float64, error)
 
 // rawBatches returns how many megabytes a second plain Raft takes in entries of the size of the
 // batches, as many at a time as a client has under way.
-func (b *bench) rawBatches(ctx context.Context) (rate float64, err error) {
+func (b kafkaBench) rawBatches(ctx context.Context) (rate float64, err error) {
 	dir := filepath.Join(b.dir, "raft-batches")
 	defer os.RemoveAll(dir)
 	g, err := startRaw(dir, 1)

@@ -82,7 +82,7 @@ type Check struct {
 	Position int
 }
 
-func (t *translator) alterTable(s *pg.AlterTableStmt) (Statement, error) {
+func (t ddlTranslator) alterTable(s *pg.AlterTableStmt) (Statement, error) {
 	if slices.ContainsFunc(s.Cmds, changesOwner) {
 		return t.alterOwner(s)
 	}
@@ -107,7 +107,7 @@ func (t *translator) alterTable(s *pg.AlterTableStmt) (Statement, error) {
 	return a, nil
 }
 
-func (t *translator) alteration(c *pg.AlterTableCmd) (Alteration, error) {
+func (t ddlTranslator) alteration(c *pg.AlterTableCmd) (Alteration, error) {
 	a := Alteration{Name: c.Name, Lenient: c.MissingOk, Cascade: c.Behavior == pg.DropBehavior_DROP_CASCADE, Position: t.locate(c.Name)}
 	var err error
 	switch c.Subtype {
@@ -136,7 +136,7 @@ func (t *translator) alteration(c *pg.AlterTableCmd) (Alteration, error) {
 	return a, err
 }
 
-func (t *translator) constraintAlteration(a Alteration, c *pg.AlterTableCmd) (Alteration, error) {
+func (t ddlTranslator) constraintAlteration(a Alteration, c *pg.AlterTableCmd) (Alteration, error) {
 	switch c.Subtype {
 	case pg.AlterTableType_AT_AddConstraint:
 		k := c.Def.GetConstraint()
@@ -181,7 +181,7 @@ func (t *translator) constraintAlteration(a Alteration, c *pg.AlterTableCmd) (Al
 	return a, nil
 }
 
-func (t *translator) changedType(a *Alteration, d *pg.ColumnDef) (err error) {
+func (t ddlTranslator) changedType(a *Alteration, d *pg.ColumnDef) (err error) {
 	a.Column.Spelling = textSpelling(d.TypeName)
 	if a.Column.Type, err = t.columnType(d.TypeName); err == nil {
 		a.Using, err = t.optional(d.RawDefault)
@@ -190,7 +190,7 @@ func (t *translator) changedType(a *Alteration, d *pg.ColumnDef) (err error) {
 }
 
 // addedColumn translates ADD COLUMN like a column of CREATE TABLE.
-func (t *translator) addedColumn(a *Alteration, d *pg.ColumnDef) error {
+func (t ddlTranslator) addedColumn(a *Alteration, d *pg.ColumnDef) error {
 	var c CreateTable
 	if err := t.column(&c, d); err != nil {
 		return err
@@ -204,14 +204,14 @@ func (t *translator) addedColumn(a *Alteration, d *pg.ColumnDef) error {
 }
 
 // check translates a CHECK constraint.
-func (t *translator) check(k *pg.Constraint, column string) (Check, error) {
+func (t ddlTranslator) check(k *pg.Constraint, column string) (Check, error) {
 	source := takeSource(k.RawExpr)
 	n, err := t.node(k.RawExpr)
 	err = ExplainSelectOnly(expr.InCheck, t.text, err)
 	return Check{Name: k.Conname, Column: column, Expr: n, Source: source, NotValid: k.SkipValidation, Position: t.at(k.Location)}, err
 }
 
-func (t *translator) rename(s *pg.RenameStmt) (Statement, error) {
+func (t ddlTranslator) rename(s *pg.RenameStmt) (Statement, error) {
 	a := Alteration{Name: s.Subname, To: s.Newname, Position: t.locate(s.Subname)}
 	switch s.RenameType {
 	case pg.ObjectType_OBJECT_COLUMN:

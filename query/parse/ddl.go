@@ -11,7 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-func (t *translator) createSchema(s *pg.CreateSchemaStmt) (Statement, error) {
+// ddlTranslator translates the statements that define objects and grant privileges.
+type ddlTranslator struct{ *translator }
+
+func (t ddlTranslator) createSchema(s *pg.CreateSchemaStmt) (Statement, error) {
 	if len(s.SchemaElts) > 0 {
 		return nil, problem.New(problem.Unsupported, "CREATE SCHEMA takes only a name and an owner").At(1)
 	}
@@ -22,7 +25,7 @@ func (t *translator) createSchema(s *pg.CreateSchemaStmt) (Statement, error) {
 	return c, nil
 }
 
-func (t *translator) drop(s *pg.DropStmt) (Statement, error) {
+func (t ddlTranslator) drop(s *pg.DropStmt) (Statement, error) {
 	if s.RemoveType == pg.ObjectType_OBJECT_SEQUENCE {
 		return t.dropSequence(s)
 	}
@@ -59,7 +62,7 @@ func (t *translator) drop(s *pg.DropStmt) (Statement, error) {
 	}
 }
 
-func (t *translator) dropSeveral(s *pg.DropStmt) (Statement, error) {
+func (t ddlTranslator) dropSeveral(s *pg.DropStmt) (Statement, error) {
 	var all DropSeveral
 	for _, o := range s.Objects {
 		if path := names(o.GetList().GetItems()); len(path) == 2 && path[0] == topicSchema { // see lastTableIn
@@ -74,7 +77,7 @@ func (t *translator) dropSeveral(s *pg.DropStmt) (Statement, error) {
 	return all, nil
 }
 
-func (t *translator) truncate(s *pg.TruncateStmt) (_ Statement, err error) {
+func (t ddlTranslator) truncate(s *pg.TruncateStmt) (_ Statement, err error) {
 	tables := make([]TableName, len(s.Relations))
 	for i, r := range s.Relations {
 		if tables[i], err = t.tableName(r.GetRangeVar()); err != nil {
@@ -84,7 +87,7 @@ func (t *translator) truncate(s *pg.TruncateStmt) (_ Statement, err error) {
 	return Truncate{Table: tables[0], Others: tables[1:], Restart: s.RestartSeqs, Cascade: s.Behavior == pg.DropBehavior_DROP_CASCADE}, nil
 }
 
-func (t *translator) createTable(s *pg.CreateStmt) (Statement, error) {
+func (t ddlTranslator) createTable(s *pg.CreateStmt) (Statement, error) {
 	name, err := t.tableName(s.Relation)
 	if err != nil {
 		return nil, err
@@ -110,7 +113,7 @@ func (t *translator) createTable(s *pg.CreateStmt) (Statement, error) {
 	return c, nil
 }
 
-func (t *translator) tableElement(c *CreateTable, n *pg.Node) error {
+func (t ddlTranslator) tableElement(c *CreateTable, n *pg.Node) error {
 	switch e := n.GetNode().(type) {
 	case *pg.Node_ColumnDef:
 		return t.column(c, e.ColumnDef)
@@ -132,7 +135,7 @@ func (t *translator) tableElement(c *CreateTable, n *pg.Node) error {
 	return problem.New(problem.Unsupported, "CREATE TABLE takes columns and constraints").At(1)
 }
 
-func (t *translator) setKey(c *CreateTable, key []string, location int32) error {
+func (t ddlTranslator) setKey(c *CreateTable, key []string, location int32) error {
 	if c.Key != nil {
 		return problem.New(problem.InvalidDefinition, "table %q has more than one primary key", c.Table.Name).
 			At(t.at(location)).WithHint("name all columns of the key in one PRIMARY KEY (a, b)")
@@ -141,7 +144,7 @@ func (t *translator) setKey(c *CreateTable, key []string, location int32) error 
 	return nil
 }
 
-func (t *translator) column(c *CreateTable, d *pg.ColumnDef) error {
+func (t ddlTranslator) column(c *CreateTable, d *pg.ColumnDef) error {
 	serial := serialType(d.TypeName)
 	typ, err := t.columnType(d.TypeName)
 	if problem.Is(err, problem.UnknownType) && (d.Colname == "key" || d.Colname == "index") {
@@ -167,7 +170,7 @@ func (t *translator) column(c *CreateTable, d *pg.ColumnDef) error {
 	return nil
 }
 
-func (t *translator) columnConstraint(c *CreateTable, col *ColumnDef, k *pg.Constraint) error {
+func (t ddlTranslator) columnConstraint(c *CreateTable, col *ColumnDef, k *pg.Constraint) error {
 	switch k.Contype {
 	case pg.ConstrType_CONSTR_NOTNULL:
 		col.NotNull = true
@@ -191,7 +194,7 @@ func (t *translator) columnConstraint(c *CreateTable, col *ColumnDef, k *pg.Cons
 
 const generatedHint = "write name type GENERATED ALWAYS AS (expression) STORED"
 
-func (t *translator) refuseConstraint(k *pg.Constraint) error {
+func (t ddlTranslator) refuseConstraint(k *pg.Constraint) error {
 	return t.unsupported(k.Location, "this constraint is not supported").WithHint("PRIMARY KEY, UNIQUE, FOREIGN KEY, NOT NULL, CHECK and DEFAULT are")
 }
 
@@ -321,7 +324,7 @@ type Comment struct {
 
 func (Comment) statement() {}
 
-func (t *translator) comment(s *pg.CommentStmt) (_ Statement, err error) {
+func (t ddlTranslator) comment(s *pg.CommentStmt) (_ Statement, err error) {
 	c := Comment{Text: s.Comment, Noun: map[pg.ObjectType]string{
 		pg.ObjectType_OBJECT_TABLE: "table", pg.ObjectType_OBJECT_MATVIEW: "materialized view", pg.ObjectType_OBJECT_VIEW: "view",
 		pg.ObjectType_OBJECT_COLUMN: "column", pg.ObjectType_OBJECT_TABCONSTRAINT: "constraint", pg.ObjectType_OBJECT_INDEX: "index",

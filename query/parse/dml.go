@@ -8,8 +8,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
+// dmlTranslator translates INSERT, UPDATE and DELETE.
+type dmlTranslator struct{ *translator }
+
 // sets translates the list of a SET clause.
-func (t *translator) sets(list []*pg.Node) ([]Set, error) {
+func (t dmlTranslator) sets(list []*pg.Node) ([]Set, error) {
 	out := make([]Set, 0, len(list))
 	for _, n := range list {
 		s, err := t.set(n.GetResTarget())
@@ -21,7 +24,7 @@ func (t *translator) sets(list []*pg.Node) ([]Set, error) {
 	return out, nil
 }
 
-func (t *translator) set(r *pg.ResTarget) (Set, error) {
+func (t dmlTranslator) set(r *pg.ResTarget) (Set, error) {
 	if len(r.Indirection) > 0 {
 		message := "SET names columns without their table"
 		if r.Indirection[0].GetAIndices() != nil {
@@ -50,7 +53,7 @@ func (t *translator) set(r *pg.ResTarget) (Set, error) {
 }
 
 // checkAnd refuses SET a = 'x' AND b = 2, where a comma was probably meant.
-func (t *translator) checkAnd(value *pg.Node) error {
+func (t dmlTranslator) checkAnd(value *pg.Node) error {
 	and := value.GetBoolExpr()
 	if and.GetBoolop() != pg.BoolExprType_AND_EXPR || len(and.GetArgs()) == 0 {
 		return nil
@@ -69,7 +72,7 @@ func (t *translator) checkAnd(value *pg.Node) error {
 		WithHint("columns are separated by commas: SET a = 1, b = 2")
 }
 
-func (t *translator) update(s *pg.UpdateStmt) (Statement, error) {
+func (t dmlTranslator) update(s *pg.UpdateStmt) (Statement, error) {
 	table, err := t.tableName(s.Relation)
 	if err != nil {
 		return nil, err
@@ -91,7 +94,7 @@ func (t *translator) update(s *pg.UpdateStmt) (Statement, error) {
 
 // searchedSets translates the SET clause of an UPDATE. items are the parts of its text: one for
 // each column, or for several columns in parentheses.
-func (t *translator) searchedSets(search *Search, targets []*pg.Node, items []tokens) ([]Set, error) {
+func (t dmlTranslator) searchedSets(search *Search, targets []*pg.Node, items []tokens) ([]Set, error) {
 	out := make([]Set, 0, len(targets))
 	for _, n := range targets {
 		r := n.GetResTarget()
@@ -120,7 +123,7 @@ func (t *translator) searchedSets(search *Search, targets []*pg.Node, items []to
 }
 
 // setOfRow finds the value of one column in SET (a, b) = value.
-func (t *translator) setOfRow(s *Set, m *pg.MultiAssignRef, value tokens, location int32) error {
+func (t dmlTranslator) setOfRow(s *Set, m *pg.MultiAssignRef, value tokens, location int32) error {
 	if m.GetSource().GetSubLink() != nil {
 		s.Place, s.Of = int(m.Colno), int(m.Ncolumns)
 		return nil
@@ -136,12 +139,12 @@ func (t *translator) setOfRow(s *Set, m *pg.MultiAssignRef, value tokens, locati
 }
 
 // returning translates a RETURNING clause.
-func (t *translator) returning(list []*pg.Node) ([]SelectItem, error) {
+func (t dmlTranslator) returning(list []*pg.Node) ([]SelectItem, error) {
 	items, err := t.selectItems(list)
 	return items, ExplainSelectOnly(expr.InReturning, t.text, err)
 }
 
-func (t *translator) delete(s *pg.DeleteStmt) (Statement, error) {
+func (t dmlTranslator) delete(s *pg.DeleteStmt) (Statement, error) {
 	table, err := t.tableName(s.Relation)
 	if err != nil {
 		return nil, err
@@ -188,7 +191,7 @@ func (s *Search) beyond(err error) error {
 
 // search fills a Search from the clauses of an UPDATE or DELETE. target is the keyword before the
 // table, from the one before other tables.
-func (t *translator) search(parts map[string]tokens, target, from string, relation *pg.RangeVar) Search {
+func (t dmlTranslator) search(parts map[string]tokens, target, from string, relation *pg.RangeVar) Search {
 	s := Search{Name: relation.GetRelname()}
 	s.locate(parts, target, from)
 	if a := relation.GetAlias(); a != nil {
@@ -207,7 +210,7 @@ func (s *Search) locate(parts map[string]tokens, target, from string) {
 }
 
 // knownConjuncts returns the conjuncts of a condition that package expr can represent, or nil.
-func (t *translator) knownConjuncts(where *pg.Node) (known expr.Node) {
+func (t dmlTranslator) knownConjuncts(where *pg.Node) (known expr.Node) {
 	and := where.GetBoolExpr()
 	if and.GetBoolop() != pg.BoolExprType_AND_EXPR {
 		if n, err := t.optional(where); err == nil {

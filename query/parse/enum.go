@@ -44,7 +44,7 @@ func (t *translator) enumName(list []*pg.Node) *datum.Enum {
 	return enumName(path, t.locate(path[0]))
 }
 
-func (t *translator) alterType(s *pg.AlterEnumStmt) (Statement, error) {
+func (t ddlTranslator) alterType(s *pg.AlterEnumStmt) (Statement, error) {
 	keyword := t.tokens[len(t.tokens)-2]
 	a := AlterType{Type: t.enumName(s.TypeName), Label: s.NewVal, After: s.NewValIsAfter, IfNotExists: s.SkipIfNewValExists}
 	if keyword.Is("before") || keyword.Is("after") {

@@ -44,7 +44,7 @@ type GrantRole struct {
 func (Grant) statement()     {}
 func (GrantRole) statement() {}
 
-func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
+func (t ddlTranslator) grant(s *pg.GrantStmt) (Statement, error) {
 	if s.GrantOption {
 		return nil, problem.New(problem.Unsupported, "there is no GRANT OPTION: owners and administrators grant").At(1)
 	}
@@ -83,7 +83,7 @@ func (t *translator) grant(s *pg.GrantStmt) (Statement, error) {
 }
 
 // columnPrivileges adds the privileges that have a list of columns to g.
-func (t *translator) columnPrivileges(g *Grant, list []*pg.Node) error {
+func (t ddlTranslator) columnPrivileges(g *Grant, list []*pg.Node) error {
 	const all = identity.Select | identity.Insert | identity.Update
 	for _, n := range list {
 		p := n.GetAccessPriv()
@@ -109,7 +109,7 @@ func (t *translator) columnPrivileges(g *Grant, list []*pg.Node) error {
 }
 
 // privileges translates the privileges that have no list of columns. An empty list is ALL.
-func (t *translator) privileges(list []*pg.Node, most identity.Access) (identity.Access, error) {
+func (t ddlTranslator) privileges(list []*pg.Node, most identity.Access) (identity.Access, error) {
 	if len(list) == 0 {
 		return most, nil
 	}
@@ -135,7 +135,7 @@ func (t *translator) privileges(list []*pg.Node, most identity.Access) (identity
 	return all, nil
 }
 
-func (t *translator) grantRole(s *pg.GrantRoleStmt) (Statement, error) {
+func (t ddlTranslator) grantRole(s *pg.GrantRoleStmt) (Statement, error) {
 	g := GrantRole{Revoke: !s.IsGrant, Members: roles(s.GranteeRoles)}
 	if len(s.Opt) > 0 {
 		return nil, problem.New(problem.Unsupported, "GRANT of a role takes no options: administrators grant roles").At(1)
@@ -184,7 +184,7 @@ type DefaultPrivileges struct {
 
 func (DefaultPrivileges) statement() {}
 
-func (t *translator) defaultPrivileges(s *pg.AlterDefaultPrivilegesStmt) (Statement, error) {
+func (t ddlTranslator) defaultPrivileges(s *pg.AlterDefaultPrivilegesStmt) (Statement, error) {
 	var d DefaultPrivileges
 	for _, n := range s.Options {
 		o := n.GetDefElem()
@@ -228,7 +228,7 @@ type SetOwner struct {
 func (SetOwner) statement() {}
 
 // alterOwner translates ALTER TABLE and ALTER VIEW with the only action OWNER TO.
-func (t *translator) alterOwner(s *pg.AlterTableStmt) (Statement, error) {
+func (t ddlTranslator) alterOwner(s *pg.AlterTableStmt) (Statement, error) {
 	if len(s.Cmds) != 1 {
 		return nil, problem.New(problem.Unsupported, "OWNER TO stands alone in an ALTER TABLE").At(1)
 	}
@@ -237,7 +237,7 @@ func (t *translator) alterOwner(s *pg.AlterTableStmt) (Statement, error) {
 	return SetOwner{Table: name, IfExists: s.MissingOk, Owner: owner}, err
 }
 
-func (t *translator) alterSchemaOwner(s *pg.AlterOwnerStmt) (Statement, error) {
+func (t ddlTranslator) alterSchemaOwner(s *pg.AlterOwnerStmt) (Statement, error) {
 	owner := roleOf(s.Newowner)
 	if s.ObjectType == pg.ObjectType_OBJECT_TYPE {
 		return SetOwner{Type: t.enumName(s.Object.GetList().GetItems()), Owner: owner}, nil

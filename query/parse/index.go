@@ -39,7 +39,7 @@ func (CreateIndex) statement() {}
 func (DropIndex) statement()   {}
 
 // createIndex translates CREATE INDEX. A unique index becomes the ALTER TABLE that adds its key.
-func (t *translator) createIndex(s *pg.IndexStmt) (Statement, error) {
+func (t ddlTranslator) createIndex(s *pg.IndexStmt) (Statement, error) {
 	table, err := t.tableName(s.Relation)
 	if err = cmp.Or(err, checkIndexMethod(s), checkIndexOptions(s.Options)); err != nil {
 		return nil, err

@@ -104,7 +104,7 @@ func (ts tokens) untilConflict() tokens {
 	return ts
 }
 
-func (t *translator) insert(s *pg.InsertStmt) (Statement, error) {
+func (t dmlTranslator) insert(s *pg.InsertStmt) (Statement, error) {
 	table, err := t.tableName(s.Relation)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (t *translator) insert(s *pg.InsertStmt) (Statement, error) {
 
 // values translates VALUES or DEFAULT VALUES. It sets no rows if the source is another query, or
 // one that only DuckDB can evaluate.
-func (t *translator) values(in *Insert, s *pg.InsertStmt) error {
+func (t dmlTranslator) values(in *Insert, s *pg.InsertStmt) error {
 	if s.SelectStmt == nil {
 		in.Rows = [][]expr.Node{{}}
 		return nil
@@ -157,7 +157,7 @@ func (t *translator) values(in *Insert, s *pg.InsertStmt) error {
 	return nil
 }
 
-func (t *translator) valuesRow(in *Insert, items []*pg.Node) ([]expr.Node, error) {
+func (t dmlTranslator) valuesRow(in *Insert, items []*pg.Node) ([]expr.Node, error) {
 	switch want := len(in.Columns); {
 	case want > 0 && len(items) != want:
 		return nil, problem.New(problem.SyntaxError, "INSERT names %d columns and gives %d values", want, len(items)).
@@ -181,7 +181,7 @@ func (t *translator) valuesRow(in *Insert, items []*pg.Node) ([]expr.Node, error
 	return row, nil
 }
 
-func (t *translator) onConflict(in *Insert, c *pg.OnConflictClause) error {
+func (t dmlTranslator) onConflict(in *Insert, c *pg.OnConflictClause) error {
 	if c == nil {
 		return nil
 	}
@@ -195,13 +195,13 @@ func (t *translator) onConflict(in *Insert, c *pg.OnConflictClause) error {
 	in.OnConflict = ConflictUpdate
 	inner := translator{Piece: t.Piece, tables: append(append([]string{}, t.tables...), excluded), schema: t.schema}
 	var err error
-	if in.Update, err = inner.sets(c.TargetList); err == nil {
+	if in.Update, err = (dmlTranslator{&inner}).sets(c.TargetList); err == nil {
 		in.UpdateWhere, err = inner.optional(c.WhereClause)
 	}
 	return ExplainSelectOnly(expr.InConflict, t.text, err)
 }
 
-func (t *translator) conflictTarget(in *Insert, infer *pg.InferClause) error {
+func (t dmlTranslator) conflictTarget(in *Insert, infer *pg.InferClause) error {
 	if infer == nil {
 		return nil
 	}

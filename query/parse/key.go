@@ -45,7 +45,7 @@ func isKey(k *pg.Constraint) bool {
 }
 
 // key translates UNIQUE or FOREIGN KEY, which may be declared with a column, and appends it to keys.
-func (t *translator) key(keys *[]Key, c *pg.Constraint, column ...string) error {
+func (t ddlTranslator) key(keys *[]Key, c *pg.Constraint, column ...string) error {
 	if err := checkIndexOptions(c.Options); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (t *translator) key(keys *[]Key, c *pg.Constraint, column ...string) error 
 
 // withAttributes returns the constraints of a column. The grammar lists DEFERRABLE and INITIALLY as
 // constraints of their own, and they are merged into the key that they follow.
-func (t *translator) withAttributes(nodes []*pg.Node) (all []*pg.Constraint, err error) {
+func (t ddlTranslator) withAttributes(nodes []*pg.Node) (all []*pg.Constraint, err error) {
 	last, never := new(pg.Constraint), false
 	for _, n := range nodes {
 		k := n.GetConstraint()

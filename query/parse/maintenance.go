@@ -36,7 +36,7 @@ func parsePurge(p *Piece) (Statement, error) {
 	if x.Table, err = t.tableName(s.Relation); err != nil {
 		return nil, err
 	}
-	t.search(nil, "", "", s.Relation) // lets columns be qualified by the table's name
+	dmlTranslator{&t}.search(nil, "", "", s.Relation) // lets columns be qualified by the table's name
 	x.Where, err = t.node(s.WhereClause)
 	return x, err
 }

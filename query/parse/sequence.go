@@ -58,7 +58,7 @@ func (CreateSequence) statement() {}
 func (AlterSequence) statement()  {}
 func (DropSequence) statement()   {}
 
-func (t *translator) createSequence(s *pg.CreateSeqStmt) (Statement, error) {
+func (t ddlTranslator) createSequence(s *pg.CreateSeqStmt) (Statement, error) {
 	if s.Sequence.Relpersistence != "p" {
 		return nil, problem.New(problem.Unsupported, "temporary and unlogged sequences are not supported").At(1)
 	}
@@ -67,13 +67,13 @@ func (t *translator) createSequence(s *pg.CreateSeqStmt) (Statement, error) {
 	return CreateSequence{Sequence: name, IfNotExists: s.IfNotExists, Options: o}, cmp.Or(nameErr, err)
 }
 
-func (t *translator) alterSequence(s *pg.AlterSeqStmt) (Statement, error) {
+func (t ddlTranslator) alterSequence(s *pg.AlterSeqStmt) (Statement, error) {
 	name, nameErr := t.tableName(s.Sequence)
 	o, err := t.sequenceOptions(s.Options, "sequence_name")
 	return AlterSequence{Sequence: name, IfExists: s.MissingOk, Options: o}, cmp.Or(nameErr, err)
 }
 
-func (t *translator) dropSequence(s *pg.DropStmt) (Statement, error) {
+func (t ddlTranslator) dropSequence(s *pg.DropStmt) (Statement, error) {
 	d := DropSequence{IfExists: s.MissingOk, Cascade: s.Behavior == pg.DropBehavior_DROP_CASCADE}
 	for _, o := range s.Objects {
 		name, err := t.pathName(names(o.GetList().GetItems()))
@@ -86,7 +86,7 @@ func (t *translator) dropSequence(s *pg.DropStmt) (Statement, error) {
 }
 
 // pathName translates name or schema.name.
-func (t *translator) pathName(path []string) (TableName, error) {
+func (t ddlTranslator) pathName(path []string) (TableName, error) {
 	switch len(path) {
 	case 1:
 		return TableName{Name: path[0], Position: t.locate(path[0])}, nil
@@ -97,7 +97,7 @@ func (t *translator) pathName(path []string) (TableName, error) {
 }
 
 // sequenceOptions translates a list in which the option called refused is not allowed.
-func (t *translator) sequenceOptions(list []*pg.Node, refused string) (SequenceOptions, error) {
+func (t ddlTranslator) sequenceOptions(list []*pg.Node, refused string) (SequenceOptions, error) {
 	o, seen := SequenceOptions{Numbers: map[string]*int64{}}, []string{refused}
 	for _, n := range list {
 		d := n.GetDefElem()
@@ -112,7 +112,7 @@ func (t *translator) sequenceOptions(list []*pg.Node, refused string) (SequenceO
 	return o, nil
 }
 
-func (t *translator) sequenceOption(o *SequenceOptions, d *pg.DefElem) (err error) {
+func (t ddlTranslator) sequenceOption(o *SequenceOptions, d *pg.DefElem) (err error) {
 	switch path := names(d.Arg.GetList().GetItems()); d.Defname {
 	case "as":
 		o.Type, err = t.typeName(d.Arg.GetTypeName())
@@ -162,7 +162,7 @@ func serialType(n *pg.TypeName) *SequenceOptions {
 }
 
 // columnSource translates DEFAULT or GENERATED.
-func (t *translator) columnSource(col *ColumnDef, k *pg.Constraint) (err error) {
+func (t ddlTranslator) columnSource(col *ColumnDef, k *pg.Constraint) (err error) {
 	switch {
 	case col.Sequence != nil || col.Generated != nil || col.Default != nil && k.Contype != pg.ConstrType_CONSTR_DEFAULT:
 		return problem.New(problem.SyntaxError, "column %q can have only one of SERIAL, DEFAULT and GENERATED", col.Name).At(t.at(k.Location))
@@ -181,7 +181,7 @@ func (t *translator) columnSource(col *ColumnDef, k *pg.Constraint) (err error) 
 }
 
 // generatedAlteration translates the actions for identity and generated columns.
-func (t *translator) generatedAlteration(a Alteration, c *pg.AlterTableCmd) (_ Alteration, err error) {
+func (t ddlTranslator) generatedAlteration(a Alteration, c *pg.AlterTableCmd) (_ Alteration, err error) {
 	switch c.Subtype {
 	case pg.AlterTableType_AT_AddIdentity:
 		a.Kind, err = AddIdentity, t.columnSource(&a.Column, c.Def.GetConstraint())
@@ -199,7 +199,7 @@ func (t *translator) generatedAlteration(a Alteration, c *pg.AlterTableCmd) (_ A
 }
 
 // grantOnSequences completes a GRANT or REVOKE on sequences. USAGE becomes identity.Insert.
-func (t *translator) grantOnSequences(g Grant, s *pg.GrantStmt) (Statement, error) {
+func (t ddlTranslator) grantOnSequences(g Grant, s *pg.GrantStmt) (Statement, error) {
 	for _, o := range s.Objects {
 		if g.InAll {
 			g.Schemas = append(g.Schemas, o.GetString_().GetSval())

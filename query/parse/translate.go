@@ -44,43 +44,43 @@ func (t *translator) unsupported(location int32, format string, args ...any) *pr
 func (t *translator) statement(n *pg.Node) (Statement, error) {
 	switch s := n.GetNode().(type) {
 	case *pg.Node_CreateSchemaStmt:
-		return t.createSchema(s.CreateSchemaStmt)
+		return ddlTranslator{t}.createSchema(s.CreateSchemaStmt)
 	case *pg.Node_CreateStmt:
-		return t.createTable(s.CreateStmt)
+		return ddlTranslator{t}.createTable(s.CreateStmt)
 	case *pg.Node_AlterTableStmt:
-		return t.alterTable(s.AlterTableStmt)
+		return ddlTranslator{t}.alterTable(s.AlterTableStmt)
 	case *pg.Node_AlterOwnerStmt:
-		return t.alterSchemaOwner(s.AlterOwnerStmt)
+		return ddlTranslator{t}.alterSchemaOwner(s.AlterOwnerStmt)
 	case *pg.Node_RenameStmt:
-		return t.rename(s.RenameStmt)
+		return ddlTranslator{t}.rename(s.RenameStmt)
 	case *pg.Node_IndexStmt:
-		return t.createIndex(s.IndexStmt)
+		return ddlTranslator{t}.createIndex(s.IndexStmt)
 	case *pg.Node_DropStmt:
-		return t.drop(s.DropStmt)
+		return ddlTranslator{t}.drop(s.DropStmt)
 	case *pg.Node_CreateEnumStmt:
 		return CreateType{Type: t.enumName(s.CreateEnumStmt.TypeName), Labels: names(s.CreateEnumStmt.Vals)}, nil
 	case *pg.Node_AlterEnumStmt:
-		return t.alterType(s.AlterEnumStmt)
+		return ddlTranslator{t}.alterType(s.AlterEnumStmt)
 	case *pg.Node_CreateSeqStmt:
-		return t.createSequence(s.CreateSeqStmt)
+		return ddlTranslator{t}.createSequence(s.CreateSeqStmt)
 	case *pg.Node_AlterSeqStmt:
-		return t.alterSequence(s.AlterSeqStmt)
+		return ddlTranslator{t}.alterSequence(s.AlterSeqStmt)
 	case *pg.Node_CommentStmt:
-		return t.comment(s.CommentStmt)
+		return ddlTranslator{t}.comment(s.CommentStmt)
 	case *pg.Node_GrantStmt:
-		return t.grant(s.GrantStmt)
+		return ddlTranslator{t}.grant(s.GrantStmt)
 	case *pg.Node_AlterDefaultPrivilegesStmt:
-		return t.defaultPrivileges(s.AlterDefaultPrivilegesStmt)
+		return ddlTranslator{t}.defaultPrivileges(s.AlterDefaultPrivilegesStmt)
 	case *pg.Node_GrantRoleStmt:
-		return t.grantRole(s.GrantRoleStmt)
+		return ddlTranslator{t}.grantRole(s.GrantRoleStmt)
 	case *pg.Node_TruncateStmt:
-		return t.truncate(s.TruncateStmt)
+		return ddlTranslator{t}.truncate(s.TruncateStmt)
 	case *pg.Node_InsertStmt:
-		return t.insert(s.InsertStmt)
+		return dmlTranslator{t}.insert(s.InsertStmt)
 	case *pg.Node_UpdateStmt:
-		return t.update(s.UpdateStmt)
+		return dmlTranslator{t}.update(s.UpdateStmt)
 	case *pg.Node_DeleteStmt:
-		return t.delete(s.DeleteStmt)
+		return dmlTranslator{t}.delete(s.DeleteStmt)
 	}
 	return nil, t.unsupportedStatement()
 }

@@ -49,7 +49,7 @@ type AlterView struct {
 
 func (AlterView) statement() {}
 
-func (t *translator) alterView(s *pg.AlterTableStmt) (_ Statement, err error) {
+func (t ddlTranslator) alterView(s *pg.AlterTableStmt) (_ Statement, err error) {
 	v, c := AlterView{IfExists: s.MissingOk}, s.Cmds[0].GetAlterTableCmd()
 	for _, n := range c.Def.GetList().GetItems() {
 		o := option(n.GetDefElem())

@@ -78,7 +78,7 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 		}
 		c.Args = append(c.Args, a.expr(n, s))
 	}
-	if c.Order = a.sortList(f.AggOrder, s); f.AggFilter != nil {
+	if c.Order = (orderTranslator{a}).sortList(f.AggOrder, s); f.AggFilter != nil {
 		c.Filter = a.boolean(f.AggFilter, s, "FILTER")
 		for i, x := range c.Args {
 			if !c.WithinGroup {
@@ -90,7 +90,7 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 		}
 	}
 	if f.Over != nil {
-		c.Over = a.window(f.Over, s)
+		c.Over = orderTranslator{a}.window(f.Over, s)
 	}
 	return c
 }

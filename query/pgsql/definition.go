@@ -22,12 +22,15 @@ type definer struct {
 	created     *pg.RangeVar      // already has its namespace
 }
 
-func (a *analyzer) definition(n *pg.Node) string {
+// ddlTranslator translates the statements that define tables and views.
+type ddlTranslator struct{ *analyzer }
+
+func (a ddlTranslator) definition(n *pg.Node) string {
 	if a.out.HasLike = hasLike(n); a.out.HasLike || n.GetDropStmt().GetRemoveType() == pg.ObjectType_OBJECT_STATISTIC_EXT {
 		return ""
 	}
 	a.defines = true
-	d := &definer{analyzer: a, expressions: map[string]string{}}
+	d := &definer{analyzer: a.analyzer, expressions: map[string]string{}}
 	switch s := n.Node.(type) {
 	case *pg.Node_ViewStmt:
 		return a.view(s.ViewStmt)
@@ -35,7 +38,7 @@ func (a *analyzer) definition(n *pg.Node) string {
 		return a.tableAs(s.CreateTableAsStmt)
 	case *pg.Node_VacuumStmt, *pg.Node_ClusterStmt, *pg.Node_ReindexStmt, *pg.Node_CreateStatsStmt: // the server needs none of these
 		if n.GetReindexStmt().GetKind() != pg.ReindexObjectType_REINDEX_OBJECT_INDEX {
-			visit(n, func(r *pg.RangeVar) { a.relation(r) })
+			visit(n, func(r *pg.RangeVar) { fromTranslator{a.analyzer}.relation(r) })
 		}
 		return ""
 	case *pg.Node_CheckPointStmt:
@@ -77,7 +80,7 @@ func (d *definer) placeholder(n *sqltree.Node) *pg.Node {
 }
 
 // create gives a new relation its namespace.
-func (a *analyzer) create(r *pg.RangeVar) *pg.RangeVar {
+func (a ddlTranslator) create(r *pg.RangeVar) *pg.RangeVar {
 	if a.checkDatabase(r); r.Relpersistence == "t" && r.Schemaname == "" {
 		r.Schemaname = "pg_temp"
 	}
@@ -90,7 +93,7 @@ func (a *analyzer) create(r *pg.RangeVar) *pg.RangeVar {
 }
 
 // onCommit records the ON COMMIT clause of a table that has been passed to create.
-func (a *analyzer) onCommit(action pg.OnCommitAction, r *pg.RangeVar) {
+func (a ddlTranslator) onCommit(action pg.OnCommitAction, r *pg.RangeVar) {
 	switch {
 	case action > pg.OnCommitAction_ONCOMMIT_NOOP && !a.out.Temporary:
 		a.fail(-1, problem.InvalidDefinition, "ON COMMIT can only be used on temporary tables")
@@ -101,7 +104,7 @@ func (a *analyzer) onCommit(action pg.OnCommitAction, r *pg.RangeVar) {
 	}
 }
 
-func (a *analyzer) target(schema string, at int32) string {
+func (a ddlTranslator) target(schema string, at int32) string {
 	namespace, err := a.Catalog.Target(schema)
 	a.check(at, err)
 	a.out.Temporary = namespace == a.Catalog.Temporary
@@ -155,10 +158,10 @@ func (d *definer) resolved(names []*pg.Node, inner int) []*pg.Node {
 func (d *definer) resolveObjects(n *pg.Node) bool {
 	switch s := n.Node.(type) {
 	case *pg.Node_CreateSeqStmt:
-		d.created = d.create(s.CreateSeqStmt.Sequence)
+		d.created = ddlTranslator{d.analyzer}.create(s.CreateSeqStmt.Sequence)
 	case *pg.Node_CreateEnumStmt:
 		schema, name := qualified(s.CreateEnumStmt.TypeName)
-		s.CreateEnumStmt.TypeName = each([]string{d.target(schema, -1), name}, pg.MakeStrNode)
+		s.CreateEnumStmt.TypeName = each([]string{ddlTranslator{d.analyzer}.target(schema, -1), name}, pg.MakeStrNode)
 	case *pg.Node_AlterEnumStmt:
 		s.AlterEnumStmt.TypeName = d.resolved(s.AlterEnumStmt.TypeName, 0)
 	case *pg.Node_CreateSchemaStmt:

@@ -63,7 +63,7 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 	case *pg.Node_TypeCast:
 		return a.cast(e.TypeCast, s)
 	case *pg.Node_AExpr:
-		return a.operator(e.AExpr, s)
+		return operatorTranslator{a}.operator(e.AExpr, s)
 	case *pg.Node_BoolExpr:
 		op := strings.TrimSuffix(e.BoolExpr.Boolop.String(), "_EXPR")
 		return truth(negatedIf(op == "NOT", sqltree.Chain(op, each(e.BoolExpr.Args, func(n *pg.Node) *sqltree.Node { return a.boolean(n, s, op) })...)))
@@ -85,7 +85,7 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 	case *pg.Node_GroupingFunc:
 		return of(pgvalue.Int4, sqltree.Fill("CAST(GROUPING($*) AS INTEGER)", pgfunc.Nodes(a.exprs(e.GroupingFunc.Args, s))...))
 	case *pg.Node_SubLink:
-		return a.subLink(e.SubLink, s)
+		return operatorTranslator{a}.subLink(e.SubLink, s)
 	case *pg.Node_AArrayExpr:
 		return a.array(e.AArrayExpr, nil, s)
 	case *pg.Node_RowExpr:
@@ -153,7 +153,7 @@ func (a *analyzer) nullTest(t *pg.NullTest, s *scope) typed {
 		return truth(sqltree.Chain("AND", each(xs, func(x typed) *sqltree.Node { return sqltree.Postfix.With(test, x.Node) })...))
 	}
 	if len(t.Arg.GetRowExpr().GetArgs()) > 0 {
-		return all(a.operands(t.Arg, s)...)
+		return all(operatorTranslator{a}.operands(t.Arg, s)...)
 	}
 	x := a.expr(t.Arg, s)
 	if x.Type.OID != pgvalue.Record && !x.Type.IsComposite() {

@@ -16,8 +16,11 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
+// fromTranslator translates the items of a FROM clause.
+type fromTranslator struct{ *analyzer }
+
 // fromClause adds the items of a FROM clause to s, and returns their translation.
-func (a *analyzer) fromClause(items []*pg.Node, s *scope) (all []*sqltree.Node) {
+func (a fromTranslator) fromClause(items []*pg.Node, s *scope) (all []*sqltree.Node) {
 	for i, n := range items {
 		item := a.fromItem(n, s)
 		if call := searchQueryCall(n, item); call != nil && a.Standing && (len(all) > 0 || i+1 < len(items)) {
@@ -41,7 +44,7 @@ func searchQueryCall(n *pg.Node, item from) *pg.Node {
 }
 
 // beside combines the names of two items.
-func (a *analyzer) beside(left, right from) from {
+func (a fromTranslator) beside(left, right from) from {
 	for _, r := range right.sources {
 		for _, l := range left.sources {
 			if l.name == r.name && l.name != "" && (l.namespace == r.namespace || l.namespace == "" || r.namespace == "") {
@@ -53,25 +56,25 @@ func (a *analyzer) beside(left, right from) from {
 }
 
 // fromItem translates an item. s has the items to its left, which only a lateral one sees.
-func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
+func (a fromTranslator) fromItem(n *pg.Node, s *scope) from {
 	switch item := n.Node.(type) {
 	case *pg.Node_RangeVar:
 		if c := s.findCTE(item.RangeVar); c != nil {
 			return a.readCTE(c, item.RangeVar)
 		}
-		if f, ok := (stager{a}).given(item.RangeVar); ok {
+		if f, ok := (stager{a.analyzer}).given(item.RangeVar); ok {
 			return f
 		}
 		return a.table(item.RangeVar)
 	case *pg.Node_JoinExpr:
 		return a.join(item.JoinExpr, s)
 	case *pg.Node_RangeTableSample:
-		return history{a}.asOf(item.RangeTableSample, s)
+		return history{a.analyzer}.asOf(item.RangeTableSample, s)
 	case *pg.Node_RangeFunction:
 		if f := changesCall(item.RangeFunction); f != nil {
-			return history{a}.changes(f, item.RangeFunction.Alias, s)
+			return history{a.analyzer}.changes(f, item.RangeFunction.Alias, s)
 		}
-		if f, ok := (caller{a}).item(item.RangeFunction, s); ok {
+		if f, ok := (caller{a.analyzer}).item(item.RangeFunction, s); ok {
 			return f
 		}
 		return a.functionItem(item.RangeFunction, s)
@@ -80,7 +83,7 @@ func (a *analyzer) fromItem(n *pg.Node, s *scope) from {
 		if !sub.Lateral {
 			s = s.within(from{})
 		}
-		q := stager{a}.shared(a.subquery(sub.Subquery, s), s, s.tree)
+		q := stager{a.analyzer}.shared(a.subquery(sub.Subquery, s), s, s.tree)
 		f := a.derived(q.nested(), "", q, sub.Alias)
 		f.node = lateralIf(sub.Lateral, f.node)
 		return f
@@ -96,7 +99,7 @@ func lateralIf(lateral bool, item *sqltree.Node) *sqltree.Node {
 	return item
 }
 
-func (a *analyzer) relation(r *pg.RangeVar) *pgcatalog.Relation {
+func (a fromTranslator) relation(r *pg.RangeVar) *pgcatalog.Relation {
 	a.checkDatabase(r)
 	rel, err := a.Catalog.Relation(r.Schemaname, r.Relname)
 	a.check(r.Location, err)
@@ -110,7 +113,7 @@ func (a *analyzer) checkDatabase(r *pg.RangeVar) {
 }
 
 func (a *analyzer) table(r *pg.RangeVar) from {
-	rel := a.relation(r)
+	rel := fromTranslator{a}.relation(r)
 	src := a.newSource(r.Relname, r.Alias)
 	if a.definer != "" {
 		src.alias = sqltree.Name.With(parse.DefinerAlias(a.definer, a.names.add("t")))
@@ -134,7 +137,7 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 	if src.alias.Text != rel.Name || rel.Query != "" {
 		item = sqltree.As.Of(item, src.alias)
 	}
-	return a.named(item, src, r.Alias)
+	return fromTranslator{a}.named(item, src, r.Alias)
 }
 
 // newSource returns a source whose alias is unique in the statement, so that no name can be captured.
@@ -144,7 +147,7 @@ func (a *analyzer) newSource(name string, alias *pg.Alias) *source {
 }
 
 // named applies the column names of an alias.
-func (a *analyzer) named(item *sqltree.Node, src *source, alias *pg.Alias) from {
+func (a fromTranslator) named(item *sqltree.Node, src *source, alias *pg.Alias) from {
 	columns, names := visible(src.columns), words(alias.GetColnames())
 	if len(names) > len(columns) {
 		a.invalid(-1, "42P10", "table %q has %d columns available but %d columns specified", src.name, len(columns), len(names))
@@ -167,10 +170,10 @@ func (a *analyzer) derived(item *sqltree.Node, name string, q *query, alias *pg.
 		src.columns = append(src.columns, &column{Column: columns[i], node: sqltree.Path.Of(src.alias, label), of: src, notNull: q.targets[i].isNotNull()})
 		numerics{a}.link(src.columns[i].value(), q.targets[i].Node)
 	}
-	return a.named(sqltree.As.Of(item, src.alias), src, alias)
+	return fromTranslator{a}.named(sqltree.As.Of(item, src.alias), src, alias)
 }
 
-func (a *analyzer) join(j *pg.JoinExpr, s *scope) from {
+func (a fromTranslator) join(j *pg.JoinExpr, s *scope) from {
 	left := a.fromItem(j.Larg, s)
 	right := a.fromItem(j.Rarg, s.within(a.beside(s.from, left)))
 	out, kind := a.beside(left, right), strings.TrimPrefix(j.Jointype.String(), "JOIN_")
@@ -198,7 +201,7 @@ func (a *analyzer) join(j *pg.JoinExpr, s *scope) from {
 }
 
 // using returns the condition of USING or NATURAL, and merges those columns of out.
-func (a *analyzer) using(j *pg.JoinExpr, left, right from, out *from) *sqltree.Node {
+func (a fromTranslator) using(j *pg.JoinExpr, left, right from, out *from) *sqltree.Node {
 	names := words(j.UsingClause)
 	for _, c := range visible(left.columns) {
 		if j.IsNatural && a.pick(visible(right.columns), c.Name, -1) != nil {
@@ -231,7 +234,7 @@ func (a *analyzer) using(j *pg.JoinExpr, left, right from, out *from) *sqltree.N
 }
 
 // functionItem translates function calls to a subquery that unnests their lists side by side.
-func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
+func (a fromTranslator) functionItem(r *pg.RangeFunction, s *scope) from {
 	if s = s.within(s.from); len(r.Coldeflist) > 0 {
 		return a.jsonRecords(r, s)
 	}
@@ -269,7 +272,7 @@ func (a *analyzer) functionItem(r *pg.RangeFunction, s *scope) from {
 }
 
 // functionCalls returns the calls of an item, with one call of unnest for each of its arguments.
-func (a *analyzer) functionCalls(r *pg.RangeFunction) (calls []*pg.Node) {
+func (a fromTranslator) functionCalls(r *pg.RangeFunction) (calls []*pg.Node) {
 	for _, pair := range r.Functions {
 		items := pair.GetList().Items
 		if items[1].GetList() != nil {
@@ -288,7 +291,7 @@ func (a *analyzer) functionCalls(r *pg.RangeFunction) (calls []*pg.Node) {
 }
 
 // asSet translates a call in FROM. A scalar becomes a set of one row.
-func (a *analyzer) asSet(n *pg.Node, s *scope) (r pgfunc.Result) {
+func (a fromTranslator) asSet(n *pg.Node, s *scope) (r pgfunc.Result) {
 	if s.clause = "functions in FROM"; n.GetFuncCall() != nil {
 		r = a.call(n.GetFuncCall(), s)
 	} else {

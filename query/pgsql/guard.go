@@ -170,7 +170,7 @@ func (a *analyzer) guardedSubquery(link *pg.SubLink, s *scope) *query {
 // guardedOperands translates the left side of IN, ANY or ALL, which DuckDB evaluates with the subquery.
 func (a *analyzer) guardedOperands(n *pg.Node, s *scope) []typed {
 	guard := s.branch.guard()
-	return each(a.operands(n, s), func(x typed) typed {
+	return each(operatorTranslator{a}.operands(n, s), func(x typed) typed {
 		if guard == nil || !a.inBranch(s) || isFixed(x) || !mayFail(n) {
 			return x
 		}

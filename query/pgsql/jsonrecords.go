@@ -12,7 +12,7 @@ import (
 )
 
 // jsonRecords translates json_to_record and its variants, which have a column definition list.
-func (a *analyzer) jsonRecords(r *pg.RangeFunction, s *scope) from {
+func (a fromTranslator) jsonRecords(r *pg.RangeFunction, s *scope) from {
 	f := r.Functions[0].GetList().Items[0].GetFuncCall()
 	name := lastWord(f.GetFuncname())
 	known := []string{"json_to_record", "jsonb_to_record", "json_to_recordset", "jsonb_to_recordset"}
@@ -32,10 +32,10 @@ func (a *analyzer) jsonRecords(r *pg.RangeFunction, s *scope) from {
 	object := q.targets[0].Node
 	q.where = sqltree.Fill("coalesce(pg_json_typeof(pg_json_keys($1, 'object')), '') <> 'null'", object) // true, or an error
 	q.targets = each(r.Coldeflist, func(n *pg.Node) target { return a.jsonField(object, n.GetColumnDef()) })
-	return numerics{a}.derived(name, q, r.Alias)
+	return numerics{a.analyzer}.derived(name, q, r.Alias)
 }
 
-func (a *analyzer) jsonField(object *sqltree.Node, def *pg.ColumnDef) target {
+func (a fromTranslator) jsonField(object *sqltree.Node, def *pg.ColumnDef) target {
 	t, key := a.typeName(def.TypeName), sqltree.String.With(def.Colname)
 	if t.IsArray() || t.Definition().Category == 'S' && len(def.TypeName.Typmods) > 0 {
 		a.unsupported(def.Location, "an array or a length in a column definition list")

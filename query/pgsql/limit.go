@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
-func (a *analyzer) limit(st *pg.SelectStmt, s *scope) tail {
+func (a orderTranslator) limit(st *pg.SelectStmt, s *scope) tail {
 	if st.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES {
 		a.unsupported(location(st.LimitCount), "WITH TIES")
 	}
@@ -37,7 +37,7 @@ func (a *analyzer) limit(st *pg.SelectStmt, s *scope) tail {
 }
 
 // constantCount returns the value of a parameter of LIMIT or OFFSET, or nil for NULL.
-func (a *analyzer) constantCount(p *pg.ParamRef, state string) *sqltree.Node {
+func (a orderTranslator) constantCount(p *pg.ParamRef, state string) *sqltree.Node {
 	v, err := datum.Convert(a.Value(int(p.Number)), datum.Type{Kind: datum.BigInt})
 	if a.check(p.Location, err); v.IsNull() {
 		return nil

@@ -13,7 +13,10 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
-func (a *analyzer) operator(e *pg.A_Expr, s *scope) typed {
+// operatorTranslator translates operators, comparisons and subqueries in expressions.
+type operatorTranslator struct{ *analyzer }
+
+func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	op, must := lastWord(e.Name), a.must(e.Location)
 	switch e.Kind {
 	case pg.A_Expr_Kind_AEXPR_OP_ANY, pg.A_Expr_Kind_AEXPR_OP_ALL:
@@ -48,7 +51,7 @@ func (a *analyzer) operator(e *pg.A_Expr, s *scope) typed {
 }
 
 // operands returns the fields of a row constructor, or any other expression by itself.
-func (a *analyzer) operands(n *pg.Node, s *scope) []typed {
+func (a operatorTranslator) operands(n *pg.Node, s *scope) []typed {
 	if row := n.GetRowExpr(); row != nil {
 		return each(a.rowFields(row, s), func(t target) typed { return t.typed })
 	}
@@ -56,7 +59,7 @@ func (a *analyzer) operands(n *pg.Node, s *scope) []typed {
 }
 
 // comparands converts two values so that Kalam compares them as PostgreSQL does.
-func (a *analyzer) comparands(op string, l, r typed, at int32) (left, right typed) {
+func (a operatorTranslator) comparands(op string, l, r typed, at int32) (left, right typed) {
 	left, right, err := a.env.Comparands(op, l, r)
 	a.check(at, err)
 	return left, right
@@ -67,7 +70,7 @@ func isComparison(op string) bool {
 }
 
 // compare compares two rows field by field.
-func (a *analyzer) compare(op string, l, r []typed, at int32) typed {
+func (a operatorTranslator) compare(op string, l, r []typed, at int32) typed {
 	if len(l) == 1 && len(r) > 1 && l[0].Type.IsComposite() {
 		r = []typed{a.must(at)(a.env.Pack(l[0].Type, r))}
 	} else if len(r) == 1 && len(l) > 1 && r[0].Type.IsComposite() {
@@ -98,7 +101,7 @@ func tuple(fields []*sqltree.Node) *sqltree.Node {
 	return sqltree.Group.Of(fields...)
 }
 
-func (a *analyzer) between(words string, e *pg.A_Expr, s *scope) typed {
+func (a operatorTranslator) between(words string, e *pg.A_Expr, s *scope) typed {
 	x, bounds := a.operands(e.Lexpr, s), e.Rexpr.GetList().Items
 	low, high := a.operands(bounds[0], s), a.operands(bounds[1], s)
 	for _, field := range x {
@@ -114,7 +117,7 @@ func (a *analyzer) between(words string, e *pg.A_Expr, s *scope) typed {
 	return truth(negatedIf(strings.HasPrefix(words, "NOT"), test))
 }
 
-func (a *analyzer) in(op string, e *pg.A_Expr, s *scope) typed {
+func (a operatorTranslator) in(op string, e *pg.A_Expr, s *scope) typed {
 	left := a.operands(e.Lexpr, s)
 	items := each(e.Rexpr.GetList().Items, func(n *pg.Node) []typed { return a.operands(n, s) })
 	if list := slices.Concat(items...); len(left) == 1 && len(list) == len(items) {
@@ -135,7 +138,7 @@ func isFixed(x typed) bool { return x.Constant != nil || x.Param != nil || x.Nul
 
 // resolveItems gives the constants and parameters of a list the type that they have in common with x, where
 // that differs from comparing each by itself.
-func (a *analyzer) resolveItems(x typed, list []typed, at int32) {
+func (a operatorTranslator) resolveItems(x typed, list []typed, at int32) {
 	fixed := slices.DeleteFunc(slices.Clone(list), func(item typed) bool { return !isFixed(item) })
 	known := slices.DeleteFunc(append([]typed{x}, fixed...), func(item typed) bool { return item.Type.OID == pgvalue.Unknown })
 	if len(fixed) < 2 || len(known) < 2 {
@@ -154,7 +157,7 @@ func (a *analyzer) resolveItems(x typed, list []typed, at int32) {
 }
 
 // inList converts the items of list, and reports whether all are compared with the same form of x.
-func (a *analyzer) inList(x typed, list []typed, at int32) (left typed, ok bool) {
+func (a operatorTranslator) inList(x typed, list []typed, at int32) (left typed, ok bool) {
 	params := list[0].Param != nil
 	for i, item := range list {
 		l, r := a.comparands("=", x, item, at)
@@ -168,14 +171,14 @@ func (a *analyzer) inList(x typed, list []typed, at int32) (left typed, ok bool)
 }
 
 // compareWithRows returns a query that compares left with each row of q.
-func (a *analyzer) compareWithRows(op string, left []typed, q *query, at int32) *query {
+func (a operatorTranslator) compareWithRows(op string, left []typed, q *query, at int32) *query {
 	q = a.wrap(q)
 	test := a.compare(op, left, each(q.targets, func(t target) typed { return t.typed }), at)
 	q.targets, q.order = []target{{typed: test, name: "test"}}, nil
 	return q
 }
 
-func (a *analyzer) subLink(link *pg.SubLink, s *scope) typed {
+func (a operatorTranslator) subLink(link *pg.SubLink, s *scope) typed {
 	q := a.guardedSubquery(link, s)
 	switch link.SubLinkType {
 	case pg.SubLinkType_EXISTS_SUBLINK:
@@ -193,7 +196,7 @@ func (a *analyzer) subLink(link *pg.SubLink, s *scope) typed {
 	return typed{Node: a.scalar(q, s), Type: q.targets[0].Type}
 }
 
-func (a *analyzer) quantified(link *pg.SubLink, left []typed, q *query) typed {
+func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query) typed {
 	op, word := "=", strings.TrimSuffix(link.SubLinkType.String(), "_SUBLINK")
 	if len(link.OperName) > 0 {
 		op = lastWord(link.OperName)

@@ -11,8 +11,11 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
+// orderTranslator translates the clauses that sort, group and limit rows, and windows.
+type orderTranslator struct{ *analyzer }
+
 // outputColumn returns the target that an item of a clause refers to by its name or number, or nil.
-func (a *analyzer) outputColumn(n *pg.Node, q *query, clause string) (found *target) {
+func (a orderTranslator) outputColumn(n *pg.Node, q *query, clause string) (found *target) {
 	if c := n.GetAConst(); c != nil {
 		i := int(c.GetIval().GetIval())
 		if c.GetIval() == nil {
@@ -56,7 +59,7 @@ func (q *query) sameSubquery(n *pg.Node) *target {
 }
 
 // key translates an item of ORDER BY, DISTINCT ON or GROUP BY.
-func (a *analyzer) key(n *pg.Node, q *query, s *scope, clause string) typed {
+func (a orderTranslator) key(n *pg.Node, q *query, s *scope, clause string) typed {
 	t := a.outputColumn(n, q, clause)
 	if t == nil {
 		t = q.sameSubquery(n)
@@ -67,11 +70,11 @@ func (a *analyzer) key(n *pg.Node, q *query, s *scope, clause string) typed {
 		}
 	}
 	t.typed = a.known(t.typed)
-	a.comparands("=", t.typed, t.typed, location(n))
+	operatorTranslator{a.analyzer}.comparands("=", t.typed, t.typed, location(n))
 	return t.typed
 }
 
-func (a *analyzer) orderBy(list []*pg.Node, q *query, s *scope) []pgfunc.Sort {
+func (a orderTranslator) orderBy(list []*pg.Node, q *query, s *scope) []pgfunc.Sort {
 	return each(list, func(n *pg.Node) pgfunc.Sort {
 		return a.sorted(n.GetSortBy(), a.key(n.GetSortBy().Node, q, s, "ORDER BY"))
 	})
@@ -79,7 +82,7 @@ func (a *analyzer) orderBy(list []*pg.Node, q *query, s *scope) []pgfunc.Sort {
 
 // sortedStably returns q with a sort that keeps the order of ties. PostgreSQL expands set-returning
 // functions after sorting, so the elements of a row stay together and in order.
-func (a *analyzer) sortedStably(q *query) *query {
+func (a orderTranslator) sortedStably(q *query) *query {
 	inner := *q
 	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), nil, nil, tail{}
 	place := func(by pgfunc.Sort) int {
@@ -105,7 +108,7 @@ func (a *analyzer) sortedStably(q *query) *query {
 }
 
 // sortedOutside sorts the rows of a set operation in an outer query, which can compute its keys.
-func (a *analyzer) sortedOutside(q *query) *query {
+func (a orderTranslator) sortedOutside(q *query) *query {
 	outer := a.wrap(&query{with: q.with, set: q.set, targets: q.targets})
 	for _, by := range q.order {
 		by.Expr = outer.targets[slices.IndexFunc(q.targets, func(t target) bool { return t.Node.Equal(by.Node) })].typed
@@ -116,14 +119,14 @@ func (a *analyzer) sortedOutside(q *query) *query {
 }
 
 // sortList translates the ORDER BY of an aggregate or window.
-func (a *analyzer) sortList(list []*pg.Node, s *scope) []pgfunc.Sort {
+func (a orderTranslator) sortList(list []*pg.Node, s *scope) []pgfunc.Sort {
 	return each(list, func(n *pg.Node) pgfunc.Sort {
 		by := n.GetSortBy()
 		return a.sorted(by, a.known(a.expr(by.Node, s)))
 	})
 }
 
-func (a *analyzer) sorted(by *pg.SortBy, x typed) pgfunc.Sort {
+func (a orderTranslator) sorted(by *pg.SortBy, x typed) pgfunc.Sort {
 	_, op := qualified(by.UseOp)
 	if op != "" && op != "<" && op != ">" {
 		a.unsupported(by.Location, "this ordering operator")
@@ -138,7 +141,7 @@ func has(list []typed, node *sqltree.Node) bool {
 	return slices.ContainsFunc(list, func(x typed) bool { return x.Node.Equal(node) })
 }
 
-func (a *analyzer) distinct(list []*pg.Node, q *query, s *scope) {
+func (a orderTranslator) distinct(list []*pg.Node, q *query, s *scope) {
 	if q.distinct = len(list) > 0; !q.distinct {
 		return
 	}
@@ -162,7 +165,7 @@ func (a *analyzer) distinct(list []*pg.Node, q *query, s *scope) {
 }
 
 // groupBy also groups by the referenced columns that a grouped primary key determines.
-func (a *analyzer) groupBy(st *pg.SelectStmt, q *query, s *scope) {
+func (a orderTranslator) groupBy(st *pg.SelectStmt, q *query, s *scope) {
 	if st.GroupDistinct {
 		a.unsupported(-1, "GROUP BY DISTINCT")
 	}
@@ -178,7 +181,7 @@ func (a *analyzer) groupBy(st *pg.SelectStmt, q *query, s *scope) {
 	}
 }
 
-func (a *analyzer) grouping(n *pg.Node, q *query, s *scope) []typed {
+func (a orderTranslator) grouping(n *pg.Node, q *query, s *scope) []typed {
 	if row := n.GetRowExpr(); row.GetRowFormat() == pg.CoercionForm_COERCE_IMPLICIT_CAST {
 		return slices.Concat(each(row.Args, func(n *pg.Node) []typed { return a.grouping(n, q, s) })...)
 	}

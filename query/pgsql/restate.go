@@ -122,7 +122,7 @@ func (r *restater) columnNames() []*pg.Node {
 }
 
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
-	return newAnalyzer(r.a.text, r.Options).stored(proto.CloneOf(tree), names).node().String()
+	return ddlTranslator{newAnalyzer(r.a.text, r.Options)}.stored(proto.CloneOf(tree), names).node().String()
 }
 
 // printQuery requires that the text has the given translation.

@@ -27,7 +27,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 		return when(len(names) > 0, " ("+commas(words(names), quote)+")"), a.verbatim(call)
 	}
 	var q *query
-	functions := caller{a}.functionsIn(func() { q = a.stored(n, names) })
+	functions := caller{a}.functionsIn(func() { q = ddlTranslator{a}.stored(n, names) })
 	sql = q.node().String()
 	succeeds(func() {
 		require(!readsHistory(n))
@@ -45,7 +45,7 @@ func (a *analyzer) qualifyNames(tree *pg.Node) {
 	visit(tree, func(c *pg.CommonTableExpr) { queries[c.Ctename] = true })
 	visit(tree, func(r *pg.RangeVar) {
 		if r.Schemaname != "" || !queries[r.Relname] {
-			r.Schemaname = a.relation(r).Namespace
+			r.Schemaname = fromTranslator{a}.relation(r).Namespace
 		}
 	})
 	visit(tree, func(t *pg.TypeName) {
@@ -126,7 +126,7 @@ func Grouping(stored string, o Options) (g pgcatalog.Grouping) {
 		succeeds(func() {
 			r := &restater{Options: o}
 			tree := r.begin(source)
-			q := r.a.stored(tree, nil)
+			q := ddlTranslator{r.a}.stored(tree, nil)
 			if g.Keys = r.a.groupedKeys; len(g.Keys) > 0 {
 				g.Types = each(q.targets, target.declaredType)
 			}

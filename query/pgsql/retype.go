@@ -73,7 +73,7 @@ type retyper struct {
 // the statement if an expression would be left with another meaning.
 func (d *definer) adaptToTypes(s *pg.AlterTableStmt, changes []typeChange) {
 	changes = slices.DeleteFunc(changes, typeChange.keepsTranslations)
-	t, err := d.Catalog.Catalog.Table(d.relation(s.Relation).Namespace, s.Relation.Relname)
+	t, err := d.Catalog.Catalog.Table(fromTranslator{d.analyzer}.relation(s.Relation).Namespace, s.Relation.Relname)
 	if len(changes) == 0 || err != nil || authorize.For(d.Catalog.Catalog, d.Catalog.Caller).RequireOwner(t.Object()) != nil {
 		return // the engine reports these errors
 	}

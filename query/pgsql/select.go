@@ -47,7 +47,7 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 		s.from = a.values(st.ValuesLists, s)
 		q.from, q.targets = []*sqltree.Node{s.node}, each(s.columns, columnTarget)
 	} else {
-		q.from = a.fromClause(st.FromClause, s)
+		q.from = fromTranslator{a}.fromClause(st.FromClause, s)
 		s.windows, s.used = st.WindowClause, nil
 		hasSets := slices.ContainsFunc(st.GroupClause, func(n *pg.Node) bool { return n.GetGroupingSet() != nil })
 		for _, src := range s.sources {
@@ -64,13 +64,13 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	if st.HavingClause != nil {
 		q.having = a.boolean(st.HavingClause, s, "HAVING")
 	}
-	q.order = a.orderBy(st.SortClause, q, s)
-	a.distinct(st.DistinctClause, q, s)
-	a.groupBy(st, q, s)
-	q.tail = a.limit(st, s)
+	q.order = orderTranslator{a}.orderBy(st.SortClause, q, s)
+	orderTranslator{a}.distinct(st.DistinctClause, q, s)
+	orderTranslator{a}.groupBy(st, q, s)
+	q.tail = orderTranslator{a}.limit(st, s)
 	q.tail.locking = a.locking(st.LockingClause, s)
 	if s.unnests && len(q.order) > 0 && !q.distinct && len(st.LockingClause) == 0 {
-		return a.sortedStably(q)
+		return orderTranslator{a}.sortedStably(q)
 	}
 	return stager{a}.effectsLast(q, s)
 }
@@ -172,9 +172,9 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	if len(st.LockingClause) > 0 {
 		a.unsupported(-1, "a locking clause with "+op)
 	}
-	q.order, q.tail = a.orderBy(st.SortClause, q, s), a.limit(st, s)
+	q.order, q.tail = orderTranslator{a}.orderBy(st.SortClause, q, s), orderTranslator{a}.limit(st, s)
 	if slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return pgfunc.Ordered(by.Expr).Node != by.Node }) {
-		return a.sortedOutside(q)
+		return orderTranslator{a}.sortedOutside(q)
 	}
 	return q
 }

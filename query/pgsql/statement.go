@@ -216,7 +216,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 	case *pg.Node_SelectStmt:
 		if into := s.SelectStmt.IntoClause; into != nil {
 			s.SelectStmt.IntoClause = nil
-			return a.tableAs(&pg.CreateTableAsStmt{Query: n, Into: into})
+			return ddlTranslator{a}.tableAs(&pg.CreateTableAsStmt{Query: n, Into: into})
 		}
 		a.out.Query = a.result(a.query(s.SelectStmt, &scope{outermost: true})).node()
 		return a.out.Query.String()
@@ -227,7 +227,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 	case *pg.Node_ExplainStmt:
 		return a.explain(s.ExplainStmt)
 	default:
-		return a.definition(n)
+		return ddlTranslator{a}.definition(n)
 	}
 	a.out.Write = a.staging.guard.Apply(a.out.Write)
 	if a.staging.returned != nil {

@@ -53,8 +53,8 @@ func (d *definer) useColumnsOf(r *pg.RangeVar) {
 }
 
 func (d *definer) createTable(s *pg.CreateStmt) {
-	d.created = d.create(s.Relation)
-	d.onCommit(s.Oncommit, s.Relation)
+	d.created = ddlTranslator{d.analyzer}.create(s.Relation)
+	ddlTranslator{d.analyzer}.onCommit(s.Oncommit, s.Relation)
 	s.Oncommit = pg.OnCommitAction_ONCOMMIT_NOOP
 	d.scope = &scope{from: requalified(from{}, s.Relation.Relname, nil), clause: "a definition"}
 	for _, n := range s.TableElts {

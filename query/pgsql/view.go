@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
-func (a *analyzer) view(s *pg.ViewStmt) string {
+func (a ddlTranslator) view(s *pg.ViewStmt) string {
 	if s.WithCheckOption != pg.ViewCheckOption_NO_CHECK_OPTION {
 		a.unsupported(-1, "WITH CHECK OPTION")
 	}
@@ -25,7 +25,7 @@ func (a *analyzer) view(s *pg.ViewStmt) string {
 }
 
 // tableAs translates CREATE TABLE AS, SELECT INTO and CREATE MATERIALIZED VIEW.
-func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
+func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	name := when(s.IfNotExists, "IF NOT EXISTS ") + a.newName(s.Into.Rel)
 	a.onCommit(s.Into.OnCommit, s.Into.Rel)
 	if s.Objtype == pg.ObjectType_OBJECT_MATVIEW {
@@ -49,7 +49,7 @@ func (a *analyzer) tableAs(s *pg.CreateTableAsStmt) string {
 
 // unscaledColumns returns the numeric columns of q whose scale comes from neither a table nor a cast,
 // and so must not round later values. It omits those with more digits than such a column holds.
-func (a *analyzer) unscaledColumns(tree *pg.Node, q *query) (places []int) {
+func (a ddlTranslator) unscaledColumns(tree *pg.Node, q *query) (places []int) {
 	declared := map[int32]bool{}
 	visit(tree, func(t *pg.TypeName) {
 		if lastWord(t.Names) == "numeric" {
@@ -75,12 +75,12 @@ func (a *analyzer) unscaledColumns(tree *pg.Node, q *query) (places []int) {
 	return places
 }
 
-func (a *analyzer) newName(r *pg.RangeVar) string {
+func (a ddlTranslator) newName(r *pg.RangeVar) string {
 	return quote(a.create(r).Schemaname) + "." + quote(r.Relname)
 }
 
 // stored translates the query of a new relation, whose first columns have the given names.
-func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
+func (a ddlTranslator) stored(n *pg.Node, names []*pg.Node) *query {
 	a.stores, a.out.Aliases = true, map[int]datum.Type{}
 	q := a.convert(a.subquery(n, nil), func(_ int, x typed) typed {
 		if x.Type.IsAliased() {
@@ -115,7 +115,7 @@ func (a *analyzer) stored(n *pg.Node, names []*pg.Node) *query {
 	return q
 }
 
-func (a *analyzer) charColumns(q *query) map[int]row.Char {
+func (a ddlTranslator) charColumns(q *query) map[int]row.Char {
 	all := map[int]row.Char{}
 	for i, c := range q.columns() {
 		if c.Type.OID == pgvalue.BPChar {

@@ -51,7 +51,7 @@ func viewHead(text string) (head []parse.Token) {
 }
 
 // withViewKey adds the statement's PRIMARY KEY to the columns that viewBody has returned.
-func (a *analyzer) withViewKey(columns string) string {
+func (a ddlTranslator) withViewKey(columns string) string {
 	switch _, key := cutViewKey(a.text); {
 	case key == "":
 		return columns

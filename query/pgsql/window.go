@@ -12,7 +12,7 @@ import (
 )
 
 // window translates an OVER clause, with named windows inlined.
-func (a *analyzer) window(w *pg.WindowDef, s *scope) *sqltree.Node {
+func (a orderTranslator) window(w *pg.WindowDef, s *scope) *sqltree.Node {
 	named := s.windows
 	find := func(name string) (found *pg.WindowDef) {
 		i := slices.IndexFunc(named, func(n *pg.Node) bool { return n.GetWindowDef().Name == name })
@@ -47,7 +47,7 @@ func (a *analyzer) window(w *pg.WindowDef, s *scope) *sqltree.Node {
 	return sqltree.Window.With("", partitionBy, orderBy, frame, exclude)
 }
 
-func (a *analyzer) frame(w *pg.WindowDef, order []pgfunc.Sort, s *scope) (frame, exclude *sqltree.Node) {
+func (a orderTranslator) frame(w *pg.WindowDef, order []pgfunc.Sort, s *scope) (frame, exclude *sqltree.Node) {
 	f := parse.FrameOf(w)
 	if f == nil {
 		return nil, nil
@@ -75,7 +75,7 @@ func (a *analyzer) frame(w *pg.WindowDef, order []pgfunc.Sort, s *scope) (frame,
 
 // localDistance returns the distance to the end of a RANGE, whose days have their lengths in the session's
 // time zone. Package bind recognizes this form.
-func (a *analyzer) localDistance(by pgfunc.Sort, distance typed, direction int) *sqltree.Node {
+func (a orderTranslator) localDistance(by pgfunc.Sort, distance typed, direction int) *sqltree.Node {
 	op, elapsed := "-", "pg_time_diff($1, $2)"
 	if by.Desc == (direction < 0) {
 		op, elapsed = "+", "pg_time_diff($2, $1)"

@@ -42,7 +42,7 @@ func (a *analyzer) readCTE(c *cte, r *pg.RangeVar) from {
 		a.invalid(r.Location, "42P19", "query %q can be referenced only after its definition or its non-recursive term", c.name)
 	}
 	f := a.derived(c.alias, c.name, c.query, &pg.Alias{Aliasname: r.Alias.GetAliasname(), Colnames: each(c.names, pg.MakeStrNode)})
-	return a.named(f.node, f.sources[0], r.Alias)
+	return fromTranslator{a}.named(f.node, f.sources[0], r.Alias)
 }
 
 // with adds the expressions of a WITH clause to s, and returns its translation.

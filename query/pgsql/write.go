@@ -24,7 +24,7 @@ type writer struct {
 }
 
 func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
-	if a.relation(r).Query != "" {
+	if (fromTranslator{a}).relation(r).Query != "" {
 		hint := when(r.Schemaname == "cron", "use cron.alter_job and cron.unschedule; the server removes old runs itself")
 		a.check(r.Location, problem.New(problem.Unsupported, "relation %q is read-only", r.Relname).WithHint("%s", hint))
 	}
@@ -167,7 +167,7 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 	if c.Infer == nil {
 		w.fail(c.Location, problem.SyntaxError, "ON CONFLICT DO UPDATE requires inference specification or constraint name")
 	}
-	s := w.scope.within(w.beside(w.table, requalified(w.table, sqltree.Excluded.Text, sqltree.Excluded)))
+	s := w.scope.within(fromTranslator{w.analyzer}.beside(w.table, requalified(w.table, sqltree.Excluded.Text, sqltree.Excluded)))
 	return sqltree.OnConflict.Of(key, where, w.doUpdate(c, s))
 }
 
@@ -260,20 +260,20 @@ func (a *analyzer) write(n *pg.Node) *sqltree.Node {
 
 func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
-	others, where := sqltree.From.Of(a.fromClause(st.FromClause, w.scope)...), w.where(st.WhereClause, w.scope)
+	others, where := sqltree.From.Of(fromTranslator{a}.fromClause(st.FromClause, w.scope)...), w.where(st.WhereClause, w.scope)
 	return sqltree.Query.Of(w.with, sqltree.Update.Of(w.table.node), w.sets(st.TargetList, w.scope), others, where, w.returning(st.ReturningList))
 }
 
 func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
-	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(a.fromClause(st.UsingClause, w.scope)...),
+	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(fromTranslator{a}.fromClause(st.UsingClause, w.scope)...),
 		w.where(st.WhereClause, w.scope), w.returning(st.ReturningList))
 }
 
 func (a *analyzer) merge(st *pg.MergeStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
-	source := a.fromItem(st.SourceRelation, w.scope.within(from{}))
-	w.scope.from = a.beside(source, w.table)
+	source := fromTranslator{a}.fromItem(st.SourceRelation, w.scope.within(from{}))
+	w.scope.from = fromTranslator{a}.beside(source, w.table)
 	using := sqltree.Using.Of(sqltree.On.Of(source.node, a.condition(st.JoinCondition, w.scope, "JOIN/ON")))
 	clauses := []*sqltree.Node{w.with, sqltree.Clause.With("MERGE INTO", w.table.node), using}
 	for _, n := range st.MergeWhenClauses {
