@@ -107,7 +107,7 @@ func (s *step) changeFeaturePartitions(r apply.Redefinition) {
 		if t == nil || !s.m.holds(log.Partition{Table: t.ID}) {
 			return nil
 		}
-		return t.FeaturePartitions()
+		return featurePartitions(t)
 	}
 	before, after := of(r.Before), of(r.After)
 	for _, name := range before {
@@ -123,4 +123,19 @@ func (s *step) changeFeaturePartitions(r apply.Redefinition) {
 			s.batch.CreatePartition(name)
 		}
 	}
+}
+
+// featurePartitions returns the storage partitions for Keys, the stream versions of an event table, the
+// schedule of a queue, the spans of a view, and the operator state of each generation.
+func featurePartitions(t *catalog.Table) (names []storage.PartitionName) {
+	for _, k := range t.Keys {
+		names = append(names, statekey.Key(t.ID, k.ID))
+	}
+	if t.Kind == catalog.Events || t.IsQueue() || t.HasSpans() {
+		names = append(names, statekey.Feature(t.ID, 0))
+	}
+	for _, g := range t.Derived.Generations() {
+		names = append(names, statekey.Feature(t.ID, g.Number))
+	}
+	return names
 }

@@ -39,7 +39,7 @@ func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
 	for _, id := range m.uncopied(group) {
 		defined, t := end, cat.StoredTable(id)
 		switch {
-		case t != nil && copies.HasCopy(t), t == nil && !cat.IsStaleCopy(id, copies):
+		case t != nil && copies.HasCopy(t), t == nil && !isStaleCopy(cat, id, copies):
 			continue // told meanwhile
 		case t != nil:
 			defined = t.DefinedAt()
@@ -156,4 +156,10 @@ func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool)
 		return problem.New(problem.Overloaded, "Raft group %d does not answer", group).NothingWritten().WithHint("retry").Because(err)
 	}
 	return err
+}
+
+// isStaleCopy reports whether copies has a table that c has dropped, as opposed to one whose
+// creation this node has not applied yet.
+func isStaleCopy(c *catalog.Catalog, id log.TableID, copies *catalog.Catalog) bool {
+	return copies.StoredTable(id) != nil && c.WasDropped(id)
 }

@@ -61,7 +61,7 @@ func idsOf(tables []*catalog.Table) (ids []log.TableID) {
 // caller holds joining.
 func (m *Materializer) noteCopy(id log.TableID) {
 	g, first := m.groupOf(log.Partition{Table: id}), m.groups[0].Catalog()
-	if t := first.StoredTable(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || first.IsStaleCopy(id, g.Catalog())) {
+	if t := first.StoredTable(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || isStaleCopy(first, id, g.Catalog())) {
 		m.outdated[id] = true
 	} else {
 		delete(m.outdated, id)

@@ -26,7 +26,7 @@ func (v *View) LaggingTables() (all []catalog.LaggingTable) {
 func (v *View) PendingDrops() (all []*catalog.Table) {
 	for _, g := range v.groups[1:] {
 		for _, t := range g.catalog.StoredTables() {
-			if v.groups[0].catalog.IsStaleCopy(t.ID, g.catalog) || v.lagsBehindDrop(t) {
+			if isStaleCopy(v.groups[0].catalog, t.ID, g.catalog) || v.lagsBehindDrop(t) {
 				all = append(all, t)
 			}
 		}

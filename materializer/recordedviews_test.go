@@ -57,7 +57,7 @@ func (l *ledger) userDigest() string {
 				fmt.Fprintf(h, "%d %d %d %d %x\n", t.ID, p, r.Offset, r.Index, r.Data)
 			}
 		}
-		for _, name := range t.FeaturePartitions() {
+		for _, name := range featurePartitions(t) {
 			for e, err := range l.m.backend.Scan(name, storage.Range{}) {
 				fmt.Fprintf(h, "%s %x %x %v\n", name, e.Key, e.Value, err)
 			}

@@ -94,8 +94,8 @@ func (s *step) discardInterimPartitions(id log.TableID) {
 			continue
 		}
 		previous = t
-		for _, name := range t.FeaturePartitions() {
-			if final == nil || !slices.Contains(final.FeaturePartitions(), name) {
+		for _, name := range featurePartitions(t) {
+			if final == nil || !slices.Contains(featurePartitions(final), name) {
 				delete(s.ordered, name)
 			}
 		}

@@ -67,7 +67,7 @@ func (v *groupView) partitions() []storage.PartitionName {
 			names = append(names, statekey.Producers(t.ID))
 		}
 		if v.state.holds(log.Partition{Table: t.ID}) {
-			names = append(names, t.FeaturePartitions()...)
+			names = append(names, featurePartitions(t)...)
 			for _, ix := range t.IndexPlans() {
 				names = append(names, ix.Partitions...)
 			}

@@ -16,7 +16,7 @@ var errFunctionChanged = problem.New(problem.Overloaded, "a function of the live
 // followFunctions ends s if its text has the body of a function that differs in c.
 func (s *Subscription) followFunctions(c *catalog.Catalog) {
 	for _, then := range s.request.Functions {
-		if now := c.ObjectByID(then.ID); now == nil || !bytes.Equal(now.Definition, then.Definition) {
+		if now := c.Objects().ByID(then.ID); now == nil || !bytes.Equal(now.Definition, then.Definition) {
 			s.life.Dismiss(errFunctionChanged)
 		}
 	}

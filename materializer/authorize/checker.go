@@ -4,6 +4,7 @@
 package authorize
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -213,7 +214,7 @@ func (k *Checker) RequireOnSchema(a identity.Access, namespace string) error {
 
 // HasPoliciesFor reports whether row policies of a table apply to a caller.
 func (k *Checker) HasPoliciesFor(t *catalog.Table) bool {
-	return k.catalog.HasRowSecurity(t) && k.catalog.Rights().IsSubject(&k.caller, t.Namespace, t.ID, k.catalog.ForcesRowSecurity(t))
+	return k.catalog.HasRowSecurity(t) && k.catalog.Rights().IsSubject(&k.caller, t.Namespace, t.ID, forcesRowSecurity(k.catalog, t))
 }
 
 // PoliciesFor returns the row policies of a table that apply to a caller for one of Select, Insert,
@@ -222,7 +223,7 @@ func (k *Checker) PoliciesFor(t *catalog.Table, a identity.Access) (mine []*righ
 	if !k.HasPoliciesFor(t) {
 		return nil, false
 	}
-	mine, _ = k.catalog.Rights().PoliciesFor(&k.caller, t.Namespace, t.ID, k.catalog.ForcesRowSecurity(t), a)
+	mine, _ = k.catalog.Rights().PoliciesFor(&k.caller, t.Namespace, t.ID, forcesRowSecurity(k.catalog, t), a)
 	return mine, true
 }
 
@@ -244,4 +245,9 @@ func (k *Checker) VisibleNames(tables []*catalog.Table) (names []string) {
 		names = append(names, catalog.HiddenDependent)
 	}
 	return names
+}
+
+// forcesRowSecurity reports whether the policies of a table also apply to its owners.
+func forcesRowSecurity(c *catalog.Catalog, t *catalog.Table) bool {
+	return cmp.Or(c.TableByID(t.ID), t).ForceRowSecurity
 }

@@ -72,7 +72,7 @@ func (k *Checker) isNamedBy(o *catalog.Object) bool {
 
 // isUserOf reports whether the caller has signed in and knows a namespace.
 func (k *Checker) isUserOf(namespace string) bool {
-	o := k.catalog.Object(catalog.SchemaObject, namespace, "")
+	o := k.catalog.Objects().Find(catalog.SchemaObject, namespace, "")
 	usage := o != nil && (k.isNamedBy(o) || slices.Contains(o.Grantees, rights.Everybody))
 	signedIn := k.catalog.Rights().IsMember(&k.caller, rights.Authenticated) || k.caller.Login.Assumed() && k.caller.Name != rights.Anonymous
 	return signedIn && k.reaches(namespace) && (usage || namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
@@ -80,8 +80,8 @@ func (k *Checker) isUserOf(namespace string) bool {
 
 // hasRoutineIn reports whether isNamedBy is true for a routine of a namespace.
 func (k *Checker) hasRoutineIn(namespace string) bool {
-	return k.catalog.HasObjects() && k.reaches(namespace) &&
-		slices.ContainsFunc(k.catalog.Objects(catalog.RoutineObject), func(o *catalog.Object) bool { return o.Namespace == namespace && k.isNamedBy(o) })
+	return k.catalog.Objects().Any() && k.reaches(namespace) &&
+		slices.ContainsFunc(k.catalog.Objects().OfKind(catalog.RoutineObject), func(o *catalog.Object) bool { return o.Namespace == namespace && k.isNamedBy(o) })
 }
 
 // RequireExecute returns an error unless MayExecute is true.

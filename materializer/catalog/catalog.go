@@ -22,7 +22,7 @@ type Catalog struct {
 	views      cow.Map[string, *StoredView] // by nameKey
 	enums      cow.Map[string, *datum.Enum] // by nameKey
 	sequences  sequences
-	objects    objects
+	objects    ObjectSet
 	rights     *rights.Rights
 	storages   []*Storage
 

@@ -19,12 +19,6 @@ func (c *Catalog) HasCopy(t *Table) bool {
 	return mine != nil && mine.defined >= t.defined || c.HasDropped(t.ID)
 }
 
-// IsStaleCopy reports whether copies has a table that c has dropped, as opposed to one whose
-// creation this node has not applied yet.
-func (c *Catalog) IsStaleCopy(id log.TableID, copies *Catalog) bool {
-	return copies.StoredTable(id) != nil && c.WasDropped(id)
-}
-
 // AwaitsDefinition reports whether err, an error from reading t, means only that t has never been
 // written to. c is the catalog of the table's group, which receives the definition no later than
 // the first write.
@@ -73,7 +67,7 @@ func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
 		}
 	}
 	if group := log.GroupOf(log.Partition{Table: id}, len(copies)+1); t != nil && group > 1 {
-		return t.markLagging(copies[group-2].StoredTable(id))
+		return markLagging(t, copies[group-2].StoredTable(id))
 	}
 	return t
 }

@@ -103,14 +103,6 @@ func (c *Catalog) DependentViews(name string, seen []*StoredView) []*StoredView 
 	return seen
 }
 
-// ViewsOn returns the plain views that read a table or view directly.
-func (c *Catalog) ViewsOn(qualified string) []*StoredView {
-	return slices.DeleteFunc(c.StoredViews(), func(v *StoredView) bool {
-		_, uses := v.UseOf(qualified)
-		return !uses
-	})
-}
-
 // Dependent returns the element of Catalog.Dependents that stands for t, or nil if t is not derived.
 func (t *Table) Dependent() *StoredView { return t.plan().dependent }
 

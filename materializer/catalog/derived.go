@@ -10,9 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // Derivation defines how apply fills a materialized view or a queue. It is immutable.
@@ -212,21 +210,6 @@ func (t *Table) CheckWritable(a identity.Access) *problem.Error {
 			WithHint("append another event")
 	}
 	return nil
-}
-
-// FeaturePartitions returns the storage partitions for Keys, the stream versions of an event table, the
-// schedule of a queue, the spans of a view, and the operator state of each generation.
-func (t *Table) FeaturePartitions() (names []storage.PartitionName) {
-	for _, k := range t.Keys {
-		names = append(names, statekey.Key(t.ID, k.ID))
-	}
-	if t.Kind == Events || t.IsQueue() || t.HasSpans() {
-		names = append(names, statekey.Feature(t.ID, 0))
-	}
-	for _, g := range t.Derived.Generations() {
-		names = append(names, statekey.Feature(t.ID, g.Number))
-	}
-	return names
 }
 
 // LocateDerived appends the key of a complete row of a materialized view to dst, and returns its

@@ -18,11 +18,6 @@ func (t *Table) NamedAt() int64 {
 	return t.Created
 }
 
-// HasFirstName reports whether t has the name that it had before its first recorded rename.
-func (t *Table) HasFirstName() bool {
-	return len(t.FormerNames) == 0 || t.FormerNames[0].Name == t.Name
-}
-
 // HadNameAt reports whether t had its current name at the given time, in microseconds.
 func (t *Table) HadNameAt(at int64) bool {
 	return at >= t.NamedAt() || t.wasNamed(t.Name, at)

@@ -53,19 +53,19 @@ func (ix *Index) IsConsistent() bool {
 func (t *Table) WithComputation(ix Index) *Index {
 	k, parts := ix.Declared, 0
 	if k.Method == "gin" || k.Method == "gist" {
-		return t.inverted(ix)
+		return inverted(t, ix)
 	}
 	if cmp.Or(k.Method, "hash") != "hash" || t.Derived != nil {
 		return &ix
 	}
 	first := slices.IndexFunc(k.Parts, func(p KeyPart) bool { return p.isExpression() || !slices.Contains(ix.Columns, p.Column) })
 	if first >= 0 && k.Parts[first].isExpression() {
-		for first+parts < min(len(k.Parts), MaxIndexedColumns-1) && t.canCompute(k.Parts[first+parts]) {
+		for first+parts < min(len(k.Parts), MaxIndexedColumns-1) && canCompute(t, k.Parts[first+parts]) {
 			parts++
 		}
 	}
 	ix.Computed, ix.Further = parts > 0, max(parts-1, 0)
-	ix.Partial = !ix.IsUnused() && k.Where != nil && t.canCompute(KeyPart{Expr: k.Where})
+	ix.Partial = !ix.IsUnused() && k.Where != nil && canCompute(t, KeyPart{Expr: k.Where})
 	if ix.Computed && len(ix.Columns) == 0 && t.Kind == User {
 		ix.Columns = []uint32{t.Schema().Columns[0].ID}
 	}
@@ -74,13 +74,13 @@ func (t *Table) WithComputation(ix Index) *Index {
 
 // canCompute reports whether entries can depend on a part. Its value for a row must never change, but
 // an enum can get further labels.
-func (t *Table) canCompute(part KeyPart) bool {
+func canCompute(t *Table, part KeyPart) bool {
 	if !part.isExpression() {
 		return row.CanBeIndexed(t.ColumnOf(part).Type.Kind)
 	}
 	enums := false
 	n := expr.Replace(t.PartNode(part), func(n expr.Node) expr.Node {
-		if t.comparesLabels(n) {
+		if comparesLabels(t, n) {
 			return expr.Literal{Value: datum.BoolOf(true)}
 		}
 		cast, _ := n.(expr.Cast)
@@ -93,7 +93,7 @@ func (t *Table) canCompute(part KeyPart) bool {
 }
 
 // comparesLabels reports whether n compares an enum column with labels that it already has.
-func (t *Table) comparesLabels(n expr.Node) bool {
+func comparesLabels(t *Table, n expr.Node) bool {
 	in, _ := n.(expr.In)
 	if b, _ := n.(expr.Binary); b.Op == "=" || b.Op == "<>" {
 		in = expr.In{X: b.L, List: []expr.Node{b.R}}

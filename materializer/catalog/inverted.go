@@ -26,20 +26,20 @@ var PostingValue = []byte{0}
 func (ix *Index) IsInverted() bool { return len(ix.Inverted) > 0 }
 
 // inverted is WithComputation for the methods that serve text search.
-func (t *Table) inverted(ix Index) *Index {
+func inverted(t *Table, ix Index) *Index {
 	k := ix.Declared
 	ix.Inverted = nil
 	for i, part := range k.Parts {
-		if t.isVector(part) && (t.Derived == nil || !part.isExpression()) && t.canCompute(part) {
+		if isVector(t, part) && (t.Derived == nil || !part.isExpression()) && canCompute(t, part) {
 			ix.Inverted = append(ix.Inverted, i)
 		}
 	}
-	ix.Partial = ix.IsInverted() && t.Derived == nil && k.Where != nil && t.canCompute(KeyPart{Expr: k.Where})
+	ix.Partial = ix.IsInverted() && t.Derived == nil && k.Where != nil && canCompute(t, KeyPart{Expr: k.Where})
 	return &ix
 }
 
 // isVector reports whether a part is computed from vectors, which expressions hold as plain text.
-func (t *Table) isVector(part KeyPart) (found bool) {
+func isVector(t *Table, part KeyPart) (found bool) {
 	expr.Rewrite(t.PartNode(part), func(n expr.Node) expr.Node {
 		switch n := n.(type) {
 		case expr.Call:

@@ -21,7 +21,7 @@ func (t *Table) AwaitsRows() bool { return t.awaitsRows }
 
 // markLagging returns t with marks on what readers cannot use yet. copied is the definition in the
 // table's Raft group, or nil.
-func (t *Table) markLagging(copied *Table) *Table {
+func markLagging(t *Table, copied *Table) *Table {
 	lags := func(ix *Index) bool { return ix.Ready && !copied.hasBuilt(ix) }
 	// Without a copy, any earlier revision may have been the hidden one.
 	wasHidden := copied == nil && t.Revision > 0 || copied != nil && copied.FilledBy != 0 && !copied.IsSealed()

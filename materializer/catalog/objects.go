@@ -10,15 +10,15 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// objects indexes the objects of a catalog.
-type objects struct {
+// ObjectSet indexes the objects of a catalog.
+type ObjectSet struct {
 	byID    cow.Map[uint32, *Object]
 	byName  cow.Map[string, *Object]        // by Object.key
 	byTable cow.Map[log.TableID, []*Object] // sorted by name
 }
 
-func (all *objects) clone() objects {
-	return objects{all.byID.Clone(), all.byName.Clone(), all.byTable.Clone()}
+func (all *ObjectSet) clone() ObjectSet {
+	return ObjectSet{all.byID.Clone(), all.byName.Clone(), all.byTable.Clone()}
 }
 
 // key is unique in a catalog.
@@ -26,7 +26,7 @@ func (o *Object) key() string {
 	return string(o.Kind) + "\x00" + nameKey(o.Namespace, o.Name) + nameKey(o.Detail, o.View) + strconv.Itoa(int(o.Table))
 }
 
-func (all *objects) withPrefix(prefix string) (found []*Object) {
+func (all *ObjectSet) withPrefix(prefix string) (found []*Object) {
 	all.byName.Ascend(prefix, func(key string, o *Object) bool {
 		if !strings.HasPrefix(key, prefix) {
 			return false
@@ -44,7 +44,7 @@ func (b Builder) PutObject(o *Object) {
 	b.c.objects.byID.Set(o.ID, o)
 	b.c.objects.byName.Set(o.key(), o)
 	if o.Table != 0 {
-		attached := append(slices.Clone(b.c.ObjectsOn(o.Table)), o)
+		attached := append(slices.Clone(b.c.Objects().On(o.Table)), o)
 		slices.SortFunc(attached, func(x, y *Object) int { return cmp.Compare(x.key(), y.key()) })
 		b.c.objects.byTable.Set(o.Table, attached)
 	}
@@ -63,71 +63,74 @@ func (b Builder) RemoveObject(id uint32) {
 	}
 }
 
-// HasObjects reports whether c has any Object.
-func (c *Catalog) HasObjects() bool { return c.objects.byID.Len() > 0 }
+// Objects returns the objects of c.
+func (c *Catalog) Objects() *ObjectSet { return &c.objects }
 
-// ObjectByID returns an object, or nil.
-func (c *Catalog) ObjectByID(id uint32) *Object {
-	o, _ := c.objects.byID.Get(id)
+// Any reports whether the set has any Object.
+func (all *ObjectSet) Any() bool { return all.byID.Len() > 0 }
+
+// ByID returns an object, or nil.
+func (all *ObjectSet) ByID(id uint32) *Object {
+	o, _ := all.byID.Get(id)
 	return o
 }
 
-// Object returns the first of ObjectsNamed, or nil.
-func (c *Catalog) Object(kind ObjectKind, namespace, name string) *Object {
-	return cmp.Or(c.ObjectsNamed(kind, namespace, name)...)
+// Find returns the first of Named, or nil.
+func (all *ObjectSet) Find(kind ObjectKind, namespace, name string) *Object {
+	return cmp.Or(all.Named(kind, namespace, name)...)
 }
 
-// ObjectsNamed returns the objects of a kind that have a name.
-func (c *Catalog) ObjectsNamed(kind ObjectKind, namespace, name string) []*Object {
-	if !c.HasObjects() {
+// Named returns the objects of a kind that have a name.
+func (all *ObjectSet) Named(kind ObjectKind, namespace, name string) []*Object {
+	if !all.Any() {
 		return nil
 	}
-	return c.objects.withPrefix(string(kind) + "\x00" + nameKey(namespace, name))
+	return all.withPrefix(string(kind) + "\x00" + nameKey(namespace, name))
 }
 
-// Objects returns the objects of a kind, sorted by qualified name.
-func (c *Catalog) Objects(kind ObjectKind) []*Object {
-	return c.objects.withPrefix(string(kind) + "\x00")
+// OfKind returns the objects of a kind, sorted by qualified name.
+func (all *ObjectSet) OfKind(kind ObjectKind) []*Object {
+	return all.withPrefix(string(kind) + "\x00")
 }
 
-// AllObjects returns all objects, sorted by kind and qualified name.
-func (c *Catalog) AllObjects() []*Object { return c.objects.byName.Values() }
+// All returns all objects, sorted by kind and qualified name.
+func (all *ObjectSet) All() []*Object { return all.byName.Values() }
 
-// ObjectsOn returns the objects that are attached to a table, sorted by name. The result is shared.
-func (c *Catalog) ObjectsOn(table log.TableID) []*Object {
-	attached, _ := c.objects.byTable.Get(table)
+// On returns the objects that are attached to a table, sorted by name. The result is shared.
+func (all *ObjectSet) On(table log.TableID) []*Object {
+	attached, _ := all.byTable.Get(table)
 	return slices.Clip(attached)
 }
 
-// ObjectsOnView returns the objects that are attached to a view, sorted by name.
-func (c *Catalog) ObjectsOnView(v *StoredView) []*Object {
-	return slices.DeleteFunc(c.AllObjects(), func(o *Object) bool { return o.Parent() != v.Object() })
+// OnView returns the objects that are attached to a view, sorted by name.
+func (all *ObjectSet) OnView(v *StoredView) []*Object {
+	return slices.DeleteFunc(all.All(), func(o *Object) bool { return o.Parent() != v.Object() })
 }
 
-// ObjectsIn returns the objects of a namespace.
-func (c *Catalog) ObjectsIn(namespace string) []*Object {
-	return slices.DeleteFunc(c.AllObjects(), func(o *Object) bool { return o.Namespace != namespace })
+// In returns the objects of a namespace.
+func (all *ObjectSet) In(namespace string) []*Object {
+	return slices.DeleteFunc(all.All(), func(o *Object) bool { return o.Namespace != namespace })
 }
 
-// ObjectsUsing returns the objects that depend directly on u or on a part of it.
-func (c *Catalog) ObjectsUsing(u Use) []*Object {
-	return slices.DeleteFunc(c.AllObjects(), func(o *Object) bool { return !slices.ContainsFunc(o.Uses, u.Includes) })
+// Using returns the objects that depend directly on u or on a part of it.
+func (all *ObjectSet) Using(u Use) []*Object {
+	return slices.DeleteFunc(all.All(), func(o *Object) bool { return !slices.ContainsFunc(o.Uses, u.Includes) })
 }
 
-// ObjectsNaming returns the objects that a role owns or may execute.
-func (c *Catalog) ObjectsNaming(role string) []*Object {
-	return slices.DeleteFunc(c.AllObjects(), func(o *Object) bool { return !slices.Contains(o.Roles(), role) })
+// Naming returns the objects that a role owns or may execute.
+func (all *ObjectSet) Naming(role string) []*Object {
+	return slices.DeleteFunc(all.All(), func(o *Object) bool { return !slices.Contains(o.Roles(), role) })
 }
 
 // HasNamesake reports whether another object has the kind, name, detail and parent of o.
-func (c *Catalog) HasNamesake(o *Object) bool {
-	other, ok := c.objects.byName.Get(o.key())
+func (all *ObjectSet) HasNamesake(o *Object) bool {
+	other, ok := all.byName.Get(o.key())
 	return ok && other.ID != o.ID
 }
 
 // Used returns the present name of what u refers to. For a column, that is its table.
 func (c *Catalog) Used(u Use) (namespace, name string, exists bool) {
-	if o := c.ObjectByID(u.Object); o != nil {
+	if o := c.Objects().ByID(u.Object); o != nil {
 		return o.Namespace, o.Name, true
 	}
 	if t := c.TableByID(u.Table); t != nil {
@@ -139,7 +142,7 @@ func (c *Catalog) Used(u Use) (namespace, name string, exists bool) {
 
 // UseNamed returns the dependency on the type or relation with a name, or zero if there is none.
 func (c *Catalog) UseNamed(namespace, name string) Use {
-	if o := cmp.Or(c.Object(DomainObject, namespace, name), c.Object(CompositeObject, namespace, name)); o != nil {
+	if o := cmp.Or(c.Objects().Find(DomainObject, namespace, name), c.Objects().Find(CompositeObject, namespace, name)); o != nil {
 		return Use{Object: o.ID}
 	}
 	if e := c.Enum(namespace, name); e != nil {

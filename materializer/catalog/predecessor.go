@@ -78,19 +78,6 @@ func (c *Catalog) Latest(t *Table) *Table {
 	return t
 }
 
-// TableOrSuccessor is like TableByID, but also accepts the ID of a predecessor.
-func (c *Catalog) TableOrSuccessor(id log.TableID) *Table {
-	if t := c.TableByID(id); t != nil {
-		return t
-	}
-	for _, t := range c.AllTables() {
-		if t.HasHadID(id) {
-			return t
-		}
-	}
-	return nil
-}
-
 // Earlier returns the predecessor of t, or nil if it is not kept. The result also has the schema versions
 // of t, so that its rows are decoded with the current columns. It serves only to read changes.
 func (c *Catalog) Earlier(t *Table) *Table {

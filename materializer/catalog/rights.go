@@ -1,8 +1,6 @@
 package catalog
 
 import (
-	"cmp"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/suggest"
@@ -89,9 +87,4 @@ func (c *Catalog) HasRowSecurity(t *Table) bool {
 		t = now
 	}
 	return t.RowSecurity == RowSecurityEnabled || t.RowSecurity == "" && len(c.rights.Policies(t.ID)) > 0
-}
-
-// ForcesRowSecurity reports whether the policies of a table also apply to its owners.
-func (c *Catalog) ForcesRowSecurity(t *Table) bool {
-	return cmp.Or(c.TableByID(t.ID), t).ForceRowSecurity
 }

@@ -138,7 +138,7 @@ func isPerGroup(t log.TableID) bool {
 // groupPartitionOf returns the partition of a system table that holds the row with the given key.
 // The key may be followed by the row's other values. A row about a table is stored in that table's
 // Raft group.
-func (t *Table) groupPartitionOf(key []datum.Value) log.PartitionID {
+func groupPartitionOf(t *Table, key []datum.Value) log.PartitionID {
 	if t.Partitions == 1 {
 		return 0
 	}

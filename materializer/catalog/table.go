@@ -227,7 +227,7 @@ func (t *Table) PartitionOf(key []datum.Value) (log.PartitionID, error) {
 		return 0, problem.New(problem.TypeMismatch, "the key of %s has %d columns, not %d", t.QualifiedName(), len(s.Key), len(key))
 	}
 	if t.Namespace == SystemNamespace {
-		return t.groupPartitionOf(key), nil
+		return groupPartitionOf(t, key), nil
 	}
 	var space [64]byte
 	buf := space[:0]
@@ -292,7 +292,7 @@ func (t *Table) Locate(dst []byte, values []datum.Value) (key []byte, p log.Part
 		}
 	}
 	if t.Namespace == SystemNamespace {
-		return append(dst, buf...), t.groupPartitionOf(values), t.checkKey(buf) // the key of a system table is its first columns
+		return append(dst, buf...), groupPartitionOf(t, values), t.checkKey(buf) // the key of a system table is its first columns
 	}
 	if len(plan.partitionBy) == len(s.Key) {
 		hashed = buf

@@ -31,7 +31,7 @@ func (c *Catalog) WithoutTemporary() *Catalog {
 		for _, q := range c.SequencesIn(name) {
 			n.sequences.byName.Delete(nameKey(name, q.Name))
 		}
-		for _, o := range c.ObjectsIn(name) {
+		for _, o := range c.Objects().In(name) {
 			Builder{n}.RemoveObject(o.ID)
 		}
 		for _, e := range c.EnumsIn(name) {

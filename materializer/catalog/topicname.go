@@ -61,9 +61,6 @@ func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + deadLetter
 
 const deadLetterSuffix = ".dead_letters"
 
-// IsDeadLetters reports whether t is the dead-letter topic of a table.
-func (c *Catalog) IsDeadLetters(t *Table) bool { return c.SourceOfDeadLetters(t) != nil }
-
 // SourceOfDeadLetters returns the table whose invalid records go to the topic t, or nil.
 func (c *Catalog) SourceOfDeadLetters(t *Table) *Table {
 	qualified, ok := strings.CutSuffix(t.Name, deadLetterSuffix)

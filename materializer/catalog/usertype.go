@@ -41,7 +41,7 @@ func (u *UserType) Base() datum.Type {
 
 // UserType returns a domain or composite type. Both results are nil if there is none.
 func (c *Catalog) UserType(namespace, name string) (*Object, *UserType) {
-	if o := cmp.Or(c.Object(DomainObject, namespace, name), c.Object(CompositeObject, namespace, name)); o != nil {
+	if o := cmp.Or(c.Objects().Find(DomainObject, namespace, name), c.Objects().Find(CompositeObject, namespace, name)); o != nil {
 		if u, err := DefinitionOf[UserType](o); err == nil {
 			return o, u
 		}
@@ -51,7 +51,7 @@ func (c *Catalog) UserType(namespace, name string) (*Object, *UserType) {
 
 // UserTypes returns all domains and composite types.
 func (c *Catalog) UserTypes() []*Object {
-	return slices.Concat(c.Objects(DomainObject), c.Objects(CompositeObject))
+	return slices.Concat(c.Objects().OfKind(DomainObject), c.Objects().OfKind(CompositeObject))
 }
 
 // TablesOfType returns the tables with a column whose type mentions a user-defined type.

@@ -91,8 +91,8 @@ func contentOf(c *catalog.Catalog, namespace string) string {
 		return "views"
 	case len(c.EnumsIn(namespace)) > 0:
 		return "types"
-	case len(c.ObjectsIn(namespace)) > 0:
-		return string(c.ObjectsIn(namespace)[0].Kind) + "s"
+	case len(c.Objects().In(namespace)) > 0:
+		return string(c.Objects().In(namespace)[0].Kind) + "s"
 	}
 	return ""
 }

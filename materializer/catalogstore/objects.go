@@ -34,8 +34,8 @@ func decodeObject(c *catalog.Catalog, raw []byte) (*catalog.Object, error) {
 
 // checkObject verifies that o follows the stored revision, and that its parent and its roles exist.
 func checkObject(c *catalog.Catalog, o *catalog.Object) error {
-	old := cmp.Or(c.ObjectByID(o.ID), new(catalog.Object))
-	if o.Revision != old.Revision+1 || c.HasNamesake(o) || o.Namespace != "" && !hasObject(c, o.Parent()) {
+	old := cmp.Or(c.Objects().ByID(o.ID), new(catalog.Object))
+	if o.Revision != old.Revision+1 || c.Objects().HasNamesake(o) || o.Namespace != "" && !hasObject(c, o.Parent()) {
 		return validate.ConcurrentChange("%s was changed at the same time", o)
 	}
 	for _, role := range o.Roles() {
@@ -55,7 +55,7 @@ func ParentChangedBy(c *catalog.Catalog, m *mutation.Mutation) *catalog.Table {
 	if m.Row != nil {
 		o, _ = decodeObject(c, m.Row) // apply reports the error
 	} else if key, err := row.DecodeKey(c.TableByID(catalog.SystemObjects).Schema(), m.Key); err == nil {
-		o = c.ObjectByID(uint32(key[0].Int()))
+		o = c.Objects().ByID(uint32(key[0].Int()))
 	}
 	if o == nil {
 		return nil

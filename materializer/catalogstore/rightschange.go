@@ -83,7 +83,7 @@ func hasObject(c *catalog.Catalog, o rights.Object) bool {
 func checkRoleUnused(c *catalog.Catalog, role string) error {
 	r := c.Rights()
 	if len(r.Grants(role))+len(r.Groups(role))+len(r.Members(role))+len(r.TokensOf(role))+len(r.PoliciesTo(role))+len(r.ACLsOf(role))+
-		len(r.DefaultsNaming(role))+len(c.ObjectsNaming(role)) > 0 {
+		len(r.DefaultsNaming(role))+len(c.Objects().Naming(role)) > 0 {
 		return validate.ConcurrentChange("role %q was given something at the same time", role)
 	}
 	return nil

@@ -198,7 +198,7 @@ func (f *Enforcer) Accept(log.Appender) error {
 
 // resolve returns the current definition of a key. Its Key is nil if it was dropped.
 func (f *Enforcer) resolve(id keyID) catalog.TableKey {
-	t := f.step.Candidate().TableOrSuccessor(id.table)
+	t := tableOrSuccessor(f.step.Candidate(), id.table)
 	return catalog.TableKey{Table: t, Key: t.KeyByID(id.key)}
 }
 
@@ -243,4 +243,17 @@ func decode(t *catalog.Table, raw []byte) (r *row.Row, err error) {
 		*r, err = t.DecodeRow(raw)
 	}
 	return r, err
+}
+
+// tableOrSuccessor is like TableByID, but also accepts the ID of a predecessor.
+func tableOrSuccessor(c *catalog.Catalog, id log.TableID) *catalog.Table {
+	if t := c.TableByID(id); t != nil {
+		return t
+	}
+	for _, t := range c.AllTables() {
+		if t.HasHadID(id) {
+			return t
+		}
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
 		d.Defined = old.DefinedAt() + 1
 	}
 	if d.Successor == 0 {
-		d.Objects = e.Catalog.ObjectsOn(t.ID)
+		d.Objects = e.Catalog.Objects().On(t.ID)
 	}
 	kept := t.Copy()
 	kept.Dropped = &d

@@ -28,7 +28,7 @@ func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 	for i, label := range enum.Labels {
 		labels[i] = datum.TextOf(label)
 	}
-	e.retypeDefinitions(Renaming{Type: replacing(enum, enum)}, now)
+	retypeDefinitions(e, Renaming{Type: replacing(enum, enum)}, now)
 	return e.put(op, catalog.SystemTypes, datum.TextOf(enum.Namespace), datum.TextOf(enum.Name), datum.ListOf(labels), e.encode(enum))
 }
 

@@ -38,12 +38,12 @@ func (e *Editor) ClearNamespace(name string, cascade bool) *Editor {
 		for _, enum := range c.EnumsIn(name) {
 			contents.DropUsers(catalog.EnumUse(enum), true).DropEnum(enum)
 		}
-		for _, o := range c.ObjectsIn(name) {
+		for _, o := range c.Objects().In(name) {
 			contents.DropObject(o, true)
 		}
 	}
 	e.check(contents.err).DropForeignKeys(referrersOutside(c, name), cascade).Add(contents.Result())
-	e.removeObjects(c.ObjectsNamed(catalog.SchemaObject, name, "")...)
+	e.removeObjects(c.Objects().Named(catalog.SchemaObject, name, "")...)
 	return e.removeRightsOn(rights.Object{Schema: name})
 }
 

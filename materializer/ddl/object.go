@@ -21,7 +21,7 @@ func (e *Editor) NewObjectID(name string, now int64) uint32 {
 	for attempt := len(e.mutations); ; attempt++ {
 		hash := xxhash.Sum64(fmt.Appendln(nil, name, now, attempt))
 		id := catalog.FirstObjectID + uint32(hash%catalog.FirstObjectID)&^(catalog.ObjectIDStep-1)
-		if e.Catalog.ObjectByID(id) == nil {
+		if e.Catalog.Objects().ByID(id) == nil {
 			return id
 		}
 	}
@@ -33,14 +33,14 @@ func (e *Editor) PutObject(o catalog.Object, definition any, now int64) *Editor 
 	if o.ID == 0 {
 		o.ID = e.NewObjectID(o.String(), now)
 	}
-	o.Revision = cmp.Or(e.Catalog.ObjectByID(o.ID), new(catalog.Object)).Revision + 1
+	o.Revision = cmp.Or(e.Catalog.Objects().ByID(o.ID), new(catalog.Object)).Revision + 1
 	if definition != nil {
 		o.Definition = json.RawMessage(e.encode(definition).Str())
 	}
 	switch {
 	case o.Namespace == catalog.SystemNamespace:
 		e.check(problem.New(problem.Forbidden, "the schema %q belongs to the server", o.Namespace))
-	case e.Catalog.HasNamesake(&o):
+	case e.Catalog.Objects().HasNamesake(&o):
 		e.check(problem.New(problem.DuplicateObject, "%s %q already exists", o.Kind, o.Name))
 	case o.Namespace != "":
 		e.check(e.Catalog.CheckNamespace(o.Namespace))
@@ -81,9 +81,9 @@ func (e *Editor) DropUsers(u catalog.Use, cascade bool) *Editor {
 
 // Users returns the objects that depend on u directly or indirectly, the direct ones first.
 func Users(c *catalog.Catalog, u catalog.Use) []*catalog.Object {
-	all := c.ObjectsUsing(u)
+	all := c.Objects().Using(u)
 	for i := 0; i < len(all); i++ { // all grows during the loop
-		for _, o := range c.ObjectsUsing(catalog.Use{Object: all[i].ID}) {
+		for _, o := range c.Objects().Using(catalog.Use{Object: all[i].ID}) {
 			if !slices.Contains(all, o) {
 				all = append(all, o)
 			}
@@ -107,8 +107,8 @@ func (e *Editor) ReplaceUse(old, next catalog.Use) *Editor {
 
 // redirectObjects is ReplaceUse for the objects of before. It restores those that have been removed.
 func (e *Editor) redirectObjects(before *catalog.Catalog, old, next catalog.Use) *Editor {
-	for _, stored := range before.AllObjects() {
-		o := *cmp.Or(e.Catalog.ObjectByID(stored.ID), stored)
+	for _, stored := range before.Objects().All() {
+		o := *cmp.Or(e.Catalog.Objects().ByID(stored.ID), stored)
 		switch {
 		case old == catalog.Use{Table: o.Table}:
 			o.Table = next.Table
@@ -131,7 +131,7 @@ func (e *Editor) redirectObjects(before *catalog.Catalog, old, next catalog.Use)
 
 // removeFromObjects removes the privileges of a role on objects.
 func (e *Editor) removeFromObjects(role string) *Editor {
-	for _, stored := range e.Catalog.ObjectsNaming(role) {
+	for _, stored := range e.Catalog.Objects().Naming(role) {
 		o := *stored
 		o.Grantees = slices.DeleteFunc(slices.Clone(o.Grantees), func(name string) bool { return name == role })
 		e.check(e.PutObject(o, nil, 0).Apply())
@@ -141,7 +141,7 @@ func (e *Editor) removeFromObjects(role string) *Editor {
 
 // CheckRename returns an error if the definition of an object has the name of u.
 func CheckRename(c *catalog.Catalog, u catalog.Use) error {
-	for _, o := range c.ObjectsUsing(u) {
+	for _, o := range c.Objects().Using(u) {
 		if o.NamesUses {
 			_, name, _ := c.Used(u)
 			return problem.New(problem.DependentObjects, "the body of a %s depends on %s", o.Kind, name).
@@ -157,7 +157,7 @@ func checkColumnUsers(c *catalog.Catalog, old, next *catalog.Table) error {
 		if i := next.Schema().ColumnByID(column.ID); i >= 0 && (next.Schema().Columns[i].Type.HoldsAs(column.Type) || next.Schema().Columns[i].Type.GrownFrom(column.Type)) {
 			continue
 		}
-		if users := c.ObjectsUsing(catalog.Use{Table: old.ID, Column: column.Number()}); len(users) > 0 {
+		if users := c.Objects().Using(catalog.Use{Table: old.ID, Column: column.Number()}); len(users) > 0 {
 			return problem.New(problem.DependentObjects, "%s depends on column %q of %s", users[0], column.Name, old.QualifiedName()).
 				WithHint("drop the %s first", users[0].Kind)
 		}

@@ -36,32 +36,32 @@ func (e *Editor) RenameEnum(old *datum.Enum, namespace, name string, r Renaming,
 // RenameType applies r to all tables, policies, views and types.
 func (e *Editor) RenameType(r Renaming, now int64) error {
 	for _, t := range e.Catalog.Tables() {
-		if next := r.table(t); e.differ(t, next) {
+		if next := r.table(t); differ(e, t, next) {
 			next.Revision++
 			e.putTable(mutation.Upsert, next, next.Versions[len(t.Versions):], now)
 		}
 		for _, p := range e.Catalog.Rights().Policies(t.ID) {
 			next := *p
 			next.Using, next.Check = r.text(p.Using, p.Schema), r.text(p.Check, p.Schema)
-			if e.differ(p, &next) {
+			if differ(e, p, &next) {
 				e.putEntity(mutation.Upsert, catalog.SystemPolicies, &next)
 			}
 		}
 	}
-	return e.retypeDefinitions(r, now).Apply()
+	return retypeDefinitions(e, r, now).Apply()
 }
 
-func (e *Editor) differ(a, b any) bool { return e.encode(a).Str() != e.encode(b).Str() }
+func differ(e *Editor, a, b any) bool { return e.encode(a).Str() != e.encode(b).Str() }
 
 // retypeDefinitions applies r to all views and types.
-func (e *Editor) retypeDefinitions(r Renaming, now int64) *Editor {
+func retypeDefinitions(e *Editor, r Renaming, now int64) *Editor {
 	for _, v := range e.Catalog.StoredViews() {
-		if next := r.view(*v); e.differ(v, next) {
+		if next := r.view(*v); differ(e, v, next) {
 			e.CreateView(next, true, v.Created)
 		}
 	}
 	for _, o := range e.Catalog.UserTypes() {
-		if _, u := e.Catalog.UserType(o.Namespace, o.Name); u != nil && e.differ(u, r.userType(*u)) {
+		if _, u := e.Catalog.UserType(o.Namespace, o.Name); u != nil && differ(e, u, r.userType(*u)) {
 			e.PutObject(*o, r.userType(*u), now)
 		}
 	}

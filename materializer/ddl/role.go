@@ -50,7 +50,7 @@ func (e *Editor) DropRole(name string) *Editor {
 	_, err := e.Catalog.FindRole(name)
 	e.check(err, checkOwnsNothing(e.Catalog, name))
 	RevokeAll(e, name)
-	e.removeObjects(e.Catalog.ObjectsNamed(catalog.SettingsObject, "", name)...)
+	e.removeObjects(e.Catalog.Objects().Named(catalog.SettingsObject, "", name)...)
 	r := e.Catalog.Rights()
 	for _, group := range r.Groups(name) {
 		e.removeMembership(group, name)
@@ -118,7 +118,7 @@ func checkOwnsNothing(c *catalog.Catalog, role string) error {
 			needs = append(needs, "owner of "+c.NameOf(g.On()))
 		}
 	}
-	for _, o := range c.ObjectsNaming(role) {
+	for _, o := range c.Objects().Naming(role) {
 		if o.Owner == role {
 			needs = append(needs, "owner of "+o.String())
 		}

@@ -36,9 +36,9 @@ func (e *Editor) Substitute(s Substitution, now int64) error {
 	}
 	before := e.Catalog
 	views := before.DependentViews(s.Old.QualifiedName(), nil)
-	err := e.removeViews(views...).switchTables(s, now)
+	err := substituter{e.removeViews(views...)}.switchTables(s, now)
 	for i := len(views) - 1; i >= 0 && err == nil; i-- {
-		err = e.restoreView(before, views[i], s, now)
+		err = substituter{e}.restoreView(before, views[i], s, now)
 	}
 	for i := 0; i < len(s.Continued) && err == nil; i++ {
 		err = e.ReplaceTable(s.following(s.Continued[i]), now).Apply()
@@ -62,7 +62,10 @@ func (s Substitution) following(t *catalog.Table) *catalog.Table {
 	})
 }
 
-func (e *Editor) switchTables(s Substitution, now int64) error {
+// substituter performs the steps of Substitute.
+type substituter struct{ *Editor }
+
+func (e substituter) switchTables(s Substitution, now int64) error {
 	before, old, next := e.Catalog, s.Old, s.Next
 	if s.KeepsOld {
 		e.KeepTable(before.TableByID(old.ID), catalog.Drop{At: now, Successor: next.ID})
@@ -70,7 +73,7 @@ func (e *Editor) switchTables(s Substitution, now int64) error {
 	if err := e.removeTable(old).Apply(); err != nil {
 		return err
 	}
-	if err := e.RenameTable(next, old.Name, now).inherit(before, old, next, now); err != nil {
+	if err := (substituter{e.RenameTable(next, old.Name, now)}).inherit(before, old, next, now); err != nil {
 		return err
 	}
 	for _, by := range before.OtherReferrers(old.ID) {
@@ -82,7 +85,7 @@ func (e *Editor) switchTables(s Substitution, now int64) error {
 }
 
 // restoreView creates a view of before again.
-func (e *Editor) restoreView(before *catalog.Catalog, v *catalog.StoredView, s Substitution, now int64) error {
+func (e substituter) restoreView(before *catalog.Catalog, v *catalog.StoredView, s Substitution, now int64) error {
 	if v.Table == nil {
 		e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object())
 		return e.redirectObjects(before, useOf(v), useOf(v)).Apply()
@@ -101,7 +104,7 @@ func (e *Editor) restoreView(before *catalog.Catalog, v *catalog.StoredView, s S
 
 // inherit gives next the rights that old has in before. A successor also gets its age and former names,
 // which keep the ID of its topic and the offsets of consumer groups valid.
-func (e *Editor) inherit(before *catalog.Catalog, old, next *catalog.Table, now int64) error {
+func (e substituter) inherit(before *catalog.Catalog, old, next *catalog.Table, now int64) error {
 	e.redirectObjects(before, catalog.Use{Table: old.ID}, catalog.Use{Table: next.ID})
 	if err := e.copyRights(before, old, next).Apply(); err != nil || !next.HasHadID(old.ID) {
 		return err
@@ -112,7 +115,7 @@ func (e *Editor) inherit(before *catalog.Catalog, old, next *catalog.Table, now 
 }
 
 // copyRights repeats the grants and policies that a table has in c on another.
-func (e *Editor) copyRights(c *catalog.Catalog, from, to *catalog.Table) *Editor {
+func (e substituter) copyRights(c *catalog.Catalog, from, to *catalog.Table) *Editor {
 	for _, p := range c.Rights().Policies(from.ID) {
 		moved := *p
 		moved.Table = to.ID

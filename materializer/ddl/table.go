@@ -104,7 +104,7 @@ func (e *Editor) DropUnusedTopic(t *catalog.Table) *Editor {
 
 // removeTable removes t, the privileges on it, and its staging topic.
 func (e *Editor) removeTable(t *catalog.Table) *Editor {
-	e.removeObjects(e.Catalog.ObjectsOn(t.ID)...).removeRightsOn(t.Object()).removeTableRow(t)
+	e.removeObjects(e.Catalog.Objects().On(t.ID)...).removeRightsOn(t.Object()).removeTableRow(t)
 	if staging := e.Catalog.StagingOf(t); staging != nil {
 		e.removeTable(staging)
 	}

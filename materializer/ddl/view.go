@@ -59,7 +59,7 @@ func (e *Editor) removeViews(views ...*catalog.StoredView) *Editor {
 		if v.Table != nil {
 			e.removeTable(v.Table)
 		} else {
-			e.removeObjects(e.Catalog.ObjectsOnView(v)...)
+			e.removeObjects(e.Catalog.Objects().OnView(v)...)
 			e.removeRightsOn(v.Object()).remove(catalog.SystemViews, datum.TextOf(v.Namespace), datum.TextOf(v.Name))
 		}
 	}

@@ -35,7 +35,7 @@ func EventsOf(m *mutation.Mutation) Events {
 
 // ConcernAny reports whether Concern holds for one of some mutations.
 func ConcernAny(c *catalog.Catalog, mutations []mutation.Mutation) bool {
-	if !c.HasObjects() {
+	if !c.Objects().Any() {
 		return false
 	}
 	var checked Write
@@ -57,12 +57,12 @@ func Concern(c *catalog.Catalog, w Write) bool { return len(Reached(c, w)) > 0 }
 
 // Reached returns the triggers for which Concern holds.
 func Reached(c *catalog.Catalog, w Write) (found []*catalog.Object) {
-	if !c.HasObjects() {
+	if !c.Objects().Any() {
 		return nil
 	}
 	all := []Write{w}
 	for i := 0; i < len(all); i++ {
-		for _, o := range c.ObjectsOn(all[i].Table) {
+		for _, o := range c.Objects().On(all[i].Table) {
 			if matches(o, all[i].Events, false) {
 				found = append(found, o)
 			}
@@ -74,7 +74,7 @@ func Reached(c *catalog.Catalog, w Write) (found []*catalog.Object) {
 
 // Changing returns the operations whose new rows a trigger of a table can change.
 func Changing(c *catalog.Catalog, table log.TableID) (events Events) {
-	for _, o := range c.ObjectsOn(table) {
+	for _, o := range c.Objects().On(table) {
 		for _, op := range [...]Events{Insert, Update} {
 			if matches(o, op, true) {
 				events |= op

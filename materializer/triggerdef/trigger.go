@@ -89,7 +89,7 @@ func Decode(o *catalog.Object) (*Trigger, error) {
 
 // On returns the triggers that users have created on a table, sorted by name.
 func On(c *catalog.Catalog, table log.TableID) (all []*Trigger, _ error) {
-	for _, o := range c.ObjectsOn(table) {
+	for _, o := range c.Objects().On(table) {
 		if o.Kind != catalog.TriggerObject || o.Name == KeysDisabled {
 			continue
 		}
@@ -104,7 +104,7 @@ func On(c *catalog.Catalog, table log.TableID) (all []*Trigger, _ error) {
 
 // Named returns a trigger of a table, or nil.
 func Named(c *catalog.Catalog, table log.TableID, name string) *catalog.Object {
-	for _, o := range c.ObjectsOn(table) {
+	for _, o := range c.Objects().On(table) {
 		if o.Kind == catalog.TriggerObject && o.Name == name {
 			return o
 		}
@@ -135,7 +135,7 @@ func (d *Definition) Fires(replica bool) bool {
 
 // Function returns the function of g, or nil if it is built in.
 func (g *Trigger) Function(c *catalog.Catalog) *catalog.Object {
-	return c.ObjectByID(g.Object.Uses[0].Object)
+	return c.Objects().ByID(g.Object.Uses[0].Object)
 }
 
 // Places returns the positions in the schema of t of the columns of UPDATE OF.

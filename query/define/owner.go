@@ -48,7 +48,7 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 			if t.Derived != nil && !s.Caller.Admin { // the owner determines what it reads, and sees its errors
 				return nil, problem.New(problem.Forbidden, "only administrators can change the owner of a %s", t.Noun())
 			}
-			if slices.ContainsFunc(c.ObjectsOn(t.ID), func(o *catalog.Object) bool { return o.Kind == catalog.TriggerObject }) {
+			if slices.ContainsFunc(c.Objects().On(t.ID), func(o *catalog.Object) bool { return o.Kind == catalog.TriggerObject }) {
 				if err := s.MayRunAs(c, owner); err != nil {
 					return nil, err
 				}

@@ -50,7 +50,7 @@ func (e *Engine) ShowCreate(ctx context.Context, st call.Statement, x parse.Show
 
 // addObjects adds all overloads of a name that the caller may know.
 func addObjects(s *dump.Script, st call.Statement, kind catalog.ObjectKind, x parse.ShowCreate) error {
-	for _, o := range s.Catalog.ObjectsNamed(kind, st.NamespaceOf(x.Name), x.Name.Name) {
+	for _, o := range s.Catalog.Objects().Named(kind, st.NamespaceOf(x.Name), x.Name.Name) {
 		if authorize.For(s.Catalog, st.Caller).ListsObject(o) {
 			s.Object(o)
 		}

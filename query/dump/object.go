@@ -56,7 +56,7 @@ func (s *Script) Object(o *catalog.Object) {
 
 // objects adds the pending objects that are ready, each after the objects that it uses.
 func (s *Script) objects(ready func(*catalog.Object) bool) {
-	waits := func(u catalog.Use) bool { return slices.Contains(s.pending, s.Catalog.ObjectByID(u.Object)) }
+	waits := func(u catalog.Use) bool { return slices.Contains(s.pending, s.Catalog.Objects().ByID(u.Object)) }
 	for {
 		i := slices.IndexFunc(s.pending, func(o *catalog.Object) bool { return ready(o) && !slices.ContainsFunc(o.Uses, waits) })
 		if i < 0 {

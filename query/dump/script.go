@@ -60,7 +60,7 @@ func (s *Script) All(ctx context.Context) error {
 		s.Enum(e)
 	}
 	s.createSequences(s.Catalog.Sequences())
-	s.pending = s.Catalog.AllObjects()
+	s.pending = s.Catalog.Objects().All()
 	s.objects(func(o *catalog.Object) bool { return o.Kind == catalog.ExtensionObject })
 	s.objects(s.precedesTables)
 	s.baseTables()
@@ -112,7 +112,7 @@ func (s *Script) Table(ctx context.Context, t *catalog.Table) error {
 	s.ownedSequences(t)
 	s.policies(t)
 	s.comments(tableComments(t))
-	for _, o := range s.Catalog.ObjectsOn(t.ID) {
+	for _, o := range s.Catalog.Objects().On(t.ID) {
 		s.Object(o)
 	}
 	return nil

@@ -46,7 +46,7 @@ func usesCalledDefaults(c *call.Call, cat *catalog.Catalog, st parse.Statement) 
 
 // WithDefaults returns a call in which the defaults of columns can call users' functions. cat is its catalog.
 func WithDefaults(ctx context.Context, c *call.Call, cat *catalog.Catalog, st parse.Statement) (*call.Call, error) {
-	if c.Routines == nil || !cat.HasObjects() && !usesCalledDefaults(c, cat, st) {
+	if c.Routines == nil || !cat.Objects().Any() && !usesCalledDefaults(c, cat, st) {
 		return c, nil
 	}
 	if in, ok := st.(parse.Insert); ok && write.TransactionOf(c) == nil { // starting again later would waste sequence values

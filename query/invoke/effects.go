@@ -23,7 +23,7 @@ func mayHaveEffects(o pgsql.Options, name string, seen map[string]bool) bool {
 	if parse.IsSequenceFunction(name) || o.Effects(name) != nil && o.Functions(name) == nil {
 		return true
 	}
-	return slices.ContainsFunc(o.Catalog.Catalog.Objects(catalog.RoutineObject), func(f *catalog.Object) bool {
+	return slices.ContainsFunc(o.Catalog.Catalog.Objects().OfKind(catalog.RoutineObject), func(f *catalog.Object) bool {
 		if f.Name != name {
 			return false
 		}

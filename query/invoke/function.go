@@ -58,7 +58,7 @@ func (e *execution) function(subject string) (f *function, err error) {
 		return nil, errInvalid
 	}
 	view := e.View()
-	all, rights := view.Catalog.ObjectsNamed(catalog.RoutineObject, r.Namespace, r.Name), authorize.For(view.Catalog, e.Call.Caller)
+	all, rights := view.Catalog.Objects().Named(catalog.RoutineObject, r.Namespace, r.Name), authorize.For(view.Catalog, e.Call.Caller)
 	i := slices.IndexFunc(all, r.Names)
 	if i < 0 || !rights.SeesObject(all[i]) {
 		return nil, problem.New(problem.UnknownFunction, "function %s.%s does not exist", r.Namespace, r.Name)

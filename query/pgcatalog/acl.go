@@ -145,7 +145,7 @@ func (s *snapshot) columnACL(c *class, stored *row.Column) []string {
 func (s *snapshot) schemaACL(namespace string) []string {
 	owner := s.schemaOwner(namespace)
 	granted := s.grantsOn(map[string]identity.Access{}, rights.Object{Schema: namespace}, identity.Create)
-	if o := s.Catalog.Object(catalog.SchemaObject, namespace, ""); o != nil {
+	if o := s.Catalog.Objects().Find(catalog.SchemaObject, namespace, ""); o != nil {
 		for _, role := range o.Grantees {
 			if (s.showsRole(role) || s.owns(o.Parent())) && (role != rights.Everybody || s.Schema(namespace) != public) {
 				granted[role] |= privileges['U'].access

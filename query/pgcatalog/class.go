@@ -41,7 +41,7 @@ func (s *snapshot) lastColumn(c *class) (last any, _ error) {
 // keys only on those.
 func (s *snapshot) withTriggers() map[uint32]bool {
 	all := map[uint32]bool{}
-	for _, o := range s.Catalog.Objects(catalog.TriggerObject) {
+	for _, o := range s.Catalog.Objects().OfKind(catalog.TriggerObject) {
 		all[firstUserOID+uint32(o.Table)] = true
 	}
 	for _, k := range s.constraints {

@@ -25,7 +25,7 @@ type dumpedCron struct {
 // loadCron returns nil unless the extension is installed or a dump has schedules.
 func loadCron(s *snapshot) *dumpedCron {
 	visible := func(o *catalog.Object) bool { return s.Caller.Admin || o.Owner == s.Caller.Name }
-	dumped := s.Dumping && slices.ContainsFunc(s.Catalog.Objects(catalog.ScheduleObject), visible)
+	dumped := s.Dumping && slices.ContainsFunc(s.Catalog.Objects().OfKind(catalog.ScheduleObject), visible)
 	if !dumped && s.Installed(cronExtension) == nil || s.classIn(cronSchema, cronJobs) != nil {
 		return nil
 	}

@@ -111,7 +111,7 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 	if f := s.routine(oid); f != nil {
 		return when(column == 0, f.Comment), "pg_proc"
 	}
-	if o := s.Catalog.ObjectByID(oid); o != nil && o.Kind == catalog.ExtensionObject {
+	if o := s.Catalog.Objects().ByID(oid); o != nil && o.Kind == catalog.ExtensionObject {
 		return when(column == 0, o.Comment), "pg_extension"
 	}
 	for _, o := range s.visibleObjects(catalog.SchemaObject) {
@@ -138,10 +138,10 @@ func pgDescription(s *snapshot, r *rows) {
 	for _, n := range s.namespaces {
 		add(s.schemaOID(n), 0)
 	}
-	for _, o := range append(s.Catalog.Objects(catalog.RoutineObject), s.Catalog.Objects(catalog.TriggerObject)...) {
+	for _, o := range append(s.Catalog.Objects().OfKind(catalog.RoutineObject), s.Catalog.Objects().OfKind(catalog.TriggerObject)...) {
 		add(o.ID, 0)
 	}
-	for _, o := range s.Catalog.Objects(catalog.ExtensionObject) {
+	for _, o := range s.Catalog.Objects().OfKind(catalog.ExtensionObject) {
 		add(o.ID, 0)
 	}
 	for _, t := range s.defined {

@@ -46,7 +46,7 @@ func (v *View) Installed(extension string) *catalog.Object {
 	case LanguageExtension:
 		return &catalog.Object{ID: languageOID, Kind: catalog.ExtensionObject, Name: extension, Owner: rights.Root}
 	}
-	for _, o := range v.Catalog.Objects(catalog.ExtensionObject) {
+	for _, o := range v.Catalog.Objects().OfKind(catalog.ExtensionObject) {
 		if o.Name == extension {
 			return o
 		}

@@ -21,12 +21,12 @@ func (v *View) Objects(kind catalog.ObjectKind, schema, name string) []*catalog.
 
 // named is Objects with the hidden ones.
 func (v *View) named(kind catalog.ObjectKind, schema, name string) (all []*catalog.Object) {
-	if !v.Catalog.HasObjects() {
+	if !v.Catalog.Objects().Any() {
 		return nil
 	}
 	for _, n := range v.searched(schema) {
 		if n != v.Temporary || schema != "" || kind != catalog.RoutineObject {
-			all = append(all, v.Catalog.ObjectsNamed(kind, n, name)...)
+			all = append(all, v.Catalog.Objects().Named(kind, n, name)...)
 		}
 	}
 	return all
@@ -38,7 +38,7 @@ func (v *View) hides(o *catalog.Object) bool {
 
 // visibleObjects returns the objects of a kind that the caller may know.
 func (v *View) visibleObjects(kind catalog.ObjectKind) []*catalog.Object {
-	return slices.DeleteFunc(v.Catalog.Objects(kind), func(o *catalog.Object) bool { return !authorize.For(v.Catalog, v.Caller).ListsObject(o) })
+	return slices.DeleteFunc(v.Catalog.Objects().OfKind(kind), func(o *catalog.Object) bool { return !authorize.For(v.Catalog, v.Caller).ListsObject(o) })
 }
 
 // Routines returns the overloads of a name, except for those that an earlier schema shadows.

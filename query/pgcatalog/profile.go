@@ -13,7 +13,7 @@ func (s *snapshot) roleSettings(role string) []string {
 }
 
 func pgDBRoleSetting(s *snapshot, r *rows) {
-	for _, o := range s.Catalog.Objects(catalog.SettingsObject) {
+	for _, o := range s.Catalog.Objects().OfKind(catalog.SettingsObject) {
 		p := when(s.showsRole(o.Name), profile.Of(s.Catalog, o.Name))
 		for i, list := range [][]string{p.Settings, p.InDatabase} {
 			if len(list) > 0 {
@@ -26,7 +26,7 @@ func pgDBRoleSetting(s *snapshot, r *rows) {
 // databaseACL returns nil unless a privilege that the caller may see was granted or revoked.
 func (s *snapshot) databaseACL() []string {
 	var granted []string
-	for _, o := range s.Catalog.Objects(catalog.SettingsObject) {
+	for _, o := range s.Catalog.Objects().OfKind(catalog.SettingsObject) {
 		if p := profile.Of(s.Catalog, o.Name).Privileges; p != 0 && o.Name != rights.Everybody && o.Name != rights.Root && s.showsRole(o.Name) {
 			granted = append(granted, aclItem(o.Name, p.Letters(), rights.Root))
 		}

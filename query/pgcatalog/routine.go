@@ -20,7 +20,7 @@ var languageOIDs = map[string]uint32{"sql": 14, "plpgsql": 13500}
 
 // routine returns the routine with an OID if the caller may read its definition, or else nil.
 func (s *snapshot) routine(oid uint32) *routinedef.Routine {
-	o := s.Catalog.ObjectByID(oid)
+	o := s.Catalog.Objects().ByID(oid)
 	if o == nil || o.Kind != catalog.RoutineObject || !authorize.For(s.Catalog, s.Caller).ListsObject(o) {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (s *snapshot) routine(oid uint32) *routinedef.Routine {
 }
 
 func (s *snapshot) routines() []*routinedef.Routine {
-	all := each(s.Catalog.Objects(catalog.RoutineObject), func(o *catalog.Object) *routinedef.Routine { return s.routine(o.ID) })
+	all := each(s.Catalog.Objects().OfKind(catalog.RoutineObject), func(o *catalog.Object) *routinedef.Routine { return s.routine(o.ID) })
 	return slices.DeleteFunc(all, func(f *routinedef.Routine) bool { return f == nil })
 }
 
@@ -105,7 +105,7 @@ func futureRoutinesACL(on rights.Object, granted map[string]identity.Access) []s
 
 func askRoutine(s *snapshot, who identity.Caller, wanted identity.Access, a arguments) (any, error) {
 	oid, _ := regProc.input(s, a.text(0)) // askPublic reports the error
-	if o := s.Catalog.ObjectByID(oid); o != nil && !s.hides(o) {
+	if o := s.Catalog.Objects().ByID(oid); o != nil && !s.hides(o) {
 		k := authorize.For(s.Catalog, who)
 		return either(wanted == identity.Own, k.OwnsObject(o), k.MayExecute(o)), nil
 	}

@@ -109,7 +109,7 @@ func onlyRoutine(all []*routinedef.Routine, noun, name string) (*routinedef.Rout
 
 // parseRoutine resolves the text of a regproc or a regprocedure. It returns 0 unless that names one routine.
 func (v *View) parseRoutine(text string) uint32 {
-	if !v.Catalog.HasObjects() || parse.CheckDepth(text) != nil {
+	if !v.Catalog.Objects().Any() || parse.CheckDepth(text) != nil {
 		return 0
 	}
 	tree, _ := pg.Parse("DROP ROUTINE " + text) // an error leaves no statement

@@ -40,7 +40,7 @@ func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty b
 
 // trigger returns the trigger with an OID if the caller may know it, or nil.
 func (s *snapshot) trigger(oid uint32) (g *triggerdef.Trigger) {
-	if o := s.Catalog.ObjectByID(oid); o != nil && o.Kind == catalog.TriggerObject && o.Name != triggerdef.KeysDisabled && !s.hides(o) {
+	if o := s.Catalog.Objects().ByID(oid); o != nil && o.Kind == catalog.TriggerObject && o.Name != triggerdef.KeysDisabled && !s.hides(o) {
 		g, _ = triggerdef.Decode(o) // pg_trigger reports the error
 	}
 	return g

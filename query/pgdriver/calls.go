@@ -68,7 +68,7 @@ func (d *Driver) RunWithCalls(ctx context.Context, c *call.Call, piece parse.Pie
 // ResolveCalls replaces the calls of users' functions in a statement of Kalam's dialect with callbacks.
 func (d *Driver) ResolveCalls(c *call.Call, piece parse.Piece) (parse.Piece, error) {
 	cat := c.Catalog(d.Materializer)
-	if !cat.HasObjects() || c.Local == nil {
+	if !cat.Objects().Any() || c.Local == nil {
 		return piece, nil
 	}
 	return invoke.Resolve(piece, (&processor{driver: d, Call: c}).options(cat))

@@ -23,7 +23,7 @@ type caller struct{ *analyzer }
 func (a caller) mustInline() bool { return a.Standing || a.materializes || a.defines && !a.stores }
 
 func (a caller) candidates(f *pg.FuncCall) []*routinedef.Routine {
-	if f == nil || !a.Catalog.Catalog.HasObjects() {
+	if f == nil || !a.Catalog.Catalog.Objects().Any() {
 		return nil
 	}
 	all, err := a.Catalog.Candidates(qualified(f.Funcname))

@@ -55,7 +55,7 @@ func Initial(role string) Privilege {
 
 // Of returns the profile of a role. Its lists must not be modified. One that does not decode allows nothing.
 func Of(c *catalog.Catalog, role string) Profile {
-	o := c.Object(catalog.SettingsObject, "", role)
+	o := c.Objects().Find(catalog.SettingsObject, "", role)
 	if o == nil {
 		return Profile{Privileges: Initial(role)}
 	}

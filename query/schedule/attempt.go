@@ -29,7 +29,7 @@ func (s *scheduler) attempt(ctx context.Context, j Job, r *Run) (message string,
 	if r.Attempts > 0 {
 		op = mutation.Upsert
 	}
-	if s.Log.NewCatchUp().Wait(ctx) != nil || s.Materializer.Catalog().ObjectByID(j.ID) != j.Object { // a new leader may lag
+	if s.Log.NewCatchUp().Wait(ctx) != nil || s.Materializer.Catalog().Objects().ByID(j.ID) != j.Object { // a new leader may lag
 		return "", errPostponed
 	}
 	if r.Attempts > 0 && !s.canRepeat(j, r) {

@@ -40,7 +40,7 @@ type Job struct {
 // Jobs returns the jobs of c, ordered by JobID. Those that the cluster of v has only copied are inactive.
 func Jobs(c *catalog.Catalog, v *materializer.View) (all []Job, _ error) {
 	here, err := CopyOf(v)
-	for _, o := range c.Objects(catalog.ScheduleObject) {
+	for _, o := range c.Objects().OfKind(catalog.ScheduleObject) {
 		d, err := catalog.DefinitionOf[Definition](o)
 		if err != nil {
 			return nil, err

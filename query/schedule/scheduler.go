@@ -70,7 +70,7 @@ func Start(o Options) (stop func()) {
 	s.runs.WithLabelValues(succeeded)
 	s.runs.WithLabelValues(failed)
 	o.Materializer.OnCatalogChange(func(c *catalog.Catalog) {
-		if c.HasObjects() {
+		if c.Objects().Any() {
 			select {
 			case s.changed <- struct{}{}:
 			default:
@@ -86,7 +86,7 @@ func Start(o Options) (stop func()) {
 
 // await keeps a node without schedules idle, except for an hourly sweep.
 func (s *scheduler) await(ctx context.Context) {
-	if len(s.workers) == 0 && s.Materializer.Catalog().Objects(catalog.ScheduleObject) == nil {
+	if len(s.workers) == 0 && s.Materializer.Catalog().Objects().OfKind(catalog.ScheduleObject) == nil {
 		ctx, cancel := context.WithTimeout(ctx, time.Hour)
 		defer cancel()
 		leader.Receive(s.changed)(ctx)
@@ -131,7 +131,7 @@ func (s *scheduler) lead(ctx context.Context) error {
 	if now := s.Clock.Now(); err == nil && clock.Elapsed(s.swept, now, time.Minute) {
 		s.swept = now
 		maps.DeleteFunc(s.notBefore, func(o *catalog.Object, at int64) bool {
-			return v.Catalog().ObjectByID(o.ID) != o || at > now.UnixMicro()
+			return v.Catalog().Objects().ByID(o.ID) != o || at > now.UnixMicro()
 		})
 		return s.sweep(ctx, v, byID)
 	}

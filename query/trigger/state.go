@@ -143,7 +143,7 @@ func (s *State) firePage(ctx context.Context, c *call.Call, page []byte, commits
 		var e event
 		page = e.decode(page)
 		switch a := s.deferrer[e.action]; {
-		case c.Definitions.Catalog().ObjectByID(a.Object.ID) == nil:
+		case c.Definitions.Catalog().Objects().ByID(a.Object.ID) == nil:
 		case !commits && s.defers(a):
 			err = s.postpone(a, e)
 		default:

@@ -73,7 +73,7 @@ func (x *Interactive) checkTriggers(s *statement, mutations []mutation.Mutation)
 
 // setTriggerMode applies SET CONSTRAINTS to the triggers with a name, and reports whether there are any.
 func (x *Interactive) setTriggerMode(c *call.Call, name parse.TableName, deferred bool) (found bool, _ error) {
-	for _, o := range x.Catalog().ObjectsNamed(catalog.TriggerObject, c.NamespaceOf(name), name.Name) {
+	for _, o := range x.Catalog().Objects().Named(catalog.TriggerObject, c.NamespaceOf(name), name.Name) {
 		g, err := triggerdef.Decode(o)
 		switch {
 		case err != nil:

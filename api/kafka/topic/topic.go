@@ -79,7 +79,7 @@ func NameOf(m *catalog.Table) string {
 // suffix tells the topics of a table apart.
 func newTopicID(origin string, table *catalog.Table, suffix string) ID {
 	seed := binary.BigEndian.AppendUint32([]byte("kalam topic\x00"+origin+"\x00"), uint32(table.TopicOrigin()))
-	if !table.HasFirstName() {
+	if !hasFirstName(table) {
 		suffix += "\x00" + table.Name
 	}
 	sum := sha256.Sum256(append(seed, suffix...))
@@ -113,4 +113,9 @@ func InSchema(c *catalog.Catalog, topic string) bool {
 		}
 	}
 	return false
+}
+
+// hasFirstName reports whether t has the name that it had before its first recorded rename.
+func hasFirstName(t *catalog.Table) bool {
+	return len(t.FormerNames) == 0 || t.FormerNames[0].Name == t.Name
 }

@@ -28,7 +28,7 @@ func Producers(t log.TableID) storage.PartitionName {
 	return storage.PartitionName("k/" + strconv.FormatUint(uint64(t), 10))
 }
 
-// Feature returns the name of a storage partition in catalog.Table.FeaturePartitions. n is the
+// Feature returns the name of a storage partition in materializer.featurePartitions. n is the
 // number of a generation, or 0.
 func Feature(t log.TableID, n uint32) storage.PartitionName {
 	return storage.PartitionName("v/" + strconv.FormatUint(uint64(t), 10) + "/" + strconv.FormatUint(uint64(n), 10))

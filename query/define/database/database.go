@@ -55,7 +55,7 @@ func edit(ctx context.Context, s *object.Statement, change func(*profile.Profile
 			}
 			p := profile.Of(d.Catalog, role)
 			change(&p)
-			o := cmp.Or(d.Catalog.Object(catalog.SettingsObject, "", role), &catalog.Object{Kind: catalog.SettingsObject, Name: role})
+			o := cmp.Or(d.Catalog.Objects().Find(catalog.SettingsObject, "", role), &catalog.Object{Kind: catalog.SettingsObject, Name: role})
 			if err := s.Put(ctx, d, *o, p); err != nil {
 				return err
 			}

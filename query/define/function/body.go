@@ -122,7 +122,7 @@ func (s definer) checkBody(ctx context.Context, c *catalog.Catalog, r *routinede
 	}
 	inner := *s.Call
 	inner.Definitions = planned{c.Private()}
-	err := s.Routines.Check(ctx, &inner, c.ObjectByID(r.ID))
+	err := s.Routines.Check(ctx, &inner, c.Objects().ByID(r.ID))
 	outdated := object.IsMissing(err) || problem.Is(err, problem.UnknownColumn) || problem.Is(err, problem.TypeMismatch) || problem.Is(err, problem.InvalidDefinition)
 	if s.Native && !r.Atomic && outdated { // a dump may have such a body
 		s.Summary.Warnings = append(s.Summary.Warnings, fmt.Sprintf("%s cannot run yet: %s", r.QualifiedName(), problem.As(err).Message))

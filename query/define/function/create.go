@@ -63,7 +63,7 @@ func (s definer) put(ctx context.Context, d *ddl.Editor, r *routinedef.Routine) 
 
 // replace gives r the identity of the existing routine with its input types, if there is one.
 func (s definer) replace(r *routinedef.Routine, st *pg.CreateFunctionStmt) error {
-	for _, o := range s.View().Catalog.ObjectsNamed(r.Kind, r.Namespace, r.Name) {
+	for _, o := range s.View().Catalog.Objects().Named(r.Kind, r.Namespace, r.Name) {
 		old, err := routinedef.Decode(o)
 		switch {
 		case err != nil:

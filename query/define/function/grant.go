@@ -55,7 +55,7 @@ func (s definer) grant(ctx context.Context, st *pg.GrantStmt) error {
 		for _, name := range st.Objects {
 			all, err := s.granted(st, name)
 			for i := 0; i < len(all) && err == nil; i++ {
-				err = s.grantOn(d, *d.Catalog.ObjectByID(all[i].ID), st)
+				err = s.grantOn(d, *d.Catalog.Objects().ByID(all[i].ID), st)
 			}
 			if err != nil {
 				return err
@@ -78,7 +78,7 @@ func (s definer) granted(st *pg.GrantStmt, name *pg.Node) ([]*catalog.Object, er
 	if !s.Checker().SeesPartOf(namespace) {
 		return nil, s.Checker().RequireOnSchema(identity.Own, namespace)
 	}
-	return slices.DeleteFunc(c.Objects(catalog.RoutineObject), func(o *catalog.Object) bool {
+	return slices.DeleteFunc(c.Objects().OfKind(catalog.RoutineObject), func(o *catalog.Object) bool {
 		r, err := routinedef.Decode(o)
 		return o.Namespace != namespace || err == nil && !pgcatalog.IsOfType(r, st.Objtype)
 	}), c.CheckNamespace(namespace)

@@ -128,14 +128,14 @@ func (s *Statement) NewObject(ctx context.Context, kind catalog.ObjectKind, name
 
 // Put creates or replaces an object, and applies the change to d; see ddl.Editor.PutObject.
 func (s *Statement) Put(ctx context.Context, d *ddl.Editor, o catalog.Object, definition any) error {
-	old := d.Catalog.ObjectByID(o.ID)
+	old := d.Catalog.Objects().ByID(o.ID)
 	if err := cmp.Or(s.mayDefine(d.Catalog, old), s.mayDefine(d.Catalog, &o)); err != nil {
 		return err
 	}
 	if err := s.apply(d.PutObject(o, definition, s.Now)); err != nil || old == nil {
 		return err
 	}
-	return s.notify(ctx, d, Change{Old: old, New: d.Catalog.ObjectByID(o.ID)})
+	return s.notify(ctx, d, Change{Old: old, New: d.Catalog.Objects().ByID(o.ID)})
 }
 
 // mayDefine applies MayRunAs to o, which may be nil. The owner's SECURITY DEFINER routines may call its

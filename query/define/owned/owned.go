@@ -87,7 +87,7 @@ func (s *statement) add(c *catalog.Catalog, role string) error {
 			add("SCHEMA", sqlquote.Ident(g.Schema))
 		}
 	}
-	for _, o := range c.ObjectsNaming(role) {
+	for _, o := range c.Objects().Naming(role) {
 		switch {
 		case o.Owner != role || identity.IsTemporary(o.Namespace):
 		case o.Kind == catalog.RoutineObject:

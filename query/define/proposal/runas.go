@@ -35,7 +35,7 @@ func (s *Definition) guarded(f Change) Change {
 	}
 	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		all, err := f(c)
-		if err != nil || s.Caller.Admin || !c.HasObjects() || !slices.ContainsFunc(all, defines) {
+		if err != nil || s.Caller.Admin || !c.Objects().Any() || !slices.ContainsFunc(all, defines) {
 			return all, err
 		}
 		for _, role := range c.Rights().RolesOf(&s.Caller) {
@@ -49,7 +49,7 @@ func (s *Definition) guarded(f Change) Change {
 
 // runsCode reports whether a routine, a schedule or the trigger of a cascade can run as a role.
 func runsCode(c *catalog.Catalog, role string) bool {
-	return slices.ContainsFunc(c.ObjectsNaming(role), func(o *catalog.Object) bool {
+	return slices.ContainsFunc(c.Objects().Naming(role), func(o *catalog.Object) bool {
 		return o.Owner == role && (o.ActsAsOwner || o.Kind == catalog.ScheduleObject)
-	}) || slices.ContainsFunc(c.Objects(catalog.TriggerObject), func(o *catalog.Object) bool { return c.OwnerOf(o.Parent()) == role })
+	}) || slices.ContainsFunc(c.Objects().OfKind(catalog.TriggerObject), func(o *catalog.Object) bool { return c.OwnerOf(o.Parent()) == role })
 }

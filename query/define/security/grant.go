@@ -184,7 +184,7 @@ func (s *Definer) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Object
 func (s *Definer) existingTables(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, _ error) {
 	var all []rights.Object
 	for _, t := range c.Tables() {
-		if t.Topic == nil || !t.Topic.Staging && !c.IsDeadLetters(t) {
+		if t.Topic == nil || !t.Topic.Staging && c.SourceOfDeadLetters(t) == nil {
 			all = append(all, t.Object())
 		}
 	}

@@ -18,7 +18,7 @@ func (s *Definer) setUsage(d *ddl.Editor, on rights.Object, st parse.Grant) {
 	if !st.Usage && !revokesAll || identity.IsTemporary(on.Schema) || !s.Writer.Has(feature.Routines) {
 		return
 	}
-	o := *cmp.Or(d.Catalog.Object(catalog.SchemaObject, on.Schema, ""), &catalog.Object{Kind: catalog.SchemaObject, Namespace: on.Schema})
+	o := *cmp.Or(d.Catalog.Objects().Find(catalog.SchemaObject, on.Schema, ""), &catalog.Object{Kind: catalog.SchemaObject, Namespace: on.Schema})
 	named := s.Roles(st.Roles)
 	roles := slices.DeleteFunc(distinct(slices.Concat(o.Grantees, named)), func(role string) bool {
 		return st.Revoke && slices.Contains(named, role)

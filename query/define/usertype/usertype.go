@@ -175,7 +175,7 @@ func (s definer) put(ctx context.Context, d *ddl.Editor, o catalog.Object, u *ca
 // checkFree returns an error if a relation has a name, or a type other than the object with the ID own.
 func checkFree(c *catalog.Catalog, namespace, name string, own uint32) error {
 	other := func(kind catalog.ObjectKind) bool {
-		o := c.Object(kind, namespace, name)
+		o := c.Objects().Find(kind, namespace, name)
 		return o != nil && o.ID != own
 	}
 	if other(catalog.DomainObject) || other(catalog.CompositeObject) || c.Enum(namespace, name) != nil || c.HasName(namespace, name) || datum.IsBuiltinType(name) {
@@ -209,7 +209,7 @@ func follow(_ context.Context, s *object.Statement, d *ddl.Editor, c object.Chan
 func checkNotInlined(c *catalog.Catalog, change object.Change) error {
 	old, next := change.Old, change.New
 	if next == nil || old.QualifiedName() == next.QualifiedName() && bytes.Equal(old.Definition, next.Definition) ||
-		!slices.ContainsFunc(c.ObjectsUsing(catalog.Use{Object: old.ID}), func(o *catalog.Object) bool { return o.Kind == catalog.DomainObject }) {
+		!slices.ContainsFunc(c.Objects().Using(catalog.Use{Object: old.ID}), func(o *catalog.Object) bool { return o.Kind == catalog.DomainObject }) {
 		return nil
 	}
 	return problem.New(problem.DependentObjects, "a domain uses %s", old).WithHint("drop its constraint or default first")
