@@ -60,7 +60,7 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 		return p.runDo(ctx, piece, out)
 	}
 	if !p.FiltersRows() {
-		if err := pgsql.CheckExport(piece.Text(), p.view(p.visibleCatalog())); err != nil {
+		if err := checkExport(piece.Text(), p.view(p.visibleCatalog())); err != nil {
 			return err
 		}
 	}

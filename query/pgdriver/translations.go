@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/pgsql/lift"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -109,7 +110,7 @@ func Split(sql string, local *call.Local) ([]parse.Piece, error) {
 // translate returns the translation of a statement. It may turn literals into parameters of p.
 func (p *processor) translate(piece parse.Piece) (*translation, error) {
 	if own := p.Call; !p.Describe && piece.Params()+len(p.ParamTypes) == 0 {
-		if template, values := pgsql.LiftIntegers(piece.Text()); len(values) > 0 {
+		if template, values := lift.Integers(piece.Text()); len(values) > 0 {
 			p.Call = new(*own)
 			p.Params, p.ParamTypes = values, slices.Repeat([]uint32{pgvalue.Int4}, len(values))
 			if t, err := p.translateText(piece, template); err == nil {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/pgsql/croncall"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -70,7 +71,7 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 	if f.AggFilter != nil && f.Over == nil && !hasSubquery(f.AggFilter) && slices.ContainsFunc(f.Args, hasSubquery) {
 		s.branch = s.branch.unless(sqltree.Fill("$1 IS NOT TRUE", a.boolean(f.AggFilter, s, "FILTER")), true)
 	}
-	for _, n := range positionalArguments(f) {
+	for _, n := range croncall.Arguments(f) {
 		if named := n.GetNamedArgExpr(); named != nil {
 			n, c.Names = named.Arg, append(c.Names, named.Name)
 		} else if c.Names != nil {

@@ -10,6 +10,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgsql/croncall"
+	"kalamlog.dev/kalam/query/pgsql/unsupported"
 	"kalamlog.dev/kalam/query/sqltree"
 )
 
@@ -44,14 +46,14 @@ func (a ddlTranslator) definition(n *pg.Node) string {
 	case *pg.Node_CheckPointStmt:
 		return ""
 	case *pg.Node_GrantStmt:
-		if grantsOnCron(s.GrantStmt) && !a.Catalog.Catalog.HasNamespace("cron") {
+		if croncall.IsGrant(s.GrantStmt) && !a.Catalog.Catalog.HasNamespace("cron") {
 			return ""
 		}
 	case *pg.Node_TransactionStmt, *pg.Node_GrantRoleStmt:
 		return a.text
 	}
 	if !d.translateExpressions(n) && !d.resolveObjects(n) {
-		a.check(0, unsupportedStatement(n, a.text))
+		a.check(0, unsupported.Statement(n, a.text))
 	}
 	d.resolveNames(n.ProtoReflect())
 	empty, _ := pg.Parse("") // for the version, which Deparse checks

@@ -1,4 +1,5 @@
-package pgsql
+// Package croncall interprets the calls and grants that refer to the schema cron.
+package croncall
 
 import (
 	"slices"
@@ -15,11 +16,11 @@ var cronParameters = map[string][]string{
 	"unschedule":           {"job_id", "job_name"},
 }
 
-// positionalArguments returns the arguments of a call. For a function of the schema cron, it orders the
+// Arguments returns the arguments of a call. For a function of the schema cron, it orders the
 // named ones, and puts NULL in the gaps.
-func positionalArguments(f *pg.FuncCall) []*pg.Node {
-	if schema, name := qualified(f.Funcname); schema == "cron" {
-		for _, parameters := range cronParameters[name] {
+func Arguments(f *pg.FuncCall) []*pg.Node {
+	if n := len(f.Funcname); n > 1 && f.Funcname[n-2].GetString_().GetSval() == "cron" {
+		for _, parameters := range cronParameters[f.Funcname[n-1].GetString_().GetSval()] {
 			if args := inOrderOf(strings.Fields(parameters), f.Args); args != nil {
 				return args
 			}
@@ -44,7 +45,7 @@ func inOrderOf(parameters []string, args []*pg.Node) []*pg.Node {
 	return ordered[:end]
 }
 
-// grantsOnCron reports whether a statement grants privileges on the schema cron, which needs none.
-func grantsOnCron(g *pg.GrantStmt) bool {
+// IsGrant reports whether a statement grants privileges on the schema cron, which needs none.
+func IsGrant(g *pg.GrantStmt) bool {
 	return g.IsGrant && len(g.Objects) == 1 && g.Objects[0].GetString_().GetSval() == "cron"
 }

@@ -1,4 +1,4 @@
-package pgsql
+package pgdriver
 
 import (
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -7,18 +7,19 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/pgsql"
 )
 
-// CheckExport refuses a query that reads a whole user table with ONLY but omits the owners of its rows.
+// checkExport refuses a query that reads a whole user table with ONLY but omits the owners of its rows.
 // It applies if row_security is off, with which a backup asks for an error instead of incomplete data.
-func CheckExport(text string, v *pgcatalog.View) error {
-	tree, err := Parse(text)
+func checkExport(text string, v *pgcatalog.View) error {
+	tree, err := pgsql.Parse(text)
 	st := tree.GetSelectStmt()
 	if len(st.GetFromClause()) != 1 || st.WhereClause != nil {
 		return err
 	}
 	r, hasOwner := st.FromClause[0].GetRangeVar(), false
-	visit(st, func(s *pg.String) { hasOwner = hasOwner || s.Sval == catalog.UserColumn })
+	pgsql.Visit(st, func(s *pg.String) { hasOwner = hasOwner || s.Sval == catalog.UserColumn })
 	if r == nil || r.Inh || hasOwner {
 		return nil
 	}

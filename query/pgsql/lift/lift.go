@@ -1,4 +1,5 @@
-package pgsql
+// Package lift replaces the literals of a PostgreSQL statement with parameters.
+package lift
 
 import (
 	"slices"
@@ -17,10 +18,10 @@ var (
 	laterClauses     = []string{"select", "group", "having", "window", "order", "limit", "offset", "fetch", "on", "returning"}
 )
 
-// LiftIntegers replaces integer literals with parameters of type int4, so that statements that differ only
+// Integers replaces integer literals with parameters of type int4, so that statements that differ only
 // in them share a translation. It replaces only operands of comparisons and sums in SET and WHERE, and
 // items of VALUES, where a parameter has the same meaning. text must have no parameters.
-func LiftIntegers(text string) (template string, values []datum.Value) {
+func Integers(text string) (template string, values []datum.Value) {
 	first := parse.TokenAt(text, 0)
 	if !slices.ContainsFunc(liftedStatements, first.Is) || strings.ContainsAny(text, "/[") {
 		return text, nil

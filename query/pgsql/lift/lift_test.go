@@ -1,11 +1,11 @@
-package pgsql
+package lift
 
 import (
 	"fmt"
 	"testing"
 )
 
-func TestLiftIntegers(t *testing.T) {
+func TestIntegers(t *testing.T) {
 	for text, want := range map[string]string{
 		"UPDATE t SET n = n + -5, m = m -1 WHERE (id = 7 AND a > 1.5)": "UPDATE t SET n = n + $1, m = m -1 WHERE (id = $2 AND a > 1.5)[-5 7]",
 		"INSERT INTO t (a, b) VALUES (1, 3000000000) RETURNING a + 1":  "INSERT INTO t (a, b) VALUES ($1, 3000000000) RETURNING a + 1[1]",
@@ -17,7 +17,7 @@ func TestLiftIntegers(t *testing.T) {
 		if want == "" {
 			want = text + "[]"
 		}
-		if got := fmt.Sprint(LiftIntegers(text)); got != want {
+		if got := fmt.Sprint(Integers(text)); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

@@ -1,4 +1,5 @@
-package pgsql
+// Package unsupported words the errors for PostgreSQL statements that Kalam lacks.
+package unsupported
 
 import (
 	"slices"
@@ -24,8 +25,8 @@ var alternatives = map[string]string{
 	"SUBSCRIPTION": "write the changes through Kafka's protocol",
 }
 
-// unsupportedStatement returns the error for a statement that has no translation.
-func unsupportedStatement(n *pg.Node, text string) error {
+// Statement returns the error for a statement that has no translation.
+func Statement(n *pg.Node, text string) error {
 	command := commandOf(text)
 	p := problem.New(problem.Unsupported, "this %s statement is not supported", strings.Join(command, " "))
 	switch n.Node.(type) {
