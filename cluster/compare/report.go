@@ -92,7 +92,7 @@ func (r *report) differs(key catalog.Digest, nodes []log.NodeID, values []value)
 	if len(r.result.Differences) >= maxListed {
 		return
 	}
-	table, entry := r.catalog().DescribeDigest(key)
+	table, entry := key.Describe(r.catalog())
 	if r.listed[table]++; r.listed[table] <= maxListedPerTable {
 		r.result.Differences = append(r.result.Differences, wire.Difference{Table: table, Entry: entry, Detail: detail(key, nodes, values)})
 	}

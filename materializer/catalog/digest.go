@@ -31,9 +31,9 @@ type Digest struct {
 // IsOffset reports whether Sum is an end offset.
 func (d Digest) IsOffset() bool { return d.Partition == statekey.Meta && d.Key[0] == statekey.MetaEnd }
 
-// DescribeDigest returns the name of the table that d belongs to, or "" if there is none, and a
+// Describe returns the name of the table that d belongs to, or "" if there is none, and a
 // description of the entry.
-func (c *Catalog) DescribeDigest(d Digest) (table, entry string) {
+func (d Digest) Describe(c *Catalog) (table, entry string) {
 	var id log.TableID
 	var number, index uint32
 	scans := func(format string, into ...any) bool {

@@ -18,11 +18,11 @@ func (c *Catalog) UsesHiddenKey(t *Table) bool {
 	return slices.ContainsFunc(t.Keys, func(k *Key) bool { return k.Mentions(s, place) }) ||
 		slices.ContainsFunc(t.ListedIndexes(), func(ix *Index) bool { return t.Declaration(ix).Mentions(s, place) }) ||
 		slices.ContainsFunc(t.Checks, func(k Constraint) bool { return slices.Contains(k.Columns(s), KeyColumn) }) ||
-		slices.ContainsFunc(c.textsOn(t), namesKeyColumn)
+		slices.ContainsFunc(textsOn(c, t), namesKeyColumn)
 }
 
 // textsOn returns the queries and the conditions of policies that may read t directly.
-func (c *Catalog) textsOn(t *Table) (all []string) {
+func textsOn(c *Catalog, t *Table) (all []string) {
 	for _, v := range c.Dependents() {
 		if _, uses := v.UseOf(t.QualifiedName()); uses && v.Table == nil {
 			all = append(all, v.Query)

@@ -48,16 +48,6 @@ func (e *Editor) SetPassword(user string, p credential.Stored) *Editor {
 	return e.setPassword(user, p, e.Catalog.Rights().TokensOf(user))
 }
 
-// SetPasswordInSession is like SetPassword for the owner of a session, but that session continues
-// with a new hash. The batch is rejected if it has ended.
-func (e *Editor) SetPasswordInSession(session *rights.Token, hash string, p credential.Stored) *Editor {
-	others := slices.DeleteFunc(slices.Clone(e.Catalog.Rights().TokensOf(session.Owner)), func(t *rights.Token) bool { return t.ID == session.ID })
-	key := []datum.Value{datum.TextOf(string(credential.Token)), datum.TextOf(session.ID)}
-	update, err := e.Catalog.TableByID(catalog.SystemCredentials).KeyMutation(mutation.Patch, key)
-	update.Set = []mutation.Assignment{{Column: len(key), Expr: expr.Literal{Value: datum.TextOf(hash)}}}
-	return e.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
-}
-
 func (e *Editor) setPassword(user string, p credential.Stored, ended []*rights.Token) *Editor {
 	if p.Hash == "" {
 		return e.EndSessions(ended...).removeCredentials(user, credential.Password, credential.SCRAM)
@@ -92,9 +82,35 @@ func (e *Editor) DropToken(id string) *Editor {
 	return e.remove(catalog.SystemTokens, datum.TextOf(id)).removeCredentials(id, credential.Token)
 }
 
+// EndSessions removes the sessions among tokens, if they still exist.
+func (e *Editor) EndSessions(tokens ...*rights.Token) *Editor {
+	for _, t := range tokens {
+		if IsSession(t.ID) {
+			e.remove(catalog.SystemTokens, datum.TextOf(t.ID)).ifExists().removeCredentials(t.ID, credential.Token)
+		}
+	}
+	return e
+}
+
+// SessionEditor is an Editor that also starts and changes login sessions.
+type SessionEditor struct{ *Editor }
+
+// EditSessions is like Edit, but returns a SessionEditor.
+func EditSessions(c *catalog.Catalog) SessionEditor { return SessionEditor{Edit(c)} }
+
+// SetPasswordInSession is like SetPassword for the owner of a session, but that session continues
+// with a new hash. The batch is rejected if it has ended.
+func (e SessionEditor) SetPasswordInSession(session *rights.Token, hash string, p credential.Stored) *Editor {
+	others := slices.DeleteFunc(slices.Clone(e.Catalog.Rights().TokensOf(session.Owner)), func(t *rights.Token) bool { return t.ID == session.ID })
+	key := []datum.Value{datum.TextOf(string(credential.Token)), datum.TextOf(session.ID)}
+	update, err := e.Catalog.TableByID(catalog.SystemCredentials).KeyMutation(mutation.Patch, key)
+	update.Set = []mutation.Assignment{{Column: len(key), Expr: expr.Literal{Value: datum.TextOf(hash)}}}
+	return e.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
+}
+
 // CreateSession stores a session and the hash of its secret. It also removes expired sessions of all
 // users and, if the owner has too many, those that expire first.
-func (e *Editor) CreateSession(t *rights.Token, hash string) *Editor {
+func (e SessionEditor) CreateSession(t *rights.Token, hash string) *Editor {
 	var expired, own []*rights.Token
 	for _, old := range e.Catalog.Rights().Tokens() {
 		switch {
@@ -111,18 +127,8 @@ func (e *Editor) CreateSession(t *rights.Token, hash string) *Editor {
 }
 
 // ExtendSession sets a session's expiry time. The batch is rejected if the session has ended.
-func (e *Editor) ExtendSession(t *rights.Token, expires int64) *Editor {
+func (e SessionEditor) ExtendSession(t *rights.Token, expires int64) *Editor {
 	extended := *t
 	extended.Expires = expires
 	return e.patch(catalog.SystemTokens, t, &extended, nil)
-}
-
-// EndSessions removes the sessions among tokens, if they still exist.
-func (e *Editor) EndSessions(tokens ...*rights.Token) *Editor {
-	for _, t := range tokens {
-		if IsSession(t.ID) {
-			e.remove(catalog.SystemTokens, datum.TextOf(t.ID)).ifExists().removeCredentials(t.ID, credential.Token)
-		}
-	}
-	return e
 }

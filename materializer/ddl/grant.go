@@ -22,7 +22,7 @@ func (e *Editor) Grant(role string, on rights.Object, a identity.Access, by stri
 	if old.Access&identity.Own != 0 {
 		return e // owners have all privileges
 	}
-	return e.changeGrant(old, old.Access|a, by)
+	return changeGrant(e, old, old.Access|a, by)
 }
 
 // Revoke revokes a role's privileges on exactly this object. The role keeps any privileges that it has
@@ -36,12 +36,12 @@ func (e *Editor) Revoke(role string, on rights.Object, a identity.Access, by str
 	if old.Access&identity.Own != 0 {
 		return e.check(problem.New(problem.Unsupported, "%s is the owner of %s and has all privileges", role, e.Catalog.NameOf(on)).WithHint("write ALTER ... OWNER TO"))
 	}
-	return e.changeGrant(old, old.Access&^a, by)
+	return changeGrant(e, old, old.Access&^a, by)
 }
 
 // changeGrant replaces the privileges of a grant, or removes the grant if none remain. The batch is
 // rejected if the grant has changed concurrently.
-func (e *Editor) changeGrant(old *rights.Grant, a identity.Access, by string) *Editor {
+func changeGrant(e *Editor, old *rights.Grant, a identity.Access, by string) *Editor {
 	unchanged := columnEquals("privileges", datum.TextOf(old.Access.String()))
 	switch {
 	case a == old.Access:
@@ -60,14 +60,14 @@ func (e *Editor) changeGrant(old *rights.Grant, a identity.Access, by string) *E
 func (e *Editor) SetOwner(on rights.Object, owner, by string, now int64) *Editor {
 	for _, g := range e.Catalog.Rights().GrantsOn(on) {
 		if g.Role != owner {
-			e.changeGrant(g, g.Access&^identity.Own, by)
+			changeGrant(e, g, g.Access&^identity.Own, by)
 		}
 	}
 	if owner == rights.Root {
 		return e
 	}
 	if old := e.Catalog.Rights().GrantOf(owner, on); old != nil {
-		return e.changeGrant(old, identity.Own, by)
+		return changeGrant(e, old, identity.Own, by)
 	}
 	return e.putEntity(mutation.Insert, catalog.SystemGrants, rights.NewGrant(owner, on, identity.Own, by, now))
 }

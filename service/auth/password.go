@@ -247,7 +247,7 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 	if err != nil {
 		return err
 	}
-	all, err := ddl.Edit(s.materializer.Catalog()).SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored).Result()
+	all, err := ddl.EditSessions(s.materializer.Catalog()).SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored).Result()
 	if err != nil {
 		return err
 	}
