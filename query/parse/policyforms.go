@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
 
-// AmongCall(x, item) stands for x IN (SELECT item) in a policy. item may call unnest.
+// AmongCall takes x and item, and stands for x IN (SELECT item) in a policy. item may call unnest.
 const AmongCall = "\x00among"
 
 // maxForms bounds the rewritten subqueries of a condition, because a rewrite can copy nested ones.

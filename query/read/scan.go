@@ -128,7 +128,7 @@ func (p *Plan) over(ctx context.Context, c *call.Call, snap *snapshot, changes *
 				from, changed = s.at, changed || text != ""
 				continue
 			}
-			source := ""
+			var source string
 			var err error
 			if s.past {
 				source = "" // it has no files of its own

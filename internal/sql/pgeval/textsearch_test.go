@@ -56,6 +56,11 @@ func (d searchDraws) vector() (text string) {
 	return text
 }
 
+// storedVector returns a vector in its canonical form, which matching and ranking require.
+func (d searchDraws) storedVector() string {
+	return evaluate([]string{"tsvector_concat", d.vector(), ""})
+}
+
 // calls returns names of functions with their arguments.
 func (d searchDraws) calls() [][]string {
 	const syntax, letters = `cat¦the¦dogs¦ ¦ ¦ or ¦OR¦-¦"¦'¦\¦&¦|¦!¦(¦)¦<->¦<¦2¦>¦:¦*¦A¦,`, "a¦b¦ab¦C¦é¦ ¦-"
@@ -69,8 +74,8 @@ func (d searchDraws) calls() [][]string {
 		{"tsquery_not", d.text(5, syntax)},
 		{"pg_querytree", d.query(3)},
 		{"tsvector_concat", d.vector(), d.vector() + d.text(2, syntax)},
-		{"ts_match_vq", d.vector(), d.query(3)},
-		{d.text(1, "ts_rank¦ts_rank_cd"), d.vector(), d.query(2), strconv.Itoa(d.IntN(64) * d.IntN(2))},
+		{"ts_match_vq", d.storedVector(), d.query(3)},
+		{d.text(1, "ts_rank¦ts_rank_cd"), d.storedVector(), d.query(2), strconv.Itoa(d.IntN(64) * d.IntN(2))},
 		{"ts_headline", "english", d.prose(), d.query(2), style},
 		{"pg_" + d.text(1, "¦word_¦strict_word_") + "similarity", d.text(8, letters), d.text(30, letters)},
 	}
