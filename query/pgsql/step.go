@@ -124,6 +124,8 @@ func hasPlainSequences(st *Statement) bool {
 		switch {
 		case !n.Contains(isSequence):
 			return false
+		case n.Calls(callback.Function): // the evaluator of sequences has no handler
+			return true
 		case n.Is(sqltree.Query):
 			return failsAs("", n) || st.Write.Arg(0).Is(sqltree.With)
 		case n.Is(sqltree.Values):
