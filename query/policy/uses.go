@@ -17,7 +17,8 @@ type use struct {
 	column string // empty: none
 	// the name means a column of another table in a query of the table, which has none of that name: it
 	// must not get one
-	free bool
+	free  bool
+	keyed []block // the subqueries of the condition that need a unique key
 }
 
 // uses returns what the policies need of a table.
@@ -46,7 +47,7 @@ func allUses(c *catalog.Catalog) []use {
 // uses returns what a condition of p needs.
 func (c planned) uses(p *rights.Policy) (out []use) {
 	for _, s := range c.sources {
-		out = append(out, use{policy: p, table: s.Table.ID})
+		out = append(out, use{policy: p, table: s.Table.ID, keyed: c.keyed})
 	}
 	for _, name := range c.names {
 		out = append(out, use{policy: p, table: name.Source.Table.ID, column: name.Name})
@@ -93,6 +94,17 @@ func CheckColumn(c *catalog.Catalog, t *catalog.Table, column string, added bool
 			return depends(c, u.policy, "%q in a query of %s means another column", column, t.QualifiedName()).WithHint("qualify it in the policy with the name of its table")
 		}
 		return depends(c, u.policy, "it uses column %q of %s", column, t.QualifiedName())
+	}
+	return nil
+}
+
+// CheckKeys returns an error if altered, the next version of a table, lacks a unique key that limits a
+// scalar subquery to one row. Without the key, any of several rows would satisfy the policy.
+func CheckKeys(c *catalog.Catalog, altered *catalog.Table) error {
+	for _, u := range uses(c, altered.ID) {
+		if slices.ContainsFunc(u.keyed, func(b block) bool { return b.isUnique(nil) && !b.isUnique(altered) }) {
+			return depends(c, u.policy, "its scalar subquery needs this unique key of %s", altered.QualifiedName())
+		}
 	}
 	return nil
 }
