@@ -32,6 +32,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 		a.materializes = true
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
 		columns = a.withViewKey(columns)
+		body += when(s.Into.SkipData, " WITH NO DATA")
 		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
 	q := a.stored(s.Query, s.Into.ColNames)

@@ -27,3 +27,22 @@ func TestConcurrentRefreshes(t *testing.T) {
 	}
 	group.Wait()
 }
+
+// A view is built after the commit, so a write after its refresh would give it other rows than PostgreSQL's.
+func TestWriteAfterRefresh(t *testing.T) {
+	c := connect(t, startKalam(t))
+	must(t, c.Exec(t.Context(), `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE VIEW p AS TABLE t;
+		CREATE MATERIALIZED VIEW v AS SELECT id, now() FROM p`).Close())
+	for _, sql := range []string{
+		"BEGIN; INSERT INTO t VALUES (2); REFRESH MATERIALIZED VIEW v; DELETE FROM t; COMMIT",
+		"BEGIN; CREATE MATERIALIZED VIEW b AS SELECT id, now() FROM t; UPDATE t SET id = 7; COMMIT",
+		"DO $$BEGIN REFRESH MATERIALIZED VIEW v; TRUNCATE t; END$$",
+	} {
+		if err := c.Exec(t.Context(), sql).Close(); err == nil || !strings.Contains(err.Error(), "cannot change the sources") {
+			t.Errorf("%s: got %v", sql, err)
+		}
+		if got, err := respond(t.Context(), c, "SELECT id FROM t FULL JOIN v USING (id)", nil); !strings.Contains(got, "[[1]]") {
+			t.Errorf("%s: got %s, %v", sql, got, err)
+		}
+	}
+}
