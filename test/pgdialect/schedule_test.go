@@ -38,3 +38,14 @@ func TestRestoreDoesNotDuplicateUnnamedJob(t *testing.T) {
 	must(t, err)
 	expect(t, c, "SELECT jobid, command FROM cron.job ORDER BY 1", "[[1 SELECT 1] [2 SELECT 2]]")
 }
+
+func TestDumpEndsWithSchedules(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (id serial); GRANT SELECT ON t TO PUBLIC; SELECT cron.schedule('@yearly', 'TABLE t')", "[[1]]")
+	results, err := c.Exec(t.Context(), "SHOW CREATE ALL").ReadAll()
+	must(t, err)
+	rows := results[0].Rows
+	if last := string(rows[len(rows)-1][0]); !strings.HasPrefix(last, "SELECT cron.") {
+		t.Errorf("the last statement is %s", last)
+	}
+}
