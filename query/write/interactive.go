@@ -254,7 +254,7 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 			kept = append(kept, c)
 		}
 	}
-	if err := x.Lock(ctx, kept...); err != nil {
+	if err := x.Lock(ctx, kept...); err != nil || len(passing) == 0 {
 		return err
 	}
 	return x.await(ctx, t, passing)
