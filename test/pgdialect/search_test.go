@@ -89,6 +89,7 @@ func (s searcher) readsOnlyMatches() {
 		`SELECT exp(ts_rank(v, 'c7')), unnest(ARRAY[id]) FROM d WHERE (v @@ 'c7') = true`,
 		`SELECT id FROM d WHERE v @@ ANY (ARRAY['c7'::tsquery, 'none'])`,
 		`SELECT id FROM d WHERE v @@ 'all' ORDER BY id DESC LIMIT 5`,
+		`SELECT id FROM d, to_tsquery('simple', 'all') q WHERE v @@ q ORDER BY id DESC LIMIT 5`,
 		`SELECT id FROM d WHERE v @@ 'c7' ORDER BY id DESC LIMIT 5`,
 		`SELECT id FROM d WHERE v @@ 'a:*' AND reverse(id) IN ('1', '2', '3', '4', '5')`,
 		`UPDATE d SET v = v || 'x' WHERE v @@ plainto_tsquery('c8')`,
