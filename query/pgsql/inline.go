@@ -77,7 +77,8 @@ func (a caller) tryInline(r *pgfunc.RoutineCall, translate func(inliner)) bool {
 	if a.stores || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
 		return false
 	}
-	isPlain := r.Language == "sql" && !r.Definer && len(r.Settings) == 0 && !a.staging.onlyIndexed
+	mayRound := r.Result.IsArray() && r.Result.Held.Base().Kind == datum.Decimal // only a call checks the digits
+	isPlain := r.Language == "sql" && !mayRound && !r.Definer && len(r.Settings) == 0 && !a.staging.onlyIndexed
 	if !isPlain && (r.Set || !isIndexed(a.Catalog.Catalog, r.Routine)) { // only the body can match an index
 		return false
 	}
