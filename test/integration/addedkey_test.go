@@ -185,6 +185,7 @@ func TestPurgeAfterTheKeyColumnIsDropped(t *testing.T) {
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE TABLE d (id INT, v INT); ALTER TABLE d ADD PRIMARY KEY (id); ALTER TABLE d DROP COLUMN _key;
 		INSERT INTO d VALUES (1, 7), (2, 7); UPDATE d SET v = 8 WHERE id = 2; ALTER TABLE d DROP COLUMN id; FLUSH TABLE d`)
+	s.await("SELECT count(*) FROM system.jobs WHERE kind = 'flush' AND state <> 'completed'", "0")
 	s.want(s.statement("PURGE FROM d WHERE v = 7"), "later versions remain")
 	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
 	s.want(s.statement("SELECT 'left ' || sum(v) FROM CHANGES(d)"), "left 8")

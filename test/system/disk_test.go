@@ -365,7 +365,9 @@ func TestFullDisk(t *testing.T) {
 			r.await("a write", func() bool { r.insert(t.Context()); return r.ackedCount() > total })
 		}
 		// Also consume the space that the server releases: the ballast and obsolete Raft log files.
+		r.server.Signal(syscall.SIGSTOP) // on a busy machine, a checkpoint is faster than drain
 		drain(t, r.disk)
+		r.server.Signal(syscall.SIGCONT)
 		return r.metric("kalam_log_checkpoints_postponed_total") != postponed
 	})
 	r.get("/v1/tables/app/items/rows/row-1")
