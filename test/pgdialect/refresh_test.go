@@ -46,3 +46,14 @@ func TestWriteAfterRefresh(t *testing.T) {
 		}
 	}
 }
+
+func TestStackedRefreshes(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY); CREATE MATERIALIZED VIEW a AS SELECT id, now() FROM t;
+		CREATE MATERIALIZED VIEW b AS SELECT count(*) n, now() FROM a; CREATE MATERIALIZED VIEW c AS SELECT n, now() FROM b`, "[]")
+	for i := 1; i <= 5; i++ {
+		expect(t, c, fmt.Sprintf(`BEGIN; INSERT INTO t VALUES (%d);
+			REFRESH MATERIALIZED VIEW a; REFRESH MATERIALIZED VIEW b; REFRESH MATERIALIZED VIEW c; COMMIT`, i), "[]")
+		expect(t, c, "SELECT n FROM c", fmt.Sprintf("[[%d]]", i))
+	}
+}
