@@ -131,6 +131,11 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 	s.awaitRefresh(ctx, st)
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownDerived(c, st.View, false)
+		if err == nil && !st.Cancel {
+			if g := t.Derived.Generations()[0]; g.Refresh > 0 {
+				err = s.checkSettings(c, c.OwnerOf(t.Object()), Reach(c, g).Tables)
+			}
+		}
 		switch {
 		case err != nil:
 			return nil, err
