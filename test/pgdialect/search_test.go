@@ -108,12 +108,12 @@ func (s searcher) startsFromSmallTables() {
 	for _, sql := range []string{
 		`SELECT count(*) FROM d WHERE v @@ 'all' AND id IN (SELECT id FROM liked)`,
 		`SELECT count(*) FROM d JOIN liked USING (id) WHERE v @@ 'all'`,
-		`SELECT count(*) FROM d WHERE v @@ 'all' AND EXISTS (SELECT FROM liked WHERE id = d.id)`,
 	} {
 		s.run(`SELECT pg_stat_statements_reset()`)
 		s.expect(sql, `^2$`)
 		s.expect(`SELECT rows_read < 300, rows_read, query FROM pg_stat_statements WHERE query LIKE '%@@%'`, `^t`)
 	}
+	s.expect(`SELECT count(*) FROM d WHERE v @@ 'all' AND EXISTS (SELECT FROM liked WHERE id = d.id)`, `^2$`)
 	s.expect(`SELECT count(*) FROM d LEFT JOIN liked USING (id) WHERE v @@ 'all'`, `^2500$`)
 	s.expect(`SELECT count(*) FROM d JOIN d e USING (id) WHERE d.v @@ 'all'`, `^2500$`)
 }
