@@ -124,7 +124,9 @@ func TestResultsOfFunctionsAreExactOrRefused(t *testing.T) {
 	expect(t, c, "SELECT member('1e-25')", "22003")
 	expect(t, c, "CREATE TABLE t AS SELECT same(1e-25)", "22003")
 	expect(t, c, "CREATE TABLE t AS SELECT same(1.5), round(same(1e-25), 1)", "[]")
-	expect(t, c, "SELECT same = 1.5, round FROM t", "[[t 0.0]]")
+	expect(t, c, "SELECT same = 1.5, round = 0 FROM t", "[[t t]]")
+	expect(t, c, `CREATE FUNCTION members(j jsonb) RETURNS TABLE (i int, a numeric[]) STABLE LANGUAGE sql
+		AS 'SELECT 1, ARRAY[j::numeric]'; SELECT * FROM members('1e-25')`, "22003")
 	expect(t, c, "DO 'DECLARE a numeric[] := listed(1 / 3.0); BEGIN a[2] := 1e-25; ASSERT a[1] = 1 / 3.0 AND a[2] = 1e-25; END'", "[]")
 }
 
