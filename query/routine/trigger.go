@@ -2,7 +2,7 @@ package routine
 
 import (
 	"context"
-	"encoding/binary"
+	"fmt"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -57,12 +57,9 @@ func (r *Runner) Fire(ctx context.Context, c *call.Call, o *catalog.Object, t *c
 	if err != nil {
 		return nil, err
 	}
-	values, key := triggerValues(t), make([]byte, 0, 64)
-	for _, n := range []int{int(t.RelID), len(t.Row.Fields), len(c.Relations)} {
-		key = binary.AppendUvarint(key, uint64(n))
-	}
+	values := triggerValues(t)
 	err = f.as(o, func() error {
-		p, err := f.program(programKey{o, string(key) + t.Name}, func(d *routinedef.Routine, p *program) (syntax.Header, error) {
+		p, err := f.program(programKey{o, fmt.Sprint(t.RelID, len(t.Row.Fields), len(c.Relations), ":", t.Name)}, func(d *routinedef.Routine, p *program) (syntax.Header, error) {
 			if p.result = t.Row; t.Level != "ROW" {
 				p.result = pgvalue.Builtin(pgvalue.Record)
 			}
