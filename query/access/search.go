@@ -70,7 +70,6 @@ type match struct {
 func (p *Path) matches(v *materializer.View) iter.Seq2[*match, error] {
 	return func(yield func(*match, error) bool) {
 		var heads []*match
-		var after []byte
 		var err error
 		r := p.Ranges[0]
 		for i := 0; i < len(p.Partitions) && err == nil; i++ {
@@ -87,8 +86,7 @@ func (p *Path) matches(v *materializer.View) iter.Seq2[*match, error] {
 			if !yield(m, nil) {
 				return
 			}
-			after = append(append(after[:0], m.key...), 0)
-			m.key, err = m.cursor.Next(after)
+			m.key, err = m.cursor.Next(append(slices.Clip(m.key), 0))
 		}
 		yield(nil, err)
 	}

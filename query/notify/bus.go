@@ -43,9 +43,7 @@ const readBytes = 16 << 10
 type Bus struct {
 	log   *log.Log
 	state *materializer.Materializer
-
-	index  index
-	recent recentReads
+	index index
 
 	listeners                prometheus.Gauge
 	sent, delivered, overrun prometheus.Counter

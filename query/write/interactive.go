@@ -46,8 +46,6 @@ type Interactive struct {
 
 	Number int64 // the result of txid_current, or 0 before its first call
 
-	Refreshes []Refresh // in the order of their statements
-
 	notifications notify.Pending
 
 	engine  *Engine
@@ -74,14 +72,6 @@ type Interactive struct {
 	rows     int64          // the count with which a repetition of its only statement is answered
 
 	parentLocks map[log.TableID]int // see lockParent
-}
-
-// Refresh records what a statement saw when it created or refreshed a view with manual refresh.
-type Refresh struct {
-	View    log.TableID
-	Now     int64
-	Sources map[log.TableID]int // the number of the transaction's changes to each
-	Digest  uint64              // of the result, or 0 if that is unknown
 }
 
 // errUnlocked stops an evaluation that needs more locks.
@@ -254,7 +244,7 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 			kept = append(kept, c)
 		}
 	}
-	if err := x.Lock(ctx, kept...); err != nil || len(passing) == 0 {
+	if err := x.Lock(ctx, kept...); err != nil {
 		return err
 	}
 	return x.await(ctx, t, passing)
@@ -305,7 +295,6 @@ type Savepoint struct {
 	changes                 access.Mark
 	locks, permits, written int
 	notifications           int
-	refreshes               int
 	triggers                trigger.Mark
 	modes                   []constraint.Mode
 }
@@ -314,7 +303,7 @@ type Savepoint struct {
 func (x *Interactive) Savepoint() Savepoint {
 	return Savepoint{
 		changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes,
-		notifications: x.notifications.Len(), triggers: x.triggers.Mark, refreshes: len(x.Refreshes),
+		notifications: x.notifications.Len(), triggers: x.triggers.Mark,
 	}
 }
 
@@ -324,7 +313,6 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	defer x.EndStatement()
 	x.modes, x.triggers.Mark = s.modes, s.triggers
 	x.notifications.Truncate(s.notifications)
-	x.Refreshes = x.Refreshes[:s.refreshes]
 	x.relies = x.relies && s.locks > 0
 	x.owner.ReleaseFrom(ctx, s.locks)
 	if err := x.tx.changes.Truncate(s.changes); err != nil {

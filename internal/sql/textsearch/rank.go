@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -48,9 +49,9 @@ func ln(n float64) float64 {
 	return math.Float64frombits(slot.Load())
 }
 
-func (s *Search) ranked(buffer Vector, vector string, r Ranking) (Vector, error) {
+func (s *Search) ranked(vector string, r Ranking) (Vector, error) {
 	if r.Normalization&^(byCoverDistance|bySuccessor) == 0 {
-		return s.relevant(buffer, vector)
+		return s.relevant(vector)
 	}
 	return ParseVector(vector)
 }
@@ -74,11 +75,14 @@ func (r Ranking) divisors(v Vector, unit, coverDistance float64) (all []float64)
 
 // Rank rates a vector by the proximity of the terms of a conjunction, and otherwise by their frequency.
 func (s *Search) Rank(m Meter, vector string, r Ranking) (rank float32, _ error) {
-	v, err := s.ranked(make(Vector, 0, usualLexemes), vector, r)
+	v, err := s.ranked(vector, r)
 	if err != nil || s.query == nil || vector == "" {
 		return 0, err
 	}
-	if terms := s.distinct; len(terms) > 1 && (s.query.Op == And || s.query.Op == Phrase) {
+	terms := slices.Clone(s.terms)
+	slices.SortStableFunc(terms, func(a, b *Query) int { return strings.Compare(a.Lexeme, b.Lexeme) })
+	terms = slices.CompactFunc(terms, func(a, b *Query) bool { return a.Lexeme == b.Lexeme })
+	if len(terms) > 1 && (s.query.Op == And || s.query.Op == Phrase) {
 		rank = r.proximity(m, v, terms)
 	} else {
 		rank = r.frequency(m, v, terms)
@@ -240,7 +244,7 @@ func (r Ranking) density(cover []occurrence) float64 {
 // CoverDensity rates a vector as in Clarke, Cormack and Tudhope, "Relevance Ranking for One to Three
 // Term Queries".
 func (s *Search) CoverDensity(m Meter, vector string, r Ranking) (float32, error) {
-	v, err := s.ranked(make(Vector, 0, usualLexemes), vector, r)
+	v, err := s.ranked(vector, r)
 	covers := s.covers(m, s.occurrences(m, v))
 	var rank, previous, inverses, meanDistance float64
 	for i, cover := range covers {
