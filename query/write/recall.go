@@ -40,7 +40,7 @@ func (e *Engine) Recall(o Once, now int64) (materializer.Remembered, bool, error
 // Part returns the Once for a commit within a procedure. It takes the key, but does not prove that the
 // statement has ended.
 func (o Once) Part() Once {
-	o.Fingerprint = ^o.Fingerprint
+	o.Fingerprint ^= 1 // the complement marks a commit that was settled as failed
 	return o
 }
 
