@@ -40,7 +40,7 @@ func (a ddlTranslator) definition(n *pg.Node) string {
 		return a.tableAs(s.CreateTableAsStmt)
 	case *pg.Node_VacuumStmt, *pg.Node_ClusterStmt, *pg.Node_ReindexStmt, *pg.Node_CreateStatsStmt: // the server needs none of these
 		if n.GetReindexStmt().GetKind() != pg.ReindexObjectType_REINDEX_OBJECT_INDEX {
-			visit(n, func(r *pg.RangeVar) { fromTranslator{a.analyzer}.relation(r) })
+			visit(n, func(r *pg.RangeVar) { fromTranslator(a).relation(r) })
 		}
 		return ""
 	case *pg.Node_CheckPointStmt:

@@ -62,19 +62,19 @@ func (a fromTranslator) fromItem(n *pg.Node, s *scope) from {
 		if c := s.findCTE(item.RangeVar); c != nil {
 			return a.readCTE(c, item.RangeVar)
 		}
-		if f, ok := (stager{a.analyzer}).given(item.RangeVar); ok {
+		if f, ok := stager(a).given(item.RangeVar); ok {
 			return f
 		}
 		return a.table(item.RangeVar)
 	case *pg.Node_JoinExpr:
 		return a.join(item.JoinExpr, s)
 	case *pg.Node_RangeTableSample:
-		return history{a.analyzer}.asOf(item.RangeTableSample, s)
+		return history(a).asOf(item.RangeTableSample, s)
 	case *pg.Node_RangeFunction:
 		if f := changesCall(item.RangeFunction); f != nil {
-			return history{a.analyzer}.changes(f, item.RangeFunction.Alias, s)
+			return history(a).changes(f, item.RangeFunction.Alias, s)
 		}
-		if f, ok := (caller{a.analyzer}).item(item.RangeFunction, s); ok {
+		if f, ok := caller(a).item(item.RangeFunction, s); ok {
 			return f
 		}
 		return a.functionItem(item.RangeFunction, s)
@@ -83,7 +83,7 @@ func (a fromTranslator) fromItem(n *pg.Node, s *scope) from {
 		if !sub.Lateral {
 			s = s.within(from{})
 		}
-		q := stager{a.analyzer}.shared(a.subquery(sub.Subquery, s), s, s.tree)
+		q := stager(a).shared(a.subquery(sub.Subquery, s), s, s.tree)
 		f := a.derived(q.nested(), "", q, sub.Alias)
 		f.node = lateralIf(sub.Lateral, f.node)
 		return f

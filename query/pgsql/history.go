@@ -146,7 +146,7 @@ func isPosition(text string) bool {
 // source returns a table whose name stands between two texts. Its present constraints do not hold for
 // earlier rows.
 func (h history) source(r *pg.RangeVar, s *scope, before, after string) from {
-	rel := fromTranslator{h.analyzer}.relation(r)
+	rel := fromTranslator(h).relation(r)
 	if rel.Query != "" {
 		h.fail(r.Location, problem.Unsupported, "relation %q has no history", r.Relname)
 	}

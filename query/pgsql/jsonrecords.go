@@ -32,7 +32,7 @@ func (a fromTranslator) jsonRecords(r *pg.RangeFunction, s *scope) from {
 	object := q.targets[0].Node
 	q.where = sqltree.Fill("coalesce(pg_json_typeof(pg_json_keys($1, 'object')), '') <> 'null'", object) // true, or an error
 	q.targets = each(r.Coldeflist, func(n *pg.Node) target { return a.jsonField(object, n.GetColumnDef()) })
-	return numerics{a.analyzer}.derived(name, q, r.Alias)
+	return numerics(a).derived(name, q, r.Alias)
 }
 
 func (a fromTranslator) jsonField(object *sqltree.Node, def *pg.ColumnDef) target {

@@ -70,7 +70,7 @@ func (a orderTranslator) key(n *pg.Node, q *query, s *scope, clause string) type
 		}
 	}
 	t.typed = a.known(t.typed)
-	operatorTranslator{a.analyzer}.comparands("=", t.typed, t.typed, location(n))
+	operatorTranslator(a).comparands("=", t.typed, t.typed, location(n))
 	return t.typed
 }
 
