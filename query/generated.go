@@ -12,13 +12,14 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // Generated holds the values that the server assigns to new rows: the columns whose default is a
-// generated ID, and the version of an event.
+// generated ID or calls a stored function, and the version of an event.
 type Generated struct {
 	Columns []row.Column
 	Rows    [][]datum.Value
@@ -34,7 +35,7 @@ func isGeneratedID(c row.Column) bool {
 		return false
 	}
 	f, _ := c.Default.Call().(expr.Call)
-	return f.Name == "snowflake_id" || f.Name == "uuid_v7" || f.Name == pgeval.RandomUUID || c.Sequence() != ""
+	return f.Name == "snowflake_id" || f.Name == "uuid_v7" || f.Name == pgeval.RandomUUID || c.Sequence() != "" || drafting.CallsFunction(&c)
 }
 
 // Generated returns the generated values of rows that the caller has written to a table. They are

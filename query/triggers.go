@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/rejection/survey"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -55,6 +56,7 @@ func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mut
 	}
 	mutations.Order.Drain()
 	for i, b := 1, (&write.Batch{Batch: mutations}); ; i++ {
+		b.Failed = 0
 		receipt, err := e.attemptBatch(ctx, e.newCall(ctx, caller, r, nil, e.Clock.Now()), b)
 		switch {
 		case err == nil && receipt.Large && receipt.Replayed && b.IdempotencyKey != "":
@@ -68,9 +70,35 @@ func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mut
 		case i < attempts && ctx.Err() == nil && (isConflict(err) || errors.Is(err, duck.ErrCatalogChanged)):
 			clock.Sleep(ctx, rand.N(maxDelay))
 		default:
-			return receipt, blameRow(b, call.AsProblem(ctx, err))
+			if err = blameRow(b, call.AsProblem(ctx, err)); isRowFault(b, err) {
+				p := problem.As(err)
+				err = p.Because(&survey.Offer{Refusal: p.Err, Run: func(ctx context.Context) []error { return e.surveyBatch(ctx, caller, r, *b) }})
+			}
+			return receipt, err
 		}
 	}
+}
+
+// surveyBatch implements survey.Offer. It ignores an error that ends the search, because the next write
+// meets the remaining rows.
+func (e *Engine) surveyBatch(ctx context.Context, caller identity.Caller, r *Request, b write.Batch) (faults []error) {
+	const limit = 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, min(limit, cmp.Or(r.Timeout, limit)))
+	defer cancel()
+	b.Survey = func(err error) bool {
+		if !isRowFault(&b, err) {
+			return false
+		}
+		faults = append(faults, blameRow(&b, err))
+		return true
+	}
+	_, _ = e.attemptBatch(ctx, e.newCall(ctx, caller, r, nil, e.Clock.Now()), &b)
+	return faults
+}
+
+func isRowFault(b *write.Batch, err error) bool {
+	p := problem.As(err)
+	return p != nil && b.Failed > 0 && slices.Contains(rowFaults, p.Code)
 }
 
 func isConflict(err error) bool {
@@ -109,7 +137,7 @@ func blameRow(b *write.Batch, err error) error {
 	}
 	inner, refused := errors.AsType[*rejection.Refusal](err)
 	switch {
-	case b.Failed > 0 && slices.Contains(rowFaults, p.Code):
+	case isRowFault(b, err):
 		refusal := *cmp.Or(inner, &rejection.Refusal{Version: problem.NoVersion})
 		if refusal.Mutation = b.Failed - 1; p.Conflict == nil {
 			refusal.Table = b.Mutations[refusal.Mutation].Partition.Table

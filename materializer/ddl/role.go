@@ -136,7 +136,7 @@ func checkOwnsNothing(c *catalog.Catalog, role string) error {
 		needs = append(needs[:most], fmt.Sprintf("and %d more", len(needs)-most))
 	}
 	return problem.New(problem.DependentObjects, "role %q cannot be dropped: it is %s", role, strings.Join(needs, ", ")).
-		WithHint("drop these first, or write ALTER TABLE ... OWNER TO")
+		WithHint("transfer these with REASSIGN OWNED, or remove them with DROP OWNED")
 }
 
 // DroppedRoleKey returns the key of the row in system.credentials that records a dropped role, so

@@ -70,6 +70,7 @@ type match struct {
 func (p *Path) matches(v *materializer.View) iter.Seq2[*match, error] {
 	return func(yield func(*match, error) bool) {
 		var heads []*match
+		var after []byte
 		var err error
 		r := p.Ranges[0]
 		for i := 0; i < len(p.Partitions) && err == nil; i++ {
@@ -86,7 +87,8 @@ func (p *Path) matches(v *materializer.View) iter.Seq2[*match, error] {
 			if !yield(m, nil) {
 				return
 			}
-			m.key, err = m.cursor.Next(append(slices.Clip(m.key), 0))
+			after = append(append(after[:0], m.key...), 0)
+			m.key, err = m.cursor.Next(after)
 		}
 		yield(nil, err)
 	}

@@ -132,6 +132,7 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 	setsSecurity := func(action parse.Alteration) bool { return action.Kind == parse.SetRowSecurity }
 	if a.Table().RowSecurity == catalog.RowSecurityEnabled && slices.ContainsFunc(actions, setsSecurity) {
 		a.warnings = append(a.warnings, derived.ProtectDependents(a.Definition, d, t)...)
+		a.warnings = append(a.warnings, a.forceWarnings(c)...)
 	}
 	if err := d.Add(views, nil).Err(); err != nil {
 		return nil, err

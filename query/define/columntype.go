@@ -80,7 +80,7 @@ func (s *statement) inheritChecks(ctx context.Context, c *catalog.Catalog, a *dd
 		return part.Alias != nil && identity.IsTemporary(part.Alias.Namespace) && part.Alias.Namespace != t.Namespace
 	}
 	for _, column := range t.Schema().Columns {
-		if !column.Type.HasAlias() {
+		if !column.Type.HasAlias() && !parse.IsGrownNumeric(column.Type) {
 			continue
 		}
 		if column.Type.Contains(temporary) {

@@ -52,11 +52,14 @@ func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutatio
 	if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) {
 		return nil, s.WithState(proposal.ErrWrongDrop(t), proposal.WrongObjectType)
 	}
-	if err := policy.CheckTable(c, t); err != nil {
+	d := ddl.Edit(c)
+	if st.Cascade {
+		err = s.cascadeToPolicies(d, policy.Dependents(c, t.ID))
+	}
+	if err := cmp.Or(err, policy.CheckTable(d.Catalog, t)); err != nil {
 		return nil, err
 	}
-	d := ddl.Edit(c).DropTable(t, st.Cascade)
-	if err := d.Err(); err != nil {
+	if err := d.DropTable(t, st.Cascade).Err(); err != nil {
 		return nil, err
 	}
 	ids, err := s.LiveQueriesOf(t)

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -246,6 +247,7 @@ func (a *alteration) changeKey(ctx context.Context, c *catalog.Catalog, k catalo
 		err = problem.New(problem.Unsupported, "the primary key cannot be dropped")
 	case action.Kind == parse.DropConstraint:
 		a.DropKeys(func(o *catalog.Key) bool { return o.ID == k.ID })
+		err = policy.CheckKeys(c, a.Table())
 	case k.Unproven:
 		k.Unproven = false
 		a.unbuilt = append(a.unbuilt, a.PutKey(k).ID)
@@ -284,7 +286,7 @@ func (s *statement) dropUniqueIndex(c *catalog.Catalog, t *catalog.Table, st par
 		return nil, problem.New(problem.DependentObjects, "%q is a constraint of %s", k.Name, t.QualifiedName()).WithHint("use ALTER TABLE ... DROP CONSTRAINT")
 	}
 	a.DropKeys(func(o *catalog.Key) bool { return o == k })
-	if err := a.dropReferrers(c, st.Cascade); err != nil {
+	if err := cmp.Or(a.dropReferrers(c, st.Cascade), policy.CheckKeys(c, a.Table())); err != nil {
 		return nil, err
 	}
 	return a.replace(c).Result()

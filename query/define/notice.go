@@ -7,11 +7,14 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 )
 
-// Notices returns what IF EXISTS and IF NOT EXISTS skip, provided that a statement succeeds with c.
+// Notices returns what IF EXISTS and IF NOT EXISTS skip and the policies that CASCADE drops,
+// provided that a statement succeeds with c.
 func Notices(c *catalog.Catalog, of call.Statement, st parse.Statement) []string {
 	n := notices{Statement: of, catalog: c}
 	if of.Translated {
@@ -35,6 +38,12 @@ func (n *notices) missing(skips bool, noun, name string) {
 func (n *notices) existing(skips bool, noun, name string) {
 	if skips {
 		n.all = append(n.all, fmt.Sprintf("%s %q already exists, skipping", noun, name))
+	}
+}
+
+func (n *notices) cascaded(policies []*rights.Policy) {
+	for _, p := range policies {
+		n.all = append(n.all, fmt.Sprintf("drop cascades to policy %s on table %s", p.Name, n.catalog.TableByID(p.Table).Name))
 	}
 }
 
@@ -67,8 +76,14 @@ func (n *notices) add(st parse.Statement) {
 		n.created(x.Table, x.Name)
 	case parse.DropSchema:
 		n.missing(!n.catalog.HasNamespace(x.Name), "schema", x.Name)
+		if x.Cascade {
+			n.cascaded(policy.Dependents(n.catalog, tablesOfSchema(n.catalog, x.Name)...))
+		}
 	case parse.DropTable:
 		n.dropped(cmp.Or(x.Noun, "table"), x.Table)
+		if t := n.catalog.TableNamed(n.NamespaceOf(x.Table), x.Table.Name); t != nil && x.Cascade {
+			n.cascaded(policy.Dependents(n.catalog, t.ID))
+		}
 	case parse.DropView:
 		n.dropped("view", x.View)
 	case parse.DropIndex:
@@ -96,6 +111,8 @@ func (n *notices) altered(st parse.AlterTable) {
 	}
 	for _, a := range st.Actions {
 		switch _, exists := t.Schema().Column(a.Name); {
+		case a.Kind == parse.DropColumn && a.Cascade && exists:
+			n.cascaded(policy.Reading(n.catalog, t, a.Name))
 		case !a.Lenient:
 		case a.Kind == parse.AddKey:
 			n.created(st.Table, a.Keys[0].Name)

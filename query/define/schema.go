@@ -74,6 +74,13 @@ func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutat
 	if err := authorize.For(c, s.Caller).RequireOwner(rights.Object{Schema: st.Name}); err != nil {
 		return nil, err
 	}
+	d := ddl.Edit(c)
+	if st.Cascade {
+		if err := s.cascadeToPolicies(d, policy.Dependents(c, tablesOfSchema(c, st.Name)...)); err != nil {
+			return nil, err
+		}
+		c = d.Catalog
+	}
 	if err := checkPoliciesOn(c, st.Name); err != nil {
 		return nil, err
 	}
@@ -91,24 +98,27 @@ func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutat
 		}
 	}
 	if s.isPublic(st.Name) {
-		return ddl.Edit(c).ClearNamespace(st.Name, st.Cascade).Result()
+		return d.ClearNamespace(st.Name, st.Cascade).Result()
 	}
-	return ddl.Edit(c).DropNamespace(st.Name, st.Cascade).Result()
+	return d.DropNamespace(st.Name, st.Cascade).Result()
 }
 
 // checkPoliciesOn returns an error if policies in other schemas read tables of one that is dropped.
 func checkPoliciesOn(c *catalog.Catalog, schema string) error {
-	var tables []*catalog.Table
-	var dropped []log.TableID
-	for _, t := range c.AllTables() {
-		if t.Namespace == schema {
-			tables, dropped = append(tables, t), append(dropped, t.ID)
-		}
-	}
-	for _, t := range tables {
-		if err := policy.CheckTable(c, t, dropped...); err != nil {
+	dropped := tablesOfSchema(c, schema)
+	for _, id := range dropped {
+		if err := policy.CheckTable(c, c.TableByID(id), dropped...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func tablesOfSchema(c *catalog.Catalog, schema string) (all []log.TableID) {
+	for _, t := range c.AllTables() {
+		if t.Namespace == schema {
+			all = append(all, t.ID)
+		}
+	}
+	return all
 }

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -44,9 +45,14 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 				return true
 			}
 		}
-		return a.Using != nil || s.mayHideKey(t) && dropsStoredKey(t, a) ||
+		return a.Using != nil || s.dropsPolicies(c, t, a) || s.mayHideKey(t) && dropsStoredKey(t, a) ||
 			s.Translated && (addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
 	})
+}
+
+// dropsPolicies reports whether an action cascades to policies.
+func (s *statement) dropsPolicies(c *catalog.Catalog, t *catalog.Table, a parse.Alteration) bool {
+	return s.Translated && a.Kind == parse.DropColumn && a.Cascade && len(policy.Reading(c, t, a.Name)) > 0
 }
 
 // addsComputed reports whether an action adds a column whose value differs between rows.
@@ -101,6 +107,12 @@ func (p *stepper) redefine(ctx context.Context, actions ...parse.Alteration) err
 }
 
 func (p *stepper) apply(ctx context.Context, a parse.Alteration) (err error) {
+	if t := p.table(); p.dropsPolicies(p.x.Catalog(), t, a) {
+		drop := func(d *ddl.Editor) error { return p.cascadeToPolicies(d, policy.Reading(d.Catalog, t, a.Name)) }
+		if err := p.step(ctx, drop); err != nil {
+			return err
+		}
+	}
 	switch t := p.table(); {
 	case addsComputed(t, a):
 		return p.addComputed(ctx, a)

@@ -9,7 +9,9 @@ package digits
 
 import (
 	"cmp"
+	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -36,6 +38,19 @@ func Held(text, like *sqltree.Node) *sqltree.Node {
 		return sqltree.ImpliedCast(like.Text, sqltree.Call.With(fit.Text, text, fit.Arg(1), fit.Arg(2)))
 	}
 	return sqltree.ImpliedCast(like.Text, checked(text))
+}
+
+// Places returns the least scale, from least on, that holds a number or all numbers of an array.
+func Places(v datum.Value, least int) int {
+	if v.Kind() == datum.List {
+		for _, x := range v.List() {
+			least = Places(x, least)
+		}
+	} else if v.Kind() == datum.Decimal && int(v.Scale()) > least {
+		_, fraction, _ := strings.Cut(v.String(), ".")
+		least = max(least, len(strings.TrimRight(fraction, "0")))
+	}
+	return least
 }
 
 // checked removes the exponent of a text, and fails if it has more than 38 digits.

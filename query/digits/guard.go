@@ -12,6 +12,9 @@ import (
 // example through a subquery or a sum. Other casts keep rounding, so that conditions and round accept
 // every value. The zero value is ready for use.
 type Guard struct {
+	// OnlyReturned restricts the guard to the results of users' functions.
+	OnlyReturned bool
+
 	sources map[*sqltree.Node][]*sqltree.Node
 	casts   map[string]int // by their text, because GROUP BY must change too; the scale of the column
 }
@@ -32,7 +35,7 @@ func (g *Guard) follow(n *sqltree.Node, scale int, seen map[*sqltree.Node]bool) 
 		return
 	}
 	seen[n] = true
-	if rounds(n) {
+	if rounds(n) && (!g.OnlyReturned || Returned(n) != nil) {
 		if g.casts == nil {
 			g.casts = map[string]int{}
 		}

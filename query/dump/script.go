@@ -88,14 +88,16 @@ func (s *Script) All(ctx context.Context) error {
 		s.policies(t)
 		s.comments(tableComments(t))
 	}
-	s.objects(func(*catalog.Object) bool { return true })
+	s.objects(func(o *catalog.Object) bool { return o.Kind != catalog.ScheduleObject })
 	s.privileges()
 	for _, v := range views {
 		if err := s.refreshAsOwner(ctx, v.table); err != nil {
 			return err
 		}
 	}
-	return s.sequencePositions(ctx)
+	err := s.sequencePositions(ctx)
+	s.objects(func(*catalog.Object) bool { return true }) // a job can run as soon as it exists
+	return err
 }
 
 // Table adds a table, topic, materialized view or queue with its indexes and row policies.

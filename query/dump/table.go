@@ -74,7 +74,7 @@ func (s *Script) createTable(t *catalog.Table) {
 		if c.Hidden {
 			continue
 		}
-		line := sqlquote.Ident(c.Name) + " " + c.Type.Declared() + when(t.IsNotNull(i), " NOT NULL")
+		line := sqlquote.Ident(c.Name) + " " + parse.ExactType(c.Type) + when(t.IsNotNull(i), " NOT NULL")
 		lines = append(lines, line+s.columnSource(t, c))
 	}
 	key, addsKey := visibleNames(t, t.Schema().Key), t.KeyAdded && s.Catalog.UsesHiddenKey(t) // only then does it get _key

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -23,7 +22,7 @@ type orderTrial struct {
 // mayTryOrder excludes scans with hidden rows, whose words would decide which visible rows are tested.
 func (p *planner) mayTryOrder(op *plan.Scan, want need) bool {
 	return want.limit != nil && len(want.order) > 0 && p.env.Calls == nil && !slices.Contains(p.env.bySearch, op) &&
-		len(p.env.Guards[op]) == 0 && (p.env.User == "" || op.Table.Kind != catalog.User)
+		p.env.showsAll(op)
 }
 
 func (t *orderTrial) describe() (string, []operator) {

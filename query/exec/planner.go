@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/plan"
 )
 
@@ -134,7 +135,7 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 		e = estimate{op: values{op}, rows: float64(len(op.Rows)), one: len(op.Rows) == 1}
 		p.evaluates(&e, slices.Concat(op.Rows...)...)
 	case *plan.Unnest:
-		e = estimate{op: p.unnestOperator(op), rows: listRows}
+		e = estimate{op: p.unnestOperator(op), rows: listRows, one: hasOneElement(op)}
 		p.evaluates(&e, op.Lists...)
 	case *plan.Limit:
 		e = p.build(n.Inputs[0], need{have: want.have, limit: op, exact: true})
@@ -169,3 +170,9 @@ func (p *planner) evaluates(e *estimate, all ...*plan.Scalar) {
 
 // used returns the columns of a node that the query needs.
 func (p *planner) used(n *plan.Node) []plan.Column { return n.Produces.Intersection(p.Used).Columns() }
+
+// hasOneElement reports whether op expands a list of one value, as for a scalar function in FROM.
+func hasOneElement(op *plan.Unnest) bool {
+	list, _ := op.Lists[0].Node.(expr.Array)
+	return len(op.Lists) == 1 && len(list.Elems) == 1
+}

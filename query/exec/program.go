@@ -54,6 +54,12 @@ type Env struct {
 	byGuard  []*plan.Scan // these take the paths of a guard
 	bySearch []*plan.Scan // these have no orderTrial
 	hidden   int          // the rows that guards have rejected in wide scans
+	trial    joinTrial
+}
+
+// showsAll reports whether a scan has no hidden rows.
+func (e *Env) showsAll(s *plan.Scan) bool {
+	return len(e.Guards[s]) == 0 && (e.User == "" || s.Table.Kind != catalog.User)
 }
 
 // candidates returns the rows of a scan that its guards leave.
@@ -137,6 +143,9 @@ func (p *Program) tree(e *Env) *tree {
 		if slices.Contains(e.bySearch, s) {
 			shape = append(shape, 's', byte(i>>8), byte(i))
 		}
+		if e.trial.avoided == s {
+			shape = append(shape, 'a', byte(i>>8), byte(i))
+		}
 		if len(e.Guards[s]) == 0 {
 			continue
 		}
@@ -190,16 +199,17 @@ func (p *Program) Run(ctx context.Context, e Env) (Result, error) {
 
 // Attempt is like Run, but ignores the fallbacks of earlier executions.
 func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
+	e.trial.open = len(p.query.Scans) > 1 && e.Calls == nil
 	for read := 0; ; {
 		r, err := p.execute(ctx, e)
 		r.Read += read
-		replan, ok := errors.AsType[replanError](err)
-		if !ok {
+		switch replan, ok := errors.AsType[replanError](err); {
+		case e.trial.repeats(err):
+		case !ok:
 			return r, err
-		}
-		if replan.bySearch {
+		case replan.bySearch:
 			e.bySearch = append(e.bySearch, replan.scan)
-		} else {
+		default:
 			e.byGuard = append(e.byGuard, replan.scan)
 		}
 		read = r.Read

@@ -87,7 +87,7 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 		return errRows
 	}
 	path.Covering = s.covering
-	fetch := 0
+	fetch, found := 0, 0
 	if path.Index != nil && !s.covering {
 		fetch = stepsPerFetch
 	}
@@ -101,6 +101,10 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 			continue
 		case seen != nil:
 			seen[string(row.Key)] = true
+		}
+		found++
+		if path.Search != nil && x.trial.interrupts(x, s.Scan, found) {
+			return commonWordsError{s.Scan}
 		}
 		before := x.bytes
 		if err := cmp.Or(s.yield(x, path, &row, emit), x.step(fetch)); err != nil {

@@ -84,6 +84,9 @@ func (s *sorter) describe() (string, []operator) {
 	return "sort", []operator{s.in}
 }
 
+// maxRowsPerBlock is the number of rows that a sorter allocates at once.
+const maxRowsPerBlock = 16
+
 func (s *sorter) run(x *run, emit func() error) error {
 	_, keep, err := x.window(s.limit)
 	if err != nil {
@@ -103,6 +106,9 @@ func (s *sorter) run(x *run, emit func() error) error {
 		return nil
 	}
 	if err := s.in.run(x, func() error {
+		if cap(row) == 0 {
+			row = make([]datum.Value, 0, len(s.columns)*min(1+len(rows)/2, maxRowsPerBlock))
+		}
 		row = x.save(row[:0], s.columns)
 		if len(rows) > 0 && s.order[:s.presorted].compare(rows[0], row) != 0 {
 			if err := flush(); err != nil {
@@ -113,7 +119,7 @@ func (s *sorter) run(x *run, emit func() error) error {
 		if cutoff != nil && s.order.compare(row, cutoff) >= 0 {
 			return nil
 		}
-		rows, row = append(rows, row), nil
+		rows, row = append(rows, row), row[len(row):]
 		if len(rows) == 2*keep {
 			slices.SortStableFunc(rows, s.order.compare)
 			rows, cutoff = rows[:keep], rows[keep-1]

@@ -40,6 +40,9 @@ func (p *planner) throughSearch(op *plan.Scan, want need, bounds []*plan.Bound) 
 	s := p.newScan(op, r)
 	s.wide = true
 	e := estimate{op: s, rows: listRows, cost: prefixRows, path: indexPath}
+	if p.env.trial.avoided == op {
+		e.scans = len(p.Scans) // worse than reading all other tables
+	}
 	p.evaluates(&e, r.search.queries...)
 	for _, b := range r.bounds {
 		p.evaluates(&e, b.Values...)

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/routinedef"
@@ -135,6 +136,19 @@ func (f *function) arguments(values []datum.Value) (args []call.Typed, _ error) 
 	return args, nil
 }
 
+// checkDigits fails if the calling query would round an array in a row of the result.
+func (f *function) checkDigits(row []datum.Value) error {
+	for i := range min(len(row), len(f.columns)) {
+		if t := &f.columns[i].Type; row[i].Kind() == datum.List && t.Held.Base().Kind == datum.Decimal {
+			if scale := int(t.Held.Base().Scale); digits.Places(row[i], scale) > scale {
+				return problem.New(problem.Unsupported, "an array that function %s returns can have at most %d decimal places", f.Name, scale).
+					WithHint("round its elements")
+			}
+		}
+	}
+	return nil
+}
+
 // budget is the memory that a running routine shares with its callers; see call.Call.Frame.
 type budget interface{ Reserve(bytes int) error }
 
@@ -152,6 +166,9 @@ func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _
 		defer func() { _ = caller.Reserve(-reserved) }() // a release cannot fail
 	}
 	err = c.Routines.Invoke(h.ctx, c, f.Object, args, f.columns, func(row []datum.Value) (err error) {
+		if err := f.checkDigits(row); err != nil {
+			return err
+		}
 		var v datum.Value
 		if f.rows {
 			v, err = h.keep(row, len(all)+1)

@@ -14,21 +14,40 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-// errSourceUnbuilt delays a view that one transaction has created together with its source.
+// errSourceUnbuilt delays a view that one transaction has created or refreshed together with its source.
 var errSourceUnbuilt = problem.New(problem.VersionConflict, "a source is still being built")
 
 // start proposes the first task.
 func (r *round) start(ctx context.Context) error {
 	c := r.view.Catalog()
+	if r.initial == nil {
+		r.initial = c
+	}
 	for _, t := range c.DerivedTables() {
-		if t.Derived.Active == nil && slices.ContainsFunc(c.DerivedFrom(t), func(d *catalog.Table) bool { return d.ID == r.table.ID }) {
+		if (t.Derived.Active == nil || r.followsRefresh(t)) && slices.ContainsFunc(c.DerivedFrom(t), func(d *catalog.Table) bool { return d.ID == r.table.ID }) {
 			return errSourceUnbuilt
 		}
 	}
+	r.initial = nil
 	if matview.IsFollowed(c, r.table, r.generation) { // before the backfill passes any row to the ttl
 		return r.propose(ctx, matview.Task{Kind: matview.Follow})
 	}
 	return r.work(ctx)
+}
+
+// followsRefresh reports whether a manual refresh must wait for that of t, if t is one of its sources.
+// It ignores the refreshes that began later, which could delay it forever.
+func (r *round) followsRefresh(t *catalog.Table) bool {
+	old := r.initial.TableByID(t.ID)
+	if r.generation.Refresh != catalog.ManualRefresh || old == nil || old.Derived == nil {
+		return false
+	}
+	g := t.Derived.Generation(old.Derived.Last)
+	if g == nil || g == t.Derived.Previous || g.Refresh != catalog.ManualRefresh {
+		return false
+	}
+	s, err := r.view.ViewStatus(t, g)
+	return err != nil || !s.Stopped && (g == t.Derived.Next || !s.Serves())
 }
 
 // skipsHistory reports whether the existing rows of streams cannot affect what the generation writes.

@@ -1,7 +1,6 @@
 package maintain
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -21,20 +19,7 @@ import (
 
 // query runs a SELECT as its owner, with the catalog of the round.
 func (r *round) query(ctx context.Context, v *catalog.StoredView, out result.Sink) error {
-	caller := authorize.PolicySubject(r.view.Catalog(), v)
-	c := &call.Call{Caller: caller, Now: r.now(), Namespace: r.generation.Home, IDs: r.IDs}
-	ctx = identity.NewContext(ctx, caller)
-	plan, err := r.Reads.PlanStored(ctx, c, r.view.Catalog(), v)
-	if err == nil {
-		err = plan.CheckDelegation(r.view.Catalog(), v.Owner)
-	}
-	if err != nil {
-		return err
-	}
-	if !bytes.Equal(plan.DigestViews(), r.generation.Views) { // whoever changed it may have fewer privileges
-		return problem.New(problem.InvalidDefinition, "a view that it reads has changed; CREATE OR REPLACE MATERIALIZED VIEW accepts the change")
-	}
-	return r.Reads.Run(ctx, call.Statement{Call: c, Text: v.Query}, plan, nil, out)
+	return r.Reads.RunAsOwner(ctx, call.Call{Now: r.now(), IDs: r.IDs}, r.view.Catalog(), v, r.generation, nil, out)
 }
 
 // fileWindow is the number of offsets that one query reads from data files.

@@ -23,6 +23,8 @@ type worker struct {
 	*Options
 	id generationID
 
+	initial *catalog.Catalog // at the first attempt to start, while that is delayed
+
 	pacer    pacer
 	pursuit  pursuit
 	failure  string // the last logged error

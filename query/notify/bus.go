@@ -43,7 +43,9 @@ const readBytes = 16 << 10
 type Bus struct {
 	log   *log.Log
 	state *materializer.Materializer
-	index index
+
+	index  index
+	recent recentReads
 
 	listeners                prometheus.Gauge
 	sent, delivered, overrun prometheus.Counter

@@ -7,7 +7,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/row"
 )
 
 // maxIndexed is the number of records after which an index starts again.
@@ -51,33 +50,21 @@ func (b *Bus) mayConcern(id recordID, wanted *channelSet) bool {
 		if x.channels == nil || len(x.channels) > maxIndexed {
 			x.channels = map[recordID]*channelSet{}
 		}
-		records, _ := b.log.Read(partition(id.group), id.offset, readBytes) // the listener's own read reports the error
+		records, _ := b.read(id) // the listener's own read reports the error
 		for _, r := range records {
-			x.channels[recordID{id.group, r.Offset}], _ = b.channelsOf(r) // likewise
+			x.channels[recordID{id.group, r.Offset}] = channelsOf(r.messages)
 		}
 	}
 	return x.channels[id] == nil || x.channels[id].mayOverlap(wanted)
 }
 
-func (b *Bus) channelsOf(r log.Record) (*channelSet, error) {
-	change, err := row.DecodeChange(r)
-	if err != nil {
-		return nil, err
-	}
-	all := new(channelSet)
-	if change.Op == row.Deleted {
-		return all, nil
-	}
-	values, err := b.table().DecodeRow(change.New)
-	if err != nil {
-		return nil, err
-	}
-	isChannel := true
-	for part := range strings.SplitSeq(values.Column(messagesColumn).Str(), separator) {
+func channelsOf(messages string) *channelSet {
+	all, isChannel := new(channelSet), true
+	for part := range strings.SplitSeq(messages, separator) {
 		if isChannel && part != "" {
 			all.add(part)
 		}
 		isChannel = !isChannel
 	}
-	return all, nil
+	return all
 }

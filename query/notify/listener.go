@@ -9,7 +9,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/large"
-	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Notification is a message for a listener. Process is the pg_backend_pid of its sender.
@@ -91,7 +90,7 @@ func (l *Listener) read(i int, send func(Notification) error) error {
 	if l.next[i] >= l.seen[i] {
 		return nil
 	}
-	records, err := l.bus.log.Read(partition(i), l.next[i], readBytes)
+	records, err := l.bus.read(recordID{i, l.next[i]})
 	if problem.Is(err, problem.Trimmed) {
 		l.bus.overrun.Inc()
 		return problem.New(problem.TooExpensive, "notifications were removed before this connection could receive them").
@@ -106,17 +105,12 @@ func (l *Listener) read(i int, send func(Notification) error) error {
 	return err
 }
 
-func (l *Listener) deliver(r log.Record, send func(Notification) error) (done bool, _ error) {
-	change, err := row.DecodeChange(r)
-	if err != nil || change.Op == row.Deleted {
-		return err == nil, err
+func (l *Listener) deliver(e envelope, send func(Notification) error) (done bool, err error) {
+	if e.messages != "" && !l.isDue(e.Record, e.follows) {
+		return false, nil
 	}
-	values, err := l.bus.table().DecodeRow(change.New)
-	if err != nil || !l.isDue(r, values.Column(followsColumn).List()) {
-		return false, err
-	}
-	n := Notification{Process: uint32(values.Column(processColumn).Int())}
-	for rest := values.Column(messagesColumn).Str(); rest != "" && err == nil; {
+	n := Notification{Process: e.process}
+	for rest := e.messages; rest != "" && err == nil; {
 		n.Channel, rest, _ = strings.Cut(rest, separator)
 		n.Payload, rest, _ = strings.Cut(rest, separator)
 		if slices.Contains(l.channels, n.Channel) {

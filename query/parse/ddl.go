@@ -264,10 +264,14 @@ func builtinName(n *pg.TypeName) (name string, modifiers []int) {
 }
 
 // aliasedType translates the types of columns that need a datum.Alias, and have modifiers or a reserved name.
+// It also translates plainNumeric.
 func aliasedType(n *pg.TypeName) (typ datum.Type, ok bool) {
 	switch name, modifiers := builtinName(n); {
 	case name == "numeric" && (len(modifiers) == 1 || len(modifiers) == 2):
 		typ, ok = datum.WideDecimal(modifiers[0], append(modifiers, 0)[1])
+	case name == plainNumeric && len(modifiers) == 1:
+		typ = datum.GrownTo(modifiers[0])
+		ok = int(typ.Scale) == modifiers[0]
 	case name == "oid" && modifiers == nil:
 		typ, ok = datum.Type{Kind: datum.BigInt, Alias: &datum.Alias{Name: name}}, true
 	case (name == "bit" || name == "varbit") && (modifiers == nil || len(modifiers) == 1 && modifiers[0] > 0), name == "timetz" && len(modifiers) <= 1:

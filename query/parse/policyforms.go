@@ -32,10 +32,10 @@ func rewritePolicyForm(t *translator, n *pg.Node) (x expr.Node, _ error) {
 	f := &policyForms{t: t}
 	if e := n.GetAExpr(); e.GetKind() == pg.A_Expr_Kind_AEXPR_OP_ANY && slices.Equal(names(e.Name), []string{"="}) {
 		x = f.anyOf(e.Lexpr, e.Rexpr)
-	} else if q := scalarQuery(positive(n)); isCount(onlyItem(q)) {
+	} else if q := countQuery(n, ">"); q != nil {
 		x = f.selecting(nil, q, nil)
-	} else if q := scalarQuery(n); isCount(positive(onlyItem(q))) {
-		x = f.selecting(nil, q, nil)
+	} else if q := countQuery(n, "="); q != nil {
+		x = expr.Unary{Op: "NOT", X: f.selecting(nil, q, nil)}
 	} else if l := n.GetSubLink(); isIn(l) || l.GetSubLinkType() == pg.SubLinkType_EXISTS_SUBLINK {
 		x = f.test(l.Testexpr, l.Subselect.GetSelectStmt())
 	}
@@ -161,10 +161,21 @@ func onlyItem(q *pg.SelectStmt) *pg.Node {
 	return q.TargetList[0].GetResTarget().GetVal()
 }
 
-// positive returns x if n is x > 0.
-func positive(n *pg.Node) *pg.Node {
+// countQuery returns the subquery whose count(*) n compares with 0 by op, or nil.
+func countQuery(n *pg.Node, op string) *pg.SelectStmt {
+	if q := scalarQuery(comparedWithZero(n, op)); isCount(onlyItem(q)) {
+		return q
+	}
+	if q := scalarQuery(n); isCount(comparedWithZero(onlyItem(q), op)) {
+		return q
+	}
+	return nil
+}
+
+// comparedWithZero returns x if n is x op 0.
+func comparedWithZero(n *pg.Node, op string) *pg.Node {
 	e := n.GetAExpr()
-	if zero := e.GetRexpr().GetAConst().GetIval(); zero != nil && zero.Ival == 0 && e.Kind == pg.A_Expr_Kind_AEXPR_OP && slices.Equal(names(e.Name), []string{">"}) {
+	if zero := e.GetRexpr().GetAConst().GetIval(); zero != nil && zero.Ival == 0 && e.Kind == pg.A_Expr_Kind_AEXPR_OP && slices.Equal(names(e.Name), []string{op}) {
 		return e.Lexpr
 	}
 	return nil

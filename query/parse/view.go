@@ -169,7 +169,7 @@ func (n *native) derived(word string) Statement {
 	switch c.CreateTableAs, ok = n.tableAs().(CreateTableAs); {
 	case !ok:
 		return nil
-	case c.Empty:
+	case c.Empty && c.Queue:
 		n.fail(problem.New(problem.Unsupported, "WITH NO DATA is not supported for a %s", noun).At(1))
 	case c.Replace && c.Table.IfNotExists:
 		n.fail(problem.New(problem.SyntaxError, "OR REPLACE cannot be combined with IF NOT EXISTS").At(1))

@@ -83,7 +83,11 @@ func (b Binding) Result(r *routinedef.Routine) pgvalue.Type {
 	held := func(t routinedef.Type) pgvalue.Type {
 		actual := b.Type(t)
 		if baseOf(actual).OID == pgvalue.Numeric && actual.Domain == nil {
-			return withBase(actual, inputType(baseOf(actual)))
+			base := inputType(baseOf(actual))
+			if actual.IsArray() && isUnscaled(base) { // it is never rounded, so it needs room for quotients
+				base = numericOf(maxDigits, max(scaleOf(base), datum.FineScale), true)
+			}
+			return withBase(actual, base)
 		}
 		return actual
 	}

@@ -11,6 +11,9 @@ func Variable(name *sqltree.Node, t *pgvalue.Type) Expr {
 		return castAs(name, *t)
 	}
 	x := Parameter(name, t)
+	if base := baseOf(*t); base.OID == pgvalue.Numeric && scaleOf(base) > inputScale {
+		x = fitNumeric(name, withBase(*t, numericOf(maxDigits, scaleOf(base), true)), "exact")
+	}
 	x.fromVector, x.Type.FromZero = t.FromZero, false
 	return x
 }

@@ -72,12 +72,21 @@ func (a caller) asSubquery(r *pgfunc.RoutineCall, columns []pgvalue.Column) (q *
 
 func isComplex(n *sqltree.Node) bool { return isQueryOrAggregate(n) || n.Target() != "" }
 
+func hasNumericArray(t pgvalue.Type) bool {
+	found := t.IsArray() && t.Held.Base().Kind == datum.Decimal
+	for _, f := range t.Fields {
+		found = found || hasNumericArray(f.Type)
+	}
+	return found
+}
+
 // tryInline calls translate if a function need not keep its call, and reports whether that has succeeded.
 func (a caller) tryInline(r *pgfunc.RoutineCall, translate func(inliner)) bool {
 	if a.stores || sqltree.List.Of(pgfunc.Nodes(r.Args)...).Contains(isComplex) {
 		return false
 	}
-	isPlain := r.Language == "sql" && !r.Definer && len(r.Settings) == 0 && !a.staging.onlyIndexed
+	mayRound := hasNumericArray(r.Result) // only a call checks the digits
+	isPlain := r.Language == "sql" && !mayRound && !r.Definer && len(r.Settings) == 0 && !a.staging.onlyIndexed
 	if !isPlain && (r.Set || !isIndexed(a.Catalog.Catalog, r.Routine)) { // only the body can match an index
 		return false
 	}

@@ -37,6 +37,13 @@ func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
 	return x
 }
 
+// protect adds x to the guard of the statement if it has numbers without a declared scale.
+func (a numerics) protect(x typed) {
+	if t := x.Type.Held.Base(); t.Kind == datum.Decimal && t.Width != 0 {
+		a.staging.guard.Store(x.Node, datum.FineScale)
+	}
+}
+
 // spelled returns the result of spell if x is a number, and if q can have that in its place.
 func spelled(x typed, q *query, spell func(*sqltree.Node) *sqltree.Node) *sqltree.Node {
 	if x.Type.OID != pgvalue.Numeric {
@@ -63,6 +70,9 @@ func (a numerics) result(q *query) *query {
 	return a.convert(q, func(_ int, x typed) typed {
 		if text := spelled(x, q, spell); text != nil && !a.stores {
 			return typed{Node: text, Type: x.Type.WithOwnScale()}
+		}
+		if a.Embedding != nil && x.Type.IsArray() {
+			a.protect(x)
 		}
 		return x
 	}, true)

@@ -218,7 +218,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 			s.SelectStmt.IntoClause = nil
 			return ddlTranslator{a}.tableAs(&pg.CreateTableAsStmt{Query: n, Into: into})
 		}
-		a.out.Query = a.result(a.query(s.SelectStmt, &scope{outermost: true})).node()
+		a.out.Query = a.staging.guard.Apply(a.result(a.query(s.SelectStmt, &scope{outermost: true})).node())
 		return a.out.Query.String()
 	case *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_MergeStmt:
 		a.out.Write = a.write(n)
@@ -232,7 +232,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 	a.out.Write = a.staging.guard.Apply(a.out.Write)
 	if a.staging.returned != nil {
 		step, q := stager{a}.returningStep(a.out.Write)
-		step.When, a.out.Write, a.out.Query = Before, nil, a.result(q).node()
+		step.When, a.out.Write, a.out.Query = Before, nil, a.staging.guard.Apply(a.result(q).node())
 	}
 	return cmp.Or(a.out.Write, a.out.Query).String()
 }

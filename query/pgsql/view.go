@@ -32,6 +32,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 		a.materializes = true
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
 		columns = a.withViewKey(columns)
+		body += when(s.Into.SkipData, " WITH NO DATA")
 		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
 	q := a.stored(s.Query, s.Into.ColNames)
@@ -44,7 +45,11 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	if s.Into.SkipData {
 		q.tail = tail{limit: sqltree.Int(0)}
 	}
-	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + q.node().String()
+	a.staging.guard.OnlyReturned = true // released versions round casts and products here
+	for _, t := range q.targets {
+		numerics{a.analyzer}.protect(t.typed)
+	}
+	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + a.staging.guard.Apply(q.node()).String()
 }
 
 // unscaledColumns returns the numeric columns of q whose scale comes from neither a table nor a cast,

@@ -42,13 +42,14 @@ type lowering struct {
 	*plan.Query
 	names   map[plan.Column]bind.Name
 	tables  map[*plan.Scan]*parse.Relation
-	stored  bool  // see planOf
-	scalars int   // the correlated scalar subqueries so far
-	err     error // the first one
+	stored  bool    // see planOf
+	scalars int     // the correlated scalar subqueries so far
+	keyed   []block // copies of them, as they were written
+	err     error   // the first one
 }
 
-// lower returns the condition of a policy's plan. recent is like parse.PolicyQuery.Recent.
-func lower(r bind.Result, stored bool) (_ condition, recent bool, _ error) {
+// lower returns the condition of a policy's plan, and the subqueries that need a unique key.
+func lower(r bind.Result, stored bool) (_ condition, keyed []block, _ error) {
 	w := &lowering{Query: r.Query, stored: stored, names: map[plan.Column]bind.Name{}, tables: map[*plan.Scan]*parse.Relation{}}
 	for _, s := range r.Sources {
 		w.tables[s.Scan] = s.Written
@@ -57,7 +58,7 @@ func lower(r bind.Result, stored bool) (_ condition, recent bool, _ error) {
 		w.names[name.Column] = name
 	}
 	b := w.open(r.Root, r.Outputs[0].Column)
-	return condition{Node: w.named(b.where), Members: b.members}, w.scalars > 0, w.err
+	return condition{Node: w.named(b.where), Members: b.members}, w.keyed, w.err
 }
 
 // named replaces the columns of the plan with their names in their tables.

@@ -40,6 +40,7 @@ type planned struct {
 	query   *parse.PolicyQuery
 	sources []*bind.Source // of its subqueries
 	names   []bind.Name
+	keyed   []block // the subqueries that need a unique key
 }
 
 // planOf binds a condition over the rows of t. Tables without a schema are in the one called
@@ -53,9 +54,9 @@ func planOf(c *catalog.Catalog, t *catalog.Table, namespace, sql string, stored 
 	if err != nil {
 		return planned{}, q.Locate(err)
 	}
-	lowered, recent, err := lower(r, stored)
-	q.Recent = q.Recent || recent
-	return planned{condition: lowered, query: q, sources: r.Sources[1:], names: r.Names}, q.Locate(err)
+	lowered, keyed, err := lower(r, stored)
+	q.Recent = q.Recent || len(keyed) > 0
+	return planned{condition: lowered, query: q, sources: r.Sources[1:], names: r.Names, keyed: keyed}, q.Locate(err)
 }
 
 // tableOf resolves the name of a table in a policy.

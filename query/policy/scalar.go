@@ -38,7 +38,8 @@ func (b *block) filter(n expr.Node) expr.Node {
 		})
 	}
 	rows := b.open(l.Rows, l.Value)
-	if !b.stored && b.err == nil && !rows.isUnique() {
+	b.keyed = append(b.keyed, block{lowering: b.lowering, scans: slices.Clone(rows.scans), where: rows.where})
+	if !b.stored && b.err == nil && !rows.isUnique(nil) {
 		rows.refuse("a scalar subquery of a policy that refers to the row must compare all columns of a unique key",
 			"write EXISTS (SELECT 1 FROM t WHERE t.column = x AND ...)")
 	}
@@ -65,11 +66,12 @@ func isNeverTrue(n expr.Node) bool {
 	return err == nil && !expr.Calls(n, funckind.Caller) && (v.IsNull() || v.Kind() == datum.Bool && !v.Bool())
 }
 
-// isUnique reports whether keys ensure that b has at most one row for each outer row.
-func (b *block) isUnique() bool {
+// isUnique reports whether keys ensure that b has at most one row for each outer row. If altered is
+// not nil, its keys replace those of its table.
+func (b *block) isUnique(altered *catalog.Table) bool {
 	open := slices.Clone(b.scans)
 	for len(open) > 0 {
-		i := slices.IndexFunc(open, func(s *plan.Scan) bool { return b.fixesKey(s, open) })
+		i := slices.IndexFunc(open, func(s *plan.Scan) bool { return b.fixesKey(s, open, altered) })
 		if i < 0 {
 			return false
 		}
@@ -79,7 +81,7 @@ func (b *block) isUnique() bool {
 }
 
 // fixesKey reports whether WHERE equates a unique key of s with values that read none of the open scans.
-func (b *block) fixesKey(s *plan.Scan, open []*plan.Scan) bool {
+func (b *block) fixesKey(s *plan.Scan, open []*plan.Scan, altered *catalog.Table) bool {
 	fixed := map[uint32]bool{}
 	fix := func(column, value expr.Node) {
 		if c, ok := plan.ColumnOf(column); ok && slices.Contains(s.Columns, c) && !b.reads(value, open...) {
@@ -92,7 +94,11 @@ func (b *block) fixesKey(s *plan.Scan, open []*plan.Scan) bool {
 			fix(x.R, x.L)
 		}
 	}
-	return slices.ContainsFunc(s.Table.DeclaredKeys(), func(k *catalog.Key) bool {
+	t := s.Table
+	if altered != nil && altered.ID == t.ID {
+		t = altered
+	}
+	return slices.ContainsFunc(t.DeclaredKeys(), func(k *catalog.Key) bool {
 		return k.References == nil && k.Where == nil && !slices.ContainsFunc(k.Parts, func(p catalog.KeyPart) bool { return !fixed[p.Column] })
 	})
 }

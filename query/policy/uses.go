@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // use is a column, or a table as a whole, that a policy needs.
@@ -17,7 +18,10 @@ type use struct {
 	column string // empty: none
 	// the name means a column of another table in a query of the table, which has none of that name: it
 	// must not get one
-	free bool
+	free  bool
+	keyed []block // the subqueries of the condition that need a unique key
+
+	definer string // the owner of the SECURITY DEFINER function that reads the table, if any
 }
 
 // uses returns what the policies need of a table.
@@ -46,7 +50,7 @@ func allUses(c *catalog.Catalog) []use {
 // uses returns what a condition of p needs.
 func (c planned) uses(p *rights.Policy) (out []use) {
 	for _, s := range c.sources {
-		out = append(out, use{policy: p, table: s.Table.ID})
+		out = append(out, use{policy: p, table: s.Table.ID, keyed: c.keyed, definer: parse.DefinerOf(s.Written.Alias)})
 	}
 	for _, name := range c.names {
 		out = append(out, use{policy: p, table: name.Source.Table.ID, column: name.Name})
@@ -97,6 +101,17 @@ func CheckColumn(c *catalog.Catalog, t *catalog.Table, column string, added bool
 	return nil
 }
 
+// CheckKeys returns an error if altered, the next version of a table, lacks a unique key that limits a
+// scalar subquery to one row. Without the key, any of several rows would satisfy the policy.
+func CheckKeys(c *catalog.Catalog, altered *catalog.Table) error {
+	for _, u := range uses(c, altered.ID) {
+		if slices.ContainsFunc(u.keyed, func(b block) bool { return b.isUnique(nil) && !b.isUnique(altered) }) {
+			return depends(c, u.policy, "its scalar subquery needs this unique key of %s", altered.QualifiedName())
+		}
+	}
+	return nil
+}
+
 // CheckTable returns an error if the policies of other tables read t, which is about to be dropped.
 // dropped are the tables that go with it.
 func CheckTable(c *catalog.Catalog, t *catalog.Table, dropped ...log.TableID) error {
@@ -142,6 +157,27 @@ func CheckTranslated(c *catalog.Catalog, t *catalog.Table, column string) error 
 func Reading(c *catalog.Catalog, t *catalog.Table, column string) (all []*rights.Policy) {
 	for _, u := range uses(c, t.ID) {
 		if !u.free && strings.EqualFold(u.column, column) && !slices.Contains(all, u.policy) {
+			all = append(all, u.policy)
+		}
+	}
+	return all
+}
+
+// Dependents returns the policies of other tables that read one of tables.
+func Dependents(c *catalog.Catalog, tables ...log.TableID) (all []*rights.Policy) {
+	for _, u := range allUses(c) {
+		if slices.Contains(tables, u.table) && !slices.Contains(tables, u.policy.Table) && !slices.Contains(all, u.policy) {
+			all = append(all, u.policy)
+		}
+	}
+	return all
+}
+
+// Blocked returns the policies that fail because they read a table through a SECURITY DEFINER function
+// whose owner does not see all of its rows.
+func Blocked(c *catalog.Catalog, table log.TableID) (all []*rights.Policy) {
+	for _, u := range uses(c, table) {
+		if u.definer != "" && checkDefiner(c, u.definer, c.TableByID(table)) != nil && !slices.Contains(all, u.policy) {
 			all = append(all, u.policy)
 		}
 	}

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -8,12 +9,14 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/result"
 )
 
 // currentViews returns the materialized views and queues that p reads without AS OF.
@@ -99,9 +102,28 @@ func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *
 	return nil, problem.New(problem.Overloaded, "a materialized view is continuously publishing large changes").WithHint("retry")
 }
 
-// CheckDelegation returns an error if the owner of a view could make p store rows that are private to
+// RunAsOwner runs v, a query on behalf of g, with the privileges of its owner. changes may be nil.
+func (e *Engine) RunAsOwner(ctx context.Context, c call.Call, cat *catalog.Catalog, v *catalog.StoredView, g *catalog.Generation,
+	changes *access.Pending, out result.Sink,
+) error {
+	c.Caller, c.Namespace = authorize.PolicySubject(cat, v), g.Home
+	ctx = identity.NewContext(ctx, c.Caller)
+	p, err := e.PlanStored(ctx, &c, cat, v)
+	if err == nil {
+		err = p.checkDelegation(cat, v.Owner)
+	}
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(p.DigestViews(), g.Views) { // whoever changed it may have fewer privileges
+		return problem.New(problem.InvalidDefinition, "a view that it reads has changed; CREATE OR REPLACE MATERIALIZED VIEW accepts the change")
+	}
+	return e.Run(ctx, call.Statement{Call: &c, Text: v.Query}, p, changes, out)
+}
+
+// checkDelegation returns an error if the owner of a view could make p store rows that are private to
 // reader. User tables and system tables show the rows of the reader, even through a view.
-func (p *Plan) CheckDelegation(c *catalog.Catalog, reader string) error {
+func (p *Plan) checkDelegation(c *catalog.Catalog, reader string) error {
 	foreign := func(v *catalog.StoredView) bool { return v.Owner != reader && !authorize.ViewOwner(c, v).Admin }
 	private := func(r reading) bool {
 		return r.computed != nil || r.table != nil && (r.table.Kind == catalog.User || r.table.ID < catalog.FirstUserTable)

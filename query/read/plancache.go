@@ -3,6 +3,7 @@ package read
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -39,6 +40,8 @@ type Prepared struct {
 	Query    *Plan  // plan of a query, nil for other statements
 	spots    []spot // of the plan's edits, nil if the plan is only for this text
 	literals []int  // indexes of the plan's literals in the bounds of the text's tokens
+
+	adapted atomic.Pointer[Prepared] // caches the last result of adapt
 }
 
 // spot is the range of an edit, as indexes in the bounds of a text's tokens.
@@ -185,9 +188,24 @@ func boundOf(bounds []int, offset, parity int) (int, bool) {
 
 // at returns the plan for another text with the same normal form.
 func (p *Prepared) at(piece parse.Piece, n parse.NormalForm, catalog uint64) (*Prepared, error) {
-	if p.Query == nil || p.Query.catalog == catalog && piece.Text() == p.Text {
+	if p.Query == nil || p.isFor(piece, catalog) {
 		return p, nil
 	}
+	if last := p.adapted.Load(); last != nil && last.isFor(piece, catalog) {
+		return last, nil
+	}
+	out, err := p.adapt(piece, n, catalog)
+	if err == nil && len(piece.Text()) <= maxCachedText {
+		p.adapted.Store(out)
+	}
+	return out, err
+}
+
+func (p *Prepared) isFor(piece parse.Piece, catalog uint64) bool {
+	return p.Query.catalog == catalog && piece.Text() == p.Text
+}
+
+func (p *Prepared) adapt(piece parse.Piece, n parse.NormalForm, catalog uint64) (*Prepared, error) {
 	read := *p.Query
 	read.catalog = catalog
 	if piece.Text() == p.Text {

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/plpgsql"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 )
@@ -68,6 +69,9 @@ func fitted(v call.Typed) call.Typed {
 	switch {
 	case v.Type.IsArray() && !v.Type.FromZero:
 		v.Type = v.Type.Fitting(v.Value)
+		if v.Type.Held.Base().Kind == datum.Decimal {
+			v.Type.Held = withPlacesOf(v.Value, v.Type.Held)
+		}
 	case v.Type.OID == pgvalue.Numeric:
 		v.Type.Held = digitsOf(v)
 		if x, err := datum.CastValue(v.Value, v.Type.Held.Plain()); err == nil {
@@ -75,6 +79,18 @@ func fitted(v call.Typed) call.Typed {
 		}
 	}
 	return v
+}
+
+// withPlacesOf gives the type of an array a larger scale than a parameter has only if its numbers need it.
+func withPlacesOf(array datum.Value, t datum.Type) datum.Type {
+	const most, usual = 38, 18
+	if t.Elem != nil {
+		element := withPlacesOf(array, *t.Elem)
+		t.Elem = &element
+	} else if places := digits.Places(array, usual); places > usual || t.Scale > usual {
+		t.Precision, t.Scale = most, uint8(places)
+	}
+	return t
 }
 
 // digitsOf returns a type that holds a number exactly. It rounds the digits up, so that few

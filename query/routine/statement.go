@@ -37,6 +37,7 @@ type statement struct {
 	piece            parse.Piece
 	queries, writes  bool  // see pgsql.Embedding
 	uses             []use // of $1, $2 and so on
+	operands         operands
 }
 
 // run runs a nested statement, again if the catalog changes under it.
@@ -97,6 +98,9 @@ func (f *frame) prepare(key form, vars plpgsql.Variables) (*statement, error) {
 	}
 	s.Nested, err = f.driver.Translate(f.call, s.piece, e)
 	s.uses, s.queries, s.writes = b.uses, e.Queries, e.Writes
+	if err == nil {
+		s.operands.collect(cmp.Or(s.Query, s.Write), false)
+	}
 	return s, err
 }
 
@@ -110,6 +114,9 @@ func takesVariables(p parse.Piece) bool {
 }
 
 func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value, out result.Sink) error {
+	if err := s.operands.check(params, f.base.RowLimit()); err != nil {
+		return err
+	}
 	if done, err := s.Evaluate(f.call, params, out); done {
 		return err
 	}

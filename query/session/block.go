@@ -238,6 +238,9 @@ func (b *Block) prepareCommit(ctx context.Context, c *call.Call) error {
 		ctx = lock.WithPartner(ctx, a.ID())
 	}
 	err := b.tx.Isolation.Explain(ctx, b.tx.SetConstraints(ctx, c, nil, false)) // waits for the locks of deferred checks
+	if err == nil && len(b.tx.Refreshes) > 0 {
+		err = b.manager.Definitions.Derived(call.Statement{Call: c}, write.Once{}).CheckRefreshes(ctx, b.tx)
+	}
 	if err == nil && len(b.local.DropAtCommit) > 0 {
 		c = new(*c)
 		c.Definitions = b.tx

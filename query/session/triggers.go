@@ -40,8 +40,9 @@ func (b *Block) WriteBatch(ctx context.Context, c *call.Call, batch *write.Batch
 	if err == nil {
 		err = b.tx.WriteBatch(ctx, inner, batch)
 	}
-	if err == nil {
+	if err == nil && batch.Survey == nil {
 		err = b.Commit(ctx, c, write.Once{}, new(result.Summary))
+		b.tx.BlameDeferred(batch)
 	}
 	return *b.receipt, err
 }

@@ -162,6 +162,17 @@ func (p *pass) insert(ctx context.Context, r *Row) error {
 	if m.Miss = r.Miss; m.Miss == mutation.Skip && p.statement.Conflict != nil {
 		return p.insertOrResolve(ctx, r, m, slices.Clone(values))
 	}
+	if r.Op == mutation.Upsert && len(r.Key) > 0 && m.Address() != r.Address() { // a trigger has changed the key
+		moved := *r
+		moved.Partition, moved.Key, moved.Row = m.Partition, m.Key, m.Row
+		old, found, err := p.find(ctx, &moved.Mutation, func(old *materializer.KeyedRow) (bool, error) { return p.matches(ctx, &moved.Mutation, old) })
+		if err != nil {
+			return err
+		}
+		if found {
+			return p.patch(ctx, &moved, &old)
+		}
+	}
 	return p.put(ctx, pendingRow{Row: r, op: triggerdef.Insert}, m)
 }
 

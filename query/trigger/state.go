@@ -18,6 +18,9 @@ type State struct {
 	Mark
 	Disk spool.Disk
 
+	// Failed is the Tag of the row whose deferred trigger has prevented the commit, or 0.
+	Failed int
+
 	passes []*pass // those that are writing rows, outermost first
 	holds  int     // counts the statements
 
@@ -147,7 +150,9 @@ func (s *State) firePage(ctx context.Context, c *call.Call, page []byte, commits
 		case !commits && s.defers(a):
 			err = s.postpone(a, e)
 		default:
-			err = a.fireAfter(ctx, c, &e, nil)
+			if err = a.fireAfter(ctx, c, &e, nil); err != nil && commits {
+				s.Failed = e.tag
+			}
 		}
 	}
 	return err

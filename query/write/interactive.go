@@ -46,6 +46,8 @@ type Interactive struct {
 
 	Number int64 // the result of txid_current, or 0 before its first call
 
+	Refreshes []Refresh // in the order of their statements
+
 	notifications notify.Pending
 
 	engine  *Engine
@@ -72,6 +74,14 @@ type Interactive struct {
 	rows     int64          // the count with which a repetition of its only statement is answered
 
 	parentLocks map[log.TableID]int // see lockParent
+}
+
+// Refresh records what a statement saw when it created or refreshed a view with manual refresh.
+type Refresh struct {
+	View    log.TableID
+	Now     int64
+	Sources map[log.TableID]int // the number of the transaction's changes to each
+	Digest  uint64              // of the result, or 0 if that is unknown
 }
 
 // errUnlocked stops an evaluation that needs more locks.
@@ -244,7 +254,7 @@ func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal
 			kept = append(kept, c)
 		}
 	}
-	if err := x.Lock(ctx, kept...); err != nil {
+	if err := x.Lock(ctx, kept...); err != nil || len(passing) == 0 {
 		return err
 	}
 	return x.await(ctx, t, passing)
@@ -295,6 +305,7 @@ type Savepoint struct {
 	changes                 access.Mark
 	locks, permits, written int
 	notifications           int
+	refreshes               int
 	triggers                trigger.Mark
 	modes                   []constraint.Mode
 }
@@ -303,7 +314,7 @@ type Savepoint struct {
 func (x *Interactive) Savepoint() Savepoint {
 	return Savepoint{
 		changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes,
-		notifications: x.notifications.Len(), triggers: x.triggers.Mark,
+		notifications: x.notifications.Len(), triggers: x.triggers.Mark, refreshes: len(x.Refreshes),
 	}
 }
 
@@ -313,6 +324,7 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	defer x.EndStatement()
 	x.modes, x.triggers.Mark = s.modes, s.triggers
 	x.notifications.Truncate(s.notifications)
+	x.Refreshes = x.Refreshes[:s.refreshes]
 	x.relies = x.relies && s.locks > 0
 	x.owner.ReleaseFrom(ctx, s.locks)
 	if err := x.tx.changes.Truncate(s.changes); err != nil {

@@ -24,6 +24,12 @@ type Batch struct {
 	Singly bool // each row is a statement
 
 	Failed int // 1 more than the position of the mutation that has caused an error, or 0
+
+	// Survey makes WriteBatch search a failed batch for invalid rows. It gets the error of each, with Failed
+	// set, and reports whether to continue. The transaction must not be committed.
+	Survey func(error) bool
+
+	stage batchStage // that the last write has reached
 }
 
 // ErrOutgrown reports that a Batch must be written again with OnDisk, so that its offsets are known.
@@ -33,13 +39,15 @@ var ErrOutgrown = errors.New("write: the batch has outgrown the memory")
 // receipt of Commit then has an outcome for each mutation of b.
 func (x *Interactive) WriteBatch(ctx context.Context, c *call.Call, b *Batch) error {
 	n := len(b.Mutations)
-	b.Failed = 0
 	x.reply = &reply{table: b.Mutations[0].Partition.Table, header: b.Batch, places: slices.Repeat([]int{-1}, n)}
 	if b.OnDisk {
 		x.reply.applied = make([]mutation.Applied, n)
 		if err := x.spill(ctx, x.reply.table); err != nil {
 			return err
 		}
+	}
+	if b.Survey != nil {
+		return x.survey(ctx, c, b)
 	}
 	var statements [][]*trigger.Row
 	for i, m := range b.Mutations {
@@ -56,6 +64,7 @@ func (x *Interactive) WriteBatch(ctx context.Context, c *call.Call, b *Batch) er
 		statements[at] = append(statements[at], &trigger.Row{Mutation: m, Tag: i + 1})
 	}
 	for _, rows := range statements {
+		b.stage = stageRows
 		if err := x.writeRows(ctx, c, b, rows); err != nil {
 			return err
 		}
@@ -87,7 +96,11 @@ func (x *Interactive) writeRows(ctx context.Context, c *call.Call, b *Batch, row
 		}
 		events |= triggerdef.EventsOf(&r.Mutation)
 	}
-	f := s.newFiring(t, events, trigger.Assigned(t, b.Mutations...))
+	own := b.Mutations
+	if len(rows) == 1 {
+		own = own[rows[0].Tag-1:][:1]
+	}
+	f := s.newFiring(t, events, trigger.Assigned(t, own...))
 	s.fires, s.permit, f.run.Sequential = f, s.Policies.Permit(x.Catalog(), c.Caller, t, 0), true
 	f.bounds = s.policies().Freeze(ctx, c.Caller, t, policy.Kind{})
 	f.run.Changed = func(r *trigger.Row, place int, change *row.Change) error {
@@ -102,7 +115,11 @@ func (x *Interactive) writeRows(ctx context.Context, c *call.Call, b *Batch, row
 		err = f.run.Add(ctx, rows[i])
 	}
 	if err == nil {
-		err = f.finish(ctx)
+		err = f.run.End(ctx)
+	}
+	if err == nil && (b.Survey == nil || b.Singly || b.stage != stageRows) {
+		b.stage = max(b.stage, stageAfter)
+		err = f.run.Finish(ctx)
 	}
 	b.Failed = f.run.Failed
 	if len(rows) == 1 && problem.Is(err, problem.ForeignKey) {

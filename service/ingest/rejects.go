@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/rejection/survey"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
@@ -81,12 +82,17 @@ func (in *Loader) reject(c *chunk, raw []byte, reason *problem.Error) error {
 }
 
 // commit writes a chunk. If there is a rejects table, rows that conflict with the stored data are
-// diverted to it one at a time, and the write is retried.
+// diverted to it, and the write is retried.
 func (in *Loader) commit(ctx context.Context, c *chunk) (materializer.WriteReceipt, error) {
 	for {
 		receipt, err := in.Write(ctx, c.batch)
-		if err == nil || in.Rejects == nil || !in.rejectRefused(c, err) {
+		if err == nil || in.Rejects == nil {
 			return receipt, err
+		}
+		for _, fault := range survey.Faults(ctx, err) {
+			if !in.rejectRefused(c, fault) {
+				return receipt, fault
+			}
 		}
 	}
 }

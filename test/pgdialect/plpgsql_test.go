@@ -105,6 +105,31 @@ func TestRecursionSharesItsMemory(t *testing.T) {
 		AS $$ BEGIN RETURN NEXT repeat('x', 1000000); PERFORM deep(); END $$; SELECT deep()`, "53200")
 }
 
+func TestConcatenationCountsItsTemporaries(t *testing.T) {
+	c := connect(t, startKalam(t))
+	for _, variable := range []string{"int[] := array_agg(1)", "jsonb := jsonb_agg(1)"} {
+		block := "DO $$ DECLARE a " + variable + " FROM generate_series(1, 100000); BEGIN PERFORM a%s; END $$"
+		expect(t, c, fmt.Sprintf(block, " || a"), "[]")
+		expect(t, c, fmt.Sprintf(block, strings.Repeat(" || a", 10)), "53200")
+	}
+}
+
+func TestResultsOfFunctionsAreExactOrRefused(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE FUNCTION same(x numeric) RETURNS numeric LANGUAGE plpgsql AS 'BEGIN RETURN x; END';
+		CREATE FUNCTION listed(x numeric) RETURNS numeric[] LANGUAGE plpgsql AS 'BEGIN RETURN ARRAY[x]; END';
+		CREATE FUNCTION member(j jsonb) RETURNS numeric[] LANGUAGE sql AS 'SELECT ARRAY[j::numeric]'`, "[]")
+	expect(t, c, "SELECT listed(1 / 3.0), member('1.5')", "[[{0.33333333333333333333} {1.5}]]")
+	expect(t, c, "SELECT listed(1e-25)", "0A000")
+	expect(t, c, "SELECT member('1e-25')", "22003")
+	expect(t, c, "CREATE TABLE t AS SELECT same(1e-25)", "22003")
+	expect(t, c, "CREATE TABLE t AS SELECT same(1.5), round(same(1e-25), 1)", "[]")
+	expect(t, c, "SELECT same = 1.5, round = 0 FROM t", "[[t t]]")
+	expect(t, c, `CREATE FUNCTION members(j jsonb) RETURNS TABLE (i int, a numeric[]) STABLE LANGUAGE sql
+		AS 'SELECT 1, ARRAY[j::numeric]'; SELECT * FROM members('1e-25')`, "22003")
+	expect(t, c, "DO 'DECLARE a numeric[] := listed(1 / 3.0); BEGIN a[2] := 1e-25; ASSERT a[1] = 1 / 3.0 AND a[2] = 1e-25; END'", "[]")
+}
+
 func TestOutdatedBodyIsAWarningInKalamsDialect(t *testing.T) {
 	client := process.Client{URL: startProcess(t).URL}
 	results, err := client.SQL(t.Context(), "CREATE TABLE t (id INT); CREATE FUNCTION f(t) RETURNS text LANGUAGE sql AS 'SELECT $1.name'")

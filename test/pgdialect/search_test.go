@@ -64,6 +64,7 @@ func TestInvertedIndex(t *testing.T) {
 	s.run(`INSERT INTO d SELECT i, to_tsvector('simple', format('all a%s b%s c%s', i % 3, i % 41, i % 500)) FROM generate_series(1, 2500) i`)
 	s.run(`CREATE INDEX words ON d USING gin (v)`)
 	s.run(`CREATE INDEX ON d (reverse(id))`)
+	s.startsFromSmallTables()
 	s.readsOnlyMatches()
 	s.expect(`EXPLAIN SELECT count(*) FROM d WHERE v @@ to_tsquery('c7') GROUP BY ROLLUP (id)`, `seq scan: projections`) // of the matches, not of the table
 	if err := s.conn.Exec(t.Context(), `CREATE TABLE plain AS SELECT kalam_sql($$ts_match_vq('The Cats', plainto_tsquery('cat'))$$)::bool`).Close(); !strings.Contains(fmt.Sprint(err), "needs a vector") {
@@ -89,6 +90,7 @@ func (s searcher) readsOnlyMatches() {
 		`SELECT exp(ts_rank(v, 'c7')), unnest(ARRAY[id]) FROM d WHERE (v @@ 'c7') = true`,
 		`SELECT id FROM d WHERE v @@ ANY (ARRAY['c7'::tsquery, 'none'])`,
 		`SELECT id FROM d WHERE v @@ 'all' ORDER BY id DESC LIMIT 5`,
+		`SELECT id FROM d, to_tsquery('simple', 'all') q WHERE v @@ q ORDER BY id DESC LIMIT 5`,
 		`SELECT id FROM d WHERE v @@ 'c7' ORDER BY id DESC LIMIT 5`,
 		`SELECT id FROM d WHERE v @@ 'a:*' AND reverse(id) IN ('1', '2', '3', '4', '5')`,
 		`UPDATE d SET v = v || 'x' WHERE v @@ plainto_tsquery('c8')`,
@@ -99,6 +101,21 @@ func (s searcher) readsOnlyMatches() {
 		s.run(sql)
 		s.expect(`SELECT rows_read FROM pg_stat_statements WHERE query LIKE '%@@%'`, `^5$`)
 	}
+}
+
+func (s searcher) startsFromSmallTables() {
+	s.run(`CREATE TABLE liked (id text PRIMARY KEY); INSERT INTO liked VALUES ('1'), ('999'), ('none')`)
+	for _, sql := range []string{
+		`SELECT count(*) FROM d WHERE v @@ 'all' AND id IN (SELECT id FROM liked)`,
+		`SELECT count(*) FROM d JOIN liked USING (id) WHERE v @@ 'all'`,
+	} {
+		s.run(`SELECT pg_stat_statements_reset()`)
+		s.expect(sql, `^2$`)
+		s.expect(`SELECT rows_read < 300, rows_read, query FROM pg_stat_statements WHERE query LIKE '%@@%'`, `^t`)
+	}
+	s.expect(`SELECT count(*) FROM d WHERE v @@ 'all' AND EXISTS (SELECT FROM liked WHERE id = d.id)`, `^2$`)
+	s.expect(`SELECT count(*) FROM d LEFT JOIN liked USING (id) WHERE v @@ 'all'`, `^2500$`)
+	s.expect(`SELECT count(*) FROM d JOIN d e USING (id) WHERE d.v @@ 'all'`, `^2500$`)
 }
 
 func (s searcher) followsChanges() {

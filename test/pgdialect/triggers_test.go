@@ -145,6 +145,64 @@ func TestTriggersForCopyAndKafka(t *testing.T) {
 	}
 }
 
+func TestTriggersDivertRowsInLinearTime(t *testing.T) {
+	s, ctx := startTriggered(t), t.Context()
+	must(t, s.conn.Exec(ctx, `CREATE SEQUENCE calls; CREATE FUNCTION tenth() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+		PERFORM nextval('calls');
+		INSERT INTO trail (line) VALUES (NULL);
+		IF NEW.id % 10 = 0 THEN RAISE 'a bad row'; END IF;
+		RETURN NEW; END $$`).Close())
+	producer, err := kgo.NewClient(kgo.SeedBrokers(s.Kafka), kgo.ManualFlushing())
+	must(t, err)
+	defer producer.Close()
+	for table, trigger := range map[string]string{
+		"a": "TRIGGER g BEFORE INSERT ON a", "b": "TRIGGER g AFTER INSERT ON b", "c": "CONSTRAINT TRIGGER g AFTER INSERT ON c INITIALLY DEFERRED",
+	} {
+		must(t, s.conn.Exec(ctx, "CREATE TABLE "+table+" (id int PRIMARY KEY) WITH (partitions = 1, dead_letters = true)").Close())
+		must(t, s.conn.Exec(ctx, "CREATE "+trigger+" FOR EACH ROW EXECUTE FUNCTION tenth(); SELECT setval('calls', 1)").Close())
+		var rows []string
+		for i := range 200 {
+			rows = append(rows, fmt.Sprintf(`{"id": %d}`, i))
+			producer.Produce(ctx, &kgo.Record{Topic: "default." + table, Value: fmt.Appendf(nil, `{"id": %d}`, 200+i)}, nil)
+		}
+		must(t, producer.Flush(ctx))
+		s.postTwice("/v1/tables/default/"+table+"/rows?rejects=rejects", "["+strings.Join(rows, ",")+"]", "[row_count,rejected]", "[180,20]")
+		must(t, s.conn.Exec(ctx, `INSERT INTO trail (line) SELECT count(*) || ' ' || min(id % 10) || ' ' || (SELECT count(*) FROM trail) FROM `+table+`;
+			INSERT INTO trail (line) VALUES ((nextval('calls') < 1200)::text)`).Close())
+		s.fired("360 1 360 true")
+	}
+}
+
+func TestRoutinesUnderBatches(t *testing.T) {
+	s, ctx := startTriggered(t), t.Context()
+	must(t, s.conn.Exec(ctx, `CREATE TABLE names (k text PRIMARY KEY, n int);
+		CREATE FUNCTION fold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF NEW.n < 0 THEN INSERT INTO missing VALUES (1); END IF;
+			NEW.k := lower(NEW.k); RETURN NEW; END $$;
+		CREATE TRIGGER g BEFORE INSERT OR UPDATE ON names FOR EACH ROW EXECUTE FUNCTION fold();
+		CREATE TABLE legs (id int PRIMARY KEY, n int);
+		CREATE FUNCTION balanced() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF (SELECT sum(n) FROM legs WHERE abs(n) = abs(NEW.n)) <> 0 THEN RAISE 'unbalanced'; END IF;
+			RETURN NULL; END $$;
+		CREATE CONSTRAINT TRIGGER g AFTER INSERT ON legs INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION balanced();
+		CREATE SEQUENCE ids;
+		CREATE FUNCTION next_id() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('ids') + 1000; END $$;
+		CREATE TABLE numbered (id int PRIMARY KEY DEFAULT next_id(), n int)`).Close())
+	s.postTwice("/v1/tables/default/numbered/rows", `{"n": 1}`, "generated", `[{"id":1001}]`)
+	s.postTwice("/v1/tables/default/legs/rows?rejects=rejects",
+		`[{"id":1,"n":1}, {"id":2,"n":2}, {"id":3,"n":3}, {"id":4,"n":-2}]`, "rejected_rows", "[1,3]")
+	s.postTwice("/v1/tables/default/names/rows?mode=upsert", `[{"k":"Ann","n":1}, {"k":"ANN","n":2}, {"k":"Bob","n":3}]`, "row_count", "3")
+
+	producer, err := kgo.NewClient(kgo.SeedBrokers(s.Kafka), kgo.DefaultProduceTopic("default.names"))
+	must(t, err)
+	defer producer.Close()
+	must(t, producer.ProduceSync(ctx, kgo.KeyStringRecord("Bob", `{"n": 4}`)).FirstErr())
+	if err := producer.ProduceSync(ctx, kgo.KeyStringRecord("Bob", `{"n": -1}`)).FirstErr(); !errors.Is(err, kerr.InvalidRecord) {
+		t.Errorf("a trigger that misses a table: %v", err)
+	}
+	s.postTwice("/v1/sql", `{"sql": "SELECT k, n FROM names ORDER BY k"}`, "results.0.rows", `[["ann",2],["bob",4]]`)
+}
+
 // One partition gives large statements the same order of rows as PostgreSQL.
 func TestTriggersOnDisk(t *testing.T) {
 	compareStatements(t, "testdata/triggers.txt", "KALAM_LIMITS_TRANSACTION_SPILL_ROWS=2", "KALAM_STORAGE_DEFAULT_PARTITIONS=1")

@@ -161,3 +161,21 @@ func TestCopyGrowsArraysAndGeneratedColumns(t *testing.T) {
 	must(t, err)
 	expect(t, c, "SELECT sum(g), sum(l[1]) FROM t", "[[2.60000000000000008 1.00000000000000000001]]")
 }
+
+func TestDumpKeepsGrownNumerics(t *testing.T) {
+	t.Parallel()
+	s, ctx := startProcess(t), t.Context()
+	c, client := connect(t, urlOf(s)), process.Client{URL: s.URL}
+	expect(t, c, "CREATE TABLE t (a numeric, b numeric[] DEFAULT '{0.00012345678901234567}')", "[]")
+	expect(t, c, "INSERT INTO t VALUES (0.30000000000000004)", "[]")
+	dump, err := c.Exec(ctx, "SHOW CREATE ALL").ReadAll()
+	must(t, err)
+	expect(t, c, "DROP TABLE t", "[]")
+	for _, statement := range dump[0].Rows {
+		body, _ := json.Marshal(map[string]string{"sql": string(statement[0])})
+		must(t, client.Call(ctx, "POST", "/v1/sql", "application/json", bytes.NewReader(body), nil, new(json.RawMessage)))
+	}
+	expect(t, c, "SHOW CREATE ALL", fmt.Sprintf("%s", dump[0].Rows))
+	expect(t, c, "INSERT INTO t VALUES (0.00012345678901234567, '{1.5}'), (19.99, DEFAULT)", "[]")
+	expect(t, c, "SELECT a, b FROM t ORDER BY a", "[[0.00012345678901234567 {1.5}] [19.99 {0.00012345678901234567}]]")
+}

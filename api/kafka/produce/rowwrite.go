@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/rejection/survey"
 )
 
 // rowWrite is a batch of a producer whose records are rows of a table of SQL. All of them are written
@@ -73,10 +74,31 @@ func (w *rowWrite) write(ctx context.Context) (int64, error) {
 			return 0, err
 		}
 		offset, err := w.commit(ctx)
-		if err == nil || !w.removeRefused(err) {
-			return offset, err
+		if err == nil {
+			return offset, nil
+		}
+		faults := []error{err}
+		if w.topic.Table.Options.DeadLetters {
+			faults = survey.Faults(context.WithoutCancel(ctx), err)
+		}
+		for _, fault := range slices.Backward(faults) { // a removal shifts the later mutations
+			if !w.removeRefused(fault) {
+				return offset, w.explainTrigger(fault)
+			}
 		}
 	}
+}
+
+// explainTrigger makes the failure of a trigger final. A client would take a table that the trigger
+// misses for a missing topic, and retry.
+func (w *rowWrite) explainTrigger(err error) error {
+	p, c := problem.As(err), w.s.o.Materializer.Catalog()
+	final := []problem.Code{problem.UnknownTable, problem.UnknownNamespace, problem.UnknownColumn, problem.UnknownFunction, problem.Raised}
+	if p == nil || !slices.Contains(final, p.Code) || c.TableByID(w.topic.Table.ID) == nil || !drafting.NeedsTriggers(c, w.batch.Mutations) {
+		return err
+	}
+	w.s.o.Logger.Warn("kafka: a trigger or a default failed", "topic", w.topic.Name, "error", err)
+	return errcode.New(errcode.InvalidRecord, "a trigger or a default failed: "+p.Message)
 }
 
 // checkRetry returns SentBefore if a batch with bad records was already written. The table may have

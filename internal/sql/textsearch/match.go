@@ -1,6 +1,9 @@
 package textsearch
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // places are the positions at which the matches of a part of a phrase end.
 type places struct {
@@ -94,35 +97,52 @@ func (p places) combined(op Operator, o places) places {
 
 // Search is a query that is prepared for many vectors. It is safe for concurrent use.
 type Search struct {
-	query *Query
-	terms []*Query
+	query    *Query
+	terms    []*Query
+	distinct []*Query // the first term with each lexeme, sorted
+	phrases  bool     // a match can depend on positions
 }
 
 // NewSearch prepares the text format of a query.
 func NewSearch(text string) (*Search, error) {
 	q, err := ParseQuery(text)
-	return &Search{query: q, terms: q.Terms()}, err
+	s := &Search{query: q, terms: q.Terms(), phrases: hasPhrase(q)}
+	sorted := slices.Clone(s.terms)
+	slices.SortStableFunc(sorted, func(a, b *Query) int { return strings.Compare(a.Lexeme, b.Lexeme) })
+	s.distinct = slices.CompactFunc(sorted, func(a, b *Query) bool { return a.Lexeme == b.Lexeme })
+	return s, err
 }
 
+func hasPhrase(q *Query) bool {
+	return q != nil && (q.Op == Phrase || hasPhrase(q.Left) || hasPhrase(q.Right))
+}
+
+// usualLexemes is the capacity of a buffer for the relevant lexemes of a vector.
+const usualLexemes = 4
+
 // relevant parses at least the lexemes of a vector that the query names.
-func (s *Search) relevant(vector string) (Vector, error) {
+func (s *Search) relevant(buffer Vector, vector string) (Vector, error) {
 	const fewTerms = 16
 	if len(s.terms) > fewTerms {
 		return ParseVector(vector)
 	}
-	return parseVector(vector, s.terms)
+	return parseVector(buffer, vector, s.terms)
 }
 
 // Matches reports whether a vector in text format matches the query.
 func (s *Search) Matches(m Meter, vector string) (bool, error) {
-	v, err := s.relevant(vector)
+	v, err := s.relevant(make(Vector, 0, usualLexemes), vector)
 	find := func(term *Query) (p places) {
 		for _, l := range v.find(term) {
 			m(stepsPerNode * (1 + len(l.Positions)))
 			p.unknown = p.unknown || len(l.Positions) == 0
 			for _, at := range l.Positions {
-				if term.accepts(at.Weight) {
+				switch {
+				case !term.accepts(at.Weight):
+				case s.phrases:
 					p.at = append(p.at, int(at.At))
+				default: // it only matters that there is one
+					p.unknown = true
 				}
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -49,9 +48,9 @@ func ln(n float64) float64 {
 	return math.Float64frombits(slot.Load())
 }
 
-func (s *Search) ranked(vector string, r Ranking) (Vector, error) {
+func (s *Search) ranked(buffer Vector, vector string, r Ranking) (Vector, error) {
 	if r.Normalization&^(byCoverDistance|bySuccessor) == 0 {
-		return s.relevant(vector)
+		return s.relevant(buffer, vector)
 	}
 	return ParseVector(vector)
 }
@@ -75,14 +74,11 @@ func (r Ranking) divisors(v Vector, unit, coverDistance float64) (all []float64)
 
 // Rank rates a vector by the proximity of the terms of a conjunction, and otherwise by their frequency.
 func (s *Search) Rank(m Meter, vector string, r Ranking) (rank float32, _ error) {
-	v, err := s.ranked(vector, r)
+	v, err := s.ranked(make(Vector, 0, usualLexemes), vector, r)
 	if err != nil || s.query == nil || vector == "" {
 		return 0, err
 	}
-	terms := slices.Clone(s.terms)
-	slices.SortStableFunc(terms, func(a, b *Query) int { return strings.Compare(a.Lexeme, b.Lexeme) })
-	terms = slices.CompactFunc(terms, func(a, b *Query) bool { return a.Lexeme == b.Lexeme })
-	if len(terms) > 1 && (s.query.Op == And || s.query.Op == Phrase) {
+	if terms := s.distinct; len(terms) > 1 && (s.query.Op == And || s.query.Op == Phrase) {
 		rank = r.proximity(m, v, terms)
 	} else {
 		rank = r.frequency(m, v, terms)
@@ -244,7 +240,7 @@ func (r Ranking) density(cover []occurrence) float64 {
 // CoverDensity rates a vector as in Clarke, Cormack and Tudhope, "Relevance Ranking for One to Three
 // Term Queries".
 func (s *Search) CoverDensity(m Meter, vector string, r Ranking) (float32, error) {
-	v, err := s.ranked(vector, r)
+	v, err := s.ranked(make(Vector, 0, usualLexemes), vector, r)
 	covers := s.covers(m, s.occurrences(m, v))
 	var rank, previous, inverses, meanDistance float64
 	for i, cover := range covers {

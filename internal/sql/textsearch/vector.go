@@ -53,10 +53,11 @@ func (l *Lexeme) add(p Position, most int) {
 }
 
 // ParseVector reads the text format of a tsvector.
-func ParseVector(text string) (Vector, error) { return parseVector(text, nil) }
+func ParseVector(text string) (Vector, error) { return parseVector(nil, text, nil) }
 
-// parseVector may omit the lexemes that none of the terms names, unless there are no terms.
-func parseVector(text string, terms []*Query) (v Vector, _ error) {
+// parseVector may omit the lexemes that none of the terms names, unless there are no terms. v is an
+// empty buffer.
+func parseVector(v Vector, text string, terms []*Query) (Vector, error) {
 	in := input{whole: text, rest: skipOthers(text, terms), typeName: "tsvector"}
 	for ; in.skipSpace(); in.rest = skipOthers(in.rest, terms) {
 		l := Lexeme{Text: in.lexeme("")}
@@ -102,6 +103,9 @@ func skipOthers(text string, terms []*Query) string {
 
 // Normalized sorts v in place and merges duplicates. A repeated position keeps its highest weight.
 func (v Vector) Normalized() Vector {
+	if len(v) == 1 && len(v[0].Positions) == 1 { // usual in a search
+		return v
+	}
 	v = v.merged()
 	for i := range v {
 		all := v[i].Positions

@@ -67,6 +67,21 @@ func Call(ctx context.Context, s *object.Statement, name string, args []datum.Va
 	return answer, err
 }
 
+// DropJobs removes the jobs that match, with a notice for each. The caller must own them.
+func DropJobs(s *object.Statement, d *ddl.Editor, matches func(*catalog.Object) bool) error {
+	for _, o := range d.Catalog.Objects().OfKind(catalog.ScheduleObject) {
+		if !matches(o) {
+			continue
+		}
+		if s.Caller.Login.Scope != nil || !s.Checker().OwnsObject(o) {
+			return problem.New(problem.Forbidden, "permission denied to remove the jobs of role %q", o.Owner)
+		}
+		s.Noticef("drop cascades to job %s", cmp.Or(o.Name, o.Detail))
+		d.DropObject(o, false)
+	}
+	return d.Err()
+}
+
 func (e *editor) call(name string) (none datum.Value, _ error) {
 	owner, err := e.Owner()
 	switch {
@@ -94,11 +109,16 @@ func (e *editor) call(name string) (none datum.Value, _ error) {
 func (e *editor) find(owner string) *schedule.Job {
 	for _, j := range e.jobs {
 		byName := e.job.Kind() == datum.Text
-		if (byName && j.Name != "" && j.Name == e.job.Str() && j.Owner == owner || !byName && j.JobID == e.job.Int()) && e.Checker().OwnsObject(j.Object) {
+		if (byName && (j.Name != "" || e.restores(j)) && j.Name == e.job.Str() && j.Owner == owner || !byName && j.JobID == e.job.Int()) && e.Checker().OwnsObject(j.Object) {
 			return &j
 		}
 	}
 	return nil
+}
+
+// restores reports whether the call comes from a dump of j, which identifies a job that has no name.
+func (e *editor) restores(j schedule.Job) bool {
+	return !e.id.IsNull() && e.id.Int() == j.JobID && textOr(e.schedule, "") == j.Schedule && textOr(e.command, "") == j.Command
 }
 
 // create adds a job, or changes the owner's job of the same name.

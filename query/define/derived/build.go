@@ -16,6 +16,8 @@ import (
 	"kalamlog.dev/kalam/query/result"
 )
 
+const hiddenCause = "only its owner and administrators may see the cause"
+
 func errBeingBuilt(t *catalog.Table) error {
 	return problem.New(problem.InvalidDefinition, "%s is still being built", t.QualifiedName()).WithReason(problem.Incomplete).
 		WithHint("DROP %s cancels that", strings.ToUpper(t.Noun()))
@@ -50,7 +52,7 @@ func (s *Definer) awaitView(ctx context.Context, id log.TableID, done func(*cata
 // has failed. In a transaction, the build starts at the commit.
 func (s *Definer) awaitBuilt(ctx context.Context, name parse.TableName) (sum result.Summary, _ error) {
 	if s.Transaction() != nil {
-		return sum, nil
+		return sum, s.rehearse(ctx, name)
 	}
 	t, err := s.Materializer.Catalog().Table(s.NamespaceOf(name), name.Name)
 	if err != nil || t.Derived == nil {
@@ -114,7 +116,7 @@ func (s *Definer) buildFailure(t *catalog.Table, g *catalog.Generation, status *
 	owner := s.Materializer.Catalog().OwnerOf(t.Object())
 	cause := status.Cause(g, owner)
 	if g.Refresh > 0 && s.mayRefreshAs(owner) != nil {
-		cause = "only its owner and administrators may see the cause" // it can quote source rows
+		cause = hiddenCause // it can quote source rows
 	}
 	return problem.New(problem.InvalidDefinition, "%s cannot be built: %s", t.QualifiedName(), cause)
 }

@@ -102,7 +102,7 @@ func (d *derivation) checkSources(ctx context.Context, plan *read.Plan) error {
 		if err == nil && !d.Caller.Admin && d.Caller.Login.Scope != nil {
 			err = problem.New(problem.Forbidden, "a limited token or EXECUTE AS cannot define a view with refresh, which runs with all privileges of its owner")
 		}
-		return cmp.Or(err, d.mayRefreshAs(owner))
+		return cmp.Or(err, d.mayRefreshAs(owner), d.checkSettings(c, owner, plan.Tables))
 	}
 	err := d.mayMaintain(plan)
 	for i := 0; err == nil && i < len(plan.Tables); i++ {

@@ -32,6 +32,9 @@ type Definer struct {
 
 // derive checks and plans a definition. It returns nil if IF NOT EXISTS applies.
 func (s *Definer) derive(ctx context.Context, st parse.CreateDerived) (_ *derivation, err error) {
+	if st.Empty && !s.Translated {
+		return nil, problem.New(problem.Unsupported, "WITH NO DATA is not supported for a materialized view").At(1)
+	}
 	cat, name := s.Catalog(s.Materializer), st.Table.Table
 	if err := s.MayCreateIn(cat, s.NamespaceOf(name)); err != nil {
 		return nil, err
@@ -85,7 +88,8 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateDerived) (sum resul
 		}
 		return edit.Add(s.CreateTable(ctx, c, ddl.WithNext(d.table, &d.generation), name)).Result()
 	})
-	if err == nil && (!d.inPlace || d.generation.Number == d.old.Derived.Last) { // otherwise Last was cancelled earlier
+	needsRows := !st.Empty || s.Transaction() == nil
+	if err == nil && needsRows && (!d.inPlace || d.generation.Number == d.old.Derived.Last) { // otherwise Last was cancelled earlier
 		sum, err = s.awaitBuilt(ctx, name)
 	}
 	sum.Warnings = slices.Concat(d.warnings, sum.Warnings, warnings)
@@ -127,6 +131,11 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 	s.awaitRefresh(ctx, st)
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownDerived(c, st.View, false)
+		if err == nil && !st.Cancel {
+			if g := t.Derived.Generations()[0]; g.Refresh > 0 {
+				err = s.checkSettings(c, c.OwnerOf(t.Object()), Reach(c, g).Tables)
+			}
+		}
 		switch {
 		case err != nil:
 			return nil, err

@@ -5,7 +5,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // manual is the value of the option refresh for catalog.ManualRefresh.
@@ -24,4 +27,15 @@ func (d *derivation) withManualRefresh(ctx context.Context, cause *problem.Error
 	next.Table.Options = []parse.Option{{Name: "refresh", Value: manual}}
 	next.warnings = []string{d.table.QualifiedName() + " changes only with REFRESH MATERIALIZED VIEW: " + cause.Message}
 	return next, next.define(ctx)
+}
+
+// checkSettings refuses a refresh whose rows would differ from those that the settings of the session
+// select, because a refresh runs outside the session.
+func (s *Definer) checkSettings(c *catalog.Catalog, owner string, sources []*catalog.Table) error {
+	reader := authorize.PolicySubject(c, &catalog.StoredView{Owner: owner})
+	if name := policy.SettingRead(c, reader, sources, s.Caller.Login.Settings.Values()); name != "" {
+		return problem.New(problem.Unsupported, "a materialized view is refreshed without the setting %q, which a row policy of its sources reads", name).
+			WithHint("give the view an owner with BYPASSRLS, or use CREATE TABLE ... AS")
+	}
+	return nil
 }

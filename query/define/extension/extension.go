@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/pgcatalog"
@@ -22,7 +23,7 @@ import (
 
 // Kind returns the statements about extensions.
 func Kind() object.Kind {
-	return object.Kind{Define: define, Types: []pg.ObjectType{pg.ObjectType_OBJECT_EXTENSION}, Find: find, OnChange: checkMove}
+	return object.Kind{Define: define, Types: []pg.ObjectType{pg.ObjectType_OBJECT_EXTENSION}, Find: find, OnChange: onChange}
 }
 
 func nothing(context.Context) error { return nil }
@@ -143,7 +144,11 @@ func find(s *object.Statement, _ pg.ObjectType, n *pg.Node) (*catalog.Object, er
 	return nil, missing(name)
 }
 
-func checkMove(_ context.Context, _ *object.Statement, _ *ddl.Editor, c object.Change) error {
+// onChange removes the jobs together with pg_cron, and refuses to move an extension whose schema is fixed.
+func onChange(_ context.Context, s *object.Statement, d *ddl.Editor, c object.Change) error {
+	if c.Old.Kind == catalog.ExtensionObject && c.Old.Name == "pg_cron" && c.New == nil {
+		return cron.DropJobs(s, d, func(*catalog.Object) bool { return true })
+	}
 	if c.Old.Kind != catalog.ExtensionObject || c.New == nil || c.New.Namespace == c.Old.Namespace {
 		return nil
 	}

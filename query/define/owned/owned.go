@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/write"
@@ -116,9 +117,14 @@ func (s *statement) reassign(c *catalog.Catalog, owner string) error {
 	return s.MayOwn(c, owner)
 }
 
-func (s *statement) drop(d *ddl.Editor, behavior string) (err error) {
+func (s *statement) drop(d *ddl.Editor, behavior string) error {
 	if s.Caller.Admin {
-		err = s.revoke(d)
+		s.revokeAll(d)
+	} else {
+		s.revokeAsOwner(d)
+	}
+	if err := cron.DropJobs(s.Statement, d, func(o *catalog.Object) bool { return slices.Contains(s.roles, o.Owner) }); err != nil {
+		return err
 	}
 	for _, noun := range nouns {
 		names := s.names[noun]
@@ -129,11 +135,25 @@ func (s *statement) drop(d *ddl.Editor, behavior string) (err error) {
 			s.then("DROP", noun, "IF EXISTS", list, behavior)
 		}
 	}
-	return err
+	all, err := d.Result()
+	return cmp.Or(err, authorize.CheckColumnLimits(d.Catalog, all))
 }
 
-// revoke removes the privileges of the roles, and removes the roles from policies.
-func (s *statement) revoke(d *ddl.Editor) error {
+// revokeAsOwner removes the privileges of the roles on the relations and schemas that the caller owns.
+func (s *statement) revokeAsOwner(d *ddl.Editor) {
+	for _, role := range s.roles {
+		for _, g := range d.Catalog.Rights().Grants(role) {
+			whole := g.On()
+			whole.Column = 0
+			if g.Access&identity.Own == 0 && s.Checker().RequireOwner(whole) == nil {
+				d.Revoke(role, g.On(), g.Access, s.Caller.Name)
+			}
+		}
+	}
+}
+
+// revokeAll removes the privileges of the roles, and removes the roles from policies.
+func (s *statement) revokeAll(d *ddl.Editor) {
 	c := d.Catalog
 	for _, t := range c.Tables() {
 		for _, p := range c.Rights().Policies(t.ID) {
@@ -151,6 +171,4 @@ func (s *statement) revoke(d *ddl.Editor) error {
 		ddl.RevokeAll(d, role)
 	}
 	s.then("REVOKE ALL ON DATABASE kalam FROM", sqlquote.Idents(s.roles))
-	all, err := d.Result()
-	return cmp.Or(err, authorize.CheckColumnLimits(c, all))
 }

@@ -53,22 +53,31 @@ func (s *Definer) Grant(ctx context.Context, st parse.Grant) (result.Summary, er
 		return d.Result()
 	})
 	if err == nil && st.Revoke {
+		c := s.Catalog(s.Materializer)
 		for _, on := range objects {
 			for _, role := range st.Roles {
-				sum.Warnings = append(sum.Warnings, keptPrivileges(s.Catalog(s.Materializer), s.Role(role), on, st)...)
+				kept := keptPrivileges(c, s.Role(role), on, st)
+				if len(kept) == 0 && (st.Usage || s.Translated && revokesAll(st)) {
+					kept = keptWithoutUsage(c, s.Role(role), on.Schema)
+				}
+				sum.Warnings = append(sum.Warnings, kept...)
 			}
 		}
 	}
 	return sum, err
 }
 
+func callerOf(role string) *identity.Caller {
+	if role == rights.Everybody {
+		role = ""
+	}
+	return &identity.Caller{Name: role}
+}
+
 // keptPrivileges warns if a role can still read or write through live queries or Kafka what a
 // REVOKE has just closed to its SQL statements.
 func keptPrivileges(c *catalog.Catalog, role string, on rights.Object, st parse.Grant) (warnings []string) {
-	caller := &identity.Caller{Name: role}
-	if role == rights.Everybody {
-		caller.Name = ""
-	}
+	caller := callerOf(role)
 	var related identity.Access
 	lost := st.Access &^ c.Rights().OnObject(caller, on)
 	if lost&identity.Select != 0 {
@@ -179,10 +188,8 @@ func (s *Definer) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Object
 	return objects, nil
 }
 
-// existingTables is grantable for ON ALL TABLES in PostgreSQL's dialect. A REVOKE by the owner of
-// the schema applies to the schema, so that it also removes a grant from Kalam's dialect.
-func (s *Definer) existingTables(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, _ error) {
-	var all []rights.Object
+// relations returns the tables and views to which ON ALL TABLES can apply.
+func relations(c *catalog.Catalog) (all []rights.Object) {
 	for _, t := range c.Tables() {
 		if t.Topic == nil || !t.Topic.Staging && c.SourceOfDeadLetters(t) == nil {
 			all = append(all, t.Object())
@@ -191,6 +198,13 @@ func (s *Definer) existingTables(c *catalog.Catalog, st parse.Grant) (objects []
 	for _, v := range c.StoredViews() {
 		all = append(all, v.Object())
 	}
+	return all
+}
+
+// existingTables is grantable for ON ALL TABLES in PostgreSQL's dialect. A REVOKE by the owner of
+// the schema applies to the schema, so that it also removes a grant from Kalam's dialect.
+func (s *Definer) existingTables(c *catalog.Catalog, st parse.Grant) (objects []rights.Object, _ error) {
+	all := relations(c)
 	for _, schema := range distinct(st.Schemas) {
 		if err := c.CheckNamespace(schema); err != nil {
 			return nil, err

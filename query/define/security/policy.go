@@ -82,16 +82,22 @@ func (s *Definer) AlterPolicy(ctx context.Context, st parse.AlterPolicy) (result
 // DropPolicy runs DROP POLICY.
 func (s *Definer) DropPolicy(ctx context.Context, st parse.DropPolicy) (result.Summary, error) {
 	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		t, p, err := s.policy(c, st.Table, st.Name)
+		_, p, err := s.policy(c, st.Table, st.Name)
 		if st.IfExists && (proposal.IsUnknownTable(err) || problem.Is(err, problem.UnknownPolicy)) {
 			return nil, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		ms, _, err := s.secure(c, t)
-		return ddl.Edit(c).Add(ms, err).Add(dropPolicyRow(c, p)).Add(s.moveComment(c, t, p.Name, "")).Result()
+		return s.RemovePolicy(c, p)
 	})
+}
+
+// RemovePolicy returns the mutations that drop p and keep its table protected. It checks no privileges.
+func (s *Definer) RemovePolicy(c *catalog.Catalog, p *rights.Policy) ([]mutation.Mutation, error) {
+	t := c.TableByID(p.Table)
+	ms, _, err := s.secure(c, t)
+	return ddl.Edit(c).Add(ms, err).Add(dropPolicyRow(c, p)).Add(s.moveComment(c, t, p.Name, "")).Result()
 }
 
 // secure returns the mutations that enable row security on t, unless it was disabled, so that it
