@@ -24,8 +24,9 @@ type PolicyQuery struct {
 	stored bool
 }
 
-// AnyRowCall encloses the item of a scalar subquery with LIMIT 1.
-const AnyRowCall = "\x00any"
+// FirstRowCall encloses the item of a scalar subquery with LIMIT 1. Three more arguments follow for each
+// item of ORDER BY: its expression, and the constants OrderItem.Desc and OrderItem.NullsFirst.
+const FirstRowCall = "\x00first"
 
 const policyPrefix = "SELECT "
 
@@ -94,8 +95,8 @@ func (t *translator) policySubquery(l *pg.SubLink) (expr.Node, error) {
 	if l.SubLinkType != pg.SubLinkType_EXISTS_SUBLINK {
 		term.Kind, r.Items = ScalarTerm, make([]SelectItem, 1)
 		r.Items[0].Expr, errs[2] = inner.node(q.TargetList[0].GetResTarget().GetVal())
-		if q.LimitCount != nil {
-			r.Items[0].Expr = expr.Call{Name: AnyRowCall, Args: []expr.Node{r.Items[0].Expr}}
+		if q.LimitCount != nil && errs[2] == nil {
+			r.Items[0].Expr, errs[2] = firstRowCall(&inner, q, r.Items[0].Expr)
 		}
 	}
 	if l.Testexpr != nil {
@@ -104,6 +105,32 @@ func (t *translator) policySubquery(l *pg.SubLink) (expr.Node, error) {
 	}
 	errs[3] = addPolicyCondition(&inner, q.WhereClause)
 	return t.relational.addTerm(term), cmp.Or(errs[:]...)
+}
+
+// firstRowCall returns the FirstRowCall of q, whose only item is item.
+func firstRowCall(t *translator, q *pg.SelectStmt, item expr.Node) (expr.Node, error) {
+	order, err := t.orderItems(q.SortClause)
+	if err != nil {
+		return item, err
+	}
+	target := q.TargetList[0].GetResTarget()
+	output := names(target.GetVal().GetColumnRef().GetFields())
+	if target.GetName() != "" {
+		output = []string{target.GetName()}
+	}
+	args := []expr.Node{item}
+	for i, by := range order {
+		written := q.SortClause[i].GetSortBy().GetNode()
+		name, number := names(written.GetColumnRef().GetFields()), written.GetAConst()
+		switch {
+		case number.GetIval().GetIval() == 1, len(name) == 1 && len(output) > 0 && strings.EqualFold(name[0], output[len(output)-1]):
+			by.Expr = item
+		case number != nil:
+			return item, t.unsupported(number.Location, "ORDER BY has a constant that is not the position of a column")
+		}
+		args = append(args, by.Expr, expr.Literal{Value: datum.BoolOf(by.Desc)}, expr.Literal{Value: datum.BoolOf(by.NullsFirst)})
+	}
+	return expr.Call{Name: FirstRowCall, Args: args}, nil
 }
 
 // addPolicyTables adds items of FROM to the subquery of t. The conditions of joins become a part of WHERE.
@@ -165,7 +192,7 @@ func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool)
 	tables := len(q.FromClause) > 0 && areInnerJoins(q.FromClause...)
 	noTable := scalar && len(q.FromClause) == 0 && q.WhereClause == nil
 	limit := q.LimitCount.GetAConst().GetIval().GetIval()
-	limited := q.LimitCount != nil && (!exists || limit < 1) && (!scalar || limit != 1 || len(q.SortClause) > 0)
+	limited := q.LimitCount != nil && (!exists || limit < 1) && (!scalar || limit != 1)
 	if !plain || !tables && !noTable || limited || q.LimitOffset != nil {
 		return t.unsupported(l.Location, "a subquery of a policy reads tables and their inner joins with ON, without GROUP BY or LIMIT").
 			WithHint("put one within the other: x IN (SELECT a FROM t WHERE b IN (SELECT ...))")

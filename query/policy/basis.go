@@ -88,13 +88,14 @@ type basisKey struct{}
 type subqueryKey struct {
 	table  log.TableID
 	strict bool
+	first  bool // its tuples include NULL
 	schema uint32
 	nodes  [sha256.Size]byte // hash of the condition and the columns
 }
 
 func (q *subquery) key() subqueryKey {
 	text := expr.SQL(expr.Array{Elems: append([]expr.Node{q.where}, q.columns...)})
-	return subqueryKey{q.of.ID, q.strict, q.of.Schema().Version, sha256.Sum256([]byte(text))}
+	return subqueryKey{q.of.ID, q.strict, q.first != nil, q.of.Schema().Version, sha256.Sum256([]byte(text))}
 }
 
 // relyOn adds sets to the basis of the engine's transaction.

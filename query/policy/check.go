@@ -95,9 +95,15 @@ func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (da
 		if err != nil {
 			return result, err
 		}
-		if m.Scalar {
+		switch {
+		case !m.Scalar:
+			err = checkComparable(a.Type(), t, values[i])
+		case i == 0:
 			result = a.Type()
-		} else if err := checkComparable(a.Type(), t, values[i]); err != nil {
+		case a.Type().Kind == datum.JSON || a.Type().Kind == datum.List: // only DuckDB sorts these in a query
+			err = problem.New(problem.Unsupported, "a subquery of a policy cannot sort values of the type %s", a.Type())
+		}
+		if err != nil {
 			return result, err
 		}
 	}

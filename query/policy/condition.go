@@ -32,9 +32,9 @@ type membership struct {
 	// The answer is the value of the one column in the one row that satisfies Where, or NULL.
 	Scalar bool
 
-	definer string // the role whose rows it reads, or empty for the caller
-	anyRow  bool   // a Scalar takes the least of several values
-	wasIn   bool   // a correlated IN has become EXISTS, which is false where IN is NULL
+	definer string    // the role whose rows it reads, or empty for the caller
+	first   *firstRow // not nil if a Scalar has LIMIT 1, which allows several rows and more columns
+	wasIn   bool      // a correlated IN has become EXISTS, which is false where IN is NULL
 }
 
 // lowering converts a plan to a condition whose subqueries are not correlated.
@@ -72,7 +72,7 @@ type block struct {
 	scans       []*plan.Scan
 	item, where expr.Node
 	members     []membership
-	anyRow      bool // see parse.AnyRowCall
+	first       *firstRow // nil without LIMIT 1
 }
 
 // open returns the block of a query whose result is value.
@@ -81,9 +81,7 @@ func (w *lowering) open(n *plan.Node, value plan.Column) *block {
 	if p, ok := n.Op.(*plan.Project); ok {
 		b.item, n = b.expand(p.Value.Node), n.Inputs[0]
 	}
-	if call, ok := b.item.(expr.Call); ok && call.Name == parse.AnyRowCall {
-		b.item, b.anyRow = call.Args[0], true
-	}
+	b.item, b.first = splitFirstRow(b.item)
 	if j, ok := n.Op.(*plan.Join); ok && len(j.On) == 1 && len(n.Inputs) == 1 {
 		b.where, n = b.filter(j.On[0].Node), n.Inputs[0]
 	}
@@ -128,17 +126,17 @@ func (b *block) add(subquery *block, kind plan.LazyKind, values []expr.Node) exp
 // membership converts a subquery. It also returns the values of the outer row that WHERE compares.
 func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node) {
 	if kind == plan.Exists {
-		b.item = nil
+		b.item, b.first = nil, nil
 	}
 	if len(b.scans) > 1 {
 		b.nestJoins()
 	}
-	m = membership{Table: b.written().Table, definer: parse.DefinerOf(b.written().Alias), Scalar: kind == plan.Single, anyRow: b.anyRow}
-	if kind != plan.Exists {
-		if b.readsOuter(b.item) {
+	m = membership{Table: b.written().Table, definer: parse.DefinerOf(b.written().Alias), Scalar: kind == plan.Single, first: b.first}
+	for _, n := range b.outputs() {
+		if b.readsOuter(n) {
 			b.refuse("the subquery gives a column of the row, not of its own table", "")
 		}
-		m.Columns = append(m.Columns, b.named(b.item))
+		m.Columns = append(m.Columns, b.named(n))
 	}
 	if m.Scalar && b.readsOuter(b.where) {
 		b.refuse("a scalar subquery of a policy cannot refer to the row here", "write EXISTS (SELECT 1 FROM t WHERE t.column = x AND ...)")
@@ -158,6 +156,14 @@ func (b *block) membership(kind plan.LazyKind) (m membership, values []expr.Node
 	m.Where.Members, m.wasIn = b.members, kind == plan.Member && len(values) > 0
 	m.Exists = kind == plan.Exists || m.wasIn
 	return m, values
+}
+
+// outputs returns the item of b, if it has one, and its sort keys.
+func (b *block) outputs() []expr.Node {
+	if b.item == nil {
+		return nil
+	}
+	return append([]expr.Node{b.item}, b.first.keys()...)
 }
 
 // operands returns the two sides of a correlated condition.

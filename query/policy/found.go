@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-// found is the result of a subquery: the number of rows for each tuple without NULL. A copy must
-// call fork before it calls add.
+// found is the result of a subquery: the number of rows for each tuple without NULL (but see
+// firstRow). A copy must call fork before it calls add.
 type found struct {
 	base   *counts // shared with earlier versions if recent is not nil
 	recent counts  // added to base

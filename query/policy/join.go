@@ -32,12 +32,12 @@ func (b *block) nestJoins() {
 	}
 	conditions := expr.Conjuncts(b.where)
 	exposed := func(s *plan.Scan) bool {
-		return b.reads(b.item, s) || slices.ContainsFunc(conditions, func(n expr.Node) bool { return b.readsOuter(n) && b.reads(n, s) })
+		return b.reads(expr.Array{Elems: b.outputs()}, s) || slices.ContainsFunc(conditions, func(n expr.Node) bool { return b.readsOuter(n) && b.reads(n, s) })
 	}
 	root := max(0, slices.IndexFunc(b.scans, exposed))
 	rest := slices.Concat(b.scans[:root], b.scans[root+1:])
 	if slices.ContainsFunc(rest, exposed) {
-		b.refuse("a join in a policy must have no cycle, and only one of its tables may be selected or compared with the row",
+		b.refuse("a join in a policy must have no cycle, and only one of its tables may be selected, sorted or compared with the row",
 			"write a subquery for each table that is compared with the row")
 		return
 	}

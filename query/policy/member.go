@@ -42,7 +42,7 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 	}
 	q := &subquery{
 		of: of, where: visible, strict: strict,
-		exists: m.Exists, scalar: m.Scalar, columns: m.Columns, values: values,
+		exists: m.Exists, scalar: m.Scalar, first: m.first, columns: m.Columns, values: values,
 	}
 	if err := q.restrict(where); err != nil {
 		return nil, err
@@ -62,8 +62,10 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 		return expr.Probe{Set: q.lookup, Args: q.values}, nil
 	case q.probes && (q.found.size > maxListed || b.live && q.found.size > maxEager):
 		return q.probe(), nil
+	case q.first != nil:
+		return q.firstValue()
 	case q.scalar:
-		return q.value(m.anyRow)
+		return q.value()
 	}
 	tuples, err := q.found.sorted()
 	return q.condition(t, tuples), err
@@ -74,7 +76,8 @@ type subquery struct {
 	of      *catalog.Table
 	where   expr.Node
 	exists  bool
-	scalar  bool        // it gives the value of its only column; there are no values
+	scalar  bool        // it gives the value of its first column; there are no values
+	first   *firstRow   // not nil if it is scalar and has LIMIT 1
 	columns []expr.Node // over of
 	values  []expr.Node // over the row of the policy: what the columns are compared with
 
@@ -184,9 +187,9 @@ func (q *subquery) neverNull(p *expr.Program) bool {
 	return plain
 }
 
-// valuesOf returns the values of the columns in a row. ok is false if one is NULL or fails: an error
-// would tell what is in the row. An exceeded budget is an error, and so is any failure in a strict
-// subquery.
+// valuesOf returns the values of the columns in a row. ok is false if one is NULL, except with LIMIT 1,
+// or fails: an error would tell what is in the row. An exceeded budget is an error, and so is any failure
+// in a strict subquery.
 func (q *subquery) valuesOf(row datum.Row) (values []datum.Value, ok bool, err error) {
 	values = make([]datum.Value, len(q.programs))
 	for i, p := range q.programs {
@@ -197,7 +200,7 @@ func (q *subquery) valuesOf(row datum.Row) (values []datum.Value, ok bool, err e
 		if err != nil && q.strict {
 			return nil, false, q.failure()
 		}
-		if err != nil || v.IsNull() {
+		if err != nil || v.IsNull() && q.first == nil {
 			return nil, false, nil //nolint:nilerr // see above
 		}
 		values[i] = v
@@ -206,8 +209,8 @@ func (q *subquery) valuesOf(row datum.Row) (values []datum.Value, ok bool, err e
 }
 
 // value returns the result of a scalar subquery, which is NULL if it has found no row.
-func (q *subquery) value(anyRow bool) (expr.Node, error) {
-	if q.found.rows > 1 && !anyRow {
+func (q *subquery) value() (expr.Node, error) {
+	if q.found.rows > 1 {
 		return nil, problem.New(problem.Cardinality, "more than one row of %s returned by a subquery used as an expression", q.of.QualifiedName()).
 			WithHint("compare with IN (SELECT ...) if there may be several")
 	}

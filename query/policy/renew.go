@@ -22,7 +22,7 @@ func (b *binding) renew(old *Bound) (same bool) {
 			if !b.update(&q, s.ends, ends) {
 				return false
 			}
-			same = q.found.same(&s.read.found) && (!q.scalar || q.found.rows <= 1)
+			same = q.found.same(&s.read.found) && (!q.scalar || q.first != nil || q.found.rows <= 1)
 			s.read, s.ends = &q, ends
 		}
 		b.known = append(b.known, s)
