@@ -34,7 +34,7 @@ func revokes(c *catalog.Catalog, statement parse.Statement) bool {
 	case parse.Grant:
 		return x.Revoke
 	case parse.GrantRole:
-		return x.Revoke || restrictsRoles(c)
+		return x.Revoke || restrictsRoles(c) || c.Rights().AnyUsageRevoked()
 	case parse.AlterTable:
 		return slices.ContainsFunc(x.Actions, func(a parse.Alteration) bool { return a.Kind == parse.SetRowSecurity })
 	case parse.SetOwner, parse.AlterView, parse.AlterRole, parse.DropRole, parse.CreatePolicy, parse.AlterPolicy, parse.DropPolicy,

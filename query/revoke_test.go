@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -98,5 +99,25 @@ func TestIfNotExistsDoesNotRevealTables(t *testing.T) {
 		if denied && !problem.Is(err, problem.Forbidden) || !denied && err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestUsageAndEnumsOfAnOlderCluster(t *testing.T) {
+	t.Parallel()
+	s := openAt(t, 1, nil, feature.Recovery)
+	s.exec(`CREATE USER kim; CREATE USER lee; CREATE SCHEMA z; GRANT CREATE ON SCHEMA z TO kim, lee;
+		CREATE TYPE z.mood AS ENUM ('calm'); CREATE TYPE z.spare AS ENUM ('one')`)
+	if _, err := s.run("REVOKE USAGE ON SCHEMA z FROM kim"); !problem.Is(err, problem.Unsupported) {
+		t.Errorf("a revocation that older nodes cannot apply gives %v", err)
+	}
+	if got := s.exec("ALTER TYPE z.mood OWNER TO lee").summary.Warnings; len(got) != 1 || !strings.HasPrefix(got[0], "OWNER TO has no effect") {
+		t.Errorf("an owner that older nodes cannot store warns %q", got)
+	}
+	s.must(s.features.Activate(feature.Routines))
+	s.must(s.Run(as("kim"), Request{SQL: "ALTER TYPE z.mood ADD VALUE 'sad'; ALTER TYPE z.mood OWNER TO kim; DROP TYPE z.spare"}, new(collect)))
+	s.must(s.Run(as("lee"), Request{SQL: "ALTER TYPE z.mood ADD VALUE 'glad'"}, new(collect)))
+	s.exec("ALTER TYPE z.mood OWNER TO lee")
+	if err := s.Run(as("kim"), Request{SQL: "DROP TYPE z.mood"}, new(collect)); !problem.Is(err, problem.Forbidden) {
+		t.Errorf("dropping the enum of another role gives %v", err)
 	}
 }

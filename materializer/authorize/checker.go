@@ -62,7 +62,7 @@ func (k *Checker) Require(a identity.Access, t *catalog.Table) error {
 	case has&a != 0:
 		return nil
 	case has == 0 && !k.Sees(t):
-		return deniedOrMissing(k.caller, a, t.Namespace, t.Name)
+		return k.deniedOrMissing(a, t.Namespace, t.Name)
 	}
 	return problem.New(problem.Forbidden, "permission denied for table %s", t.QualifiedName()).
 		WithHint("%s", privilegeHint(k.caller, a, t.QualifiedName())).Because(ErrDenied)
@@ -110,13 +110,26 @@ func (k *Checker) Missing(a identity.Access, namespace, name string, err error) 
 	if err != nil && (problem.As(err) == nil || k.SeesSchema(namespace) || writesView) {
 		return err
 	}
-	return deniedOrMissing(k.caller, a, namespace, name)
+	return k.deniedOrMissing(a, namespace, name)
 }
 
 // deniedOrMissing returns an error that does not reveal whether the table exists.
-func deniedOrMissing(caller identity.Caller, a identity.Access, namespace, name string) error {
+func (k *Checker) deniedOrMissing(a identity.Access, namespace, name string) error {
+	if err := k.RequireUsage(namespace); err != nil {
+		return err
+	}
 	return problem.New(problem.Forbidden, "permission denied for table %s.%s", namespace, name).
-		WithHint("it does not exist, or %s", privilegeHint(caller, a, namespace+"."+name)).Because(ErrDenied)
+		WithHint("it does not exist, or %s", privilegeHint(k.caller, a, namespace+"."+name)).Because(ErrDenied)
+}
+
+// RequireUsage returns an error if a revocation of USAGE has closed a schema to the caller. The other
+// methods include this check.
+func (k *Checker) RequireUsage(namespace string) error {
+	if !k.catalog.Rights().LacksUsage(&k.caller, namespace) {
+		return nil
+	}
+	return problem.New(problem.Forbidden, "permission denied for schema %s", namespace).
+		WithHint("%s", privilegeHint(k.caller, identity.Usage, "SCHEMA "+sqlquote.IfNeeded(namespace))).Because(ErrDenied)
 }
 
 // privilegeHint explains which privileges a caller needs on an object, and how to obtain them.
@@ -207,6 +220,9 @@ func DeniedSystem(name string) error {
 func (k *Checker) RequireOnSchema(a identity.Access, namespace string) error {
 	if administers(&k.caller, namespace) || namespace != catalog.SystemNamespace && k.on(namespace, 0)&a != 0 {
 		return nil
+	}
+	if err := k.RequireUsage(namespace); err != nil {
+		return err
 	}
 	return problem.New(problem.Forbidden, "permission denied for schema %s", namespace).
 		WithHint("%s", privilegeHint(k.caller, a, "SCHEMA "+sqlquote.IfNeeded(namespace))).Because(ErrDenied)

@@ -22,6 +22,9 @@ func (k *Checker) RequireOwner(o rights.Object) error {
 	if administers(&k.caller, o.Schema) || o.Schema != catalog.SystemNamespace && k.catalog.Rights().OnObject(&k.caller, o)&identity.Own != 0 {
 		return nil
 	}
+	if err := k.RequireUsage(o.Schema); err != nil {
+		return err
+	}
 	return problem.New(problem.Forbidden, "must be owner of %s", k.catalog.NameOf(o)).
 		WithHint("%s is not: its owner or an administrator does this, or gives it away by ALTER ... OWNER TO", k.caller.Describe())
 }
@@ -37,16 +40,17 @@ func (k *Checker) RequireOnView(a identity.Access, v *catalog.StoredView) error 
 	case has&a != 0:
 		return nil
 	case has == 0:
-		return deniedOrMissing(k.caller, a, v.Namespace, v.Name)
+		return k.deniedOrMissing(a, v.Namespace, v.Name)
 	}
 	return problem.New(problem.Forbidden, "permission denied for view %s", v.QualifiedName()).
 		WithHint("%s needs %s: GRANT %s ON %s TO ...", k.caller.Describe(), a, a, grantTarget(v.QualifiedName()))
 }
 
 // ViewOwner returns the caller whose privileges determine which tables and views a view may read.
+// As in PostgreSQL, USAGE on their schemas is needed only to define the view.
 func ViewOwner(c *catalog.Catalog, v *catalog.StoredView) identity.Caller {
 	r := c.Rights().Role(v.Owner)
-	owner := identity.Caller{Name: v.Owner, Admin: r != nil && r.Superuser}
+	owner := identity.Caller{Name: v.Owner, Admin: r != nil && r.Superuser, Resolved: true}
 	if identity.IsTemporary(v.Namespace) {
 		owner.Login.Temporary = v.Namespace
 	}
@@ -55,7 +59,11 @@ func ViewOwner(c *catalog.Catalog, v *catalog.StoredView) identity.Caller {
 
 // ViewReader returns the caller whose privileges apply within v when reader runs a query. v may be nil.
 func ViewReader(c *catalog.Catalog, v *catalog.StoredView, reader identity.Caller) identity.Caller {
-	if v == nil || v.Invoker {
+	if v == nil {
+		return reader
+	}
+	if v.Invoker {
+		reader.Resolved = true
 		return reader
 	}
 	return ViewOwner(c, v)
@@ -72,10 +80,31 @@ func PolicySubject(c *catalog.Catalog, v *catalog.StoredView) identity.Caller {
 // ResolveEnum returns the enum that a name refers to for a caller whose default schema is home, or nil.
 func (k *Checker) ResolveEnum(home string, name *datum.Enum) *datum.Enum {
 	e := k.catalog.Enum(cmp.Or(name.Namespace, home), name.Name)
-	if e == nil || !k.SeesPartOf(e.Namespace) {
+	if e == nil || !k.SeesEnum(e) {
 		return nil
 	}
 	return e
+}
+
+// SeesEnum reports whether the caller may know that an enum exists.
+func (k *Checker) SeesEnum(e *datum.Enum) bool {
+	if k.SeesPartOf(e.Namespace) {
+		return true
+	}
+	o := k.catalog.EnumOwner(e)
+	return o != nil && k.OwnsObject(o)
+}
+
+// RequireEnumOwner returns nil if the caller may alter an enum. If the enum has no owner, that needs
+// CREATE on its schema.
+func (k *Checker) RequireEnumOwner(e *datum.Enum) error {
+	switch o := k.catalog.EnumOwner(e); {
+	case o == nil:
+		return k.RequireOnSchema(identity.Create, e.Namespace)
+	case k.OwnsObject(o):
+		return nil
+	}
+	return problem.New(problem.Forbidden, "must be owner of type %s", e.Name)
 }
 
 // SequenceFor returns a sequence on which the caller has one of the privileges in a.
@@ -86,6 +115,9 @@ func (k *Checker) SequenceFor(a identity.Access, namespace, name string) (*catal
 		return q, nil
 	case q == nil && k.SeesSchema(namespace):
 		return nil, problem.New(problem.UnknownTable, "sequence %s.%s does not exist", namespace, name)
+	}
+	if err := k.RequireUsage(namespace); err != nil {
+		return nil, err
 	}
 	return nil, problem.New(problem.Forbidden, "permission denied for sequence %s.%s", namespace, name).
 		WithHint("it does not exist, or %s needs one of these privileges on it: %s", k.caller.Describe(), sequencePrivileges(a)).Because(ErrDenied)

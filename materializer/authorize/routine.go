@@ -9,9 +9,10 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
-// reaches reports whether the caller's session and token may use a namespace at all.
+// reaches reports whether the caller, its session and its token may use a namespace at all.
 func (k *Checker) reaches(namespace string) bool {
-	return !k.caller.Login.ExcludedFrom(namespace) && k.caller.Login.Scope.Covers(namespace)
+	return !k.caller.Login.ExcludedFrom(namespace) && k.caller.Login.Scope.Covers(namespace) &&
+		!k.catalog.Rights().LacksUsage(&k.caller, namespace)
 }
 
 // OwnsObject reports whether the caller may alter and drop an object. Owning its schema is not enough,
@@ -72,8 +73,7 @@ func (k *Checker) isNamedBy(o *catalog.Object) bool {
 
 // isUserOf reports whether the caller has signed in and knows a namespace.
 func (k *Checker) isUserOf(namespace string) bool {
-	o := k.catalog.Objects().Find(catalog.SchemaObject, namespace, "")
-	usage := o != nil && (k.isNamedBy(o) || slices.Contains(o.Grantees, rights.Everybody))
+	usage := k.catalog.Rights().GrantsUsage(&k.caller, namespace)
 	signedIn := k.catalog.Rights().IsMember(&k.caller, rights.Authenticated) || k.caller.Login.Assumed() && k.caller.Name != rights.Anonymous
 	return signedIn && k.reaches(namespace) && (usage || namespace == catalog.DefaultNamespace || k.SeesPartOf(namespace))
 }

@@ -17,6 +17,12 @@ func (c *Catalog) Enum(namespace, name string) *datum.Enum {
 	return e
 }
 
+// EnumOwner returns the EnumObject of an enum. It is nil for an enum without an owner, such as a
+// temporary one or one that was created before feature.Routines.
+func (c *Catalog) EnumOwner(e *datum.Enum) *Object {
+	return c.Objects().Find(EnumObject, e.Namespace, e.Name)
+}
+
 // Enums returns the enums of the columns of t.
 func (t *Table) Enums() (all []*datum.Enum) {
 	for _, column := range t.Schema().Columns {

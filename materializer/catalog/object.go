@@ -20,10 +20,11 @@ const (
 	TriggerObject   ObjectKind = "trigger"
 	DomainObject    ObjectKind = "domain"
 	CompositeObject ObjectKind = "type"
+	EnumObject      ObjectKind = "enum" // has only the owner of the enum with its name
 	ExtensionObject ObjectKind = "extension"
 	ScheduleObject  ObjectKind = "schedule"
 	SettingsObject  ObjectKind = "settings" // of the role with its name
-	SchemaObject    ObjectKind = "schema"   // has the comment of its namespace, the roles with USAGE, and no name
+	SchemaObject    ObjectKind = "schema"   // has the comment of its namespace, and no name
 )
 
 // The IDs of objects are multiples of ObjectIDStep from FirstObjectID to before twice that.

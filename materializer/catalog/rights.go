@@ -56,7 +56,7 @@ func (c *Catalog) NameOf(o rights.Object) string {
 
 // Describe returns the kind and the name of the object of a grant, such as "table" and "app.t".
 func (c *Catalog) Describe(o rights.Object) (kind, name string) {
-	if t := c.TableByID(o.Table); t != nil {
+	if t := c.TableByID(o.Table); t != nil && !o.IsUsage() {
 		return "table", t.QualifiedName()
 	}
 	if q := c.Sequence(o.Schema, o.View); q != nil {

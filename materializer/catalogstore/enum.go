@@ -35,6 +35,9 @@ func removeEnum(b catalog.Builder, e *datum.Enum) error {
 	if len(b.Catalog().TablesWith(e)) > 0 {
 		return problem.New(problem.DependentObjects, "a table uses type %s", e).WithHint("drop its columns of this type first")
 	}
+	if b.Catalog().EnumOwner(e) != nil {
+		return validate.ConcurrentChange("type %s was changed at the same time", e)
+	}
 	b.RemoveEnum(e)
 	return nil
 }

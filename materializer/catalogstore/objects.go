@@ -35,7 +35,8 @@ func decodeObject(c *catalog.Catalog, raw []byte) (*catalog.Object, error) {
 // checkObject verifies that o follows the stored revision, and that its parent and its roles exist.
 func checkObject(c *catalog.Catalog, o *catalog.Object) error {
 	old := cmp.Or(c.Objects().ByID(o.ID), new(catalog.Object))
-	if o.Revision != old.Revision+1 || c.Objects().HasNamesake(o) || o.Namespace != "" && !hasObject(c, o.Parent()) {
+	orphaned := o.Namespace != "" && !hasObject(c, o.Parent()) || o.Kind == catalog.EnumObject && c.Enum(o.Namespace, o.Name) == nil
+	if o.Revision != old.Revision+1 || c.Objects().HasNamesake(o) || orphaned {
 		return validate.ConcurrentChange("%s was changed at the same time", o)
 	}
 	for _, role := range o.Roles() {

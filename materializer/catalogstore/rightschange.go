@@ -67,6 +67,8 @@ func hasObject(c *catalog.Catalog, o rights.Object) bool {
 	switch {
 	case o.Schema == catalog.SystemNamespace:
 		return false
+	case o.IsUsage():
+		return o == rights.UsageOf(o.Schema) && c.HasNamespace(o.Schema)
 	case o.IsFuture():
 		return c.Rights().Exists(o.Part()) && (o.Schema == "" || c.HasNamespace(o.Schema))
 	case o.Table != 0:
@@ -83,7 +85,7 @@ func hasObject(c *catalog.Catalog, o rights.Object) bool {
 func checkRoleUnused(c *catalog.Catalog, role string) error {
 	r := c.Rights()
 	if len(r.Grants(role))+len(r.Groups(role))+len(r.Members(role))+len(r.TokensOf(role))+len(r.PoliciesTo(role))+len(r.ACLsOf(role))+
-		len(r.DefaultsNaming(role))+len(c.Objects().Naming(role)) > 0 {
+		len(r.DefaultsNaming(role))+len(r.UsageBy(role))+len(c.Objects().Naming(role)) > 0 {
 		return validate.ConcurrentChange("role %q was given something at the same time", role)
 	}
 	return nil
@@ -91,7 +93,8 @@ func checkRoleUnused(c *catalog.Catalog, role string) error {
 
 // checkNoGrants rejects dropping an object that still has grants or policies.
 func checkNoGrants(c *catalog.Catalog, o rights.Object) error {
-	if len(c.Rights().GrantsOn(o))+len(c.Rights().Policies(o.Table))+len(c.Rights().DefaultsIn(o)) > 0 {
+	r := c.Rights()
+	if len(r.GrantsOn(o))+len(r.Policies(o.Table))+len(r.DefaultsIn(o))+len(r.UsageOn(o)) > 0 {
 		return validate.ConcurrentChange("the rights on %s were changed at the same time", c.NameOf(o))
 	}
 	return nil

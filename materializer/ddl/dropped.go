@@ -13,7 +13,7 @@ import (
 // KeepTable makes t restorable. Later mutations of the batch must drop it. It requires feature.Recovery.
 func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
 	for _, g := range d.Grants { // a concurrent REVOKE must not be undone
-		if d.WithSchema || g.On() != (rights.Object{Schema: t.Namespace}) {
+		if d.WithSchema || g.On() != (rights.Object{Schema: t.Namespace}) && !g.On().IsUsage() {
 			e.removeGrants(g).expect("privileges", datum.TextOf(g.Access.String()))
 		}
 	}

@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -32,8 +33,24 @@ func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 	return e.put(op, catalog.SystemTypes, datum.TextOf(enum.Namespace), datum.TextOf(enum.Name), datum.ListOf(labels), e.encode(enum))
 }
 
+// SetEnumOwner sets the owner of an enum, which may be new in the batch. It requires feature.Routines.
+func (e *Editor) SetEnumOwner(enum *datum.Enum, owner string, now int64) *Editor {
+	o := *cmp.Or(e.Catalog.EnumOwner(enum), &catalog.Object{Kind: catalog.EnumObject, Namespace: enum.Namespace, Name: enum.Name})
+	o.Owner = owner
+	return e.PutObject(o, struct{}{}, now)
+}
+
+// CopyEnumOwner gives an enum the owner of another, if that has one.
+func (e *Editor) CopyEnumOwner(from, to *datum.Enum, now int64) *Editor {
+	if o := e.Catalog.EnumOwner(from); o != nil {
+		e.SetEnumOwner(to, o.Owner, now)
+	}
+	return e
+}
+
 // DropEnum plans DROP TYPE. The batch is rejected if a table uses the type.
 func (e *Editor) DropEnum(enum *datum.Enum) *Editor {
+	e.removeObjects(e.Catalog.Objects().Named(catalog.EnumObject, enum.Namespace, enum.Name)...)
 	return e.remove(catalog.SystemTypes, datum.TextOf(enum.Namespace), datum.TextOf(enum.Name))
 }
 

@@ -39,6 +39,19 @@ func (e *Editor) Revoke(role string, on rights.Object, a identity.Access, by str
 	return changeGrant(e, old, old.Access&^a, by)
 }
 
+// SetUsage records identity.Usage or identity.NoUsage for a role on a schema, which requires
+// feature.Routines. If a is 0, it removes the record.
+func (e *Editor) SetUsage(role, schema string, a identity.Access, by string, now int64) *Editor {
+	on := rights.UsageOf(schema)
+	switch old := e.Catalog.Rights().GrantOf(role, on); {
+	case a == 0 && old != nil:
+		e.removeGrants(old).ifExists()
+	case a != 0 && (old == nil || old.Access != a):
+		e.PutGrant(rights.NewGrant(role, on, a, by, now))
+	}
+	return e
+}
+
 // changeGrant replaces the privileges of a grant, or removes the grant if none remain. The batch is
 // rejected if the grant has changed concurrently.
 func changeGrant(e *Editor, old *rights.Grant, a identity.Access, by string) *Editor {
@@ -89,11 +102,11 @@ func (e *Editor) removeGrants(all ...*rights.Grant) *Editor {
 	return e
 }
 
-// removeRightsOn removes the grants on an object, the default privileges in a schema, and the policies
-// of a table.
+// removeRightsOn removes the grants on an object, the default privileges and USAGE of a schema, and the
+// policies of a table.
 func (e *Editor) removeRightsOn(o rights.Object) *Editor {
 	r := e.Catalog.Rights()
-	return e.removeGrants(r.GrantsOn(o)...).removeGrants(r.DefaultsIn(o)...).RemovePolicies(o.Table)
+	return e.removeGrants(r.GrantsOn(o)...).removeGrants(r.DefaultsIn(o)...).removeGrants(r.UsageOn(o)...).RemovePolicies(o.Table)
 }
 
 // RemovePolicies removes all policies of a table.

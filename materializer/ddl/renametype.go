@@ -28,7 +28,7 @@ func (e *Editor) RenameEnum(old *datum.Enum, namespace, name string, r Renaming,
 	next := *old
 	next.Namespace, next.Name, next.RenamedFrom = namespace, name, old.String()
 	r.Type, r.old, r.next = replacing(old, &next), old, &next
-	e.check(e.PutEnum(&next, now).Apply())
+	e.check(e.PutEnum(&next, now).CopyEnumOwner(old, &next, now).Apply())
 	e.check(e.RenameType(r, now))
 	return e.ReplaceUse(catalog.EnumUse(old), catalog.EnumUse(&next)).DropEnum(old).Apply()
 }

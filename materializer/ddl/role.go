@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -52,6 +53,11 @@ func (e *Editor) DropRole(name string) *Editor {
 	RevokeAll(e, name)
 	e.removeObjects(e.Catalog.Objects().Named(catalog.SettingsObject, "", name)...)
 	r := e.Catalog.Rights()
+	for _, g := range r.UsageBy(name) {
+		if g.RevokesUsage() {
+			e.removeGrants(g)
+		}
+	}
 	for _, group := range r.Groups(name) {
 		e.removeMembership(group, name)
 	}
@@ -70,10 +76,11 @@ func (e *Editor) DropRole(name string) *Editor {
 }
 
 // RevokeAll removes the privileges of a role on the objects of others, and its default privileges.
+// Its revocations of USAGE remain.
 func RevokeAll(e *Editor, role string) {
 	r := e.removeFromObjects(role).Catalog.Rights()
-	for _, g := range r.Grants(role) {
-		if g.Access&identity.Own == 0 {
+	for _, g := range slices.Concat(r.Grants(role), r.UsageBy(role)) {
+		if g.Access&identity.Own == 0 && !g.RevokesUsage() {
 			e.removeGrants(g)
 		}
 	}

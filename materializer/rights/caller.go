@@ -129,8 +129,16 @@ func (r *Rights) OnView(c *identity.Caller, schema, view string) identity.Access
 	return r.OnObject(c, Object{Schema: schema, View: view})
 }
 
-// OnObject returns the rights that a caller has on something.
+// OnObject returns the rights that a caller has on something. It has none where it LacksUsage.
 func (r *Rights) OnObject(c *identity.Caller, o Object) identity.Access {
+	if r.LacksUsage(c, o.Schema) {
+		return 0
+	}
+	return r.held(c, o)
+}
+
+// held is like OnObject, but ignores revocations of USAGE.
+func (r *Rights) held(c *identity.Caller, o Object) identity.Access {
 	if c.Login.ExcludedFrom(o.Schema) {
 		return 0
 	}
@@ -175,7 +183,7 @@ func (r *Rights) IsMember(c *identity.Caller, role string) bool {
 // IsSubject reports whether the policies of a table apply to a caller. They do not to the table's
 // owner unless they are forced, nor to those who may see all rows.
 func (r *Rights) IsSubject(c *identity.Caller, schema string, table log.TableID, forced bool) bool {
-	return !c.AllRows && (forced && !c.Admin && !c.Maintains || r.On(c, schema, table)&identity.Own == 0)
+	return !c.AllRows && (forced && !c.Admin && !c.Maintains || r.held(c, Object{Schema: schema, Table: table})&identity.Own == 0)
 }
 
 // PoliciesFor returns the policies of a table that are about a caller and one of Select, Insert,
@@ -198,12 +206,17 @@ func (r *Rights) PoliciesFor(c *identity.Caller, schema string, table log.TableI
 	return mine, true
 }
 
-// Withdraws reports whether r lacks a role, or a granted privilege in a, that a caller had before.
+// Withdraws reports whether r lacks a role, USAGE on a schema, or a granted privilege in a, that a
+// caller had before.
 func (r *Rights) Withdraws(before *Rights, c *identity.Caller, a identity.Access) bool {
 	lost := func(g *Grant) bool {
-		return !identity.IsTemporary(g.Schema) && g.Access&a&^r.OnObject(c, g.On()) != 0
+		return !identity.IsTemporary(g.Schema) && g.Access&a&^r.held(c, g.On()) != 0
 	}
-	return r != before && slices.ContainsFunc(before.RolesOf(c), func(role string) bool {
+	if r == before {
+		return false
+	}
+	closed := func(schema string) bool { return r.LacksUsage(c, schema) && !before.LacksUsage(c, schema) }
+	return slices.ContainsFunc(r.effectiveOf(c).closed, closed) || slices.ContainsFunc(before.RolesOf(c), func(role string) bool {
 		had := before.Grants(role)
 		return !r.IsMember(c, role) || !slices.Equal(had, r.Grants(role)) && slices.ContainsFunc(had, lost)
 	})

@@ -21,7 +21,7 @@ func (r *Rights) OnColumns(c *identity.Caller, schema string, table log.TableID)
 		return nil, 0
 	}
 	most := ColumnPrivileges
-	if s := c.Login.Scope; s != nil && !s.Covers(schema) {
+	if s := c.Login.Scope; !s.Covers(schema) || r.LacksUsage(c, schema) {
 		most = 0
 	} else if s != nil && s.Access != 0 {
 		most &= s.Access
@@ -47,7 +47,7 @@ func (r *Rights) OnColumns(c *identity.Caller, schema string, table log.TableID)
 // them. beyond has those that the caller holds and that allow more than its SQL privileges do.
 func (r *Rights) Streaming(c *identity.Caller, o Object) (limited, beyond identity.Access) {
 	const reading = identity.Subscribe | identity.Consume
-	whole := r.OnObject(c, o)
+	whole := r.held(c, o) // USAGE may be granted again
 	_, marked := r.OnColumns(c, o.Schema, o.Table)
 	if marked&identity.Select&^whole != 0 {
 		limited |= reading

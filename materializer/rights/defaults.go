@@ -68,5 +68,8 @@ func (r *Rights) grantsByRole(o Object) *cow.Map[string, []*Grant] {
 	if o.IsFuture() {
 		return &r.defaults
 	}
+	if o.IsUsage() {
+		return &r.usage
+	}
 	return &r.grants
 }

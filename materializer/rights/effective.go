@@ -12,6 +12,8 @@ import (
 type effectiveRights struct {
 	roles     []string // see effectiveRoles
 	grants    []*Grant // of all these roles
+	usable    []string // the schemas on which one of these roles was granted USAGE
+	closed    []string // the schemas in which a revocation of USAGE suspends all privileges
 	somewhere identity.Access
 	super     bool
 	allRows   bool // BYPASSRLS, which is not inherited through membership
@@ -79,6 +81,7 @@ func (r *Rights) computeEffective(a principal) *effectiveRights {
 			s.lockedOut = !a.foreign && !role.CanLogin && len(r.TokensOf(name)) > 0
 		}
 	}
+	r.addUsage(s)
 	return s
 }
 

@@ -48,7 +48,7 @@ func (o Object) Part() string {
 
 // is reports whether o and p are the same. A table is known by its id alone.
 func (o Object) is(p Object) bool {
-	return o.Table == p.Table && o.View == p.View && o.Column == p.Column && (o.Table != 0 && !o.IsFuture() || o.Schema == p.Schema)
+	return o.Table == p.Table && o.View == p.View && o.Column == p.Column && (o.Table != 0 && !o.IsFuture() && !o.IsUsage() || o.Schema == p.Schema)
 }
 
 // contains reports whether p is o or one of its columns.

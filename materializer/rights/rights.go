@@ -16,6 +16,7 @@ type Rights struct {
 	groups      cow.Map[string, []string] // the roles that a role is a member of
 	grants      cow.Map[string, []*Grant] // by role
 	defaults    cow.Map[string, []*Grant] // by role; see Future
+	usage       cow.Map[string, []*Grant] // by role; see UsageOf
 	policies    cow.Map[log.TableID, []*Policy]
 	tokens      cow.Map[string, *Token] // by id
 	acls        cow.Map[string, []*ACL] // by what they are about
@@ -34,7 +35,8 @@ func New() *Rights { return &Rights{cache: newEffectiveCache()} }
 func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 	n := &Rights{
 		roles: r.roles.Clone(), groups: r.groups.Clone(), grants: r.grants.Clone(), policies: r.policies.Clone(), tokens: r.tokens.Clone(),
-		defaults: r.defaults.Clone(), acls: r.acls.Clone(), lockouts: r.lockouts.Clone(), closed: r.closed, signedSince: r.signedSince,
+		defaults: r.defaults.Clone(), usage: r.usage.Clone(), acls: r.acls.Clone(), lockouts: r.lockouts.Clone(),
+		closed: r.closed, signedSince: r.signedSince,
 	}
 	err := f(n)
 	n.cache = newEffectiveCache() // n is immutable from here on

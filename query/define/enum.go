@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -35,7 +36,7 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 		case len(st.Labels) == 0:
 			return nil, problem.New(problem.Unsupported, "an enum needs at least one label")
 		}
-		return ddl.Edit(c).PutEnum(enum, s.Now).Result()
+		return s.CreateEnum(ddl.Edit(c), enum).Result()
 	})
 }
 
@@ -78,6 +79,9 @@ func (s *statement) dropType(c *catalog.Catalog, st parse.DropType) ([]mutation.
 	if st.IfExists && problem.Is(err, problem.UnknownType) {
 		return nil, nil
 	}
+	if enum != nil && s.ownsSchemaOf(c, enum) {
+		err = nil
+	}
 	if err == nil {
 		err = s.checkEnumUnused(c, enum, "")
 	}
@@ -87,15 +91,20 @@ func (s *statement) dropType(c *catalog.Catalog, st parse.DropType) ([]mutation.
 	return ddl.Edit(c).DropUsers(catalog.EnumUse(enum), st.Cascade).DropEnum(enum).Result()
 }
 
+// enumToChange resolves a name. It returns the enum together with an error if the caller may not alter it.
 func (s *statement) enumToChange(c *catalog.Catalog, name *datum.Enum) (*datum.Enum, error) {
+	k := authorize.For(c, s.Caller)
+	if enum := k.ResolveEnum(s.Namespace, name); enum != nil {
+		return enum, k.RequireEnumOwner(enum)
+	}
 	if err := s.MayCreateIn(c, cmp.Or(name.Namespace, s.Namespace)); err != nil {
 		return nil, err
 	}
-	enum := authorize.For(c, s.Caller).ResolveEnum(s.Namespace, name)
-	if enum == nil {
-		return nil, problem.New(problem.UnknownType, "type %q does not exist", name).At(name.Position)
-	}
-	return enum, nil
+	return nil, problem.New(problem.UnknownType, "type %q does not exist", name).At(name.Position)
+}
+
+func (s *statement) ownsSchemaOf(c *catalog.Catalog, enum *datum.Enum) bool {
+	return authorize.For(c, s.Caller).RequireOwner(rights.Object{Schema: enum.Namespace}) == nil
 }
 
 // checkEnumUnused returns an error if a table or view outside the schema except uses an enum.

@@ -19,12 +19,12 @@ import (
 )
 
 // SetOwner runs ALTER ... OWNER TO. As in PostgreSQL, an owner gives away only to a role that he is
-// a member of; administrators give to any. Types have no owners, so nothing changes for them.
+// a member of; administrators give to any.
 func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Once, st parse.SetOwner) (result.Summary, error) {
 	s := e.begin(of, once)
 	owner := s.Role(st.Owner)
 	if st.Type != nil {
-		return s.ignoreTypeOwner(ctx, st, owner)
+		return s.setEnumOwner(ctx, st, owner)
 	}
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		on, err := s.ownedObject(c, st)
@@ -67,13 +67,23 @@ func (e *Engine) SetOwner(ctx context.Context, of call.Statement, once write.Onc
 	})
 }
 
-// ignoreTypeOwner accepts ALTER TYPE ... OWNER TO, which scripts from pg_dump contain.
-func (s *statement) ignoreTypeOwner(ctx context.Context, st parse.SetOwner, owner string) (result.Summary, error) {
+// setEnumOwner runs ALTER TYPE ... OWNER TO. All roles with CREATE on its schema share an enum without an
+// owner, so only the owner of the schema can assign it to one of them.
+func (s *statement) setEnumOwner(ctx context.Context, st parse.SetOwner, owner string) (result.Summary, error) {
+	ignored := false
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		_, err := s.enumToChange(c, st.Type)
-		return nil, cmp.Or(err, s.MayOwn(c, owner))
+		enum, err := s.enumToChange(c, st.Type)
+		if err := cmp.Or(err, s.MayOwn(c, owner)); err != nil {
+			return nil, err
+		}
+		if ignored = !s.RecordsOwnerOf(enum) || c.EnumOwner(enum) == nil && !s.ownsSchemaOf(c, enum); ignored {
+			return nil, nil
+		}
+		return ddl.Edit(c).SetEnumOwner(enum, owner, s.Now).Result()
 	})
-	sum.Warnings = append(sum.Warnings, "OWNER TO has no effect: types have no owner, and changing one needs the CREATE privilege on its schema")
+	if ignored {
+		sum.Warnings = append(sum.Warnings, "OWNER TO has no effect: the type has no owner, and changing it needs the CREATE privilege on its schema")
+	}
 	return sum, err
 }
 

@@ -89,7 +89,7 @@ func (e *Engine) showGrants(st call.Statement, role string) (result.Table, error
 		}
 	}
 	for _, role := range roles {
-		for _, g := range c.Rights().Grants(role) {
+		for _, g := range slices.Concat(c.Rights().Grants(role), c.Rights().UsageBy(role)) {
 			kind, name := c.Describe(g.On())
 			if g.Column != 0 {
 				t := c.TableByID(g.Table)

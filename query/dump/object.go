@@ -14,9 +14,6 @@ import (
 func (s *Script) define(o *catalog.Object) (name string, _ error) {
 	switch o.Kind {
 	case catalog.SchemaObject:
-		if len(o.Grantees) > 0 {
-			s.addf("GRANT USAGE ON SCHEMA %s TO %s", sqlquote.Ident(o.Namespace), sqlquote.Idents(o.Grantees))
-		}
 		return "SCHEMA " + sqlquote.Ident(o.Namespace), nil
 	case catalog.RoutineObject:
 		return s.routine(o)
@@ -26,6 +23,9 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 
 	case catalog.DomainObject, catalog.CompositeObject:
 		return s.userType(o)
+
+	case catalog.EnumObject: // Enum has created it
+		return "TYPE " + qualified(o.Namespace, o.Name), nil
 
 	case catalog.ExtensionObject:
 		s.addf("CREATE EXTENSION IF NOT EXISTS %s WITH SCHEMA %s", sqlquote.Ident(o.Name), sqlquote.Ident(cmp.Or(o.Namespace, "pg_catalog")))

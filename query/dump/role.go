@@ -87,6 +87,13 @@ func (s *Script) privileges() {
 	for _, schema := range s.schemas() {
 		name := "SCHEMA " + sqlquote.Ident(schema)
 		s.grants(rights.Object{Schema: schema}, name, name)
+		for _, g := range s.Catalog.Rights().UsageOn(rights.Object{Schema: schema}) {
+			if g.RevokesUsage() {
+				s.addf("REVOKE USAGE ON %s FROM %s", name, sqlquote.Ident(g.Role))
+			} else {
+				s.addf("GRANT USAGE ON %s TO %s", name, sqlquote.Ident(g.Role))
+			}
+		}
 	}
 	for _, g := range s.Catalog.Rights().Defaults(func(*rights.Grant) bool { return true }) {
 		scope := sqlquote.Ident(g.Creator()) + when(g.Schema != "", " IN SCHEMA "+sqlquote.Ident(g.Schema))

@@ -59,8 +59,12 @@ func (e *execution) function(subject string) (f *function, err error) {
 		return nil, errInvalid
 	}
 	view := e.View()
-	all, rights := view.Catalog.Objects().Named(catalog.RoutineObject, r.Namespace, r.Name), authorize.For(view.Catalog, e.Call.Caller)
+	all, caller := view.Catalog.Objects().Named(catalog.RoutineObject, r.Namespace, r.Name), e.Call.Caller
 	i := slices.IndexFunc(all, r.Names)
+	// A call in a view or a default needs no USAGE. A user can write the same callback, though, so a
+	// routine that acts as its owner always does.
+	caller.Resolved = i >= 0 && !all[i].ActsAsOwner
+	rights := authorize.For(view.Catalog, caller)
 	if i < 0 || !rights.SeesObject(all[i]) {
 		return nil, problem.New(problem.UnknownFunction, "function %s.%s does not exist", r.Namespace, r.Name)
 	}

@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -145,18 +144,19 @@ func (s *snapshot) columnACL(c *class, stored *row.Column) []string {
 func (s *snapshot) schemaACL(namespace string) []string {
 	owner := s.schemaOwner(namespace)
 	granted := s.grantsOn(map[string]identity.Access{}, rights.Object{Schema: namespace}, identity.Create)
-	if o := s.Catalog.Objects().Find(catalog.SchemaObject, namespace, ""); o != nil {
-		for _, role := range o.Grantees {
-			if (s.showsRole(role) || s.owns(o.Parent())) && (role != rights.Everybody || s.Schema(namespace) != public) {
-				granted[role] |= privileges['U'].access
-			}
+	schema, isOpen := rights.Object{Schema: namespace}, s.Schema(namespace) == public
+	for _, g := range s.Catalog.Rights().UsageOn(schema) {
+		if g.Role == rights.Everybody && s.Schema(namespace) == public {
+			isOpen = !g.RevokesUsage()
+		} else if !g.RevokesUsage() && (s.showsRole(g.Role) || s.owns(schema)) {
+			granted[g.Role] |= privileges['U'].access
 		}
 	}
 	all := acl(granted, onSchemas, owner)
 	if s.Schema(namespace) != public {
 		return all
 	}
-	return append(defaultACL(onSchemas, "", owner), append([]string{aclItem(rights.Everybody, "U", owner)}, all[min(1, len(all)):]...)...)
+	return append(defaultACL(onSchemas, "", owner), append(when(isOpen, []string{aclItem(rights.Everybody, "U", owner)}), all[min(1, len(all)):]...)...)
 }
 
 func defaultACL(own, everybody, owner string) []string {

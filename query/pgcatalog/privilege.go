@@ -99,6 +99,7 @@ func (s *snapshot) subject(a arguments) (identity.Caller, error) {
 
 // allows reports whether a role has one of the wanted privileges.
 func (s *snapshot) allows(who identity.Caller, wanted identity.Access, c *class) bool {
+	who.Resolved = true // as in PostgreSQL, USAGE is a separate question
 	switch {
 	case c.table != nil:
 		return authorize.For(s.Catalog, who).Require(wanted, c.table) == nil
@@ -141,6 +142,7 @@ func askColumn(s *snapshot, who identity.Caller, wanted identity.Access, a argum
 	if whole := s.allows(who, wanted, c); whole || c.table == nil || len(columns) == 0 || err != nil {
 		return when[any](len(columns) > 0, whole), err
 	}
+	who.Resolved = true
 	granted := authorize.For(s.Catalog, who).ColumnRights(c.table)
 	return granted != nil && slices.ContainsFunc(columns, func(o Column) bool { return granted.Has(wanted, c.stored(o)) }), nil
 }
@@ -150,11 +152,14 @@ func askSchema(s *snapshot, who identity.Caller, wanted identity.Access, a argum
 	if a.isNumber(0) {
 		namespace = s.namespaceOf(a.oid(0))
 	}
-	if !s.knows(namespace) {
+	r := s.Catalog.Rights()
+	if !s.knows(namespace) && !r.LacksUsage(&s.Caller, namespace) && !r.GrantsUsage(&s.Caller, namespace) {
 		return nil, when(!a.isNumber(0), missingSchema(a.text(0)))
 	}
 	usage, theirs := privileges['U'].access, &View{Catalog: s.Catalog, Caller: who}
-	return wanted&usage != 0 && theirs.knows(namespace) || authorize.For(s.Catalog, who).RequireOnSchema(wanted&^usage, namespace) == nil, nil
+	usable := !r.LacksUsage(&who, namespace) && (theirs.knows(namespace) || r.GrantsUsage(&who, namespace))
+	who.Resolved = true
+	return wanted&usage != 0 && usable || authorize.For(s.Catalog, who).RequireOnSchema(wanted&^usage, namespace) == nil, nil
 }
 
 // isDatabase reports whether the first argument names the database. A wrong name is an error.

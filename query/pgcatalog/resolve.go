@@ -172,7 +172,7 @@ func undefined(kind, name string) error {
 }
 
 func (v *View) seesEnum(e *datum.Enum) bool {
-	return authorize.For(v.Catalog, v.Caller).SeesPartOf(e.Namespace)
+	return authorize.For(v.Catalog, v.Caller).SeesEnum(e)
 }
 
 func enumType(e *datum.Enum) pgvalue.Type { return pgvalue.Of(datum.Type{Kind: datum.Text, Enum: e}) }

@@ -52,6 +52,9 @@ func (s *snapshot) knownRoles() map[uint32]string {
 	for _, o := range s.visibleObjects(catalog.RoutineObject) {
 		names = append(names, s.executors(o)...)
 	}
+	for _, o := range s.visibleObjects(catalog.EnumObject) {
+		names = append(names, o.Owner)
+	}
 	for _, g := range s.defaultPrivileges() {
 		names = append(names, g.Role, g.Creator())
 	}

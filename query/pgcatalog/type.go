@@ -60,6 +60,8 @@ func pgType(s *snapshot, r *rows) {
 		}
 		if defined, ok := s.objects[d.OID].(*definedType); ok {
 			s.setDefinedType(r, defined)
+		} else if e := t.Held.BaseEnum(); e != nil && s.Catalog.EnumOwner(e) != nil {
+			r.set("typowner", RoleOID(s.Catalog.EnumOwner(e).Owner))
 		}
 	}
 	addPseudoTypes(r)

@@ -180,7 +180,9 @@ func (d *definer) resolveObjects(n *pg.Node) bool {
 		d.objects(s.AlterOwnerStmt.ObjectType, s.AlterOwnerStmt.Object)
 	case *pg.Node_GrantStmt:
 		if g := s.GrantStmt; g.IsGrant && g.Objtype == pg.ObjectType_OBJECT_SCHEMA && len(g.Privileges) == 0 { // Kalam's ALL includes the tables
-			g.Privileges = []*pg.Node{{Node: &pg.Node_AccessPriv{AccessPriv: &pg.AccessPriv{PrivName: "create"}}}}
+			g.Privileges = each([]string{"usage", "create"}, func(name string) *pg.Node {
+				return &pg.Node{Node: &pg.Node_AccessPriv{AccessPriv: &pg.AccessPriv{PrivName: name}}}
+			})
 		}
 		d.objects(pg.ObjectType_OBJECT_SCHEMA, s.GrantStmt.Objects...)
 	case *pg.Node_AlterDefaultPrivilegesStmt:

@@ -107,8 +107,9 @@ func (e *Engine) RunAsOwner(ctx context.Context, c call.Call, cat *catalog.Catal
 	changes *access.Pending, out result.Sink,
 ) error {
 	c.Caller, c.Namespace = authorize.PolicySubject(cat, v), g.Home
+	p, err := e.PlanStored(identity.NewContext(ctx, c.Caller), &c, cat, v)
+	c.Caller.Resolved = false // the routines that it calls resolve their names when they run
 	ctx = identity.NewContext(ctx, c.Caller)
-	p, err := e.PlanStored(ctx, &c, cat, v)
 	if err == nil {
 		err = p.checkDelegation(cat, v.Owner)
 	}

@@ -103,7 +103,7 @@ func (p *Plan) CheckRevoked(c *catalog.Catalog, caller identity.Caller) error {
 // checkReader is check for the caller or, within a view, for the view's owner.
 func (r *reading) checkReader(c *catalog.Catalog, caller identity.Caller) error {
 	if r.within == nil || r.within.Invoker {
-		return r.check(c, caller)
+		return r.check(c, authorize.ViewReader(c, r.within, caller))
 	}
 	if err := r.check(c, authorize.ViewOwner(c, r.within)); err != nil {
 		return ownerDenied(r.within, err)

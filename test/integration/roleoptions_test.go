@@ -41,10 +41,11 @@ func TestAlterRoleGrantsMembership(t *testing.T) {
 	s.wantAnswer(`SELECT role, member FROM system.role_members`, `[["staff","ann"]]`)
 }
 
-func TestTypeOwnerWarns(t *testing.T) {
+func TestTypeOwner(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
 	s.sql(`CREATE ROLE staff; CREATE TYPE mood AS ENUM ('calm')`)
-	s.want(s.statement(`ALTER TYPE mood OWNER TO staff`), `"warnings":["OWNER TO has no effect`)
+	s.sql(`ALTER TYPE mood OWNER TO staff`)
+	s.wantAnswer(`DROP ROLE staff`, "dependent_objects")
 	s.wantAnswer(`ALTER TYPE mood OWNER TO nobody`, "unknown_role")
 }

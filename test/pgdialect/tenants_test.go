@@ -43,11 +43,16 @@ func TestRevokeOnSchemaWarnsOfUsableTables(t *testing.T) {
 	must(t, err)
 	defer c.Close(t.Context())
 	expect(t, c, "CREATE ROLE app; CREATE SCHEMA s; CREATE TABLE s.t (n int); GRANT SELECT ON s.t TO PUBLIC", "[]")
+	expect(t, c, "GRANT USAGE ON SCHEMA s TO PUBLIC", "[]")
 	for _, privilege := range []string{"USAGE", "ALL"} {
 		warning = ""
 		expect(t, c, "REVOKE "+privilege+" ON SCHEMA s FROM app", "[]")
 		if !strings.HasPrefix(warning, "app still has privileges on table s.t") {
 			t.Errorf("REVOKE %s warns %q", privilege, warning)
 		}
+	}
+	expect(t, c, "CREATE ROLE old; GRANT SELECT ON s.t TO old; REVOKE ALL ON SCHEMA s FROM PUBLIC", "[]")
+	if want := "these roles now need USAGE on the schema to use their privileges in it: old"; warning != want {
+		t.Errorf("REVOKE from PUBLIC warns %q", warning)
 	}
 }

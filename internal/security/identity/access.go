@@ -39,8 +39,13 @@ const (
 	Admin // members of the cluster, backups, roles
 	Peer  // what nodes ask of each other
 
-	// History is granted on schemas and tables. It is last because tokens store these numbers.
+	// History is granted on schemas and tables. It follows the others because tokens store these
+	// numbers.
 	History
+
+	// Usage and NoUsage record the last GRANT or REVOKE of USAGE on a schema. No caller has them.
+	Usage
+	NoUsage
 )
 
 const (
@@ -54,7 +59,7 @@ const (
 
 var accessNames = [...]string{
 	"PUBLIC", "CONNECT", "SELECT", "INSERT", "UPDATE", "DELETE", "SUBSCRIBE", "CONSUME", "PRODUCE", "FLUSH", "CREATE", "OWNER",
-	"MONITOR", "IMPERSONATE", "ADMIN", "PEER", "HISTORY",
+	"MONITOR", "IMPERSONATE", "ADMIN", "PEER", "HISTORY", "USAGE", "NO USAGE",
 }
 
 // String returns the names of the rights, such as "SELECT, INSERT".

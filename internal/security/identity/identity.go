@@ -23,6 +23,7 @@ type Caller struct {
 
 	Subscribes bool // it runs a live query
 	Maintains  bool // it alters or truncates a table, which FORCE ROW LEVEL SECURITY does not restrict
+	Resolved   bool // it uses names that a stored definition has resolved, and so needs no USAGE
 }
 
 // Reading returns the privilege that the caller needs on the tables and views of a query.

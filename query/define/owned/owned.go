@@ -27,7 +27,7 @@ import (
 func Kind() object.Kind { return object.Kind{Define: define} }
 
 // nouns has the kinds of objects, each before those on which it usually depends.
-var nouns = []string{"QUEUE", "MATERIALIZED VIEW", "VIEW", "TABLE", "SEQUENCE", "ROUTINE", "TYPE", "DOMAIN", "SCHEMA"}
+var nouns = []string{"QUEUE", "MATERIALIZED VIEW", "VIEW", "TABLE", "SEQUENCE", "ROUTINE", "TYPE", "DOMAIN", "ENUM", "SCHEMA"}
 
 // statement is a running statement.
 type statement struct {
@@ -111,7 +111,7 @@ func (s *statement) then(words ...string) {
 func (s *statement) reassign(c *catalog.Catalog, owner string) error {
 	for _, noun := range nouns {
 		for _, name := range s.names[noun] {
-			s.then("ALTER", strings.Replace(noun, "QUEUE", "TABLE", 1), name, "OWNER TO", sqlquote.Ident(owner))
+			s.then("ALTER", strings.NewReplacer("QUEUE", "TABLE", "ENUM", "TYPE").Replace(noun), name, "OWNER TO", sqlquote.Ident(owner))
 		}
 	}
 	return s.MayOwn(c, owner)
@@ -132,7 +132,7 @@ func (s *statement) drop(d *ddl.Editor, behavior string) error {
 			names = []string{strings.Join(names, ", ")}
 		}
 		for _, list := range names {
-			s.then("DROP", noun, "IF EXISTS", list, behavior)
+			s.then("DROP", strings.Replace(noun, "ENUM", "TYPE", 1), "IF EXISTS", list, behavior)
 		}
 	}
 	all, err := d.Result()

@@ -4,8 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -67,6 +69,21 @@ func (s *Definition) OwnedByCaller(c *catalog.Catalog, o rights.Object, create [
 		return nil, err
 	}
 	return ddl.Edit(c).Add(create, nil).SetOwner(o, owner, s.Caller.Name, s.Now).Add(s.DefaultGrants(c, o, owner)).Result()
+}
+
+// CreateEnum adds a new enum of the caller to d. It has no owner if it is temporary, if the caller is no
+// role, or before feature.Routines.
+func (s *Definition) CreateEnum(d *ddl.Editor, e *datum.Enum) *ddl.Editor {
+	d.PutEnum(e, s.Now)
+	if owner, err := s.Owner(); err == nil && d.Catalog.Rights().Exists(owner) && s.RecordsOwnerOf(e) {
+		d.SetEnumOwner(e, owner, s.Now)
+	}
+	return d
+}
+
+// RecordsOwnerOf reports whether an enum can have an owner.
+func (s *Definition) RecordsOwnerOf(e *datum.Enum) bool {
+	return !identity.IsTemporary(e.Namespace) && s.Writer.Has(feature.Routines)
 }
 
 // MayReadAs decides whether the caller may make a view that reads with the rights of a role: who owns

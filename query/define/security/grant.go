@@ -44,8 +44,8 @@ func (s *Definer) Grant(ctx context.Context, st parse.Grant) (result.Summary, er
 				} else {
 					d.Add(s.grant(c, s.Role(role), on, st))
 				}
+				s.setUsage(d, s.Role(role), on.Schema, st)
 			}
-			s.setUsage(d, on, st)
 		}
 		if st.Revoke {
 			return withdrawal(d)
@@ -57,8 +57,8 @@ func (s *Definer) Grant(ctx context.Context, st parse.Grant) (result.Summary, er
 		for _, on := range objects {
 			for _, role := range st.Roles {
 				kept := keptPrivileges(c, s.Role(role), on, st)
-				if len(kept) == 0 && (st.Usage || s.Translated && revokesAll(st)) {
-					kept = keptWithoutUsage(c, s.Role(role), on.Schema)
+				if s.revokesUsage(st) && (len(kept) == 0 || c.Rights().LacksUsage(callerOf(s.Role(role)), on.Schema)) {
+					kept = usageWarnings(c, s.Role(role), on.Schema)
 				}
 				sum.Warnings = append(sum.Warnings, kept...)
 			}
@@ -238,8 +238,8 @@ func (s *Definer) revoke(c *catalog.Catalog, role string, on rights.Object, st p
 	if err := checkRevocable(c, role, on, st.Access, union); err != nil {
 		return nil, err
 	}
-	if st.Usage && slices.ContainsFunc(c.Rights().Grants(role), func(g *rights.Grant) bool { return g.Schema == on.Schema && (g.On() != on || g.Access&^st.Access != 0) }) {
-		return nil, problem.New(problem.Unsupported, "%s has privileges in schema %s, and needs no USAGE to use them", role, on.Schema).WithHint("revoke those privileges")
+	if err := s.checkUsageRevocable(c, role, on, st); err != nil {
+		return nil, err
 	}
 	st.Access = s.withStreaming(st.Access)
 	d := ddl.Edit(c).Revoke(role, on, st.Access, s.Caller.Name)

@@ -74,7 +74,7 @@ func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table, first bool)
 	r, schema := c.Rights(), rights.Object{Schema: t.Namespace}
 	d := catalog.Drop{
 		At: s.Now, WithSchema: !after.HasNamespace(t.Namespace), Unchecked: s.Transaction() != nil,
-		Grants:   slices.Concat(r.GrantsOn(t.Object()), r.GrantsOn(schema)),
+		Grants:   slices.Concat(r.GrantsOn(t.Object()), r.GrantsOn(schema), r.UsageOn(schema)),
 		Policies: r.Policies(t.ID), PolicyInputs: policy.Inputs(c, t), Restricted: restrictedRoles(r, t),
 	}
 	for _, q := range c.Sequences() {

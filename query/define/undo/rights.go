@@ -96,6 +96,7 @@ func (r *restore) schema(t target) error {
 		if t.Dropped.WithSchema { // otherwise its grants may have been revoked since
 			r.regrant(t, schema, schema)
 		}
+		r.regrant(t, rights.UsageOf(t.namespace), rights.UsageOf(t.namespace))
 		return r.RequireAdmin("restore schemas")
 	}
 	return r.checkSchemaGrants(t)

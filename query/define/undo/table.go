@@ -145,7 +145,7 @@ func (s *Undoer) restoreEnum(d *ddl.Editor, e *datum.Enum) error {
 	if d.Catalog.Enum(e.Namespace, e.Name) != nil {
 		return nil
 	}
-	return cmp.Or(s.MayCreateIn(d.Catalog, e.Namespace), d.PutEnum(e, s.Now).Apply())
+	return cmp.Or(s.MayCreateIn(d.Catalog, e.Namespace), s.CreateEnum(d, e).Apply())
 }
 
 func (r *restore) sequences(t target) error {

@@ -40,7 +40,7 @@ func (s definer) enum(names []*pg.Node) (*datum.Enum, error) {
 			err = cmp.Or[error](err, t.AsView().Prevents("uses type %s", e).WithHint("drop the %s first", t.Noun()))
 		}
 	}
-	return e, cmp.Or(s.MayCreateIn(c, e.Namespace), err)
+	return e, cmp.Or(s.Checker().RequireEnumOwner(e), err)
 }
 
 func castsTo(sql, home string, e *datum.Enum) bool {
@@ -102,7 +102,7 @@ func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt) error {
 		}
 	}
 	return s.Edit(ctx, func(d *ddl.Editor) error {
-		return d.ReplaceUse(catalog.EnumUse(old), catalog.EnumUse(next)).DropEnum(old).Apply()
+		return d.ReplaceUse(catalog.EnumUse(old), catalog.EnumUse(next)).CopyEnumOwner(old, next, s.Now).DropEnum(old).Apply()
 	})
 }
 
