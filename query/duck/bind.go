@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -114,7 +115,7 @@ func coerceText(v datum.Value, want capi.Type) (datum.Value, error) {
 	if v.Kind() != datum.Text {
 		return v, nil
 	}
-	k := parameterKind(want)
+	k := vector.ParameterKind(want)
 	if k == datum.Null {
 		return v, nil
 	}
@@ -203,7 +204,7 @@ func newList(vs []datum.Value, elem datum.Type) (list capi.Value, err error) {
 	if elem.Kind == datum.Null {
 		t = capi.CreateLogicalType(capi.TypeSQLNull)
 	} else {
-		t = logicalType(elem)
+		t = vector.LogicalType(elem)
 	}
 	defer capi.DestroyLogicalType(&t)
 	if t.Ptr != nil {

@@ -5,9 +5,7 @@ package duck
 import "C"
 
 import (
-	"encoding/binary"
 	"errors"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // callback is a scalar function that Go implements.
@@ -26,8 +25,8 @@ type callback struct {
 	result  datum.Type
 	prepare func(types []datum.Type, constants []datum.Value) (evaluator, error)
 
-	parameters []datum.Type              // nil: any
-	unary      func(*reader) rowFunction // replaces prepare if it is not nil
+	parameters []datum.Type                     // nil: any
+	unary      func(*vector.Reader) rowFunction // replaces prepare if it is not nil
 }
 
 type evaluator func(datum.Row) (datum.Value, error)
@@ -94,17 +93,17 @@ func addFunction(c *Conn, name, implementation string, parameters ...datum.Type)
 //export kalam_compute
 func kalam_compute(w *C.kalam_work) {
 	defer exemptThread()()
-	out := newResults(capi.Vector{Ptr: w.output})
+	out := vector.NewResults(capi.Vector{Ptr: w.output})
 	var compute rowFunction
 	if w.number == 0 {
-		compute = castRows(capi.Vector{Ptr: w.input}, out.typ)
+		compute = castRows(capi.Vector{Ptr: w.input}, out.Type)
 	} else {
 		compute = callRows(callbacks()[w.number-1], capi.DataChunk{Ptr: w.input})
 	}
-	for ; w.next < w.count && len(out.strings) < portionBytes; w.next++ {
+	for ; w.next < w.count && len(out.Strings) < portionBytes; w.next++ {
 		v, err := compute(int(w.next))
 		if err == nil {
-			err = out.put(int(w.next), v)
+			err = out.Put(int(w.next), v)
 		}
 		if err == nil {
 			continue
@@ -118,7 +117,7 @@ func kalam_compute(w *C.kalam_work) {
 		}
 		w.next = w.count
 	}
-	w.strings, w.size = (*C.char)(C.CBytes(out.strings)), C.uint64_t(len(out.strings))
+	w.strings, w.size = (*C.char)(C.CBytes(out.Strings)), C.uint64_t(len(out.Strings))
 }
 
 // OwnError begins the message of an error of package expr. Its code, its SQLSTATE if it has one,
@@ -128,11 +127,11 @@ const OwnError = "kalam "
 type rowFunction func(row int) (datum.Value, error)
 
 func castRows(in capi.Vector, to datum.Type) rowFunction {
-	r := argumentReader(in, to)
+	r := vector.ArgumentReader(in, to)
 	return func(row int) (datum.Value, error) {
-		v := r.value(row)
+		v := r.Value(row)
 		if to.Kind == datum.JSONB && (v.Kind() == datum.Text || v.Kind() == datum.JSON) {
-			return v, nil // results.put parses it
+			return v, nil // Results.Put parses it
 		}
 		return datum.CastExact(v, to)
 	}
@@ -146,12 +145,12 @@ func callRows(f callback, chunk capi.DataChunk) rowFunction {
 	types := make([]datum.Type, capi.DataChunkGetColumnCount(chunk))
 	constants := make([]datum.Value, len(types))
 	for i := range types {
-		r := argumentReader(capi.DataChunkGetVector(chunk, capi.IdxT(i)), f.result)
+		r := vector.ArgumentReader(capi.DataChunkGetVector(chunk, capi.IdxT(i)), f.result)
 		if f.unary != nil {
 			return f.unary(r)
 		}
 		args.readers = append(args.readers, r)
-		types[i], constants[i] = r.inspect(int(capi.DataChunkGetSize(chunk)))
+		types[i], constants[i] = r.Inspect(int(capi.DataChunkGetSize(chunk)))
 	}
 	eval, err := f.prepare(types, constants)
 	return func(row int) (datum.Value, error) {
@@ -164,70 +163,8 @@ func callRows(f callback, chunk capi.DataChunk) rowFunction {
 
 // argumentRow implements expr.Row.
 type argumentRow struct {
-	readers []*reader
+	readers []*vector.Reader
 	row     int
 }
 
-func (a *argumentRow) Column(i int) datum.Value { return a.readers[i].value(a.row) }
-
-// argumentReader returns the reader for an argument of a function or cast with the given result.
-func argumentReader(v capi.Vector, result datum.Type) *reader {
-	appendJSON := datum.AppendWithScales
-	if result.Kind == datum.JSONB {
-		appendJSON = datum.AppendToJSONB
-	}
-	r := (&reader{room: new(rowRoom(math.MaxInt64)), appendJSON: appendJSON}).child(capi.VectorGetColumnType(v))
-	r.load(v)
-	return r
-}
-
-// inspect returns the type of a vector's values, and the value if it is the same string in all rows.
-func (r *reader) inspect(rows int) (t datum.Type, constant datum.Value) {
-	same := r.name == "TEXT" && r.enumName == "" || r.name == "JSON" || r.name == "JSONB"
-	for row := 0; row < rows && same; row++ {
-		same = r.valid(row) && *at[text](r.data, row) == *at[text](r.data, 0)
-	}
-	for row := 0; row < rows && constant.IsNull(); row++ {
-		constant = r.value(row)
-	}
-	if t = datum.TypeOf(constant); same {
-		return t, constant
-	}
-	return t, datum.Value{}
-}
-
-// results fills a vector of scalars without allocating in DuckDB.
-type results struct {
-	typ     datum.Type
-	writer  *writer
-	strings []byte // see kalam_work
-}
-
-func newResults(v capi.Vector) *results {
-	t, _ := datum.ParseType(argumentReader(v, datum.Type{}).name) // only column types are registered
-	r := &results{typ: t, writer: newWriter(t)}
-	r.writer.load(v)
-	return r
-}
-
-func (r *results) put(row int, v datum.Value) (err error) {
-	switch {
-	case v.Kind().Physical() != datum.PhysicalBytes:
-		r.writer.put(row, v)
-		return nil
-	case r.typ.Kind == datum.Interval:
-		i := at[interval](r.writer.data, row)
-		i.months, i.days, i.micros = v.IntervalParts()
-		return nil
-	}
-	out := append(binary.NativeEndian.AppendUint32(r.strings, uint32(row)), 0, 0, 0, 0)
-	start := len(out)
-	if r.typ.Kind != datum.JSONB || v.Kind() == datum.Blob { // see comparableRows
-		out = append(out, v.Str()...)
-	} else if out, err = datum.PackJSONB(append(out, noPadding), v.Str()); out == nil || err != nil && v.Kind() == datum.Text {
-		return err
-	}
-	binary.NativeEndian.PutUint32(out[start-4:], uint32(len(out)-start))
-	r.strings = out
-	return nil
-}
+func (a *argumentRow) Column(i int) datum.Value { return a.readers[i].Value(a.row) }

@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // kalam_convert_bytes casts texts to BLOB, or blobs to JSON, within the copy that convert_bytes of
@@ -33,7 +34,7 @@ func kalam_convert_bytes(info unsafe.Pointer, count C.uint64_t, output unsafe.Po
 		if valid != nil && !capi.ValidityRowIsValid(valid, capi.IdxT(i)) {
 			continue
 		}
-		v, err := datum.Convert(datum.StringOf(from, string(bytesAt(data, i))), to)
+		v, err := datum.Convert(datum.StringOf(from, string(vector.BytesAt(data, i))), to)
 		if err == nil {
 			shortenTo(data, i, v.Str())
 		} else if all = false; !failCast(info, output, i, problem.As(err).Message) {
@@ -47,12 +48,12 @@ func kalam_convert_bytes(info unsafe.Pointer, count C.uint64_t, output unsafe.Po
 // is its length and either up to 12 bytes, or the first 4 and a pointer to all.
 func shortenTo(data unsafe.Pointer, row int, s string) {
 	const inline = 12
-	element := at[[4 + inline]byte](data, row)
+	element := vector.At[[4 + inline]byte](data, row)
 	if len(s) <= inline {
 		clear(element[:])
 		copy(element[4:], s)
 	} else {
-		copy(bytesAt(data, row), s)
+		copy(vector.BytesAt(data, row), s)
 		copy(element[4:8], s)
 	}
 	binary.NativeEndian.PutUint32(element[:], uint32(len(s)))

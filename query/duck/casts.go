@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // Package expr has casts of its own: of TEXT to BLOB, of BLOB to JSON and of floats to DECIMAL.
@@ -26,15 +27,15 @@ func kalam_convert(info unsafe.Pointer, count C.uint64_t, input, output unsafe.P
 	defer capi.DestroyLogicalType(&from)
 	defer capi.DestroyLogicalType(&to)
 	target := datum.Type{Kind: datum.Decimal, Precision: capi.DecimalWidth(to), Scale: capi.DecimalScale(to)}
-	room := rowRoom(math.MaxInt64)
-	r, w := newReader(from, &room), newWriter(target)
-	r.load(in)
-	w.load(out)
+	room := vector.Room(math.MaxInt64)
+	r, w := vector.NewReader(from, &room), vector.NewWriter(target)
+	r.Load(in)
+	w.Load(out)
 	all := true
 	for i := range int(count) {
-		v, err := datum.Convert(r.value(i), target)
+		v, err := datum.Convert(r.Value(i), target)
 		if err == nil {
-			w.put(i, v)
+			w.Put(i, v)
 		} else if all = false; !failCast(info, output, i, problem.As(err).Message) {
 			break
 		}

@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/calendar"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // DuckDB reads the text '1/2/24' as a day in the year 1, and it casts texts on its own in many
@@ -45,7 +46,7 @@ func (d *DB) openReadingDates(config capi.Config) error {
 func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, fromJSON C.bool, first, count C.uint64_t, input, output unsafe.Pointer) C.bool {
 	defer exemptThread()()
 	d := cgo.Handle(owner).Value().(*DB) //nolint:forcetypeassert // registerDates gives it
-	kind := parameterKind(capi.Type(to))
+	kind := vector.ParameterKind(capi.Type(to))
 	in, out := capi.Vector{Ptr: input}, capi.Vector{Ptr: output}
 	texts, valid, values := capi.VectorGetData(in), capi.VectorGetValidity(in), capi.VectorGetData(out)
 	all := true
@@ -53,7 +54,7 @@ func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, fromJSON
 		if valid != nil && !capi.ValidityRowIsValid(valid, capi.IdxT(i)) {
 			continue
 		}
-		text := new(string(bytesAt(texts, i)))
+		text := new(string(vector.BytesAt(texts, i)))
 		if fromJSON {
 			text = textOfJSON(*text)
 		}
@@ -69,9 +70,9 @@ func kalam_read_dates(info unsafe.Pointer, owner C.uintptr_t, to C.int, fromJSON
 				return false
 			}
 		case kind == datum.Date:
-			*at[int32](values, i) = int32(v)
+			*vector.At[int32](values, i) = int32(v)
 		default:
-			*at[int64](values, i) = v
+			*vector.At[int64](values, i) = v
 		}
 	}
 	return C.bool(all)

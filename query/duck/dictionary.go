@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	capi "github.com/duckdb/duckdb-go-bindings"
+
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 const (
@@ -35,7 +37,7 @@ func (d *dictionary) read(c *filled, rows []uint32) bool {
 	clear(d.slots[:])
 	d.texts, d.long, d.null = d.texts[:0], d.long[:0], -1
 	for i := range rows {
-		t := at[text](c.data, i)
+		t := vector.At[text](c.data, i)
 		switch n := d.null; {
 		case !c.nulls.has(i):
 			n = d.number(t, c.long)

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // systemColumns is the number of a batch's columns before those of the schema. The first one is
@@ -37,7 +38,7 @@ func columnType(t datum.Type) capi.LogicalType {
 		defer capi.DestroyLogicalType(&elem)
 		return capi.CreateListType(elem)
 	}
-	logical := logicalType(t)
+	logical := vector.LogicalType(t)
 	if t.Kind == datum.JSON {
 		capi.LogicalTypeSetAlias(logical, "JSON")
 	}
@@ -308,15 +309,15 @@ func (c *filled) placeTexts(n int) {
 
 // fillValues returns a function that fills vectors of any type.
 func fillValues(i int, t datum.Type) func(*filled, []changedRow, int) {
-	w := newWriter(t)
+	w := vector.NewWriter(t)
 	return func(c *filled, rows []changedRow, at int) {
 		if at == 0 {
-			w.load(c.nulls.of)
+			w.Load(c.nulls.of)
 			c.bytes += int64(capi.VectorSize()) * int64(len(text{}))
 		}
 		for n := range rows {
 			r := &rows[n]
-			if w.put(at+n, r.Column(i)); w.elem != nil {
+			if w.Put(at+n, r.Column(i)); t.Kind.Physical() == datum.PhysicalList {
 				c.bytes += int64(r.Size()) // at most
 			}
 		}
@@ -330,7 +331,7 @@ type nulls struct {
 }
 
 func (n *nulls) has(row int) bool {
-	return n.validity != nil && *at[uint64](n.validity, row/64)>>(row%64)&1 == 0
+	return n.validity != nil && *vector.At[uint64](n.validity, row/64)>>(row%64)&1 == 0
 }
 
 func (n *nulls) set(row int) {
@@ -338,5 +339,5 @@ func (n *nulls) set(row int) {
 		capi.VectorEnsureValidityWritable(n.of)
 		n.validity = capi.VectorGetValidity(n.of)
 	}
-	*at[uint64](n.validity, row/64) &^= 1 << (row % 64)
+	*vector.At[uint64](n.validity, row/64) &^= 1 << (row % 64)
 }

@@ -3,7 +3,6 @@ package duck
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"sync"
 
@@ -13,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // heldType returns the type in which tails and batches hold a column. Views cast it to its own.
@@ -109,15 +109,8 @@ func (s *enumTypes) add(c *Conn, e *datum.Enum) error {
 	return err
 }
 
-var enumVersion = regexp.MustCompile(`#[0-9a-f]{24}`)
-
 // WithEnumNames replaces DuckDB's names of enums in a text by their own.
-func WithEnumNames(text string) string {
-	if !strings.Contains(text, "#") {
-		return text
-	}
-	return enumVersion.ReplaceAllString(text, "")
-}
+func WithEnumNames(text string) string { return vector.WithEnumNames(text) }
 
 // The costs of implicit casts are so high that a call without a JSONB keeps its overload.
 const (
@@ -149,7 +142,7 @@ func registerRichCasts(c *Conn) {
 	addCast(c, capi.CreateLogicalType(capi.TypeHugeInt), of(datum.JSONB), -1)
 	both(datum.Type{Kind: datum.JSON}, betweenJSONs, betweenJSONs)
 	both(datum.Type{Kind: datum.Text}, -1, betweenJSONs+1)
-	for k := range duckTypes {
+	for k := range vector.Types {
 		if t := (datum.Type{Kind: k}); t.Valid() && !k.IsJSON() && k != datum.Text {
 			both(t, -1, -1)
 		}

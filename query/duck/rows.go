@@ -7,6 +7,7 @@ import (
 	capi "github.com/duckdb/duckdb-go-bindings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 )
 
 // Column describes a column of a result. Type is the SQL name of its type, as Kalam spells it if
@@ -29,9 +30,9 @@ type Rows struct {
 	chunk   capi.DataChunk
 
 	columns []Column
-	readers []*reader
+	readers []*vector.Reader
 	values  []datum.Value
-	room    rowRoom
+	room    vector.Room
 	row     int  // index in chunk of the next row
 	size    int  // rows of chunk
 	ready   int  // rows of chunk if execute has fetched it and nextChunk has not returned it yet
@@ -98,13 +99,13 @@ func (r *Rows) nextChunk() (bool, error) {
 
 func (r *Rows) describe() {
 	n := int(capi.ColumnCount(&r.result))
-	r.columns, r.readers, r.values = make([]Column, n), make([]*reader, n), make([]datum.Value, n)
+	r.columns, r.readers, r.values = make([]Column, n), make([]*vector.Reader, n), make([]datum.Value, n)
 	for i := range n {
 		t := capi.ColumnLogicalType(&r.result, capi.IdxT(i))
-		r.readers[i] = newReader(t, &r.room)
+		r.readers[i] = vector.NewReader(t, &r.room)
 		r.columns[i] = Column{
 			Name: capi.ColumnName(&r.result, capi.IdxT(i)),
-			Type: r.readers[i].name,
+			Type: r.readers[i].Name,
 		}
 		capi.DestroyLogicalType(&t)
 	}
@@ -115,7 +116,7 @@ func (r *Rows) Columns() []Column { return r.columns }
 
 // Enum returns the qualified name of the enum of a column, whose Type is TEXT or a list of it, or "".
 func (r *Rows) Enum(column int) string {
-	if name := r.readers[column].enumName; strings.Contains(name, ".") {
+	if name := r.readers[column].EnumName; strings.Contains(name, ".") {
 		return name
 	}
 	return ""
@@ -131,10 +132,10 @@ func (r *Rows) Next() (bool, error) {
 		}
 	}
 	db := r.conn.db
-	r.room = rowRoom(max(db.memory, heapSlack) / 2)
+	r.room = vector.Room(max(db.memory, heapSlack) / 2)
 	for i, rd := range r.readers {
-		if rd.valid(r.row) { // a call of value would copy each result once more
-			r.values[i] = rd.decode(r.row)
+		if rd.Valid(r.row) { // a call of Value would copy each result once more
+			r.values[i] = rd.Decode(r.row)
 		} else {
 			r.values[i] = datum.Value{}
 		}
@@ -161,7 +162,7 @@ func (r *Rows) fetch() (bool, error) {
 	}
 	r.size = int(capi.DataChunkGetSize(r.chunk))
 	for i, rd := range r.readers {
-		rd.load(capi.DataChunkGetVector(r.chunk, capi.IdxT(i)))
+		rd.Load(capi.DataChunkGetVector(r.chunk, capi.IdxT(i)))
 	}
 	return true, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/query/duck/internal/vector"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -143,7 +144,7 @@ func (u *textUses) probe(use parse.Parameter, chosen func(parse.Parameter) bool)
 // determines no type.
 func exactType(stmt capi.PreparedStatement, number int) (t datum.Type, known bool) {
 	switch want := capi.ParamType(stmt, capi.IdxT(number)); {
-	case parameterKind(want).IsInteger() || want == capi.TypeTinyInt || want == capi.TypeHugeInt || want == capi.TypeUBigInt:
+	case vector.ParameterKind(want).IsInteger() || want == capi.TypeTinyInt || want == capi.TypeHugeInt || want == capi.TypeUBigInt:
 		return datum.Type{Kind: datum.BigInt}, true
 	case want == capi.TypeDecimal:
 		decimal := capi.ParamLogicalType(stmt, capi.IdxT(number))

@@ -1,4 +1,4 @@
-package duck
+package vector
 
 import (
 	"encoding/binary"
@@ -11,41 +11,44 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-// reader converts the elements of one column's vectors to values. Its methods follow the memory
+// Reader converts the elements of one column's vectors to values. Its methods follow the memory
 // layout that DuckDB's C API documents for each logical type.
-type reader struct {
-	name     string // SQL name of the type
+type Reader struct {
+	Name     string // SQL name of the type
 	data     unsafe.Pointer
 	validity unsafe.Pointer
-	decode   func(row int) datum.Value
+	Decode   func(row int) datum.Value // returns an element that is not NULL
 	attach   func(v capi.Vector)
-	room     *rowRoom
+	room     *Room
 	texts    strings.Builder // see copyText
 
-	enumName   string                           // of the values or elements: a qualified name, or ENUM; empty for other types
+	EnumName   string                           // of the values or elements: a qualified name, or ENUM; empty for other types
 	appendJSON func([]byte, datum.Value) []byte // writes the fields of structs
 }
 
-// rowRoom is how many bytes the texts and lists of a row may still take as values, which are much
+// Room is how many bytes the texts and lists of a row may still take as values, which are much
 // larger than DuckDB's elements. Once it is negative, readers return empty ones.
-type rowRoom int64
+type Room int64
 
 // take reports whether there is room for n more bytes.
-func (r *rowRoom) take(n int) bool {
-	*r -= rowRoom(n)
+func (r *Room) take(n int) bool {
+	*r -= Room(n)
 	return *r >= 0
 }
 
 // bytes returns element row of a vector of strings or blobs, or nil if there is no room for it.
-func (r *reader) bytes(row int) []byte {
-	if b := bytesAt(r.data, row); r.room.take(len(b)) {
+func (r *Reader) bytes(row int) []byte {
+	if b := BytesAt(r.data, row); r.room.take(len(b)) {
 		return b
 	}
 	return nil
 }
 
+// Raw returns element row of a vector of strings or blobs, as [BytesAt] does.
+func (r *Reader) Raw(row int) []byte { return BytesAt(r.data, row) }
+
 // copyText returns b as a string. Short ones share an allocation, which grows with the result.
-func (r *reader) copyText(b []byte) string {
+func (r *Reader) copyText(b []byte) string {
 	const shared = 1024
 	if len(b) > shared/8 {
 		return string(b)
@@ -58,8 +61,8 @@ func (r *reader) copyText(b []byte) string {
 	return r.texts.String()[r.texts.Len()-len(b):]
 }
 
-// load points the reader at a vector.
-func (r *reader) load(v capi.Vector) {
+// Load points the reader at a vector.
+func (r *Reader) Load(v capi.Vector) {
 	r.data = capi.VectorGetData(v)
 	r.validity = capi.VectorGetValidity(v)
 	if r.attach != nil {
@@ -67,34 +70,36 @@ func (r *reader) load(v capi.Vector) {
 	}
 }
 
-func (r *reader) valid(row int) bool {
+// Valid reports whether element row is not NULL.
+func (r *Reader) Valid(row int) bool {
 	if r.validity == nil {
 		return true
 	}
-	word := *at[uint64](r.validity, row/64)
+	word := *At[uint64](r.validity, row/64)
 	return word&(1<<(row%64)) != 0
 }
 
-func (r *reader) value(row int) datum.Value {
-	if !r.valid(row) {
+// Value returns element row.
+func (r *Reader) Value(row int) datum.Value {
+	if !r.Valid(row) {
 		return datum.Value{}
 	}
-	return r.decode(row)
+	return r.Decode(row)
 }
 
-// at returns element i of an array of T.
-func at[T any](p unsafe.Pointer, i int) *T {
+// At returns element i of an array of T.
+func At[T any](p unsafe.Pointer, i int) *T {
 	var zero T
 	return (*T)(unsafe.Add(p, uintptr(i)*unsafe.Sizeof(zero)))
 }
 
-// newReader returns a reader for columns of type t.
-func newReader(t capi.LogicalType, room *rowRoom) *reader {
-	return (&reader{room: room, appendJSON: datum.AppendJSON}).of(t)
+// NewReader returns a reader for columns of type t.
+func NewReader(t capi.LogicalType, room *Room) *Reader {
+	return (&Reader{room: room, appendJSON: datum.AppendJSON}).of(t)
 }
 
 // of sets up the reader for type t.
-func (r *reader) of(t capi.LogicalType) *reader {
+func (r *Reader) of(t capi.LogicalType) *Reader {
 	switch id := capi.GetTypeId(t); id {
 	case capi.TypeDecimal:
 		r.decimal(t)
@@ -114,7 +119,7 @@ func (r *reader) of(t capi.LogicalType) *reader {
 		r.blob("BLOB", datum.BlobOf)
 	case capi.TypeBit:
 		if capi.LogicalTypeGetAlias(t) == "JSONB" {
-			r.blob("JSONB", func(bits []byte) datum.Value { return datum.UnpackJSONB(packedIn(bits)) })
+			r.blob("JSONB", func(bits []byte) datum.Value { return datum.UnpackJSONB(PackedIn(bits)) })
 		} else {
 			r.rare(id)
 		}
@@ -127,11 +132,11 @@ func (r *reader) of(t capi.LogicalType) *reader {
 }
 
 // scalar sets up the reader for types without parameters.
-func (r *reader) scalar(id capi.Type) {
+func (r *Reader) scalar(id capi.Type) {
 	switch id {
 	case capi.TypeBoolean:
-		r.name = "BOOLEAN"
-		r.decode = func(row int) datum.Value { return datum.BoolOf(*at[uint8](r.data, row) != 0) }
+		r.Name = "BOOLEAN"
+		r.Decode = func(row int) datum.Value { return datum.BoolOf(*At[uint8](r.data, row) != 0) }
 	case capi.TypeTinyInt:
 		integers[int8](r, "TINYINT", datum.SmallInt)
 	case capi.TypeSmallInt:
@@ -163,35 +168,35 @@ type integer interface {
 	int8 | int16 | int32 | int64 | uint8 | uint16 | uint32
 }
 
-func integers[T integer](r *reader, name string, k datum.Kind) {
-	r.name = name
-	r.decode = func(row int) datum.Value { return datum.IntOf(k, int64(*at[T](r.data, row))) }
+func integers[T integer](r *Reader, name string, k datum.Kind) {
+	r.Name = name
+	r.Decode = func(row int) datum.Value { return datum.IntOf(k, int64(*At[T](r.data, row))) }
 }
 
 // wide sets up the reader for floats, 64-bit and 128-bit numbers and other types of fixed size.
-func (r *reader) wide(id capi.Type) {
+func (r *Reader) wide(id capi.Type) {
 	switch id {
 	case capi.TypeFloat:
-		r.name = "REAL"
-		r.decode = func(row int) datum.Value { return datum.FloatOf(datum.Real, float64(*at[float32](r.data, row))) }
+		r.Name = "REAL"
+		r.Decode = func(row int) datum.Value { return datum.FloatOf(datum.Real, float64(*At[float32](r.data, row))) }
 	case capi.TypeDouble:
-		r.name = "DOUBLE"
-		r.decode = func(row int) datum.Value { return datum.FloatOf(datum.Double, *at[float64](r.data, row)) }
+		r.Name = "DOUBLE"
+		r.Decode = func(row int) datum.Value { return datum.FloatOf(datum.Double, *At[float64](r.data, row)) }
 	case capi.TypeUBigInt:
-		r.name = "UBIGINT"
-		r.decode = func(row int) datum.Value { return hugeValue(0, *at[uint64](r.data, row)) }
+		r.Name = "UBIGINT"
+		r.Decode = func(row int) datum.Value { return hugeValue(0, *At[uint64](r.data, row)) }
 	case capi.TypeHugeInt:
-		r.name = "HUGEINT"
-		r.decode = func(row int) datum.Value {
-			w := at[[2]uint64](r.data, row)
+		r.Name = "HUGEINT"
+		r.Decode = func(row int) datum.Value {
+			w := At[[2]uint64](r.data, row)
 			return hugeValue(int64(w[1]), w[0])
 		}
 	case capi.TypeUHugeInt:
-		r.name = "UHUGEINT"
-		r.decode = func(row int) datum.Value { return unsignedHuge(at[[2]uint64](r.data, row)) }
+		r.Name = "UHUGEINT"
+		r.Decode = func(row int) datum.Value { return unsignedHuge(At[[2]uint64](r.data, row)) }
 	case capi.TypeUUID:
-		r.name = "UUID"
-		r.decode = func(row int) datum.Value { return uuidValue(at[[2]uint64](r.data, row)) }
+		r.Name = "UUID"
+		r.Decode = func(row int) datum.Value { return uuidValue(At[[2]uint64](r.data, row)) }
 	case capi.TypeTimestampS, capi.TypeTimestampMS, capi.TypeTimestampNS:
 		r.timestamp(id)
 	default:
@@ -236,49 +241,49 @@ func uuidValue(w *[2]uint64) datum.Value {
 
 // decimal sets up the reader for DECIMAL, which is stored in the smallest integer type that holds
 // its digits.
-func (r *reader) decimal(t capi.LogicalType) {
+func (r *Reader) decimal(t capi.LogicalType) {
 	width, scale := capi.DecimalWidth(t), capi.DecimalScale(t)
-	r.name = datum.Type{Kind: datum.Decimal, Precision: width, Scale: scale}.String()
-	load := func(row int) int64 { return *at[int64](r.data, row) }
+	r.Name = datum.Type{Kind: datum.Decimal, Precision: width, Scale: scale}.String()
+	load := func(row int) int64 { return *At[int64](r.data, row) }
 	switch {
 	case width <= 4:
-		load = func(row int) int64 { return int64(*at[int16](r.data, row)) }
+		load = func(row int) int64 { return int64(*At[int16](r.data, row)) }
 	case width <= 9:
-		load = func(row int) int64 { return int64(*at[int32](r.data, row)) }
+		load = func(row int) int64 { return int64(*At[int32](r.data, row)) }
 	case width > 18:
-		r.decode = func(row int) datum.Value {
-			w := at[[2]uint64](r.data, row)
+		r.Decode = func(row int) datum.Value {
+			w := At[[2]uint64](r.data, row)
 			return datum.DecimalOf(w[1], w[0], scale)
 		}
 		return
 	}
-	r.decode = func(row int) datum.Value {
+	r.Decode = func(row int) datum.Value {
 		i := load(row)
 		return datum.DecimalOf(uint64(i>>63), uint64(i), scale)
 	}
 }
 
 // text sets up the reader for VARCHAR, which also stores JSON.
-func (r *reader) text(isJSON bool) {
+func (r *Reader) text(isJSON bool) {
 	if isJSON {
-		r.name = "JSON"
-		r.decode = func(row int) datum.Value { return datum.JSONOf(string(r.bytes(row))) }
+		r.Name = "JSON"
+		r.Decode = func(row int) datum.Value { return datum.JSONOf(string(r.bytes(row))) }
 		return
 	}
-	r.name = "TEXT"
-	r.decode = func(row int) datum.Value { return datum.TextOf(r.copyText(r.bytes(row))) }
+	r.Name = "TEXT"
+	r.Decode = func(row int) datum.Value { return datum.TextOf(r.copyText(r.bytes(row))) }
 }
 
 // blob sets up the reader for a type whose values are made from bytes.
-func (r *reader) blob(name string, valueOf func([]byte) datum.Value) {
-	r.name = name
-	r.decode = func(row int) datum.Value { return valueOf(r.bytes(row)) }
+func (r *Reader) blob(name string, valueOf func([]byte) datum.Value) {
+	r.Name = name
+	r.Decode = func(row int) datum.Value { return valueOf(r.bytes(row)) }
 }
 
-// bytesAt returns the bytes of element row of a vector of strings or blobs. They are valid as long
+// BytesAt returns the bytes of element row of a vector of strings or blobs. They are valid as long
 // as the vector's chunk. An element has a length of 4 bytes, followed either by up to 12 bytes of
 // content, or by a prefix of 4 bytes and a pointer to the content.
-func bytesAt(data unsafe.Pointer, row int) []byte {
+func BytesAt(data unsafe.Pointer, row int) []byte {
 	const size, inline = 16, 12
 	p := unsafe.Add(data, uintptr(row)*size)
 	n := int(*(*uint32)(p))

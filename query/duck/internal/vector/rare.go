@@ -1,4 +1,4 @@
-package duck
+package vector
 
 import (
 	"cmp"
@@ -15,46 +15,46 @@ import (
 
 // rare sets up the reader for INTERVAL and for types that Kalam's columns cannot have. The values of
 // the latter are text, as DuckDB prints them.
-func (r *reader) rare(id capi.Type) {
+func (r *Reader) rare(id capi.Type) {
 	switch id {
 	case capi.TypeInterval:
-		r.name = "INTERVAL"
-		r.decode = func(row int) datum.Value {
-			i := at[interval](r.data, row)
+		r.Name = "INTERVAL"
+		r.Decode = func(row int) datum.Value {
+			i := At[interval](r.data, row)
 			return datum.IntervalOf(i.months, i.days, i.micros)
 		}
 	case capi.TypeBit:
-		r.name = "BIT"
-		r.decode = func(row int) datum.Value {
-			if bits := bytesAt(r.data, row); r.room.take(8 * len(bits)) {
+		r.Name = "BIT"
+		r.Decode = func(row int) datum.Value {
+			if bits := BytesAt(r.data, row); r.room.take(8 * len(bits)) {
 				return datum.TextOf(bitText(bits))
 			}
 			return datum.Value{}
 		}
 	case capi.TypeTimeTZ:
-		r.name = "TIMETZ"
-		r.decode = func(row int) datum.Value { return datum.TextOf(timeTZText(*at[uint64](r.data, row))) }
+		r.Name = "TIMETZ"
+		r.Decode = func(row int) datum.Value { return datum.TextOf(timeTZText(*At[uint64](r.data, row))) }
 	case capi.TypeTimeNS:
-		r.name = "TIME_NS"
-		r.decode = func(row int) datum.Value { return datum.TextOf(timeNSText(*at[int64](r.data, row))) }
+		r.Name = "TIME_NS"
+		r.Decode = func(row int) datum.Value { return datum.TextOf(timeNSText(*At[int64](r.data, row))) }
 	case capi.TypeBigNum:
-		r.name = "BIGNUM"
-		r.decode = func(row int) datum.Value { return datum.TextOf(bigNumText(bytesAt(r.data, row))) }
+		r.Name = "BIGNUM"
+		r.Decode = func(row int) datum.Value { return datum.TextOf(bigNumText(BytesAt(r.data, row))) }
 	case capi.TypeSQLNull:
 		// DuckDB also gives the type INTEGER to a column that is only NULL, and programs expect
 		// some type.
-		r.name = "INTEGER"
-		r.decode = func(int) datum.Value { return datum.Value{} }
+		r.Name = "INTEGER"
+		r.Decode = func(int) datum.Value { return datum.Value{} }
 	default:
-		r.name = "UNKNOWN"
-		r.decode = func(int) datum.Value { return datum.TextOf("(cast this value to TEXT to read it)") }
+		r.Name = "UNKNOWN"
+		r.Decode = func(int) datum.Value { return datum.TextOf("(cast this value to TEXT to read it)") }
 	}
 }
 
 // timestamp sets up the reader for timestamps in seconds, milliseconds or nanoseconds. Values are
 // rounded down to microseconds.
-func (r *reader) timestamp(id capi.Type) {
-	r.name = map[capi.Type]string{
+func (r *Reader) timestamp(id capi.Type) {
+	r.Name = map[capi.Type]string{
 		capi.TypeTimestampS: "TIMESTAMP_S", capi.TypeTimestampMS: "TIMESTAMP_MS",
 		capi.TypeTimestampNS: "TIMESTAMP_NS",
 	}[id]
@@ -65,8 +65,8 @@ func (r *reader) timestamp(id capi.Type) {
 	case capi.TypeTimestampMS:
 		micros = func(v int64) int64 { return v * 1000 }
 	}
-	r.decode = func(row int) datum.Value {
-		v := *at[int64](r.data, row)
+	r.Decode = func(row int) datum.Value {
+		v := *At[int64](r.data, row)
 		if v != math.MaxInt64 && v != -math.MaxInt64 { // the infinities are the same in all units
 			v = micros(v)
 		}
@@ -160,18 +160,18 @@ func bigText(negative bool, hi, lo uint64) string {
 
 // enum sets up the reader for ENUM. An element is an index into a dictionary, in the smallest
 // integer type that the dictionary's size allows.
-func (r *reader) enum(t capi.LogicalType) {
-	r.name, r.enumName = "TEXT", cmp.Or(WithEnumNames(capi.LogicalTypeGetAlias(t)), "ENUM")
+func (r *Reader) enum(t capi.LogicalType) {
+	r.Name, r.EnumName = "TEXT", cmp.Or(WithEnumNames(capi.LogicalTypeGetAlias(t)), "ENUM")
 	words := make([]datum.Value, capi.EnumDictionarySize(t))
 	for i := range words {
 		words[i] = datum.TextOf(capi.EnumDictionaryValue(t, capi.IdxT(i)))
 	}
 	switch capi.EnumInternalType(t) {
 	case capi.TypeUTinyInt:
-		r.decode = func(row int) datum.Value { return words[*at[uint8](r.data, row)] }
+		r.Decode = func(row int) datum.Value { return words[*At[uint8](r.data, row)] }
 	case capi.TypeUSmallInt:
-		r.decode = func(row int) datum.Value { return words[*at[uint16](r.data, row)] }
+		r.Decode = func(row int) datum.Value { return words[*At[uint16](r.data, row)] }
 	default:
-		r.decode = func(row int) datum.Value { return words[*at[uint32](r.data, row)] }
+		r.Decode = func(row int) datum.Value { return words[*At[uint32](r.data, row)] }
 	}
 }
