@@ -7,8 +7,7 @@ import (
 	"iter"
 	"unsafe"
 
-	"github.com/tidwall/btree"
-
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -20,7 +19,7 @@ import (
 type Ordered struct {
 	name    storage.PartitionName
 	stored  storage.Reader // nil: there are no stored keys
-	writes  btree.Map[string, []byte]
+	writes  baretree.Tree[string, []byte]
 	staged  int // see Memory
 	cleared bool
 	err     error
@@ -42,7 +41,7 @@ func (o *Ordered) note(err error) {
 
 // Get returns the value of key, or nil. The caller must not modify it.
 func (o *Ordered) Get(key []byte) []byte {
-	v, written := o.writes.Get(unsafe.String(unsafe.SliceData(key), len(key)))
+	v, written := baretree.Of(&o.writes).Get(unsafe.String(unsafe.SliceData(key), len(key)))
 	if written || o.stored == nil {
 		return v
 	}
@@ -54,9 +53,9 @@ func (o *Ordered) Get(key []byte) []byte {
 // Set retains value under key. A nil value deletes the key.
 func (o *Ordered) Set(key, value []byte) {
 	if value == nil && o.stored == nil {
-		o.writes.Delete(string(key))
+		baretree.Of(&o.writes).Delete(string(key))
 	} else {
-		o.writes.Set(string(key), value)
+		baretree.Of(&o.writes).Set(string(key), value)
 	}
 }
 
@@ -71,7 +70,7 @@ type Undo struct {
 // Stage is like Set, for the first pass. Feature.Rollback must run the results in reverse order.
 func (o *Ordered) Stage(key, value []byte) Undo {
 	u := Undo{in: o, key: string(key)}
-	u.value, u.written = o.writes.Set(u.key, value)
+	u.value, u.written = baretree.Of(&o.writes).Set(u.key, value)
 	if !u.written {
 		o.staged += len(key)
 	}
@@ -81,31 +80,31 @@ func (o *Ordered) Stage(key, value []byte) Undo {
 // Memory estimates the bytes that the writes of Stage occupy.
 func (o *Ordered) Memory() int {
 	const entry = 100
-	return o.staged + o.writes.Len()*entry
+	return o.staged + baretree.Of(&o.writes).Len()*entry
 }
 
 // Run reverts the write.
 func (u Undo) Run() {
 	if u.written {
-		u.in.writes.Set(u.key, u.value)
+		baretree.Of(&u.in.writes).Set(u.key, u.value)
 	} else {
-		u.in.writes.Delete(u.key)
+		baretree.Of(&u.in.writes).Delete(u.key)
 		u.in.staged -= len(u.key)
 	}
 }
 
 // Discard forgets the uncommitted writes.
-func (o *Ordered) Discard() { o.writes.Clear() }
+func (o *Ordered) Discard() { baretree.Of(&o.writes).Clear() }
 
 // Drain passes the uncommitted writes to store in order, and forgets them. The key is reused.
 func (o *Ordered) Drain(store func(key, value []byte)) {
 	var key []byte
-	o.writes.Scan(func(k string, value []byte) bool {
+	baretree.Of(&o.writes).Scan(func(k string, value []byte) bool {
 		key = append(key[:0], k...)
 		store(key, value)
 		return true
 	})
-	o.writes.Clear()
+	baretree.Of(&o.writes).Clear()
 	o.staged = 0
 }
 
@@ -135,7 +134,7 @@ func (o *Ordered) All(from, to []byte) iter.Seq[storage.Entry] {
 }
 
 func (o *Ordered) merge(from, to []byte, yield func(storage.Entry) bool) {
-	w := o.writes.Iter()
+	w := baretree.Of(&o.writes).Iter()
 	more := w.Seek(unsafe.String(unsafe.SliceData(from), len(from)))
 	yieldWrites := func(before []byte) bool {
 		for ; more && (before == nil || w.Key() < string(before)); more = w.Next() {
@@ -161,7 +160,7 @@ func (o *Ordered) merge(from, to []byte, yield func(storage.Entry) bool) {
 
 // Clear deletes all keys.
 func (o *Ordered) Clear() {
-	o.writes.Clear()
+	baretree.Of(&o.writes).Clear()
 	o.stored, o.cleared = nil, true
 }
 
@@ -172,7 +171,7 @@ func (o *Ordered) Flush(b storage.Batch) {
 		b.CreatePartition(o.name)
 	}
 	var key []byte
-	o.writes.Scan(func(k string, value []byte) bool {
+	baretree.Of(&o.writes).Scan(func(k string, value []byte) bool {
 		if key = append(key[:0], k...); value == nil {
 			b.Delete(o.name, key)
 		} else {

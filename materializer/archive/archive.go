@@ -44,9 +44,9 @@ type Archive struct {
 	options Options
 
 	mu       sync.Mutex // not held during reads
-	listings *simplelru.LRU[log.TableID, *listing]
-	indexes  *simplelru.LRU[string, fileIndex] // by path
-	bytes    uint64                            // of indexes
+	listings simplelru.LRUCache[log.TableID, *listing]
+	indexes  simplelru.LRUCache[string, fileIndex] // by path
+	bytes    uint64                                // of indexes
 }
 
 // New returns an Archive.

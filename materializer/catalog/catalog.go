@@ -26,12 +26,12 @@ type Catalog struct {
 	rights     *rights.Rights
 	storages   []*Storage
 
-	groups  int                        // number of Raft groups in the cluster
-	copies  bool                       // it holds the definition copies of a group other than the first
-	dropped cow.Map[log.TableID, bool] // if copies: the tables that the group has dropped
+	groups  int                           // number of Raft groups in the cluster
+	copies  bool                          // it holds the definition copies of a group other than the first
+	dropped cow.IntMap[log.TableID, bool] // if copies: the tables that the group has dropped
 
-	temporaryIDs cow.Map[log.TableID, struct{}] // all that were ever assigned
-	temporaryRun uint64                         // see OnlyTemporarySince
+	temporaryIDs cow.IntMap[log.TableID, struct{}] // all that were ever assigned
+	temporaryRun uint64                            // see OnlyTemporarySince
 
 	committed *Catalog // nil unless it is private
 }

@@ -12,9 +12,9 @@ import (
 
 // ObjectSet indexes the objects of a catalog.
 type ObjectSet struct {
-	byID    cow.Map[uint32, *Object]
-	byName  cow.Map[string, *Object]        // by Object.key
-	byTable cow.Map[log.TableID, []*Object] // sorted by name
+	byID    cow.IntMap[uint32, *Object]
+	byName  cow.Map[string, *Object]           // by Object.key
+	byTable cow.IntMap[log.TableID, []*Object] // sorted by name
 }
 
 func (all *ObjectSet) clone() ObjectSet {

@@ -13,19 +13,19 @@ import (
 // tables holds the definitions of a Catalog, with one map for each kind of lookup. The maps are
 // copy-on-write trees, so the cost of changing one table does not depend on the number of tables.
 type tables struct {
-	byID cow.Map[log.TableID, *Table]
+	byID cow.IntMap[log.TableID, *Table]
 
 	// byName is keyed by nameKey and ID. Two definition copies may briefly have the same name,
 	// because each group renames and drops its tables independently.
 	byName cow.Map[string, *Table]
 
 	byIndex    cow.Map[string, *Table] // by the nameKey of each of their indexes
-	unfinished cow.Map[log.TableID, *Table]
-	derived    cow.Map[log.TableID, *Table]
-	readers    cow.Map[uint64, *Table] // derived tables, by the readerKey of each source
-	children   cow.Map[uint64, *Table] // by the readerKey of each table that they reference
+	unfinished cow.IntMap[log.TableID, *Table]
+	derived    cow.IntMap[log.TableID, *Table]
+	readers    cow.IntMap[uint64, *Table] // derived tables, by the readerKey of each source
+	children   cow.IntMap[uint64, *Table] // by the readerKey of each table that they reference
 
-	restorable cow.Map[log.TableID, *Table] // dropped tables, which are in no other map
+	restorable cow.IntMap[log.TableID, *Table] // dropped tables, which are in no other map
 }
 
 // nameKey returns a key that sorts by namespace, then by name. Neither contains a control

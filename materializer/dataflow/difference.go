@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -65,21 +66,21 @@ func (t *tableInput) add(group []byte, d *delta.Delta, weight int64) {
 		kind, opposite = opposite, kind
 	}
 	r, key := t.run, t.entryKey(opposite, group, d.ID)
-	switch values, ok := t.recent[opposite].Get(string(key)); {
+	switch values, ok := baretree.Of(&t.recent[opposite]).Get(string(key)); {
 	case ok && delta.SameValues(values, d.Values):
-		t.recent[opposite].Delete(string(key))
+		baretree.Of(&t.recent[opposite]).Delete(string(key))
 	case t.stored[opposite] > 0 && bytes.Equal(r.get(key), joinEntry(0, d.Values)):
 		r.set(key, true, nil)
 		t.stored[opposite]--
 	default:
-		t.recent[kind].Set(string(t.entryKey(kind, group, d.ID)), d.Values)
+		baretree.Of(&t.recent[kind]).Set(string(t.entryKey(kind, group, d.ID)), d.Values)
 		r.budget -= d.Units() - 1
 	}
 }
 
 func (t *tableInput) isHidden(group, id []byte) bool {
 	key := t.entryKey(hiddenRow, group, id)
-	_, ok := t.recent[hiddenRow].Get(string(key))
+	_, ok := baretree.Of(&t.recent[hiddenRow]).Get(string(key))
 	return ok || t.stored[hiddenRow] > 0 && t.run.get(key) != nil
 }
 
@@ -87,7 +88,7 @@ func (t *tableInput) isHidden(group, id []byte) bool {
 func (t *tableInput) extraRows(group []byte, limit int) (rows []delta.Delta) {
 	r, prefix := t.run, t.entryKey(extraRow, group, nil)
 	from := append(slices.Clip(prefix), r.cursor...)
-	t.recent[extraRow].Ascend(string(from), func(key string, values []datum.Value) bool {
+	baretree.Of(&t.recent[extraRow]).Ascend(string(from), func(key string, values []datum.Value) bool {
 		id, ok := strings.CutPrefix(key, string(prefix))
 		if ok {
 			rows = append(rows, delta.Delta{ID: []byte(id), Values: values, Weight: 1})
@@ -107,11 +108,11 @@ func (t *tableInput) extraRows(group []byte, limit int) (rows []delta.Delta) {
 // save moves the recent entries to the store.
 func (t *tableInput) save() {
 	for kind := range t.recent {
-		for key, values := range t.recent[kind].Scan {
+		for key, values := range baretree.Of(&t.recent[kind]).Scan {
 			t.run.set([]byte(key), false, joinEntry(0, values))
 			t.stored[kind]++
 		}
-		t.recent[kind].Clear()
+		baretree.Of(&t.recent[kind]).Clear()
 	}
 }
 

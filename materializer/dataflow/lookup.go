@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
@@ -143,9 +142,9 @@ type tableInput struct {
 	*lookupProgress
 	run    *Run
 	table  Table
-	recent [2]btree.Map[string, []datum.Value] // the entries of the difference that this Run has added, by kind
-	groups map[string][]delta.Delta            // caches all rows that have a join key
-	group  []byte                              // the last result of convert
+	recent [2]baretree.Tree[string, []datum.Value] // the entries of the difference that this Run has added, by kind
+	groups map[string][]delta.Delta                // caches all rows that have a join key
+	group  []byte                                  // the last result of convert
 }
 
 // tableOf returns nil if l is nil or its rows are in a copy.

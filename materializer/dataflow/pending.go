@@ -4,8 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -16,7 +15,7 @@ import (
 type pending struct {
 	run    *Run
 	prefix []byte // differs between publications, so that no scan meets the deleted keys of another
-	memory btree.Map[string, *delta.Delta]
+	memory baretree.Tree[string, *delta.Delta]
 	stored bool
 	page   []storage.Entry // the first stored deltas
 	from   []byte          // no stored key is less
@@ -81,7 +80,7 @@ func (r *Run) pendingOf(op *operator) *pending {
 func (p *pending) set(key []byte, d *delta.Delta) {
 	p.run.budget -= d.Units()
 	if p.build == nil {
-		p.memory.Set(string(key), new(*d))
+		baretree.Of(&p.memory).Set(string(key), new(*d))
 		return
 	}
 	unweighted := delta.Delta{ID: d.ID, Values: d.Values, Port: d.Port}
@@ -95,7 +94,7 @@ func (p *pending) retractsOutput(key []byte, d *delta.Delta) bool {
 
 // get returns the delta of a key, or nil.
 func (p *pending) get(key []byte) *delta.Delta {
-	if d, ok := p.memory.Get(string(key)); ok || !p.stored {
+	if d, ok := baretree.Of(&p.memory).Get(string(key)); ok || !p.stored {
 		return d
 	}
 	if raw := p.run.get(slices.Concat(p.prefix, key)); raw != nil {
@@ -124,7 +123,7 @@ func (p *pending) peek() ([]byte, *delta.Delta) {
 	if p.stored {
 		return p.page[0].Key[len(p.prefix):], new(decodeDelta(p.page[0].Value))
 	}
-	key, d, _ := p.memory.Min()
+	key, d, _ := baretree.Of(&p.memory).Min()
 	return []byte(key), d
 }
 
@@ -138,15 +137,15 @@ func (p *pending) pop() {
 		p.run.store.Set(p.page[0].Key, nil)
 		p.from, p.page = p.page[0].Key[len(p.prefix):], p.page[1:]
 	default:
-		p.memory.PopMin()
+		baretree.Of(&p.memory).PopMin()
 	}
 }
 
 func (p *pending) save() {
-	for key, d := range p.memory.Scan {
+	for key, d := range baretree.Of(&p.memory).Scan {
 		p.run.store.Set(append(slices.Clip(p.prefix), key...), d.Append(nil))
 	}
-	p.memory.Clear()
+	baretree.Of(&p.memory).Clear()
 }
 
 // savePending stores the pending deltas that are still in memory.

@@ -1,7 +1,6 @@
 package rights
 
 import (
-	"cmp"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/concurrent/cow"
@@ -17,7 +16,7 @@ type Rights struct {
 	grants      cow.Map[string, []*Grant] // by role
 	defaults    cow.Map[string, []*Grant] // by role; see Future
 	usage       cow.Map[string, []*Grant] // by role; see UsageOf
-	policies    cow.Map[log.TableID, []*Policy]
+	policies    cow.IntMap[log.TableID, []*Policy]
 	tokens      cow.Map[string, *Token] // by id
 	acls        cow.Map[string, []*ACL] // by what they are about
 	lockouts    cow.Map[string, int64]  // by user; see Lockout
@@ -136,7 +135,13 @@ func (r *Rights) SignedSince() int64 { return r.signedSince }
 // PutSignedSince revokes all tokens that the server has signed before, in microseconds.
 func (r *Rights) PutSignedSince(at int64) { r.signedSince = at }
 
-func setOrDelete[K cmp.Ordered, V any](m *cow.Map[K, []V], key K, all []V) {
+// lists is a cow.Map or cow.IntMap of slices.
+type lists[K, V any] interface {
+	Set(K, []V)
+	Delete(K) ([]V, bool)
+}
+
+func setOrDelete[K, V any](m lists[K, V], key K, all []V) {
 	if len(all) == 0 {
 		m.Delete(key)
 		return

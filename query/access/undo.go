@@ -3,6 +3,7 @@ package access
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -119,8 +120,8 @@ func (o *writtenOrder) unsortLast(r *writtenRow) error {
 	if o.sorted--; r.last != nil {
 		return o.place(r)
 	}
-	o.entries.Delete(o.rows[r].before)
-	o.entries.Delete(o.rows[r].after)
+	baretree.Of(&o.entries).Delete(o.rows[r].before)
+	baretree.Of(&o.entries).Delete(o.rows[r].after)
 	delete(o.rows, r)
 	return nil
 }

@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"iter"
 
-	"github.com/tidwall/btree"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -56,7 +55,7 @@ func (w *written) add(at mutation.Address, c *row.Change) {
 // writtenOrder sorts the changed rows by the key or as an index does. A row is in it at the place
 // of its committed version and at that of its new one.
 type writtenOrder struct {
-	entries btree.Map[string, *placed]
+	entries baretree.Tree[string, *placed]
 	rows    map[*writtenRow]*placed
 	index   *catalog.IndexPlan // nil: the key
 	table   *catalog.Table     // for which index was planned
@@ -102,14 +101,14 @@ func (o *writtenOrder) place(row *writtenRow) (err error) {
 			return err
 		}
 		if o.rows[row] = p; p.before != "" {
-			o.entries.Set(p.before, p)
+			baretree.Of(&o.entries).Set(p.before, p)
 		}
 	}
 	if p.after != p.before {
-		o.entries.Delete(p.after)
+		baretree.Of(&o.entries).Delete(p.after)
 	}
 	if p.after, p.cut, err = o.entry(row.last.Key, row.last.New); p.after != "" {
-		o.entries.Set(p.after, p)
+		baretree.Of(&o.entries).Set(p.after, p)
 	}
 	return err
 }
@@ -136,11 +135,11 @@ func (o *writtenOrder) within(r storage.Range) iter.Seq2[string, *placed] {
 	return func(yield func(string, *placed) bool) {
 		switch {
 		case !r.Reverse:
-			o.entries.Ascend(start, func(e string, p *placed) bool { return (r.End == nil || e < end) && yield(e, p) })
+			baretree.Of(&o.entries).Ascend(start, func(e string, p *placed) bool { return (r.End == nil || e < end) && yield(e, p) })
 		case r.End == nil:
-			o.entries.Reverse(func(e string, p *placed) bool { return e >= start && yield(e, p) })
+			baretree.Of(&o.entries).Reverse(func(e string, p *placed) bool { return e >= start && yield(e, p) })
 		default:
-			o.entries.Descend(end, func(e string, p *placed) bool { return e == end || e >= start && yield(e, p) })
+			baretree.Of(&o.entries).Descend(end, func(e string, p *placed) bool { return e == end || e >= start && yield(e, p) })
 		}
 	}
 }

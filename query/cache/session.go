@@ -38,10 +38,10 @@ type Session struct {
 	since int64 // microseconds
 
 	mu            sync.Mutex
-	user          string                                   // who sent the last statements
-	statements    int64                                    // that were sent
-	used          int64                                    // microseconds: when the last were
-	registrations *simplelru.LRU[tableName, *registration] // nil before the first and after Close
+	user          string                                       // who sent the last statements
+	statements    int64                                        // that were sent
+	used          int64                                        // microseconds: when the last were
+	registrations simplelru.LRUCache[tableName, *registration] // nil before the first and after Close
 	// version that the registrations were last compared with
 	catalog uint64
 	closed  bool

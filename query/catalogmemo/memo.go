@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/duck"
@@ -31,7 +32,7 @@ type Query struct {
 
 // Memo holds the most recently used results. It is safe for concurrent use.
 type Memo struct {
-	entries *lru.Cache[[sha256.Size]byte, entry]
+	entries simplelru.LRUCache[[sha256.Size]byte, entry]
 }
 
 type entry struct {

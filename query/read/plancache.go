@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -64,7 +65,7 @@ func keyOf(r *reader, c *call.Call, piece parse.Piece) (planKey, parse.NormalFor
 // enough. PlanCache is safe for concurrent use.
 type PlanCache struct {
 	Counts cache.Counts
-	plans  *lru.Cache[planKey, *Prepared]
+	plans  simplelru.LRUCache[planKey, *Prepared]
 	hosted *catalogmemo.Memo
 }
 

@@ -18,9 +18,9 @@ import (
 type Set struct {
 	Version  uint64
 	byName   cow.Map[string, *Topic]
-	byID     cow.Map[string, *Topic]      // by the bytes of the id
-	tables   cow.Map[log.TableID, *Topic] // that of each table's rows
-	shadowed bool                         // two topics would share a name, and one has it
+	byID     cow.Map[string, *Topic]         // by the bytes of the id
+	tables   cow.IntMap[log.TableID, *Topic] // that of each table's rows
+	shadowed bool                            // two topics would share a name, and one has it
 }
 
 // neverWritten reports whether a Kafka topic has never had a record.

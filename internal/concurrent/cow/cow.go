@@ -1,66 +1,61 @@
-// Package cow implements a sorted copy-on-write map. Copying takes constant time, because the copy
+// Package cow implements sorted copy-on-write maps. Copying takes constant time, because the copy
 // and the original share all unmodified data.
 package cow
 
-import (
-	"cmp"
+// Map is a sorted map with string keys. The zero value is empty and ready to use. Once several
+// goroutines use a Map it must not be changed any more; reading and cloning it is then safe.
+type Map[K ~string, V any] struct{ tree stringTree }
 
-	"github.com/tidwall/btree"
-)
-
-// Map is a sorted map. The zero value is empty and ready to use. Once several goroutines use a Map
-// it must not be changed any more; reading and cloning it is then safe.
-//
-// The tree holds values of any type, because the compiler generates all methods of each kind of tree
-// again in every package that uses the catalog.
-type Map[K cmp.Ordered, V any] struct{ tree btree.Map[K, any] }
-
-// Clone returns a copy that may be changed. btree's Copy writes to its receiver. Here this is m, a
-// copy that nobody else uses, and not the original.
-func (m Map[K, V]) Clone() Map[K, V] { return Map[K, V]{*m.tree.Copy()} }
+// Clone returns a copy that may be changed. Copying a tree writes to it. Here this is the tree of m,
+// a copy that nobody else uses, and not the original.
+func (m Map[K, V]) Clone() Map[K, V] { return Map[K, V]{m.tree.clone()} }
 
 // Len returns the number of keys.
-func (m *Map[K, V]) Len() int { return m.tree.Len() }
+func (m *Map[K, V]) Len() int { return m.tree.len() }
 
 // Get returns the value of a key.
-func (m *Map[K, V]) Get(key K) (V, bool) {
-	stored, ok := m.tree.Get(key)
-	value, _ := stored.(V)
-	return value, ok
-}
+func (m *Map[K, V]) Get(key K) (V, bool) { return typed[V](m.tree.get(string(key))) }
 
 // Set adds or replaces the value of a key.
-func (m *Map[K, V]) Set(key K, value V) { m.tree.Set(key, value) }
+func (m *Map[K, V]) Set(key K, value V) { m.tree.set(string(key), value) }
 
 // Delete removes a key, and returns its value.
-func (m *Map[K, V]) Delete(key K) (V, bool) {
-	stored, ok := m.tree.Delete(key)
-	value, _ := stored.(V)
-	return value, ok
-}
+func (m *Map[K, V]) Delete(key K) (V, bool) { return typed[V](m.tree.delete(string(key))) }
 
 // Ascend calls yield for the entries from a key on, until it returns false.
 func (m *Map[K, V]) Ascend(from K, yield func(K, V) bool) {
-	m.tree.Ascend(from, func(key K, stored any) bool {
+	m.tree.ascend(string(from), func(key string, stored any) bool {
 		value, _ := stored.(V)
-		return yield(key, value)
+		return yield(K(key), value)
 	})
 }
 
 // Scan is like Ascend for all entries.
-func (m *Map[K, V]) Scan(yield func(K, V) bool) {
-	first, _, _ := m.tree.Min()
-	m.Ascend(first, yield)
-}
+func (m *Map[K, V]) Scan(yield func(K, V) bool) { m.Ascend("", yield) }
 
 // Keys returns the keys in order.
-func (m *Map[K, V]) Keys() []K { return m.tree.Keys() }
+func (m *Map[K, V]) Keys() []K { return keys(m.Scan, m.Len()) }
 
 // Values returns the values in the order of their keys.
-func (m *Map[K, V]) Values() []V {
-	values := make([]V, 0, m.Len())
-	for _, value := range m.Scan {
-		values = append(values, value)
+func (m *Map[K, V]) Values() []V { return values(m.Scan, m.Len()) }
+
+func typed[V any](stored any, ok bool) (V, bool) {
+	value, _ := stored.(V)
+	return value, ok
+}
+
+func keys[K, V any](scan func(func(K, V) bool), n int) []K {
+	all := make([]K, 0, n)
+	for key := range scan {
+		all = append(all, key)
 	}
-	return values
+	return all
+}
+
+func values[K, V any](scan func(func(K, V) bool), n int) []V {
+	all := make([]V, 0, n)
+	for _, value := range scan {
+		all = append(all, value)
+	}
+	return all
 }

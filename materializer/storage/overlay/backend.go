@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -101,10 +102,10 @@ func (w *batch) set(name storage.PartitionName, key, value []byte) {
 			return storage.ErrNoPartition
 		}
 		if !w.copied[name] {
-			p = &partition{inBase: p.inBase, written: *p.written.Copy()}
+			p = &partition{inBase: p.inBase, written: baretree.Copy(&p.written)}
 			v.partitions[name], w.copied[name] = p, true
 		}
-		p.written.Set(string(key), value)
+		baretree.Of(&p.written).Set(string(key), value)
 		return nil
 	})
 }

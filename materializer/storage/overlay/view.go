@@ -5,8 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -17,8 +16,8 @@ type view struct {
 }
 
 type partition struct {
-	inBase  bool                      // false if it was created here, even if the base has its name
-	written btree.Map[string, []byte] // nil for a deleted key
+	inBase  bool                          // false if it was created here, even if the base has its name
+	written baretree.Tree[string, []byte] // nil for a deleted key
 }
 
 // Value implements storage.Reader.
@@ -27,7 +26,7 @@ func (v *view) Value(name storage.PartitionName, key []byte) ([]byte, error) {
 	if p == nil {
 		return nil, storage.ErrNoPartition
 	}
-	value, written := p.written.Get(string(key))
+	value, written := baretree.Of(&p.written).Get(string(key))
 	switch {
 	case value != nil:
 		return bytes.Clone(value), nil
@@ -85,7 +84,7 @@ func merge(base iter.Seq2[storage.Entry, error], written []storage.Entry, revers
 
 // within returns the written and deleted keys of r, in its order.
 func (p *partition) within(r storage.Range) (entries []storage.Entry) {
-	p.written.Ascend(string(r.Start), func(key string, value []byte) bool {
+	baretree.Of(&p.written).Ascend(string(r.Start), func(key string, value []byte) bool {
 		if r.End != nil && key >= string(r.End) {
 			return false
 		}
