@@ -242,7 +242,13 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 			return err
 		}
 	}
-	return e.runCalling(ctx, c, piece, terms, out)
+	err := e.runCalling(ctx, c, piece, terms, out)
+	if problem.Is(err, problem.Unsupported) && !c.Translated && e.postgres.WritesView(c, piece) {
+		c = new(*c)
+		c.Postgres, c.Native = true, true
+		return e.postgres.Run(ctx, c, piece, terms, out)
+	}
+	return err
 }
 
 // runCalling runs a statement in Kalam's dialect. It may turn out to call users' functions, even through a view.

@@ -99,7 +99,7 @@ func (c *Catalog) Table(namespace, name string) (*Table, error) {
 	}
 	if c.StoredView(namespace, name) != nil {
 		return nil, problem.New(problem.Unsupported, "%s.%s is a view: only queries can use it", namespace, name).
-			WithHint("writes, live queries and topics need the table below it")
+			WithHint("use the table below it; with an INSTEAD OF trigger, INSERT, UPDATE and DELETE can also use the view")
 	}
 	var names []string
 	for t := range c.tables.in(namespace) {

@@ -50,6 +50,7 @@ const KeysDisabled = "RI_ConstraintTrigger"
 type Definition struct {
 	Events  Events `json:"events"`
 	Before  bool   `json:"before,omitempty"`
+	Instead bool   `json:"instead,omitempty"` // only on a view
 	EachRow bool   `json:"each_row,omitempty"`
 	Enabled string `json:"enabled"`
 
@@ -88,8 +89,27 @@ func Decode(o *catalog.Object) (*Trigger, error) {
 }
 
 // On returns the triggers that users have created on a table, sorted by name.
-func On(c *catalog.Catalog, table log.TableID) (all []*Trigger, _ error) {
-	for _, o := range c.Objects().On(table) {
+func On(c *catalog.Catalog, table log.TableID) ([]*Trigger, error) {
+	return decodeAll(c.Objects().On(table))
+}
+
+// OnView returns the triggers of a view, sorted by name.
+func OnView(c *catalog.Catalog, v *catalog.StoredView) ([]*Trigger, error) {
+	return decodeAll(slices.DeleteFunc(c.Objects().OfKind(catalog.TriggerObject), func(o *catalog.Object) bool { return o.Parent() != v.Object() }))
+}
+
+// Replaced returns the operations for which some triggers include an INSTEAD OF trigger.
+func Replaced(all []*Trigger) (events Events) {
+	for _, g := range all {
+		if g.Instead {
+			events |= g.Events
+		}
+	}
+	return events
+}
+
+func decodeAll(objects []*catalog.Object) (all []*Trigger, _ error) {
+	for _, o := range objects {
 		if o.Kind != catalog.TriggerObject || o.Name == KeysDisabled {
 			continue
 		}
@@ -112,10 +132,13 @@ func Named(c *catalog.Catalog, table log.TableID, name string) *catalog.Object {
 	return nil
 }
 
-// Timing returns BEFORE or AFTER.
+// Timing returns BEFORE, INSTEAD OF or AFTER.
 func (d *Definition) Timing() string {
-	if d.Before {
+	switch {
+	case d.Before:
 		return "BEFORE"
+	case d.Instead:
+		return "INSTEAD OF"
 	}
 	return "AFTER"
 }

@@ -92,7 +92,9 @@ func addRelation(ctx context.Context, s *dump.Script, st call.Statement, x parse
 		if err := checkShown(c, st, x, "view", true); err != nil {
 			return err
 		}
-		return s.View(ctx, v)
+		err := s.View(ctx, v)
+		s.Triggers(v)
+		return err
 	}
 	t, err := st.Known(c, x.Name)
 	if err != nil {

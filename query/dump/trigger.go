@@ -23,7 +23,7 @@ func (x TriggerText) Action(g *triggerdef.Trigger) string {
 	return "EXECUTE FUNCTION " + x.Function + "(" + strings.Join(args, ", ") + ")"
 }
 
-// Definition returns the statement that creates g on t.
+// Definition returns the statement that creates g. t is its table, or nil for a view.
 func (x TriggerText) Definition(t *catalog.Table, g *triggerdef.Trigger) string {
 	var columns []string
 	for _, place := range g.Places(t) {
@@ -46,16 +46,19 @@ func (x TriggerText) transition(kind, name string) string {
 var triggerStates = map[string]string{triggerdef.Disabled: "DISABLE", triggerdef.Replica: "ENABLE REPLICA", triggerdef.Always: "ENABLE ALWAYS"}
 
 func (s *Script) trigger(o *catalog.Object) (name string, _ error) {
-	t := s.Catalog.TableByID(o.Table)
+	t, relation := s.Catalog.TableByID(o.Table), o.View
+	if t != nil {
+		relation = t.Name
+	}
 	g, err := triggerdef.Decode(o)
-	if t == nil || err != nil {
+	if relation == "" || err != nil {
 		return "", err
 	}
 	if o.Name == triggerdef.KeysDisabled {
 		s.warnf("the foreign keys of %s are disabled; the statements enable them", t.QualifiedName())
 		return "", nil
 	}
-	x := TriggerText{Quote: sqlquote.Ident, Table: sqlquote.Qualified(t.Namespace, t.Name), Function: g.Builtin, Condition: g.Condition(t, sqlquote.Ident)}
+	x := TriggerText{Quote: sqlquote.Ident, Table: sqlquote.Qualified(o.Namespace, relation), Function: g.Builtin, Condition: g.Condition(t, sqlquote.Ident)}
 	if f := g.Function(s.Catalog); f != nil {
 		x.Function = sqlquote.Qualified(f.Namespace, f.Name)
 	}

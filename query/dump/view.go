@@ -101,6 +101,13 @@ func (s *Script) View(ctx context.Context, v *catalog.StoredView) error {
 	return err
 }
 
+// Triggers adds the triggers of a view.
+func (s *Script) Triggers(v *catalog.StoredView) {
+	for _, o := range s.Catalog.Objects().OnView(v) {
+		s.Object(o)
+	}
+}
+
 // warnOfAliases warns of the types that a query in Kalam's dialect cannot give to its columns.
 func (s *Script) warnOfAliases(v *catalog.StoredView, aliased bool) {
 	if aliased {

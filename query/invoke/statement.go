@@ -95,7 +95,7 @@ type execution struct {
 }
 
 func (e *execution) run(ctx context.Context, out result.Sink) (err error) {
-	whole := &call.Whole{InDuckDB: e.inDuckDB, Writes: slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Write != nil })}
+	whole := &call.Whole{InDuckDB: e.inDuckDB, Writes: slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Write != nil || s.View != nil })}
 	if e.shared.Frozen == nil {
 		if e.shared.Frozen, err = e.Terms.Changes().Freeze(); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/dump"
 )
 
@@ -37,12 +38,16 @@ func (s *snapshot) lastColumn(c *class) (last any, _ error) {
 	return last, nil
 }
 
-// withTriggers returns the tables that would have triggers in PostgreSQL. psql looks for foreign
+// withTriggers returns the relations that would have triggers in PostgreSQL. psql looks for foreign
 // keys only on those.
 func (s *snapshot) withTriggers() map[uint32]bool {
 	all := map[uint32]bool{}
 	for _, o := range s.Catalog.Objects().OfKind(catalog.TriggerObject) {
-		all[firstUserOID+uint32(o.Table)] = true
+		if view := s.named[[2]string{o.Namespace, o.View}]; view != nil {
+			all[view.oid] = true
+		} else {
+			all[firstUserOID+uint32(o.Table)] = true
+		}
 	}
 	for _, k := range s.constraints {
 		if k.kind == "f" {
@@ -103,8 +108,12 @@ func pgMatviews(s *snapshot, r *rows) {
 
 func standardViews(s *snapshot, r *rows) {
 	for _, c := range s.ofKind("v") {
+		triggers, err := s.triggersOf(c)
+		r.checked(nil, err)
+		replaced := triggerdef.Replaced(triggers)
 		r.add("table", s.standard(c), "view_definition", lazyOf(s.viewDefinition, c), "check_option", "NONE", "is_updatable", false,
-			"is_insertable_into", false, "is_trigger_updatable", false, "is_trigger_deletable", false, "is_trigger_insertable_into", false)
+			"is_insertable_into", false, "is_trigger_updatable", replaced&triggerdef.Update != 0,
+			"is_trigger_deletable", replaced&triggerdef.Delete != 0, "is_trigger_insertable_into", replaced&triggerdef.Insert != 0)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/dump"
@@ -12,10 +13,26 @@ import (
 // TableOID returns the OID of a table.
 func TableOID(t *catalog.Table) uint32 { return tableOID(t) }
 
-// eachTrigger calls f for the triggers of the tables that the caller may know.
+// ViewRowType returns the type of the rows of a view, and the OID of the view.
+func (v *View) ViewRowType(stored *catalog.StoredView) (pgvalue.Type, uint32) {
+	return rowType(stored.Namespace, stored.Name, v.viewColumns(stored)), hashedOID("view", stored.QualifiedName())
+}
+
+// triggersOf returns the triggers of a table or a view.
+func (s *snapshot) triggersOf(c *class) ([]*triggerdef.Trigger, error) {
+	switch {
+	case c.table != nil:
+		return triggerdef.On(s.Catalog, c.table.ID)
+	case c.query != nil:
+		return triggerdef.OnView(s.Catalog, c.query)
+	}
+	return nil, nil
+}
+
+// eachTrigger calls f for the triggers of the relations that the caller may know.
 func (s *snapshot) eachTrigger(r *rows, f func(*class, *triggerdef.Trigger)) {
-	for _, c := range s.tables() {
-		all, err := triggerdef.On(s.Catalog, c.table.ID)
+	for _, c := range s.classes {
+		all, err := s.triggersOf(c)
 		r.checked(nil, err)
 		for _, g := range all {
 			f(c, g)
@@ -23,8 +40,13 @@ func (s *snapshot) eachTrigger(r *rows, f func(*class, *triggerdef.Trigger)) {
 	}
 }
 
+// triggerText spells a trigger of t, which is nil for a view.
 func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty bool) dump.TriggerText {
-	x := dump.TriggerText{Quote: Identifier, Table: s.relationName(t.Namespace, t.Name), Function: g.Builtin, Condition: g.Condition(t, Identifier)}
+	namespace, relation := g.Object.Namespace, g.Object.View
+	if t != nil {
+		relation = t.Name
+	}
+	x := dump.TriggerText{Quote: Identifier, Table: s.relationName(namespace, relation), Function: g.Builtin, Condition: g.Condition(t, Identifier)}
 	if schema := s.ExtensionQualifier(g.Builtin); schema != "" { // the function is named after its extension
 		x.Function = Identifier(schema) + "." + g.Builtin
 	}
@@ -33,7 +55,7 @@ func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty b
 		x.Function = either(len(visible) > 0 && visible[0].Namespace == f.Namespace, Identifier(f.Name), s.Qualified(f.Namespace, f.Name))
 	}
 	if !pretty {
-		x.Table, x.Condition = s.Qualified(t.Namespace, t.Name), either(strings.Contains(x.Condition, " "), "("+x.Condition+")", x.Condition)
+		x.Table, x.Condition = s.Qualified(namespace, relation), either(strings.Contains(x.Condition, " "), "("+x.Condition+")", x.Condition)
 	}
 	return x
 }
@@ -56,14 +78,14 @@ func triggerDefinition(s *snapshot, a arguments) any {
 }
 
 func pgTrigger(s *snapshot, r *rows) {
-	const eachRow, before = 1, 2
+	const eachRow, before, instead = 1, 2, 64
 	s.eachTrigger(r, func(c *class, g *triggerdef.Trigger) {
-		o, schema := g.Object, c.table.Schema()
+		o := g.Object
 		r.add("oid", o.ID, "tgrelid", c.oid, "tgname", o.Name, "tgfoid", o.Uses[0].Object, "tgenabled", g.Enabled,
-			"tgtype", int(g.Events)|when(g.EachRow, eachRow)|when(g.Before, before),
+			"tgtype", int(g.Events)|when(g.EachRow, eachRow)|when(g.Before, before)|when(g.Instead, instead),
 			"tgconstraint", when(g.Constraint, o.ID+1), "tgdeferrable", g.Deferrable, "tginitdeferred", g.Deferred,
 			"tgnargs", len(g.Args), "tgargs", datum.BlobOf([]byte(strings.Join(g.Args, "\x00")+when(len(g.Args) > 0, "\x00"))),
-			"tgattr", each(g.Places(c.table), func(place int) int16 { return columnNumber(schema, schema.Columns[place].ID) }),
+			"tgattr", each(g.Places(c.table), func(place int) int16 { return columnNumber(c.table.Schema(), c.table.Schema().Columns[place].ID) }),
 			"tgqual", when(g.When != nil, s.nodeTree(func(pretty bool) string { return s.triggerText(c.table, g, pretty).Condition })),
 			"tgoldtable", g.OldTable, "tgnewtable", g.NewTable)
 	})

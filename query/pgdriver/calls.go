@@ -42,7 +42,9 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 
 func (p *processor) part(st *translation) invoke.Part {
 	return func(ctx context.Context, c *call.Call, out result.Sink) error {
-		c.Built = st.built
+		if c.Built = st.built; st.View != nil {
+			return p.writeView(ctx, c, st, out)
+		}
 		return p.runTranslated(ctx, c, st, out)
 	}
 }

@@ -58,7 +58,7 @@ func prepared(st *pgsql.Statement) (*translation, error) {
 		t.built = sqltree.Built(st.Query, t.piece.Text()[st.QueryAt:])
 	}
 	for _, s := range st.Steps {
-		step, err := prepared(&pgsql.Statement{SQL: cmp.Or(s.Query, s.Write).String(), Query: s.Query, Write: s.Write, Analyzed: true})
+		step, err := prepared(&pgsql.Statement{SQL: cmp.Or(s.Query, s.Write).String(), Query: s.Query, Write: s.Write, View: s.View, Analyzed: true})
 		if err != nil {
 			return nil, err
 		}

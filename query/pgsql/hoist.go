@@ -143,6 +143,9 @@ func (a stager) returningStep(write *sqltree.Node) (*Step, *query) {
 		r.query.with = own
 	}
 	r.step.Write, r.step.When = a.complete(write), After
+	if r.step.View, a.staging.view = a.staging.view, nil; r.step.View != nil {
+		r.step.Write, r.step.Query = nil, r.step.Write
+	}
 	return r.step, r.query
 }
 

@@ -18,8 +18,15 @@ func isPartial(n *pg.Node) bool {
 
 // partialSets translates the partial items of SET to one assignment for each of their columns.
 func (w writer) partialSets(list []*pg.Node, s *scope) []*sqltree.Node {
-	var columns []*column
-	values := map[*column]typed{}
+	columns, values := w.partialValues(list, s)
+	return each(columns, func(c *column) *sqltree.Node {
+		return sqltree.Infix.With("=", sqltree.Name.With(c.Name), w.must(-1)(w.env.Assign(values[c], c.Column)).Node)
+	})
+}
+
+// partialValues returns the columns of the partial items of SET, and their complete values.
+func (w writer) partialValues(list []*pg.Node, s *scope) (columns []*column, values map[*column]typed) {
+	values = map[*column]typed{}
 	for _, n := range list {
 		if !isPartial(n) {
 			continue
@@ -32,9 +39,7 @@ func (w writer) partialSets(list []*pg.Node, s *scope) []*sqltree.Node {
 		values[c] = w.withPart(values[c], r.Indirection, r, s)
 		limitGrowth(w.analyzer, values[c], n)
 	}
-	return each(columns, func(c *column) *sqltree.Node {
-		return sqltree.Infix.With("=", sqltree.Name.With(c.Name), w.must(-1)(w.env.Assign(values[c], c.Column)).Node)
-	})
+	return columns, values
 }
 
 // withPart returns whole with the value of r in the part that some steps select.

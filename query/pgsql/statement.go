@@ -68,7 +68,9 @@ type Statement struct {
 	Query   *sqltree.Node
 	QueryAt int // the byte of SQL at which Query begins
 	// Write is the tree of SQL if that is an INSERT, UPDATE, DELETE or MERGE.
-	Write  *sqltree.Node
+	Write *sqltree.Node
+	// View is set if Query stands for a write to a view.
+	View   *ViewWrite
 	Params []pgvalue.Type
 	// Columns describes the first columns of the result. It is nil if the engine determines them.
 	Columns []pgvalue.Column
@@ -233,6 +235,8 @@ func (a *analyzer) statement(n *pg.Node) string {
 	if a.staging.returned != nil {
 		step, q := stager{a}.returningStep(a.out.Write)
 		step.When, a.out.Write, a.out.Query = Before, nil, a.staging.guard.Apply(a.result(q).node())
+	} else if a.out.View = a.staging.view; a.out.View != nil {
+		a.out.Write, a.out.Query = nil, a.out.Write
 	}
 	return cmp.Or(a.out.Write, a.out.Query).String()
 }

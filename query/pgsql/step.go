@@ -23,6 +23,7 @@ import (
 type Step struct {
 	Name         string
 	Query, Write *sqltree.Node // one is nil
+	View         *ViewWrite    // set if Query stands for a write to a view
 	When         Timing
 	Params       int // how many parameters precede the arguments of callback.Rows
 
@@ -51,8 +52,9 @@ type staging struct {
 	top       *pg.WithClause // the only clause that can have writes
 	ctes      []*cte         // of all levels
 	steps     []*Step
-	enclosing *scope    // of the write in WITH that is being translated
-	returned  *returned // of the last write
+	enclosing *scope     // of the write in WITH that is being translated
+	returned  *returned  // of the last write
+	view      *ViewWrite // likewise
 
 	calls, effects, transacts bool
 	stable                    bool
@@ -94,7 +96,7 @@ func (g *staging) noteHome(f *pg.FuncCall, r *pgfunc.RoutineCall) {
 
 // needsOrder reports whether a statement must be translated again with Options.ordered.
 func (g *staging) needsOrder(st *Statement) bool {
-	return g.allowed && g.ordersCalls && (g.effects || len(g.steps) > 0 || g.skipsSequence || !hasPlainSequences(st))
+	return g.allowed && g.ordersCalls && (g.effects || len(g.steps) > 0 || st.View != nil || g.skipsSequence || !hasPlainSequences(st))
 }
 
 // finish completes the translated statement.

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -111,11 +112,19 @@ func (w writer) valuesClauses(named []*pg.Node, kind pg.OverridingKind, rows [][
 	return []*sqltree.Node{columnList(columns), overriding(kind), sqltree.Values.Of(groups...)}
 }
 
+// isPlainValues reports whether a query is VALUES without further clauses.
+func isPlainValues(q *pg.SelectStmt) bool {
+	return len(q.ValuesLists) > 0 && len(q.SortClause) == 0 && q.LimitCount == nil && q.LimitOffset == nil && q.WithClause == nil
+}
+
 func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
+	if v, ok := w.onView(triggerdef.Insert); ok {
+		return v.insertInto(st)
+	}
 	sel, outer := st.SelectStmt.GetSelectStmt(), w.scope.within(from{})
 	clauses := []*sqltree.Node{w.with, sqltree.Insert.Of(w.table.node)}
-	if sel == nil || len(sel.ValuesLists) > 0 && len(sel.SortClause) == 0 && sel.LimitCount == nil && sel.LimitOffset == nil && sel.WithClause == nil {
+	if sel == nil || isPlainValues(sel) {
 		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, a.valueRows(sel.GetValuesLists(), outer), outer)...)
 	} else {
 		q := a.query(sel, &scope{parent: outer})
@@ -245,7 +254,7 @@ func (w writer) returning(list []*pg.Node) *sqltree.Node {
 	return sqltree.Returning.Of(w.result(q).selectList())
 }
 
-// write translates an INSERT, UPDATE, DELETE or MERGE.
+// write translates an INSERT, UPDATE, DELETE or MERGE. If it sets staging.view, the result is a query.
 func (a *analyzer) write(n *pg.Node) *sqltree.Node {
 	switch s := n.Node.(type) {
 	case *pg.Node_InsertStmt:
@@ -260,12 +269,18 @@ func (a *analyzer) write(n *pg.Node) *sqltree.Node {
 
 func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
+	if v, ok := w.onView(triggerdef.Update); ok {
+		return v.search(st.FromClause, st.WhereClause, st.TargetList, st.ReturningList)
+	}
 	others, where := sqltree.From.Of(fromTranslator{a}.fromClause(st.FromClause, w.scope)...), w.where(st.WhereClause, w.scope)
 	return sqltree.Query.Of(w.with, sqltree.Update.Of(w.table.node), w.sets(st.TargetList, w.scope), others, where, w.returning(st.ReturningList))
 }
 
 func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
+	if v, ok := w.onView(triggerdef.Delete); ok {
+		return v.search(st.UsingClause, st.WhereClause, nil, st.ReturningList)
+	}
 	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(fromTranslator{a}.fromClause(st.UsingClause, w.scope)...),
 		w.where(st.WhereClause, w.scope), w.returning(st.ReturningList))
 }

@@ -39,7 +39,12 @@ func (c *creation) setCondition(ctx context.Context) error {
 	if c.When, err = fragmentsOf(tree); err != nil {
 		return err
 	}
-	described, t := *c.s.Call, &call.Trigger{Row: pgcatalog.RowType(c.table)}
+	described, t := *c.s.Call, new(call.Trigger)
+	if c.view != nil {
+		t.Row, t.RelID = c.s.View().ViewRowType(c.view)
+	} else {
+		t.Row = pgcatalog.RowType(c.table)
+	}
 	described.Describe = true
 	t.Old, t.New = make([]datum.Value, len(t.Row.Fields)), make([]datum.Value, len(t.Row.Fields))
 	_, err = described.Routines.Holds(ctx, &described, c.Condition(c.table, sqlquote.Ident), t)

@@ -27,9 +27,9 @@ const (
 // creation builds a trigger.
 type creation struct {
 	triggerdef.Trigger
-	s     *object.Statement
-	st    *pg.CreateTrigStmt
-	table *catalog.Table
+	relation
+	s  *object.Statement
+	st *pg.CreateTrigStmt
 }
 
 func invalid(format string, args ...any) error {
@@ -37,20 +37,23 @@ func invalid(format string, args ...any) error {
 }
 
 func create(ctx context.Context, s *object.Statement, d *ddl.Editor, st *pg.CreateTrigStmt) error {
-	t, err := ownTable(s, st.Relation)
+	r, err := ownRelation(s, st.Relation)
 	if err != nil {
 		return err
 	}
-	c := &creation{s: s, st: st, table: t}
-	c.Object, c.Definition = new(newObject(t, st.Trigname)), triggerdef.Definition{
-		Events: triggerdef.Events(st.Events), Before: st.Timing == timingBefore, EachRow: st.Row, Enabled: triggerdef.Origin,
-		Constraint: st.Isconstraint, Deferrable: st.Deferrable, Deferred: st.Initdeferred,
+	c := &creation{s: s, st: st, relation: r}
+	c.Object, c.Definition = new(r.newObject(st.Trigname)), triggerdef.Definition{
+		Events: triggerdef.Events(st.Events), Before: st.Timing == timingBefore, Instead: st.Timing == timingInstead,
+		EachRow: st.Row, Enabled: triggerdef.Origin, Constraint: st.Isconstraint, Deferrable: st.Deferrable, Deferred: st.Initdeferred,
 	}
-	c.Object.Uses = []catalog.Use{{Table: t.ID}} // until setFunction
+	c.Object.Uses = []catalog.Use{{Table: c.Object.Table}} // until setFunction
 	for _, arg := range st.Args {
 		c.Args = append(c.Args, arg.GetString_().GetSval())
 	}
-	if err := cmp.Or(c.checkKind(), c.setTransitions(), c.setCondition(ctx), c.setFunction(), c.setColumns(), c.replace()); err != nil {
+	if err := c.checkKind(); err != nil {
+		return err
+	}
+	if err := cmp.Or(c.setTransitions(), c.setCondition(ctx), c.setFunction(), c.setColumns(), c.replace()); err != nil {
 		return err
 	}
 	s.Revokes = true
@@ -59,11 +62,13 @@ func create(ctx context.Context, s *object.Statement, d *ddl.Editor, st *pg.Crea
 
 func (c *creation) checkKind() error {
 	switch {
-	case c.table.Derived != nil || c.table.Topic != nil:
-		return errRelation(c.table.Name)
 	case c.st.Trigname == triggerdef.KeysDisabled:
 		return errReserved
-	case c.st.Timing == timingInstead:
+	case c.view != nil:
+		return c.checkOnView()
+	case c.table.Derived != nil || c.table.Topic != nil:
+		return c.errNoTriggers()
+	case c.Instead:
 		return problem.New(problem.InvalidDefinition, "%q is a table", c.table.Name).WithState("42809").WithHint("a table has BEFORE and AFTER triggers")
 	case c.EachRow && c.Events&triggerdef.Truncate != 0:
 		return problem.New(problem.Unsupported, "TRUNCATE FOR EACH ROW triggers are not supported")
@@ -73,15 +78,33 @@ func (c *creation) checkKind() error {
 	return nil
 }
 
+func (c *creation) checkOnView() error {
+	switch {
+	case c.EachRow && !c.Instead:
+		return c.errView("a view cannot have BEFORE or AFTER triggers for each row; use INSTEAD OF")
+	case c.Events&triggerdef.Truncate != 0:
+		return c.errView("a view cannot have triggers for TRUNCATE")
+	case len(c.st.TransitionRels) > 0:
+		return c.errView("the triggers of a view cannot have transition tables")
+	case c.Instead && !c.EachRow:
+		return problem.New(problem.Unsupported, "INSTEAD OF triggers must be FOR EACH ROW")
+	case c.Instead && c.st.WhenClause != nil:
+		return problem.New(problem.Unsupported, "INSTEAD OF triggers cannot have WHEN conditions")
+	case len(c.st.Columns) > 0:
+		return problem.New(problem.Unsupported, "the triggers of a view cannot have column lists")
+	}
+	return nil
+}
+
 // replace takes the place of the trigger with the same name, if there is one.
 func (c *creation) replace() error {
-	o := triggerdef.Named(c.s.View().Catalog, c.table.ID, c.Object.Name)
+	o := c.trigger(c.s.View().Catalog, c.Object.Name)
 	if o == nil {
 		return nil
 	}
 	old, err := triggerdef.Decode(o)
 	if err == nil && (!c.st.Replace || old.Constraint) {
-		return problem.New(problem.DuplicateObject, "trigger %q for relation %q already exists", o.Name, c.table.Name)
+		return problem.New(problem.DuplicateObject, "trigger %q for relation %q already exists", o.Name, c.name)
 	}
 	c.Object.ID, c.Object.Comment = o.ID, o.Comment
 	return err
@@ -90,8 +113,7 @@ func (c *creation) replace() error {
 func (c *creation) setFunction() error {
 	schema, name := object.Name(c.st.Funcname)
 	if trigger.IsBuiltin(name) && (schema == "" || schema == "pg_catalog") {
-		c.Builtin = name
-		return nil
+		return c.setBuiltin(name)
 	}
 	all, err := c.s.View().Routines(schema, name)
 	i := slices.IndexFunc(all, func(r *routinedef.Routine) bool { return len(r.Inputs()) == 0 })
@@ -99,8 +121,7 @@ func (c *creation) setFunction() error {
 	case err != nil:
 		return err
 	case i < 0 && name == trigger.ModDateTime && c.s.View().Installed(name) != nil:
-		c.Builtin = name
-		return nil
+		return c.setBuiltin(name)
 	case i < 0:
 		return problem.New(problem.UnknownFunction, "function %s() does not exist", name)
 	case all[i].Result.Builtin != "trigger":
@@ -108,6 +129,13 @@ func (c *creation) setFunction() error {
 	}
 	c.Object.Uses[0] = catalog.Use{Object: all[i].ID}
 	return c.s.Checker().RequireExecute(all[i].Object)
+}
+
+func (c *creation) setBuiltin(name string) error {
+	if c.Builtin = name; c.view != nil {
+		return c.errView(name + " needs a BEFORE trigger on a table")
+	}
+	return nil
 }
 
 func (c *creation) column(name string) (*row.Column, error) {

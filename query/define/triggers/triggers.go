@@ -2,7 +2,6 @@
 package triggers
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -34,48 +33,22 @@ func define(s *object.Statement, n *pg.Node) object.Action {
 	return nil
 }
 
-// tableNamed returns nil and no error for a relation that is not stored.
-func tableNamed(s *object.Statement, schema, name string) (*catalog.Table, error) {
-	r, err := s.View().Relation(schema, name)
-	if err != nil {
-		return nil, err
-	}
-	t, _ := s.View().Catalog.Table(r.Namespace, r.Name)
-	return t, nil
-}
-
-// ownTable returns a table whose triggers the caller may define.
-func ownTable(s *object.Statement, name *pg.RangeVar) (*catalog.Table, error) {
-	t, err := tableNamed(s, name.Schemaname, name.Relname)
-	if err != nil {
-		return nil, err
-	}
-	if t == nil || t.ID < catalog.FirstUserTable {
-		return nil, errRelation(name.Relname)
-	}
-	return t, s.Checker().RequireOwner(t.Object())
-}
-
-func errRelation(name string) error {
-	return problem.New(problem.Unsupported, "relation %q cannot have triggers", name).WithHint("views, queues and topics have none; create the trigger on a table")
-}
-
 func find(s *object.Statement, _ pg.ObjectType, name *pg.Node) (*catalog.Object, error) {
 	parts := name.GetList().GetItems()
 	schema, table := object.Name(parts[:len(parts)-1])
-	t, err := tableNamed(s, schema, table)
+	r, err := relationNamed(s, schema, table)
 	if err != nil {
 		return nil, err
 	}
 	_, own := object.Name(parts)
-	return named(s, cmp.Or(t, &catalog.Table{Name: table}), own)
+	return named(s, r, own)
 }
 
-func named(s *object.Statement, t *catalog.Table, name string) (*catalog.Object, error) {
-	if o := triggerdef.Named(s.View().Catalog, t.ID, name); o != nil && name != triggerdef.KeysDisabled {
+func named(s *object.Statement, r relation, name string) (*catalog.Object, error) {
+	if o := r.trigger(s.View().Catalog, name); o != nil && name != triggerdef.KeysDisabled {
 		return o, nil
 	}
-	return nil, object.Missing("trigger %q for table %q does not exist", name, t.Name)
+	return nil, object.Missing("trigger %q for table %q does not exist", name, r.name)
 }
 
 var errReserved = problem.New(problem.InvalidDefinition, "the trigger name %q is reserved", triggerdef.KeysDisabled).WithState("42939")
@@ -96,29 +69,32 @@ var states = map[pg.AlterTableType]string{
 }
 
 func alterTable(ctx context.Context, s *object.Statement, d *ddl.Editor, st *pg.AlterTableStmt) error {
-	t, err := ownTable(s, st.Relation)
+	r, err := ownRelation(s, st.Relation)
 	if st.MissingOk && problem.Is(err, problem.UnknownTable) {
 		s.Noticef("%s, skipping", problem.As(err).Message)
 		return nil
 	}
+	if err == nil && r.view != nil {
+		return r.errView("the triggers of a view cannot be disabled; drop them")
+	}
 	for i := 0; err == nil && i < len(st.Cmds); i++ {
 		action := st.Cmds[i].GetAlterTableCmd()
-		err = enable(ctx, s, d, t, action)
+		err = enable(ctx, s, d, r, action)
 		if err == nil && (action.Subtype == pg.AlterTableType_AT_EnableTrigAll || action.Subtype == pg.AlterTableType_AT_DisableTrigAll) {
-			err = enableKeys(ctx, s, d, t, states[action.Subtype] == triggerdef.Origin)
+			err = enableKeys(ctx, s, d, r.table, states[action.Subtype] == triggerdef.Origin)
 		}
 	}
 	return err
 }
 
-func enable(ctx context.Context, s *object.Statement, d *ddl.Editor, t *catalog.Table, action *pg.AlterTableCmd) error {
+func enable(ctx context.Context, s *object.Statement, d *ddl.Editor, r relation, action *pg.AlterTableCmd) error {
 	state := states[action.Subtype]
 	if state == "" {
 		return problem.New(problem.Unsupported, "ENABLE and DISABLE TRIGGER cannot be combined with other actions").WithHint("use a statement for each")
 	}
-	all, err := triggerdef.On(d.Catalog, t.ID)
+	all, err := triggerdef.On(d.Catalog, r.table.ID)
 	if action.Name != "" && err == nil {
-		_, err = named(s, t, action.Name)
+		_, err = named(s, r, action.Name)
 	}
 	for _, g := range all {
 		if err == nil && g.Enabled != state && (action.Name == "" || action.Name == g.Object.Name) {
@@ -140,12 +116,8 @@ func enableKeys(ctx context.Context, s *object.Statement, d *ddl.Editor, t *cata
 		return s.Drop(ctx, d, false, o)
 	case o == nil && !on:
 		s.Revokes = true
-		return s.Put(ctx, d, newObject(t, triggerdef.KeysDisabled),
+		return s.Put(ctx, d, relation{table: t}.newObject(triggerdef.KeysDisabled),
 			triggerdef.Definition{Events: triggerdef.Insert | triggerdef.Update | triggerdef.Delete, Enabled: triggerdef.Always})
 	}
 	return nil
-}
-
-func newObject(t *catalog.Table, name string) catalog.Object {
-	return catalog.Object{Kind: catalog.TriggerObject, Namespace: t.Namespace, Name: name, Table: t.ID}
 }
