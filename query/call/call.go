@@ -55,6 +55,8 @@ type Call struct {
 
 	// InStoredRoutine is true within a function, procedure or trigger, but not within DO alone.
 	InStoredRoutine bool
+	// Trial makes Routines return ErrNotPure instead of doing anything but computing values.
+	Trial bool
 
 	UserMemory size.Bytes // see query.Request
 

@@ -3,6 +3,7 @@ package call
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -29,6 +30,10 @@ type Routines interface {
 	// Check finds the errors in the body of a new routine.
 	Check(ctx context.Context, c *Call, f *catalog.Object) error
 }
+
+// ErrNotPure ends a Call.Trial that needs a table, a savepoint, a cursor or the client. The routine has
+// had no effect, so the caller can run it again.
+var ErrNotPure = errors.New("call: the routine does more than compute values")
 
 // Typed is a value with its type in PostgreSQL's dialect.
 type Typed struct {

@@ -51,7 +51,7 @@ func (r *Runner) Check(_ context.Context, c *call.Call, o *catalog.Object) error
 // sampleHeader returns a header in which the polymorphic types are integers.
 func sampleHeader(r *routinedef.Routine) syntax.Header {
 	if r.Result.Builtin == "trigger" {
-		return triggerHeader(r.Name, triggerValues(&call.Trigger{Row: pgvalue.Builtin(pgvalue.Record)}))
+		return triggerHeader(r.Name, triggerVariables, &call.Trigger{Row: pgvalue.Builtin(pgvalue.Record)})
 	}
 	sample := pgvalue.Builtin(pgvalue.Int4)
 	return header(r, slices.Repeat([]call.Typed{{Type: sample}}, len(r.Inputs())), sample)

@@ -39,6 +39,9 @@ type frame struct {
 
 	readOnly  bool
 	mayFinish bool // COMMIT and ROLLBACK are allowed
+
+	trial  bool // see call.Call.Trial
+	impure bool // the trial has failed
 }
 
 // enter returns the frame for a call in a transaction. Its statements can name some relations.
@@ -50,7 +53,7 @@ func (r *Runner) enter(c *call.Call, relations []call.Relation) (*frame, error) 
 }
 
 func (r *Runner) newFrame(c *call.Call, relations []call.Relation) (*frame, error) {
-	f := &frame{Runner: r, bytes: new(int), base: c.Nested()}
+	f := &frame{Runner: r, bytes: new(int), base: c.Nested(), trial: c.Trial}
 	if parent, ok := c.Frame.(*frame); ok {
 		f.parent, f.depth, f.bytes = parent, parent.depth+1, parent.bytes
 	}
@@ -118,16 +121,28 @@ func (f *frame) allowFinish() {
 }
 
 func (f *frame) interpret(ctx context.Context, kind string, p *program, args []plpgsql.Value, emit func(plpgsql.Value) error) error {
-	f.calls.WithLabelValues(kind).Inc()
 	f.activation = &plpgsql.Activation{Function: p.Function, Signature: p.signature, Host: f, Result: p.result, Emit: emit}
 	err := f.activation.Run(ctx, args)
+	if f.impure {
+		return call.ErrNotPure
+	}
+	f.calls.WithLabelValues(kind).Inc()
 	if err != nil {
 		f.failures.WithLabelValues(kind).Inc()
 	}
 	return err
 }
 
+// failsTrial precedes everything but the computation of values. It reports whether that must be omitted.
+func (f *frame) failsTrial() bool {
+	f.impure = f.trial
+	return f.impure
+}
+
 func (f *frame) Attempt(ctx context.Context, run func() bool) error {
+	if f.failsTrial() {
+		return call.ErrNotPure
+	}
 	if err := f.block.Attempt(ctx, run); err != nil {
 		return err
 	}
@@ -162,10 +177,19 @@ func (f *frame) Context() string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-func (f *frame) Notice(n call.Notice) { f.call.Notice(n) }
+func (f *frame) Notice(n call.Notice) {
+	if !f.failsTrial() {
+		f.call.Notice(n)
+	}
+}
 
 func (f *frame) Style() pgvalue.Style { return f.call.Local.Settings.Style() }
 
-func (f *frame) Cursors() *cursor.Set { return &f.call.Local.Cursors }
+func (f *frame) Cursors() *cursor.Set {
+	if f.failsTrial() {
+		return new(cursor.Set)
+	}
+	return &f.call.Local.Cursors
+}
 
 func (f *frame) ChecksAsserts() bool { return f.call.Local.Settings.ChecksAsserts() }

@@ -22,11 +22,18 @@ type program struct {
 	signature string
 	result    pgvalue.Type
 	expands   bool // the caller wants the fields of the result
+
+	variables []triggerVariable // the parameters of a trigger function
 }
 
 type programKey struct {
 	routine *catalog.Object
 	types   string
+
+	// These replace types for a trigger.
+	trigger           string
+	table             uint32
+	fields, relations int
 }
 
 // program returns a body from the cache, or parses it. describe also sets the result of the program.
@@ -67,7 +74,7 @@ func (f *frame) function(o *catalog.Object, args []call.Typed, columns []pgvalue
 		t := columns[i].Type.Packed()
 		key = binary.AppendVarint(binary.AppendUvarint(append(key, 0), uint64(t.DeclaredOID())), int64(t.Modifier()))
 	}
-	return f.program(programKey{o, string(key)}, func(r *routinedef.Routine, p *program) (syntax.Header, error) {
+	return f.program(programKey{routine: o, types: string(key)}, func(r *routinedef.Routine, p *program) (syntax.Header, error) {
 		p.result, p.expands = resultOf(r, args, columns)
 		if outputs := len(r.Outputs()); len(args) != len(r.Inputs()) || outputs > 1 && outputs != len(p.result.Fields) {
 			return syntax.Header{}, problem.New(problem.UnknownFunction, "the call does not match %s %s", r.Noun(), p.signature)

@@ -120,6 +120,9 @@ func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value,
 	if done, err := s.Evaluate(f.call, params, out); done {
 		return err
 	}
+	if f.failsTrial() {
+		return call.ErrNotPure
+	}
 	if f.block == nil {
 		return write.ErrNeedsTransaction
 	}

@@ -2,7 +2,8 @@ package routine
 
 import (
 	"context"
-	"fmt"
+	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -14,18 +15,37 @@ import (
 	"kalamlog.dev/kalam/query/routinedef"
 )
 
-// triggerNames has the names of the variables whose values triggerValues returns.
-var triggerNames = []string{
-	"new", "old", "tg_name", "tg_when", "tg_level", "tg_op", "tg_relid", "tg_relname", "tg_table_name", "tg_table_schema", "tg_nargs", "tg_argv",
+// triggerVariable is a variable that a trigger function has without declaring it.
+type triggerVariable struct {
+	name  string
+	value func(*call.Trigger) plpgsql.Value
 }
 
-func triggerValues(t *call.Trigger) []plpgsql.Value {
-	name := func(s string) plpgsql.Value {
-		return plpgsql.Value{Type: pgvalue.Builtin(pgvalue.Name), Datum: datum.TextOf(s)}
-	}
-	number := func(oid uint32, n int64) plpgsql.Value {
-		return plpgsql.Value{Type: pgvalue.Builtin(oid), Datum: datum.IntOf(pgvalue.Builtin(oid).Held.Kind, n)}
-	}
+var triggerVariables = []triggerVariable{
+	{"new", func(t *call.Trigger) plpgsql.Value { return plpgsql.Value{Type: t.Row, Fields: t.New} }},
+	{"old", func(t *call.Trigger) plpgsql.Value { return plpgsql.Value{Type: t.Row, Fields: t.Old} }},
+	{"tg_name", func(t *call.Trigger) plpgsql.Value { return nameValue(t.Name) }},
+	{"tg_when", func(t *call.Trigger) plpgsql.Value { return plpgsql.Text(t.When) }},
+	{"tg_level", func(t *call.Trigger) plpgsql.Value { return plpgsql.Text(t.Level) }},
+	{"tg_op", func(t *call.Trigger) plpgsql.Value { return plpgsql.Text(t.Op) }},
+	{"tg_relid", func(t *call.Trigger) plpgsql.Value { return numberValue(pgvalue.OID, int64(t.RelID)) }},
+	{"tg_relname", func(t *call.Trigger) plpgsql.Value { return nameValue(t.Table) }},
+	{"tg_table_name", func(t *call.Trigger) plpgsql.Value { return nameValue(t.Table) }},
+	{"tg_table_schema", func(t *call.Trigger) plpgsql.Value { return nameValue(t.Schema) }},
+	{"tg_nargs", func(t *call.Trigger) plpgsql.Value { return numberValue(pgvalue.Int4, int64(len(t.Args))) }},
+	{"tg_argv", argumentsValue},
+}
+
+func nameValue(s string) plpgsql.Value {
+	return plpgsql.Value{Type: pgvalue.Builtin(pgvalue.Name), Datum: datum.TextOf(s)}
+}
+
+func numberValue(oid uint32, n int64) plpgsql.Value {
+	t := pgvalue.Builtin(oid)
+	return plpgsql.Value{Type: t, Datum: datum.IntOf(t.Held.Kind, n)}
+}
+
+func argumentsValue(t *call.Trigger) plpgsql.Value {
 	args := plpgsql.Value{Type: pgvalue.Builtin(pgvalue.Text).Array()}
 	var texts []datum.Value
 	for _, s := range t.Args {
@@ -34,19 +54,25 @@ func triggerValues(t *call.Trigger) []plpgsql.Value {
 	if texts != nil {
 		args.Datum, args.Type.FromZero = datum.ListOf(texts), true
 	}
-	return []plpgsql.Value{
-		{Type: t.Row, Fields: t.New},
-		{Type: t.Row, Fields: t.Old},
-		name(t.Name), plpgsql.Text(t.When), plpgsql.Text(t.Level), plpgsql.Text(t.Op),
-		number(pgvalue.OID, int64(t.RelID)), name(t.Table), name(t.Table), name(t.Schema), number(pgvalue.Int4, int64(len(texts))), args,
-	}
+	return args
 }
 
-func triggerHeader(name string, values []plpgsql.Value) syntax.Header {
+// variablesIn returns the trigger variables that a body may name. Each call would spend more time on the
+// others than on a short body.
+func variablesIn(body string) []triggerVariable {
+	body = strings.ToLower(body)
+	if strings.Contains(body, `u&"`) { // such an identifier has escapes
+		return triggerVariables
+	}
+	return slices.DeleteFunc(slices.Clone(triggerVariables), func(v triggerVariable) bool { return !strings.Contains(body, v.name) })
+}
+
+func triggerHeader(name string, variables []triggerVariable, t *call.Trigger) syntax.Header {
 	h := syntax.Header{Name: name}
-	for i, v := range values {
-		v.Type.FromZero = false
-		h.Params = append(h.Params, syntax.Param{Names: triggerNames[i : i+1], Type: v.Type, In: true})
+	for _, v := range variables {
+		p := syntax.Param{Names: []string{v.name}, Type: v.value(t).Type, In: true}
+		p.Type.FromZero = false
+		h.Params = append(h.Params, p)
 	}
 	return h
 }
@@ -57,16 +83,21 @@ func (r *Runner) Fire(ctx context.Context, c *call.Call, o *catalog.Object, t *c
 	if err != nil {
 		return nil, err
 	}
-	values := triggerValues(t)
+	key := programKey{routine: o, trigger: t.Name, table: t.RelID, fields: len(t.Row.Fields), relations: len(c.Relations)}
 	err = f.as(o, func() error {
-		p, err := f.program(programKey{o, fmt.Sprint(t.RelID, len(t.Row.Fields), len(c.Relations), ":", t.Name)}, func(d *routinedef.Routine, p *program) (syntax.Header, error) {
+		p, err := f.program(key, func(d *routinedef.Routine, p *program) (syntax.Header, error) {
 			if p.result = t.Row; t.Level != "ROW" {
 				p.result = pgvalue.Builtin(pgvalue.Record)
 			}
-			return triggerHeader(d.Name, values), nil
+			p.variables = variablesIn(d.Body)
+			return triggerHeader(d.Name, p.variables, t), nil
 		})
 		if err != nil {
 			return err
+		}
+		values := make([]plpgsql.Value, len(p.variables))
+		for i, v := range p.variables {
+			values[i] = v.value(t)
 		}
 		return f.interpret(ctx, "trigger", p, values, func(v plpgsql.Value) (err error) {
 			if !v.IsNull() && t.Level == "ROW" {

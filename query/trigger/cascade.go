@@ -127,7 +127,7 @@ func (s *Statement) passFor(ctx context.Context, r *removal) (*pass, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.key = r.Key
+	p.key, p.eager = r.Key, true
 	if slices.ContainsFunc(p.actions, func(a *action) bool { return a.Before }) {
 		p.call, err = s.Call.AsOwner(s.catalog().Rights(), s.catalog().OwnerOf(r.Table.Object()))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -39,6 +40,9 @@ type pass struct {
 	touched map[mutation.Address]bool // the existing rows that its triggers have changed
 	written int                       // counts its changes
 
+	eager bool       // it evaluates the chunk before each BEFORE trigger; see callBefore
+	trial *call.Call // call with Trial set; nil until it is needed
+
 	chunk chunk
 }
 
@@ -49,6 +53,7 @@ type chunk struct {
 	addresses map[mutation.Address]bool
 	moves     []int // the positions of removals, each of which its insertion follows
 	bytes     int
+	overtaken bool // the BEFORE triggers of a later row have run
 }
 
 // pendingRow describes a mutation of a chunk.
@@ -71,6 +76,7 @@ func (s *Statement) newPass(c *call.Call, table *catalog.Table, events triggerde
 	if events&triggerdef.Update != 0 {
 		p.assigned = t.withGenerated(assigned)
 	}
+	p.eager = slices.ContainsFunc(t.actions, func(a *action) bool { return !a.Before && a.EachRow && a.condition != "" })
 	p.drafter = drafting.NewDrafter(table, c.Caller, c.Now, c.IDs)
 	p.drafter.Tentative = 0
 	return p, nil
@@ -112,17 +118,12 @@ func (p *pass) end(ctx context.Context) error {
 // one of them skips the row.
 func (p *pass) fireBefore(ctx context.Context, o *occasion) (bool, error) {
 	for _, a := range p.actions {
-		if due, err := a.isDue(ctx, p.call, o); err != nil {
-			return false, err
-		} else if !due {
-			continue
-		}
-		if err := p.flush(ctx); err != nil {
-			return false, err
-		}
-		fields, err := a.fire(ctx, p.call, o, nil)
+		fields, due, err := p.callBefore(ctx, a, o)
 		if err != nil {
 			return false, err
+		}
+		if !due {
+			continue
 		}
 		if now := p.statement.catalog().TableByID(p.table.ID); now == nil || now.Schema().Version != p.table.Schema().Version {
 			return false, problem.New(problem.WrongState, "trigger %q has altered the table that its statement writes", a.name).WithState("55006")
@@ -135,6 +136,36 @@ func (p *pass) fireBefore(ctx context.Context, o *occasion) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// callBefore fires a if it is due. A trigger must see the earlier rows, but one that only computes values
+// cannot tell whether they have been evaluated. It therefore overtakes the chunk, until a trial fails.
+func (p *pass) callBefore(ctx context.Context, a *action, o *occasion) (fields []datum.Value, due bool, err error) {
+	if !a.concerns(o) {
+		return nil, false, nil
+	}
+	if !p.eager && len(p.chunk.rows) > 0 {
+		if p.trial == nil {
+			p.trial = new(*p.call)
+			p.trial.Trial = true
+		}
+		p.chunk.overtaken = true
+		if due, err = a.isDue(ctx, p.trial, o); due && err == nil {
+			fields, err = a.fire(ctx, p.trial, o, nil)
+		}
+		if !errors.Is(err, call.ErrNotPure) {
+			return fields, due, err
+		}
+		p.eager = true
+	}
+	if err := p.flush(ctx); err != nil { // the condition may read the table too
+		return nil, false, err
+	}
+	if due, err = a.isDue(ctx, p.call, o); !due || err != nil {
+		return nil, false, err
+	}
+	fields, err = a.fire(ctx, p.call, o, nil)
+	return fields, true, err
 }
 
 // queueAfter queues e for the actions that follow an occasion.

@@ -126,7 +126,12 @@ func (s *Statement) Begin(ctx context.Context) (err error) {
 // Add writes a row, unless a condition or a trigger prevents that. An Insert with the option Skip is
 // subject to Conflict.
 func (s *Statement) Add(ctx context.Context, r *Row) error {
-	return s.blame(r.Tag, s.main.add(ctx, r))
+	p := s.main
+	err := p.add(ctx, r)
+	if err != nil && p.chunk.overtaken { // the error of an earlier row comes first
+		err = cmp.Or(p.flush(ctx), err)
+	}
+	return s.blame(r.Tag, err)
 }
 
 func (s *Statement) blame(tag int, err error) error {

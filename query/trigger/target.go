@@ -115,12 +115,16 @@ type occasion struct {
 	old, next       []datum.Value // all columns
 }
 
+// concerns reports whether a fires on an occasion for which its condition holds.
+func (a *action) concerns(o *occasion) bool {
+	return a.Events&o.op != 0 && a.Before == o.before && a.EachRow == o.eachRow &&
+		(o.op != triggerdef.Update || a.columns == nil || overlap(a.columns, o.assigned))
+}
+
 // isDue reports whether a fires on an occasion.
 func (a *action) isDue(ctx context.Context, c *call.Call, o *occasion) (bool, error) {
 	switch {
-	case a.Events&o.op == 0 || a.Before != o.before || a.EachRow != o.eachRow:
-		return false, nil
-	case o.op == triggerdef.Update && a.columns != nil && !overlap(a.columns, o.assigned):
+	case !a.concerns(o):
 		return false, nil
 	case a.condition == "":
 		return true, nil
@@ -137,6 +141,9 @@ func (a *action) data(o *occasion) *call.Trigger {
 
 // nested returns the call for a trigger of the write that c runs.
 func nested(c *call.Call, relations []call.Relation) *call.Call {
+	if c.Relations == nil && relations == nil && c.Whole == nil {
+		return c
+	}
 	c = new(*c)
 	c.Relations, c.Whole = relations, nil
 	return c
