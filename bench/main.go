@@ -166,6 +166,7 @@ func (b *bench) measurements() []measurement {
 		{"oltp-forum", "short statements of three ORMs, beside PostgreSQL", b.oltpWork("forum", (*oltpRun).loadSQL, (*oltpRun).forum)},
 		{"oltp-live", "time to open a live query by key and by index", b.oltpWork("forum", (*oltpRun).loadSQL, (*oltpRun).live)},
 		{"oltp-function", "PL/pgSQL functions of five statements, beside PostgreSQL", b.oltpWork("function", (*oltpRun).loadFunctions, (*oltpRun).functions)},
+		{"oltp-triggers", "statements on many rows with row triggers, beside PostgreSQL", b.oltpWork("triggers", (*oltpRun).loadTriggers, (*oltpRun).triggers)},
 		{"oltp-sysbench", "sysbench, read-only and read-write, beside PostgreSQL", b.oltpWork("sysbench", (*oltpRun).loadSysbench, (*oltpRun).sysbench)},
 		{"oltp-search", "text searches, beside PostgreSQL", b.oltpWork("search", (*oltpRun).loadSQL, (*oltpRun).forum)},
 		{"oltp-tpcc", "a mix of transactions like TPC-C, beside PostgreSQL", b.oltpWork("tpcc", (*oltpRun).loadSQL, (*oltpRun).tpcc)},
