@@ -1,6 +1,9 @@
 package catalog
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // FormerName is a name that a table had before a rename. Kafka clients identify a table by its
 // name, so their topic ids and committed offsets depend on which table had a name at what time.
@@ -8,7 +11,12 @@ type FormerName struct {
 	Name  string `json:"name"`
 	From  int64  `json:"from"`  // microseconds
 	Until int64  `json:"until"` // exclusive
+
+	Namespace string `json:"namespace,omitempty"` // empty unless the table was moved later
 }
+
+// In returns the namespace that t had together with the name.
+func (f FormerName) In(t *Table) string { return cmp.Or(f.Namespace, t.Namespace) }
 
 // NamedAt returns the time at which t got its current name, in microseconds.
 func (t *Table) NamedAt() int64 {
@@ -20,11 +28,13 @@ func (t *Table) NamedAt() int64 {
 
 // HadNameAt reports whether t had its current name at the given time, in microseconds.
 func (t *Table) HadNameAt(at int64) bool {
-	return at >= t.NamedAt() || t.wasNamed(t.Name, at)
+	return at >= t.NamedAt() || t.wasNamed(t.Namespace, t.Name, at)
 }
 
-func (t *Table) wasNamed(name string, at int64) bool {
-	return slices.ContainsFunc(t.FormerNames, func(f FormerName) bool { return f.Name == name && f.From <= at && at < f.Until })
+func (t *Table) wasNamed(namespace, name string, at int64) bool {
+	return slices.ContainsFunc(t.FormerNames, func(f FormerName) bool {
+		return f.Name == name && f.In(t) == namespace && f.From <= at && at < f.Until
+	})
 }
 
 // TableNamedAt returns the table that had a name at the given time, in microseconds, or nil.
@@ -33,7 +43,7 @@ func (c *Catalog) TableNamedAt(namespace, name string, at int64) *Table {
 		return t
 	}
 	for _, t := range c.AllTables() {
-		if t.Namespace == namespace && t.wasNamed(name, at) {
+		if t.wasNamed(namespace, name, at) {
 			return t
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (e *Editor) PutSequence(q catalog.Sequence) error {
 	q.Revision++
 	e.put(mutation.Upsert, catalog.SystemSequences, datum.TextOf(q.Namespace), datum.TextOf(q.Name), e.encode(&q))
-	if old := e.Catalog.SequenceByID(q.ID); old != nil && old.Name != q.Name {
+	if old := e.Catalog.SequenceByID(q.ID); old != nil && old.Object() != q.Object() {
 		return e.copyGrants(e.Catalog.Rights().GrantsOn(old.Object()), q.Object()).DropSequence(old, false, 0)
 	}
 	return e.Apply()

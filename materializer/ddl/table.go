@@ -169,8 +169,17 @@ func checkAlterable(old, next *catalog.Table) error {
 // RenameTable renames t within its namespace, and keeps the privileges on it. Renaming a hidden table
 // makes it visible.
 func (e *Editor) RenameTable(t *catalog.Table, name string, now int64) *Editor {
+	return e.rename(t, renamed(t, name, now), now)
+}
+
+func renamed(t *catalog.Table, name string, now int64) *catalog.Table {
 	next := t.Copy()
 	next.Name, next.Revision, next.FilledBy, next.FormerNames = name, t.Revision+1, 0, namesUntil(t, now)
+	return next
+}
+
+// rename replaces t with a definition that has another qualified name.
+func (e *Editor) rename(t, next *catalog.Table, now int64) *Editor {
 	e.check(checkAlterable(t, next), CheckRename(e.Catalog, catalog.Use{Table: t.ID}))
 	if e.Catalog.HasName(next.Namespace, next.Name) {
 		return e.check(problem.New(problem.DuplicateTable, "table %s already exists", next.QualifiedName()))

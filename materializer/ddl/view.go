@@ -80,11 +80,11 @@ func (e *Editor) DropColumnReaders(t *catalog.Table, column string) *Editor {
 	return e.dropViews(all...)
 }
 
-// RenameView renames a view on which no other depends.
-func (e *Editor) RenameView(v *catalog.StoredView, name string) error {
+// RenameView gives another qualified name to a view on which no other depends.
+func (e *Editor) RenameView(v *catalog.StoredView, namespace, name string) error {
 	next := *v
-	next.Name = name
-	if e.Catalog.HasName(v.Namespace, name) {
+	next.Namespace, next.Name = namespace, name
+	if e.Catalog.HasName(namespace, name) {
 		return problem.New(problem.DuplicateTable, "%s already exists", next.QualifiedName())
 	}
 	e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object())

@@ -173,14 +173,6 @@ func (a *alteration) recheckRetyped(c *catalog.Catalog, t *catalog.Table) {
 	}
 }
 
-// renameWarnings says what stays behind when t is renamed.
-func renameWarnings(c *catalog.Catalog, t *catalog.Table) []string {
-	if _, err := c.Table(catalog.TopicNamespace, t.DeadLetterTopic()); err == nil {
-		return []string{"the topic " + t.DeadLetterTopic() + " keeps its name and its records; later policies of the table do not protect it"}
-	}
-	return nil
-}
-
 // checkPolicies returns an error if a policy would not mean the same after an action.
 func checkPolicies(c *catalog.Catalog, t *catalog.Table, action parse.Alteration) error {
 	switch action.Kind {

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/topicname"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -23,6 +24,7 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 	if st.Noun == "" && s.Catalog(s.Materializer).Sequence(namespace, name) != nil {
 		return s.engine.AlterSequence(ctx, s.Statement, s.Once, parse.AlterSequence{Sequence: st.Table, Options: parse.SequenceOptions{Name: parse.TableName{Name: to}}})
 	}
+	old, next := catalog.ViewUse{Namespace: namespace, Name: name}, catalog.ViewUse{Namespace: namespace, Name: to}
 	var warnings []string
 	sum, err := s.Edit(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
@@ -34,13 +36,13 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 			err = problem.New(problem.UnknownTable, "index %q does not exist in schema %q", name, namespace)
 		case v != nil:
 			if err = authorize.For(c, s.Caller).RequireOwner(v.Object()); err == nil {
-				return s.views().FollowRename(ctx, d, st, func() error { return d.RenameView(v, to) })
+				return s.views().FollowRename(ctx, d, old, next, func() error { return d.RenameView(v, namespace, to) })
 			}
 		case err == nil && st.Noun == "view":
 			err = problem.New(problem.Unsupported, "%s is not a view", t.QualifiedName()).WithState(proposal.WrongObjectType)
 		case err == nil:
-			warnings = renameWarnings(c, t)
-			return s.views().FollowRename(ctx, d, st, func() error { return s.renameTable(ctx, d, t, to) })
+			warnings = topicname.RenameWarnings(c, t)
+			return s.views().FollowRename(ctx, d, old, next, func() error { return s.renameTable(ctx, d, t, to) })
 		}
 		if st.IfExists && proposal.IsUnknownTable(err) {
 			return nil

@@ -58,9 +58,6 @@ func (t *translator) unsupportedStatement() error {
 		name += " " + words[1]
 		hint = insteadOf(strings.ToLower(words[1]))
 	}
-	if name == "ALTER TABLE" && strings.Contains(strings.Join(words, " "), " SET SCHEMA ") {
-		name, hint = name+" ... SET SCHEMA", "copy the table with CREATE TABLE (LIKE ... INCLUDING ALL) and INSERT ... SELECT"
-	}
 	if hint == "" {
 		hint = "statements are CREATE and DROP of SCHEMA, TABLE, VIEW, INDEX, USER, ROLE, POLICY and TOKEN, ALTER TABLE, GRANT, TRUNCATE, BEGIN and COMMIT, INSERT, UPDATE, " +
 			"DELETE, MERGE, SELECT, FLUSH TABLE, KILL JOB, KILL LIVE QUERY, SUBSCRIBE TO, SHOW, DESCRIBE and EXPLAIN"

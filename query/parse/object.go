@@ -63,6 +63,8 @@ func (ts tokens) definesPostgresObject() bool {
 		return true
 	case ts.peek().Is("grant"), ts.peek().Is("revoke"):
 		return ts.granted().namesRoutines()
+	case ts.movesRelation():
+		return true
 	case noun.Is("table"):
 		return ts.peek().Is("alter") && rest.switchesTriggers()
 	case noun.Is("schema"):
@@ -73,6 +75,13 @@ func (ts tokens) definesPostgresObject() bool {
 	rest = rest[len(rest.qualifiedName()):]
 	verb := rest.next()
 	return !ts.peek().Is("drop") && !verb.Is("owner") && !rest.peek().Is("enum") && (!verb.Is("add") || !rest.peek().Is("value")) // enums have those
+}
+
+// movesRelation reports whether a statement is ALTER ... SET SCHEMA for a table, a view or a sequence.
+func (ts tokens) movesRelation() bool {
+	n := len(ts)
+	return n > 5 && ts[0].Is("alter") && ts[n-3].Is("set") && ts[n-2].Is("schema") &&
+		slices.ContainsFunc([]string{"table", "view", "materialized", "sequence"}, ts[1].Is)
 }
 
 // switchesTriggers reports whether the tokens of ALTER TABLE have ENABLE or DISABLE TRIGGER.

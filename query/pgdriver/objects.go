@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/define/function"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/owned"
+	"kalamlog.dev/kalam/query/define/relocate"
 	"kalamlog.dev/kalam/query/define/triggers"
 	"kalamlog.dev/kalam/query/define/usertype"
 	"kalamlog.dev/kalam/query/duck"
@@ -27,7 +28,7 @@ import (
 )
 
 // objectKinds lists the statements of each kind of catalog.Object.
-func objectKinds() []object.Kind {
+func (d *Driver) objectKinds() []object.Kind {
 	return []object.Kind{
 		usertype.Kind(),
 		database.Kind(),
@@ -36,6 +37,7 @@ func objectKinds() []object.Kind {
 		callsite.Kind(),
 		triggers.Kind(),
 		owned.Kind(),
+		relocate.Kind(d.Reads),
 	}
 }
 
@@ -82,7 +84,7 @@ func (p *processor) objectStatement(text string) (_ *object.Statement, err error
 		c.Caller, err = c.Renew(p.driver.Materializer)
 	}
 	return &object.Statement{
-		Definition: p.driver.Definitions.Begin(call.Statement{Call: &c, Text: text}, p.terms.Once), Kinds: objectKinds(),
+		Definition: p.driver.Definitions.Begin(call.Statement{Call: &c, Text: text}, p.terms.Once), Kinds: p.driver.objectKinds(),
 		Options: p.options(p.Catalog(p.driver.Materializer)), Run: p.runPart, CreateTemporarySchema: p.createTemporarySchema,
 		Settings: p.driver.Sessions.SettingContext(p.Call),
 	}, err

@@ -13,10 +13,10 @@ import (
 )
 
 // Retarget returns v with another name for a table or view that it reads. The old name becomes an alias.
-func (e *Engine) Retarget(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, namespace, from, to string) (*catalog.StoredView, error) {
-	return e.followRename(ctx, c, v, namespace+"."+from, func(p *planner, use *catalog.ViewUse) bool {
-		use.Name = to
-		return p.replaceTable(namespace, from, func(*references.Table) string { return sqlquote.Ident(namespace) + "." + sqlquote.Ident(to) })
+func (e *Engine) Retarget(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, from, to catalog.ViewUse) (*catalog.StoredView, error) {
+	return e.followRename(ctx, c, v, from.String(), func(p *planner, use *catalog.ViewUse) bool {
+		use.Namespace, use.Name = to.Namespace, to.Name
+		return p.replaceTable(from.Namespace, from.Name, func(*references.Table) string { return sqlquote.Ident(to.Namespace) + "." + sqlquote.Ident(to.Name) })
 	})
 }
 

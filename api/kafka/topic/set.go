@@ -181,7 +181,7 @@ func (t *Set) FormerNames() func(name string) bool {
 			if rows.HoldsBatches() {
 				names[f.Name] = true
 			} else {
-				names[rows.Table.Namespace+"."+f.Name] = true
+				names[f.In(rows.Table)+"."+f.Name] = true
 			}
 		}
 	}

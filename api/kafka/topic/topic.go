@@ -82,6 +82,9 @@ func newTopicID(origin string, table *catalog.Table, suffix string) ID {
 	if !hasFirstName(table) {
 		suffix += "\x00" + table.Name
 	}
+	if len(table.FormerNames) > 0 && table.FormerNames[0].In(table) != table.Namespace {
+		suffix += "\x00\x00" + table.Namespace
+	}
 	sum := sha256.Sum256(append(seed, suffix...))
 	id := ID(sum[:16])
 	id[6] = id[6]&0x0f | 0x80

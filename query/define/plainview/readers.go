@@ -141,10 +141,10 @@ func timedSources(c *catalog.Catalog, g *catalog.Generation, name string) []log.
 }
 
 // FollowRename calls rename, and makes the views and queues that read the relation follow it.
-func (s *Definer) FollowRename(ctx context.Context, d *ddl.Editor, st parse.AlterTable, rename func() error) error {
-	c, old := d.Catalog, catalog.ViewUse{Namespace: s.NamespaceOf(st.Table), Name: st.Table.Name}
+func (s *Definer) FollowRename(ctx context.Context, d *ddl.Editor, old, next catalog.ViewUse, rename func() error) error {
+	c := d.Catalog
 	return s.withReaders(d, old, rename, func(v *catalog.StoredView) (*catalog.StoredView, error) {
-		return s.Reads.Retarget(ctx, c, v, old.Namespace, old.Name, st.Actions[0].To)
+		return s.Reads.Retarget(ctx, c, v, old, next)
 	})
 }
 

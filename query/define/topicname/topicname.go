@@ -155,6 +155,14 @@ func (s *Claimant) Rename(ctx context.Context, c *catalog.Catalog, t *catalog.Ta
 	return append(all, claims...), err
 }
 
+// RenameWarnings says what stays behind when t is renamed.
+func RenameWarnings(c *catalog.Catalog, t *catalog.Table) []string {
+	if _, err := c.Table(catalog.TopicNamespace, t.DeadLetterTopic()); err == nil {
+		return []string{"the topic " + t.DeadLetterTopic() + " keeps its name and its records; later policies of the table do not protect it"}
+	}
+	return nil
+}
+
 // subjectAliases returns the other names that the schema registry accepts for the subjects of t.
 // They hide the versions that were stored under them before t had its name.
 func subjectAliases(t *catalog.Table) []string {
