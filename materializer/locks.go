@@ -76,8 +76,19 @@ func isRedefined(before, now *catalog.Catalog, batches []*mutation.Batch) bool {
 			if old == nil || old.ID < catalog.FirstUserTable || old.Derived != nil || !m.Op.IsRowOp() || m.Op == mutation.Check {
 				return false
 			}
+			if t != nil && t.OnlyGrownSince(m.Schema) && t.PresentsRowsAs(old) && !computes(&m) { // apply converts its values
+				return false
+			}
 			return now.Outdates(before, old) || m.Schema != t.Schema().Version
 		})
+	})
+}
+
+// computes reports whether m assigns a value that is not a constant.
+func computes(m *mutation.Mutation) bool {
+	return slices.ContainsFunc(m.Set, func(set mutation.Assignment) bool {
+		_, constant := set.Expr.(expr.Literal)
+		return !constant
 	})
 }
 

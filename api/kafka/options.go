@@ -27,6 +27,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Log is the part of *log.Log that the server and its packages use.
@@ -73,6 +74,7 @@ type Options struct {
 	Definitions  Definitions                          // nil: topics cannot be made or changed
 	Schemas      Schemas                              // required: those of tables
 	Rows         node.Writer                          // of tables; default Writer, which knows no row policies
+	Grower       rowjson.Grower                       // nil: plain NUMERIC columns keep their scale
 	IDs          *drafting.IDs                        // of producers; default those of NodeID
 	Cluster      node.Cluster                         // required, also of one node
 	Auth         Auth                                 // signs clients in; nil: everybody is root

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"reflect"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
@@ -41,9 +42,30 @@ func (t *Table) OnlyIndexesBuiltSince(old *Table) bool {
 	return t.Revision == revision
 }
 
-// PresentsRowsAs reports whether t differs from an earlier definition at most in indexes, constraints
-// and comments. Those can change while transactions use the table.
+// OnlyGrownSince reports whether t has schemas after a version, and these only give plain NUMERIC columns
+// more decimal places.
+func (t *Table) OnlyGrownSince(version uint32) bool {
+	for v := version; v < t.Schema().Version; v++ {
+		if !t.SchemaAt(v + 1).OnlyGrownFrom(t.SchemaAt(v)) {
+			return false
+		}
+	}
+	return version < t.Schema().Version
+}
+
+// HasGrownTo reports whether a column of t has a larger scale in next because a plain NUMERIC has grown.
+// In a derived table, that is a column of its sources.
+func (t *Table) HasGrownTo(column, next datum.Type) bool {
+	return next.GrownFrom(column) || t.Derived != nil && next.FinerThan(column)
+}
+
+// PresentsRowsAs reports whether t differs from an earlier definition at most in indexes, constraints,
+// comments and the scales of plain NUMERIC columns. Those can change while transactions use the table.
 func (t *Table) PresentsRowsAs(old *Table) bool {
+	if t.OnlyGrownSince(old.Schema().Version) {
+		t = t.Copy()
+		t.Versions = old.Versions
+	}
 	essence := func(t Table) Table {
 		t.Indexes, t.LastIndex, t.Keys, t.Checks, t.Comments, t.KeyComment = nil, 0, nil, nil, nil, ""
 		t.Versions = []*row.Schema{{Version: t.Schema().Version, Columns: t.Schema().Columns}}

@@ -154,7 +154,7 @@ func CheckRename(c *catalog.Catalog, u catalog.Use) error {
 // checkColumnUsers returns an error if next drops or retypes a column of old on which an object depends.
 func checkColumnUsers(c *catalog.Catalog, old, next *catalog.Table) error {
 	for _, column := range old.Schema().Columns {
-		if i := next.Schema().ColumnByID(column.ID); i >= 0 && (next.Schema().Columns[i].Type.HoldsAs(column.Type) || next.Schema().Columns[i].Type.GrownFrom(column.Type)) {
+		if i := next.Schema().ColumnByID(column.ID); i >= 0 && (next.Schema().Columns[i].Type.HoldsAs(column.Type) || old.HasGrownTo(column.Type, next.Schema().Columns[i].Type)) {
 			continue
 		}
 		if users := c.Objects().Using(catalog.Use{Table: old.ID, Column: column.Number()}); len(users) > 0 {

@@ -21,6 +21,18 @@ type Substitution struct {
 	Restart func(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error)
 }
 
+// viewOffsetGap is added to the used offsets of a view, which can advance until the change commits.
+const viewOffsetGap = 1 << 24
+
+// SucceedView is Succeed for a materialized view that is created again. ends are those of the old view.
+func SucceedView(old, next *catalog.Table, ends []log.Offset, at log.Index, now int64) {
+	p := catalog.Predecessor{Until: now, Index: old.Predecessor().Index}
+	if !old.IsNew() {
+		next.FirstOffset, p.Index = slices.Max(ends)+viewOffsetGap, at
+	}
+	Succeed(old, next, p)
+}
+
 // Succeed makes next, a new definition, the successor of old. p needs only its time and offsets.
 func Succeed(old, next *catalog.Table, p catalog.Predecessor) {
 	p.Table, p.NextColumn = old.ID, Alter(old).nextColumnID()
@@ -44,6 +56,18 @@ func (e *Editor) Substitute(s Substitution, now int64) error {
 		err = e.ReplaceTable(s.following(s.Continued[i]), now).Apply()
 	}
 	return err
+}
+
+// DropViews drops views of any kind for RestoreView. Each must precede those that it reads.
+func (e *Editor) DropViews(views ...*catalog.StoredView) error {
+	return e.removeViews(views...).Apply()
+}
+
+// RestoreView creates a view of before again, with its privileges and the objects that depend on it.
+// def is the new definition if it is materialized.
+func (e *Editor) RestoreView(before *catalog.Catalog, v *catalog.StoredView, def *catalog.Table, now int64) error {
+	restart := func(*catalog.Catalog, *catalog.Table) (*catalog.Table, error) { return def, nil }
+	return substituter{e}.restoreView(before, v, Substitution{Restart: restart}, now)
 }
 
 // following returns a derived table that reads the copy instead of the old table.

@@ -2,6 +2,7 @@ package row
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -139,6 +140,20 @@ func (s *Schema) GrownSince(old *Schema) bool {
 	return old != nil && old.Version != s.Version && slices.ContainsFunc(old.Columns, func(c Column) bool {
 		i := s.ColumnByID(c.ID)
 		return i >= 0 && s.Columns[i].Type.GrownFrom(c.Type)
+	})
+}
+
+// OnlyGrownFrom reports whether s differs from the preceding version only by the growth of plain NUMERIC
+// columns, which also converts defaults and generated columns.
+func (s *Schema) OnlyGrownFrom(old *Schema) bool {
+	return s.GrownSince(old) && slices.EqualFunc(s.Columns, old.Columns, func(c, o Column) bool {
+		if c.Type.GrownFrom(o.Type) {
+			c.Type, c.Default, c.Stepwise = o.Type, o.Default, o.Stepwise
+		}
+		if c.Generated != nil && o.Generated != nil {
+			c.Generated = o.Generated
+		}
+		return reflect.DeepEqual(c, o)
 	})
 }
 

@@ -110,10 +110,13 @@ func Derived(c *catalog.Catalog, t *catalog.Table) error {
 
 // SourceTypes rejects the replacement of old by t if a derived table reads a column that changes
 // its type. Its own columns keep their types, and a deleted row must retract what it once contributed.
+// The growth of a plain NUMERIC is allowed, because its transaction adapts the readers.
 func SourceTypes(c *catalog.Catalog, old, t *catalog.Table) error {
 	for _, column := range old.Schema().Columns {
-		if i := t.Schema().ColumnByID(column.ID); i >= 0 && t.Schema().Columns[i].Type.Plain().Equal(column.Type.Plain()) {
-			continue
+		if i := t.Schema().ColumnByID(column.ID); i >= 0 {
+			if next := t.Schema().Columns[i].Type; next.Plain().Equal(column.Type.Plain()) || old.HasGrownTo(column.Type, next) {
+				continue
+			}
 		}
 		reads := func(s catalog.Source) bool { return s.Table == old.ID && slices.Contains(s.Columns, int64(column.ID)) }
 		names := func(u catalog.ViewUse) bool {

@@ -119,7 +119,7 @@ func checkEvolution(t *catalog.Table, older, newer *row.Schema) error {
 		if c.NotNull && !old.NotNull {
 			return invalid("column %q cannot become NOT NULL: older rows may hold NULL", c.Name)
 		}
-		if c.Type.GrownFrom(old.Type) && !newer.IsKey(i) { // its statement has checked all values
+		if t.HasGrownTo(old.Type, c.Type) && !newer.IsKey(i) { // its statement has checked all values
 			continue
 		}
 		if err := Widening(c.Name, old.Type, c.Type, newer.IsKey(i)); err != nil {

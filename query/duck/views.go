@@ -205,7 +205,7 @@ func projectColumn(t *catalog.Table, then *row.Schema, name string) string {
 	value := sqlquote.Ident(then.Columns[place].Name)
 	for _, c := range row.Casts(versions, column.ID) {
 		value = "CAST(" + value + " AS " + c.To.String() + ")"
-		if t.IsReplaced() || c.From != nil && c.To.GrownFrom(*c.From) { // see catalog.Catalog.Earlier; expired rows need not fit
+		if t.IsReplaced() || c.From != nil && t.HasGrownTo(*c.From, c.To) { // see catalog.Catalog.Earlier; expired rows need not fit
 			value = "TRY_" + value
 		}
 		if c.To.Kind == datum.JSONB && !c.KeepsScales {

@@ -16,7 +16,7 @@ func CheckDefinition(earlier, c *catalog.Catalog, t *catalog.Table) error {
 	}
 	c = c.Committed()
 	now, then := c.TableByID(t.ID), earlier.TableByID(t.ID)
-	if now == nil || then == nil || !onlyAddsColumns(now, then) {
+	if now == nil || then == nil || !onlyAddsColumns(now, then) && !now.OnlyGrownSince(then.Schema().Version) {
 		return errRedefined
 	}
 	if len(now.Versions) > len(then.Versions) {

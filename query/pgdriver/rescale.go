@@ -9,10 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -38,7 +36,7 @@ func (p *processor) rescaling(ctx context.Context) func(*error) {
 		case x == nil:
 			*err = write.ErrNeedsTransaction
 		default:
-			if *err = x.RollbackTo(ctx, before); *err == nil { // without its locks, writers cannot deadlock here
+			if *err = x.RollbackTo(ctx, before); *err == nil {
 				*err = cmp.Or(p.grow(ctx, x, need), rescale.ErrGrown)
 			}
 		}
@@ -71,24 +69,6 @@ func (p *processor) alterGrowing(ctx context.Context, piece parse.Piece, st *tra
 			return err
 		}
 	}
-}
-
-// grow needs no privileges besides those of the write, so only administrators learn what prevents it.
-func (p *processor) grow(ctx context.Context, x *write.Interactive, n rescale.Need) error {
-	root := &processor{driver: p.driver, Call: &call.Call{
-		Caller: identity.Root, Now: p.Now, Namespace: n.Namespace, CatchUp: p.CatchUp, Types: p.Types, Local: p.Local, Definitions: x, Translated: true,
-	}}
-	root.Caller.Login.Temporary, root.Host = p.Caller.Login.Temporary, root.host
-	g := rescale.Grower{Definition: p.driver.Definitions.Begin(call.Statement{Call: root.Call}, write.Once{}), Reads: p.driver.Reads, Options: root.options}
-	err := g.Grow(ctx, n)
-	if !rescale.IsObstacle(err) {
-		return err
-	}
-	refusal := problem.New(problem.OutOfRange, "a value has more decimal places than column %q can get", n.Column)
-	if p.Caller.Admin {
-		refusal.Message += ": " + problem.As(err).Message
-	}
-	return refusal.WithHint("round it, or declare the column as numeric(38,%d)", n.To.Scale)
 }
 
 // heldInput is the input of COPY into a table whose numeric columns may have to grow. It is read in
@@ -206,8 +186,12 @@ func (p *processor) growAndCopy(ctx context.Context, needs []rescale.Need, open 
 		x = write.TransactionOf(b.Within(p.Call))
 		x.Terms(p.Call)
 	}
+	grow := p.grow
+	if b != nil {
+		grow = p.growUnlessBlocked
+	}
 	for _, n := range needs {
-		if err := p.grow(ctx, x, n); err != nil {
+		if err := grow(ctx, x, n); err != nil {
 			return err
 		}
 	}

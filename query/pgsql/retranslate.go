@@ -117,13 +117,14 @@ func RetranslatePolicy(t *catalog.Table, stored string, before, after Options) (
 
 // RetranslateView adapts the stored query of a view to another catalog, if it is a translation. It fails
 // unless the recorded source has the stored translation in the old one.
-func RetranslateView(stored string, before, after Options) (sql string, _ error) {
+func RetranslateView(stored string, materialized bool, before, after Options) (sql string, _ error) {
 	old, quoted := cutSource(stored)
 	if quoted == "" {
 		return stored, nil
 	}
 	source, _ := strconv.Unquote(quoted) // an empty text fails below
 	translate := func(d *definer) {
+		d.materializes = materialized
 		_, sql = d.viewBody(queryTree(source), nil)
 		pieces, err := parse.Split(sql)
 		require(err == nil)

@@ -107,6 +107,12 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	return nil
 }
 
+// AdmitsConcurrent reports whether another transaction can change t with materializer.Concurrently while
+// x waits for it.
+func (x *Interactive) AdmitsConcurrent(t *catalog.Table) bool {
+	return !x.Catalog().IsPrivate() && !x.isLarge() && !x.owner.Holds(lock.OnTable(t.ID, lock.Share)) && !x.owner.Holds(materializer.CatalogClaim())
+}
+
 // fill is Engine.Fill in a transaction.
 func (x *Interactive) fill(ctx context.Context, st call.Statement, t *catalog.Table, insert parse.Insert) (result.Summary, error) {
 	out := x.engine.Disk.NewResults()

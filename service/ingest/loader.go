@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
@@ -197,7 +196,7 @@ func (in *Loader) draft(c *chunk, raw []byte) error {
 		return in.reject(c, raw, in.readErr)
 	}
 	m, conditional, err := in.Drafter.Draft(raw)
-	if p := problem.As(err); p != nil && in.Rejects != nil && !errors.Is(err, drafting.ErrNoNumber) {
+	if p := rowjson.Fault(err); p != nil && in.Rejects != nil {
 		return in.reject(c, raw, p)
 	}
 	if err != nil {

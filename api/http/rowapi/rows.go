@@ -187,6 +187,7 @@ func (s *Handler) newDrafter(ctx context.Context, caller identity.Caller, namesp
 	}
 	d := rowjson.NewDrafter(t, caller, clock.Micros(s.Clock), s.IDs, mode, cond)
 	d.Columns = may
+	d.GrowWith(ctx, s.Engine)
 	if t.KeyAdded {
 		d.Locate = func(user, former datum.Value) ([]datum.Value, error) { return s.locate(ctx, t, user, former) }
 	}

@@ -26,6 +26,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/rejection/survey"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // rowWrite is a batch of a producer whose records are rows of a table of SQL. All of them are written
@@ -151,6 +152,9 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 	}
 	d.Limit(may)
+	if s.o.Grower != nil {
+		d.GrowWith(s.o.Grower)
+	}
 	place := -1
 	err = recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
@@ -165,7 +169,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		if may != nil && problem.Is(err, problem.Forbidden) {
 			return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 		}
-		if p := problem.As(err); p != nil && !errors.Is(err, drafting.ErrNoNumber) {
+		if p := rowjson.Fault(err); p != nil {
 			w.bad = append(w.bad, badRecord{place, int(w.header.Records), p})
 			return nil
 		}

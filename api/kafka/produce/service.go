@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Log is the part of *log.Log that this package uses.
@@ -53,8 +54,9 @@ type Options struct {
 	ACLs         *acl.Authorizer
 	Log          Log
 	Materializer Materializer
-	Definitions  Definitions // nil: topics cannot be created
-	Rows         node.Writer // writes rows as the caller, subject to row policies
+	Definitions  Definitions    // nil: topics cannot be created
+	Rows         node.Writer    // writes rows as the caller, subject to row policies
+	Grower       rowjson.Grower // nil: plain NUMERIC columns keep their scale
 	Schemas      rowrecord.Payloads
 	IDs          *drafting.IDs
 	Clock        clock.Clock

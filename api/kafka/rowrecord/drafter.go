@@ -58,6 +58,9 @@ func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller i
 // Limit makes d refuse rows that write columns on which the caller lacks the privilege.
 func (d *Drafter) Limit(may *authorize.ColumnRights) { d.put.Columns = may }
 
+// GrowWith lets plain NUMERIC columns get the decimal places that records need.
+func (d *Drafter) GrowWith(g rowjson.Grower) { d.put.GrowWith(d.ctx, g) }
+
 // Deletes reports whether a record was to delete a row.
 func (d *Drafter) Deletes() bool { return d.deletes }
 

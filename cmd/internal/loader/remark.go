@@ -84,7 +84,7 @@ func (f *field) spellNumbers(given bool, remarks remarks) error {
 // noteRounding finds out whether the type of the field, or of its elements, rounds the numbers of r.
 func (f *field) noteRounding(r *reading, remarks remarks) {
 	t := tabular.Element(f.typ)
-	f.rounds = t.Kind == datum.Decimal && r.scale > int(t.Scale) || t.Kind == datum.Double && r.inexact ||
+	f.rounds = t.Kind == datum.Decimal && t.Width == 0 && r.scale > int(t.Scale) || t.Kind == datum.Double && r.inexact ||
 		t.Kind == datum.Real && (r.notReal || r.scale > realScale)
 	if f.rounds {
 		remarks.add(f, "", "some values have more digits than a %s keeps, and are rounded", t)

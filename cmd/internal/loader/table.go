@@ -46,9 +46,26 @@ func (s *Server) describe(ctx context.Context, namespace, name string) (*table, 
 			c[1] = "TEXT" + c[1][strings.LastIndexByte(c[1], '"')+1:]
 		}
 		typ, _ := declaredType(c[1]) // values for a type of a later release are sent as they are
+		if s.isPlainNumeric(ctx, t, c[0], c[1]) {
+			typ = datum.GrownTo(datum.FineScale)
+			for range strings.Count(c[1], "[]") {
+				typ = datum.ListType(typ)
+			}
+		}
 		t.columns = append(t.columns, tableColumn{name: c[0], typ: typ, key: c[2] != "", defaulted: c[3] != ""})
 	}
 	return t, nil
+}
+
+// isPlainNumeric reports whether a column is a NUMERIC without a scale, which the server never rounds. Once
+// it has grown, only the definition of its table distinguishes it from a DECIMAL.
+func (s *Server) isPlainNumeric(ctx context.Context, t *table, column, typ string) bool {
+	if typ = strings.TrimRight(typ, "[]"); typ != datum.GrownTo(0).String() && typ != datum.GrownTo(datum.FineScale).String() {
+		return typ == "NUMERIC"
+	}
+	shown, _ := s.sql(ctx, "SHOW CREATE TABLE "+t.String()) // without it, the load warns of rounding
+	declared := regexp.MustCompile(`[\s("]` + regexp.QuoteMeta(column) + `"? plain_numeric\(`)
+	return slices.ContainsFunc(slices.Concat(shown...), declared.MatchString)
 }
 
 var typeWidth = regexp.MustCompile(`(?i)^(?:varchar|char|time)[a-z ]*\( *([0-9]+) *\)`)

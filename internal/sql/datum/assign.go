@@ -67,9 +67,14 @@ func checkDigits(v, r Value, t Type) error {
 	case given.kind.IsInteger(), given.kind == Double && numeric.DecimalToFloat(r.Unscaled(), r.scale, false) == given.RawFloat():
 		return nil
 	}
-	return problem.New(problem.OutOfRange, "%s has more than the %d digits behind the point that NUMERIC holds", problem.Shorten(v.String()), t.Scale).
+	return tooManyPlaces(v.String(), t, given.Places())
+}
+
+// tooManyPlaces returns the refusal of a number that needs more decimal places than a plain NUMERIC has.
+func tooManyPlaces(number string, t Type, places int) error {
+	return problem.New(problem.OutOfRange, "%s has more than the %d digits behind the point that NUMERIC holds", problem.Shorten(number), t.Scale).
 		WithHint("round it, or declare the column as NUMERIC(p,s), which rounds to s digits").
-		WithReason(problem.TooManyPlaces).About(strconv.Itoa(given.Places()))
+		WithReason(problem.TooManyPlaces).About(strconv.Itoa(places))
 }
 
 // InColumn adds the name of a column to the message of err, which is about a value of that column.

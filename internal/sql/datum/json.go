@@ -177,7 +177,7 @@ func fromJSONNumber(s string, t Type) (Value, error) {
 }
 
 // exactNumber reads an integer or decimal. It refuses a fraction for an integer type, and rounds a
-// decimal to the scale of its type, as a cast does.
+// decimal to the scale of its type, as a cast does, if that scale was declared.
 func exactNumber(s string, t Type) (Value, error) {
 	u, scale, ok := parseExact(s)
 	if !ok {
@@ -200,6 +200,9 @@ func exactNumber(s string, t Type) (Value, error) {
 func exactDecimal(s string, u numeric.Int128, scale int, t Type) (Value, error) {
 	if t.Alias != nil && t.Width != 0 && scale > int(t.Scale) { // its declaration promises more places
 		return Value{}, problem.New(problem.OutOfRange, "%s has more than the %d decimal places that %s holds", problem.Shorten(s), t.Scale, t.Declared())
+	}
+	if t.Width != 0 && scale > int(t.Scale) {
+		return Value{}, tooManyPlaces(s, t, scale)
 	}
 	var ok bool
 	if scale > numeric.MaxPrecision {

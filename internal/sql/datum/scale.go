@@ -38,6 +38,14 @@ func (t Type) GrownFrom(old Type) bool {
 	return old.CanGrow() && t.Kind == Decimal && t.Width != 0 && t.Alias == nil && t.Scale > old.Scale
 }
 
+// FinerThan reports whether t and old are decimals, or lists of them, and t has more decimal places.
+func (t Type) FinerThan(old Type) bool {
+	if t.Elem != nil && old.Elem != nil {
+		return t.Elem.FinerThan(*old.Elem)
+	}
+	return t.Kind == Decimal && old.Kind == Decimal && t.Scale > old.Scale
+}
+
 // GrownTo returns the plain NUMERIC with at least the given decimal places, which must not exceed FineScale.
 func GrownTo(places int) Type {
 	const besideBigInt = 18 // leaves room for any 64-bit integer

@@ -234,17 +234,22 @@ func (a *Applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effe
 	if err != nil {
 		return Effect{}, err
 	}
-	if t.Schema().GrownSince(t.SchemaAt(m.Schema)) && slices.ContainsFunc(m.Set, computes) { // its casts may round
-		return refuse(errGrown)
-	}
 	a.load(t, r)
-	over := a.Meter().Over(&r)
+	planned, over := t, a.Meter().Over(&r)
+	var earlier *earlierRow
+	if t.Schema().GrownSince(t.SchemaAt(m.Schema)) { // the casts of m are for the old scale
+		earlier = newEarlierRow(t, r, m.Schema)
+		planned, over = earlier.table, a.Meter().Over(earlier)
+	}
 	for i := range m.Set {
 		place, refused := assigned(t, m.Schema, m.Set[i].Column)
 		if refused != nil {
 			return refuse(refused)
 		}
-		v, err := a.evaluate(t, over, t.Schema().Columns[place], m.Set[i].Expr)
+		v, err := a.evaluate(planned, over, t.Schema().Columns[place], m.Set[i].Expr)
+		if earlier != nil && earlier.lost {
+			return refuse(errGrown)
+		}
 		if err != nil {
 			p, err := RefusalOf(err)
 			return Effect{Refused: p}, err
@@ -256,14 +261,6 @@ func (a *Applier) patch(t *catalog.Table, cur row.Stored, m *mutation.Raw) (Effe
 		e.Refused = rejection.NullAssigned(t, p.Column, a.values) // the same error as if the proposer had found it
 	}
 	return e, err
-}
-
-var errGrown = problem.New(problem.Serialization, "the scale of a NUMERIC column has changed during the write").WithHint("repeat the write")
-
-func computes(set mutation.RawAssignment) bool {
-	n, _ := expr.Decode(set.Expr) // evaluating it reports the error
-	_, literal := n.(expr.Literal)
-	return !literal
 }
 
 // assignsConstant reports whether m sets a column to a value that does not depend on the row.

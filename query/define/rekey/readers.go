@@ -102,9 +102,6 @@ func keepsRows(a flowplan.Aggregate) bool {
 	return !slices.Contains([]string{"count", "sum", "avg"}, a.Func)
 }
 
-// viewOffsetGap is added to the used offsets of a view, which can advance until the change commits.
-const viewOffsetGap = 1 << 24
-
 // restart implements ddl.Substitution.Restart.
 func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error) {
 	def, err := r.Restart(c, view)
@@ -121,11 +118,7 @@ func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Tabl
 	if err != nil {
 		return nil, err
 	}
-	p := catalog.Predecessor{Until: clock.Micros(r.Clock), Index: view.Predecessor().Index}
-	if !view.IsNew() {
-		def.FirstOffset = slices.Max(ends) + viewOffsetGap
-		p.Index = r.Log.Position().Part(c.GroupOf(log.Partition{Table: view.ID})).Index
-	}
-	ddl.Succeed(view, def, p)
+	at := r.Log.Position().Part(c.GroupOf(log.Partition{Table: view.ID})).Index
+	ddl.SucceedView(view, def, ends, at, clock.Micros(r.Clock))
 	return def, nil
 }

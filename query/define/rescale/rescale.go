@@ -4,6 +4,11 @@
 // 28 whole digits that such a column has always accepted and the fraction of a floating-point number.
 // A column therefore starts with the former, and trades them for decimal places at most twice. Only its
 // definition changes: old rows are cast when they are read, so all of its history must fit.
+//
+// The change normally has a short transaction of its own, which admits the other writers of the table.
+// Waiting for them would deadlock, because they may need the same change. Instead, it checks their commits
+// in the log, and its own commit expects that there are no further ones. Apply converts the rows of the
+// transactions that are still open.
 package rescale
 
 import (
@@ -13,21 +18,22 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // ErrGrown reports that a column has grown, and that its statement must be planned again.
@@ -71,15 +77,27 @@ func NeedOf(c *catalog.Catalog, p *problem.Error) (_ Need, ok bool) {
 	return Need{t.Namespace, t.Name, p.Column, to}, true
 }
 
-// Grower changes columns in the transaction of its statement, whose caller must be root.
-type Grower struct {
-	*proposal.Definition
-	Reads *read.Engine
-	// Options returns the context in which stored definitions are translated.
-	Options func(*catalog.Catalog) pgsql.Options
+// AdmitsWriters reports whether transactions that have written the table can commit after the change.
+// A policy that is translated again would make them fail.
+func (n Need) AdmitsWriters(c *catalog.Catalog) bool {
+	t := c.TableNamed(n.Namespace, n.Table)
+	return t != nil && len(policy.Reading(c, t, n.Column)) == 0
 }
 
-// Grow locks the table and changes the column, unless another transaction has done so meanwhile.
+// Grower changes a column in the transaction of its statement, whose caller must be root.
+type Grower struct {
+	*derived.Definer
+	// Options returns the context in which stored definitions are translated.
+	Options func(*catalog.Catalog) pgsql.Options
+	// For is the transaction that needs the change, or nil. Its uncommitted values must fit too.
+	For *write.Interactive
+	// Checked must not be nil. Later attempts at the same Need should share it.
+	Checked Checked
+}
+
+// Grow locks the table and changes the column, unless another transaction has done so meanwhile. In a
+// context from materializer.Concurrently, the commit must follow at once. It fails with Serialization if
+// the table was written in between.
 func (g Grower) Grow(ctx context.Context, n Need) error {
 	x, err := g.Transaction(), duck.ErrCatalogChanged
 	for errors.Is(err, duck.ErrCatalogChanged) && ctx.Err() == nil {
@@ -108,7 +126,8 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 	if err := g.Transaction().Freeze(ctx, c, t); err != nil {
 		return err
 	}
-	if err := g.checkValues(ctx, t, &t.Schema().Columns[place], n.To); err != nil {
+	column := bounded{t, place, roomOf(n.To)}
+	if err := cmp.Or(column.checkPending(g.For), g.checkValues(ctx, column)); err != nil {
 		return err
 	}
 	all, err := d.Result()
@@ -118,10 +137,14 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 	if err == nil {
 		err = g.followPolicies(ctx, c, t, n.Column)
 	}
+	views := &follower{Grower: g, before: c}
+	if err == nil {
+		err = views.follow(ctx, t, n.Column)
+	}
 	if err != nil {
 		return err
 	}
-	return g.followViews(ctx, c, t, n.Column)
+	return g.seal(ctx, column, views)
 }
 
 // plan changes the column, and translates the constraints again that have casts for its old type.
@@ -167,50 +190,6 @@ func obstacle(format string, args ...any) error {
 
 // IsObstacle reports whether an error of Grow means that repeating the write will not help.
 func IsObstacle(err error) bool {
-	return slices.ContainsFunc([]problem.Code{problem.DependentObjects, problem.InvalidDefinition, problem.Unsupported, problem.OutOfRange, problem.TypeMismatch},
-		func(code problem.Code) bool { return problem.Is(err, code) })
-}
-
-// followViews adapts the views that read a column, directly or indirectly. before is the catalog in
-// which it has its old type.
-func (g Grower) followViews(ctx context.Context, before *catalog.Catalog, t *catalog.Table, column string) error {
-	changed := map[string][]string{t.QualifiedName(): {column}}
-	reads := func(u catalog.ViewUse) bool {
-		return slices.ContainsFunc(u.Columns, func(name string) bool { return slices.Contains(changed[u.String()], name) })
-	}
-	for _, v := range slices.Backward(before.DependentViews(t.QualifiedName(), nil)) {
-		if !slices.ContainsFunc(v.Uses, reads) {
-			continue
-		}
-		next, err := g.view(ctx, before, *v)
-		if err == nil {
-			err = proposal.AddTo(ctx, g.Transaction(), proposal.Edited(func(d *ddl.Editor) error { return d.CreateView(next, true, v.Created).Err() }))
-		}
-		if err != nil {
-			return err
-		}
-		changed[v.QualifiedName()] = v.ColumnNames()
-	}
-	return nil
-}
-
-func (g Grower) view(ctx context.Context, before *catalog.Catalog, v catalog.StoredView) (_ *catalog.StoredView, err error) {
-	c, at := g.Transaction().Catalog(), *g.Call
-	if v.Query, err = pgsql.RetranslateView(v.Query, g.Options(before), g.Options(c)); err != nil || v.Table != nil {
-		return nil, obstacle("%s %s cannot be adapted", v.Noun(), v.QualifiedName())
-	}
-	at.Namespace = v.Home
-	plan, err := g.Reads.Plan(ctx, &at, c, parse.Select{Text: v.Query})
-	if err != nil {
-		return nil, err
-	}
-	shown, err := g.Reads.Columns(ctx, &at, plan)
-	v.Columns = slices.Clone(v.Columns)
-	for _, column := range shown {
-		i := slices.IndexFunc(v.Columns, func(o catalog.ViewColumn) bool { return o.Source == column.Source })
-		if i >= 0 && strings.HasPrefix(column.Type, "DECIMAL") {
-			v.Columns[i].Type = column.Type
-		}
-	}
-	return &v, err
+	codes := []problem.Code{problem.DependentObjects, problem.InvalidDefinition, problem.Unsupported, problem.OutOfRange, problem.TypeMismatch}
+	return errors.Is(err, materializer.ErrOutsideCatalogGroup) || slices.ContainsFunc(codes, func(code problem.Code) bool { return problem.Is(err, code) })
 }

@@ -79,6 +79,7 @@ type Drafter struct {
 
 	decoder *decoder
 	drafter *drafting.Drafter
+	growth  growth
 }
 
 // NewDrafter returns a Drafter that writes to t on behalf of caller. now is the value of now() in
@@ -123,8 +124,10 @@ func (d *Drafter) End(text []byte) int {
 // Draft returns the mutation for one JSON row. conditional reports whether the row or the request
 // has a precondition.
 func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err error) {
-	if err := d.decoder.decode(raw); err != nil {
-		return m, false, err
+	for err = d.decoder.decode(raw); err != nil; err = d.decoder.decode(raw) {
+		if err := d.grow(err); err != nil {
+			return m, false, err
+		}
 	}
 	if err := cmp.Or(d.complete(), d.followFormerKey()); err != nil {
 		return m, false, err
@@ -144,8 +147,11 @@ func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err 
 	if err := d.checkColumns(cond); err != nil {
 		return m, false, err
 	}
-	if m, err = d.mutation(cond); err != nil {
-		return mutation.Mutation{}, false, err
+	d.noteDigits()
+	for m, err = d.mutation(cond); err != nil; m, err = d.mutation(cond) { // a generated column may need more places
+		if err := d.grow(err); err != nil {
+			return mutation.Mutation{}, false, err
+		}
 	}
 	m.Version = cond.Version
 	return m, cond.Given(), nil
