@@ -100,7 +100,7 @@ func (m *move) apply(noun string, on rights.Object, change func() error) error {
 		return err
 	}
 	if c.HasName(to, m.next.Name) {
-		return problem.New(problem.DuplicateTable, "relation %q already exists in schema %q", m.next.Name, m.st.Newschema)
+		return m.errTaken(m.next.Name)
 	}
 	m.Revokes = true // the privileges on the old schema cease to apply
 	if slices.ContainsFunc(c.Rights().GrantsOn(rights.Object{Schema: m.old.Namespace}), isForRows) {
@@ -129,6 +129,9 @@ func (m *move) sequence(q catalog.Sequence) error {
 func (m *move) table(ctx context.Context, t *catalog.Table) error {
 	c := m.edit.Catalog
 	return m.apply(t.Noun(), t.Object(), func() error {
+		if err := m.checkIndexNames(t); err != nil {
+			return err
+		}
 		moved := t.Copy()
 		moved.Namespace = m.next.Namespace
 		claims, err := (&topicname.Claimant{Definition: m.Definition}).Claim(ctx, c, moved, c.OwnerOf(t.Object()))
@@ -140,4 +143,22 @@ func (m *move) table(ctx context.Context, t *catalog.Table) error {
 			return m.edit.Add(claims, nil).MoveTable(t, m.next.Namespace, m.Now)
 		})
 	})
+}
+
+// checkIndexNames fails if the new schema has an index with the name of one of those of t.
+func (m *move) checkIndexNames(t *catalog.Table) error {
+	names := t.IndexNames()
+	if t.HasStoredPrimaryKey() {
+		names = append(names, t.PrimaryKeyName())
+	}
+	for _, name := range names {
+		if m.edit.Catalog.IndexedTable(m.next.Namespace, name) != nil {
+			return m.errTaken(name)
+		}
+	}
+	return nil
+}
+
+func (m *move) errTaken(name string) error {
+	return problem.New(problem.DuplicateTable, "relation %q already exists in schema %q", name, m.st.Newschema)
 }
