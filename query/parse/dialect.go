@@ -158,6 +158,17 @@ func (t Token) isReservedName(next Token) bool {
 	return t.Is("default") && next.IsSymbol(".") || t.Is("current_role") && next.IsSymbol("(") || t.Is("at") && !next.Is("time") && !next.IsSymbol("(")
 }
 
+// qualifierWords quotes default in default.t. It is all that a statement for PostgreSQL's dialect needs
+// of dialectWords.
+func qualifierWords(statement tokens) (words []word) {
+	for i, t := range statement {
+		if t.Is("default") && statement[i+1:].peek().IsSymbol(".") {
+			words = append(words, word{t.Start, t.End - t.Start, `"default"`})
+		}
+	}
+	return words
+}
+
 // schemaWords quotes default where a statement lists it after the word SCHEMA, as in GRANT ... ON
 // SCHEMA app, default. It is the name of the schema that always exists, and a reserved word of
 // PostgreSQL's grammar.

@@ -42,6 +42,10 @@ func newPiece(sql string, from int, statement tokens, verbatim bool) (Piece, err
 			return p, p.WithOriginalPosition(err)
 		}
 		p.changes = postgresChanges(p.tokens)
+	} else if !verbatim && statement.isPostgres() {
+		if err := p.rewrite(append(qualifierWords(statement), schemaWords(statement)...)); err != nil {
+			return p, p.WithOriginalPosition(err)
+		}
 	}
 	if statement.createsRoutine() { // $1 is a parameter of the routine
 		return p, nil

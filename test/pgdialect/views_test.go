@@ -45,7 +45,7 @@ func TestViewTriggersThroughOtherInterfaces(t *testing.T) {
 	s.fired("Id")
 
 	for _, sql := range []string{"SHOW CREATE VIEW v", "SHOW CREATE ALL"} {
-		s.expect(sql, "results.0.rows", "TRIGGER f INSTEAD OF INSERT OR UPDATE ON")
+		s.expect(sql, "results.0.rows", `TRIGGER \"f\" INSTEAD OF INSERT OR UPDATE ON`)
 	}
 }
 
@@ -58,7 +58,7 @@ func TestSetSchemaInKalamsDialect(t *testing.T) {
 	s.postTwice("/v1/tables/b/t/rows", `{"v": "b"}`, "row_count", "1")
 	s.fired("Ia Ib")
 	s.expect("FLUSH TABLE b.t; SELECT count(*), max(n) FROM b.t, b.total", "results.1.rows", "[[2,2]]")
-	s.expect("SHOW CREATE ALL", "results.0.rows", "DELETE OR UPDATE ON b.t")
+	s.expect("SHOW CREATE ALL", "results.0.rows", `DELETE OR UPDATE ON \"b\".\"t\"`)
 	s.expect("ALTER TABLE b.t SET SCHEMA system", "", "system")
 	s.expect("CREATE TOPIC news; ALTER TABLE kafka.news SET SCHEMA b", "", "cannot move")
 	s.expect("ALTER TABLE b.t SET SCHEMA public; SELECT count(*) FROM t", "results.1.rows", "[[2]]")
