@@ -35,7 +35,7 @@ type ViewColumn struct {
 	Type   string `json:"type"`           // at the time the view was created
 	Enum   string `json:"enum,omitempty"` // the qualified name of the enum that TEXT stands for
 
-	// Char marks PostgreSQL's type bpchar. Width is its length, or 0 if it has none.
+	// Char marks a bpchar. Width is its length if it has one, or 1 for a numeric without a scale.
 	Char  bool   `json:"char,omitempty"`
 	Width uint32 `json:"width,omitempty"`
 	// Aliased is the type for which TEXT stands, if that has a datum.Alias.

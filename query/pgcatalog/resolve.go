@@ -42,8 +42,20 @@ func (v *View) missingRelation(schema, name string) error {
 	if n := v.Find(schema, name); isBuiltin(n) || authorize.For(v.Catalog, v.Caller).SeesSchema(n) {
 		return err
 	}
+	if closed := v.RequireUsage(schema); closed != nil {
+		return closed
+	}
 	return problem.New(problem.Forbidden, "%s", err.Message).WithState("42P01").
 		WithHint("it is also hidden if %s has no privilege on it", v.Caller.Describe()).Because(authorize.ErrDenied)
+}
+
+// RequireUsage returns an error if a name is qualified with a schema on which the caller's USAGE was
+// revoked. The search path skips such a schema.
+func (v *View) RequireUsage(schema string) error {
+	if schema == "" {
+		return nil
+	}
+	return authorize.For(v.Catalog, v.Caller).RequireUsage(v.Namespace(schema))
 }
 
 func dotted(schema, name string) string { return strings.TrimPrefix(schema+"."+name, ".") }
@@ -129,8 +141,13 @@ func (v *View) viewColumns(stored *catalog.StoredView) (all []Column) {
 	oid := hashedOID("view", stored.QualifiedName())
 	for i, c := range stored.Columns {
 		t := pgvalue.OfName(c.Type)
-		if c.Aliased != nil {
+		switch {
+		case c.Aliased != nil:
 			t = pgvalue.Of(*c.Aliased)
+		case strings.TrimRight(c.Type, "[]") == "NUMERIC": // as a column declares it, not as DuckDB reads it
+			t = pgvalue.Of(t.Held.AsColumn())
+		case c.Width != 0 && t.Held.Base().Kind == datum.Decimal:
+			t = pgvalue.Of(unscaled(t.Held))
 		}
 		if c.Char {
 			t.OID, t.Held.Width = pgvalue.BPChar, c.Width

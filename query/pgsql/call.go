@@ -38,6 +38,7 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	switch {
 	case users && schema != "", a.Effects(builtinName(f)) != nil:
 	case schema != "" && schema != "pg_catalog" && schema != "information_schema" && !a.Catalog.HasExtensionFunction(schema, name):
+		a.check(f.Location, a.Catalog.RequireUsage(schema))
 		a.fail(f.Location, problem.UnknownFunction, "function %s.%s does not exist", schema, name)
 	case parse.IsSequenceFunction(name) && name != serialSequence:
 		return pgfunc.Result{Expr: a.sequenceCall(name, f, s)}

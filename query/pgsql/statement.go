@@ -94,7 +94,7 @@ type Statement struct {
 	HasLike bool
 	// DropAtCommit is the name of the new table if that has ON COMMIT DROP.
 	DropAtCommit string
-	// Unscaled has the positions of the columns of CREATE TABLE AS or of a materialized view that are
+	// Unscaled has the positions of the columns of CREATE TABLE AS or of any view that are
 	// numeric without a scale.
 	Unscaled []int
 	// Chars has the char(n) columns of a new view or of CREATE TABLE AS, by position.

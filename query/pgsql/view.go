@@ -104,7 +104,7 @@ func (a ddlTranslator) stored(n *pg.Node, names []*pg.Node) *query {
 	}
 	a.out.Chars = a.charColumns(q)
 	for i, t := range q.targets {
-		if held := t.Type.Held.Base(); a.materializes && held.Kind == datum.Decimal && held.Width != 0 {
+		if held := t.Type.Held.Base(); held.Kind == datum.Decimal && held.Width != 0 {
 			a.out.Unscaled = append(a.out.Unscaled, i)
 		}
 	}

@@ -132,7 +132,7 @@ func (f *typeFollower) retype(ctx context.Context, p *planner) error {
 		if at >= len(before) || before[at].Type == after[at].Type && before[at].Enum == after[at].Enum {
 			continue
 		}
-		c.Type, c.Enum, c.Char, c.Aliased = after[at].Type, after[at].Enum, false, nil
+		c.Type, c.Enum, c.Char, c.Width, c.Aliased = after[at].Type, after[at].Enum, false, 0, nil
 		t := ViewTypeChange(&v, c.Name, before[at], after[at])
 		if !slices.ContainsFunc(f.changes, func(o TypeChange) bool {
 			return o.Namespace == t.Namespace && o.Name == t.Name && o.Column == t.Column && o.To.Equal(t.To)

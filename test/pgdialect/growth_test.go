@@ -86,7 +86,7 @@ func TestFilesAndChangeEventsGrowNumericColumns(t *testing.T) {
 	for id, value := range map[int]string{6: "0.000000000001", 7: "0.00000000000000000001"} {
 		file := filepath.Join(t.TempDir(), "t.csv")
 		must(t, os.WriteFile(file, fmt.Appendf(nil, "id,d\n%d,%s\n", id, value), 0o600))
-		out, err := exec.CommandContext(t.Context(), os.Getenv("KALAM_BINARY"), "load", "--url", s.URL, "t", file).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), os.Getenv("KALAM_BINARY"), "load", "--url", s.URL, file).CombinedOutput()
 		if err != nil || strings.Contains(string(out), "rounded") {
 			t.Errorf("load %s: %v\n%s", value, err, out)
 		}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -115,6 +116,9 @@ func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st par
 	for i := range shown {
 		char, ok := s.CharColumns()[i]
 		shown[i].Char, shown[i].Width, shown[i].Aliased = ok, char.Width, cmp.Or(shown[i].Aliased, s.AliasedColumn(i))
+		if slices.Contains(s.Unscaled, i) && s.Writer.Has(feature.Routines) {
+			shown[i].Width = 1
+		}
 	}
 	columns, err := resultcolumn.Named(shown, st.Columns)
 	if err != nil {
@@ -137,6 +141,7 @@ func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.S
 	for i := range shown {
 		switch {
 		case len(types) != len(shown) || types[i].Kind == datum.Null:
+		case parse.IsGrownNumeric(types[i]): // NUMERIC would stand for the initial scale
 		case types[i].WithoutDomain().HasAlias():
 			shown[i].Aliased = new(types[i].WithoutDomain())
 		default:

@@ -85,6 +85,9 @@ func (f *follower) plainView(ctx context.Context, v catalog.StoredView) (err err
 	for _, column := range shown {
 		i := slices.IndexFunc(v.Columns, func(o catalog.ViewColumn) bool { return o.Source == column.Source })
 		if i >= 0 && strings.HasPrefix(column.Type, "DECIMAL") {
+			if strings.HasPrefix(v.Columns[i].Type, "NUMERIC") {
+				v.Columns[i].Width = 1
+			}
 			v.Columns[i].Type = column.Type
 		}
 	}
