@@ -43,7 +43,7 @@ func newClockedNode(t *testing.T, settings map[string]string) *clockedNode {
 func (n *clockedNode) open(offset time.Duration) (err error) {
 	n.close()
 	n.offset.Store(int64(offset))
-	n.server, err = kalam.Start(fixture.Within(n.t, fixture.Patience), kalam.Options{
+	n.server, err = kalam.Start(n.t.Context(), kalam.Options{
 		Settings: n.settings, Logger: slog.New(slog.NewTextHandler(n.output, nil)),
 		Now: func() time.Time { return time.Now().Add(time.Duration(n.offset.Load())) },
 	})
