@@ -131,7 +131,8 @@ func TestDumpKeepsUsageAndEnumOwners(t *testing.T) {
 		root := server.login("root", rootPassword)
 		wantAnswer(t, root, `SELECT has_schema_privilege(r, 's', 'USAGE'), has_schema_privilege(r, 'public', 'USAGE')
 			FROM (VALUES ('editor'), ('other')) v(r) ORDER BY r`, "[[f t] [t f]]")
-		wantAnswer(t, root, "SELECT nspacl FROM pg_namespace WHERE nspname = 'public'", "[[{root=UC/root,editor=U/root}]]")
+		wantAnswer(t, root, "SELECT nspacl FROM pg_namespace WHERE nspname = 'public'",
+			"[[{pg_database_owner=UC/pg_database_owner,editor=U/pg_database_owner}]]")
 		wantAnswer(t, root, "SHOW GRANTS FOR editor", "[editor schema s NO USAGE root]")
 		wantAnswer(t, root, "SELECT pg_get_userbyid(typowner) FROM pg_type WHERE typname = 'mood'", "[[other]]")
 	}
