@@ -47,7 +47,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	}
 	a.staging.guard.OnlyReturned = true // released versions round casts and products here
 	for _, t := range q.targets {
-		numerics{a.analyzer}.protect(t.typed)
+		numerics(a).protect(t.typed)
 	}
 	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + a.staging.guard.Apply(q.node()).String()
 }

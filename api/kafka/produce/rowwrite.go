@@ -171,7 +171,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		}
 		if p := rowjson.Fault(err); p != nil {
 			w.bad = append(w.bad, badRecord{place, int(w.header.Records), p})
-			return nil
+			return nil //nolint:nilerr // the record is refused or diverted together with the other bad ones
 		}
 		w.add(place, m)
 		return err
