@@ -82,6 +82,11 @@ func (l *Log) Barrier(ctx context.Context) (Position, error) {
 	return barrier(ctx, l.groups, (*group).barrier)
 }
 
+// BarrierOf is Barrier for some groups. The position has only their parts.
+func (l *Log) BarrierOf(ctx context.Context, s GroupSet) (Position, error) {
+	return barrier(ctx, l.groups.in(s), (*group).barrier)
+}
+
 // Latest is Barrier for a request without a deadline. It waits while this node catches up, but
 // fails with problem.Timeout if a group neither responds nor applies entries for reachTimeout.
 func (l *Log) Latest(ctx context.Context) (Position, error) {

@@ -3,15 +3,20 @@ package log
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"sync"
 
 	"kalamlog.dev/kalam/internal/problem"
 )
 
-// CatchUp is a barrier that the steps of one request share. A nil CatchUp has nothing to wait for.
+// CatchUp is a barrier that the steps of one request share. It covers all groups unless it is limited.
+// A nil CatchUp has nothing to wait for. It is safe for concurrent use.
 type CatchUp struct {
-	log  *Log
-	done atomic.Bool
+	log *Log
+
+	mu     sync.Mutex
+	done   GroupSet          // the groups that have caught up
+	needs  GroupSet          // the results of the scopes that were removed
+	scopes []func() GroupSet // empty: it is not limited
 }
 
 // NewCatchUp returns the barrier for a request that has just arrived. It is nil on a node without
@@ -23,18 +28,72 @@ func (l *Log) NewCatchUp() *CatchUp {
 	return &CatchUp{log: l}
 }
 
-// Needed reports whether Wait would ask the cluster.
-func (c *CatchUp) Needed() bool { return c != nil && !c.done.Load() }
-
-// Wait returns when this node has applied every write that any node acknowledged before NewCatchUp.
-// The error is a *problem.Error Timeout if no majority answers in time.
-func (c *CatchUp) Wait(ctx context.Context) error {
-	if !c.Needed() {
+// CatchUpWith is CatchUp.Wait for the first group and some others.
+func (l *Log) CatchUpWith(ctx context.Context, others GroupSet) error {
+	if !l.groups[0].hasPeers() {
 		return nil
 	}
-	err := barrierInTime(ctx, c.log.groups)
-	c.done.Store(err == nil)
-	return err
+	return barrierInTime(ctx, l.groups.in(CatalogGroup|others))
+}
+
+// CanLimit reports whether Limit has any effect.
+func (c *CatchUp) CanLimit() bool { return c != nil && len(c.log.groups) > 1 }
+
+// Limit restricts Wait to the first group and the groups that scope and all earlier scopes return. A
+// scope may depend on the catalog, because Wait calls it again when the first group has caught up.
+func (c *CatchUp) Limit(scope func() GroupSet) {
+	if !c.CanLimit() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.scopes = append(c.scopes, scope)
+}
+
+// missing returns the groups for which Wait has yet to wait.
+func (c *CatchUp) missing() GroupSet {
+	if c == nil {
+		return 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	rest := c.log.groups.set() &^ c.done
+	if rest == 0 || len(c.scopes) == 0 {
+		return rest
+	}
+	needs := c.needs | CatalogGroup
+	for _, scope := range c.scopes {
+		needs |= scope()
+	}
+	if c.done.Has(firstGroup) { // only the current statement can still meet a newer catalog
+		c.needs, c.scopes = needs, c.scopes[len(c.scopes)-1:]
+	}
+	return rest & needs
+}
+
+// Needed reports whether Wait would ask the cluster.
+func (c *CatchUp) Needed() bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	begun := c.done != 0
+	c.mu.Unlock()
+	return !begun || c.missing() != 0
+}
+
+// Wait returns when this node has applied every write to its groups that any node acknowledged before
+// NewCatchUp. The error is a *problem.Error Timeout if no majority answers in time.
+func (c *CatchUp) Wait(ctx context.Context) error {
+	for missing := c.missing(); missing != 0; missing = c.missing() {
+		if err := barrierInTime(ctx, c.log.groups.in(missing)); err != nil {
+			return err
+		}
+		c.mu.Lock()
+		c.done |= missing
+		c.mu.Unlock()
+	}
+	return nil
 }
 
 // barrierInTime is a barrier of some groups with the time limit and the error of Wait.

@@ -210,25 +210,41 @@ func (m *maintenance) removeFiles() {
 }
 
 // checkpointIfDue makes a checkpoint of g if one is due. It returns how long the oldest entry has
-// waited that no checkpoint covers.
+// waited that no checkpoint covers. The checkpoints of several groups run in the background, so that a
+// slow one does not delay the others, unless the disk might lack the space for all of them.
 func (m *maintenance) checkpointIfDue(ctx context.Context, g *group, waited time.Duration) time.Duration {
 	switch {
 	case g.replica.Backlog.Entries.Load() == 0:
 		return 0
-	case !g.due(waited), !g.store.Readable():
+	case !g.due(waited), !g.store.Readable(), g.inBackground.Load():
 		return waited
 	case m.log.space.LacksCheckpointRoom():
 		m.log.metrics.Postponed.Inc()
 		return waited
 	}
-	what := func() error { return g.exclusively(ctx, g.makeDurable) }
-	if g.raftLogIsLong() {
-		what = func() error { return g.checkpoint(ctx) }
+	if n := len(m.log.groups); n == 1 || !m.log.space.HasRoom(int64(n)*m.log.options.CheckpointBytes) {
+		g.dueCheckpoint(ctx)
+		return 0
 	}
-	if err := what(); err != nil && ctx.Err() == nil {
-		m.log.options.Logger.Warn("checkpoint failed, will be tried again", "group", g.id, "error", err)
-	}
+	g.inBackground.Store(true)
+	m.done.Go(func() {
+		defer g.inBackground.Store(false)
+		g.dueCheckpoint(ctx)
+	})
 	return 0
+}
+
+// dueCheckpoint makes a checkpoint, and compacts the Raft log if that is long.
+func (g *group) dueCheckpoint(ctx context.Context) {
+	var err error
+	if g.raftLogIsLong() {
+		err = g.checkpoint(ctx)
+	} else {
+		err = g.exclusively(ctx, g.makeDurable)
+	}
+	if err != nil && ctx.Err() == nil {
+		g.log.options.Logger.Warn("checkpoint failed, will be tried again", "group", g.id, "error", err)
+	}
 }
 
 func (g *group) due(waited time.Duration) bool {

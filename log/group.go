@@ -59,6 +59,7 @@ type group struct {
 	rolledBack atomic.Bool // the Raft log lacks acknowledged entries
 
 	checkpointing chan struct{} // holds a token while a checkpoint is made
+	inBackground  atomic.Bool   // the maintenance has started a checkpoint that has not ended
 	snapshotting  atomic.Bool   // a snapshot request is in progress
 
 	sendError   atomic.Pointer[error] // why a replica was not sent, until the recipient is known

@@ -48,6 +48,12 @@ func (l *leadership) another() <-chan struct{} {
 // the cluster.
 func (l *Log) Leader() Leader { return l.groups[0].leader.now() }
 
+// LeaderOf returns the leader of a group.
+func (l *Log) LeaderOf(id GroupID) Leader { return l.groups[id-1].leader.now() }
+
+// LeadsGroup is Leads for any group.
+func (l *Log) LeadsGroup(id GroupID) bool { return l.groups[id-1].leads() }
+
 // Leaders returns the leader of each group, from the first.
 func (l *Log) Leaders() []Leader {
 	leaders := make([]Leader, len(l.groups))

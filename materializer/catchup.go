@@ -12,7 +12,7 @@ import (
 
 // barrier is what CatchUp needs of the log.
 type barrier interface {
-	Barrier(ctx context.Context) (log.Position, error)
+	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
 }
 
 // catchUpTimeout bounds CatchUp, whose callers already have an answer.
@@ -20,8 +20,8 @@ const catchUpTimeout = 2 * time.Second
 
 // CatchUp handles err, which says that a name was not found or that a right is missing. On a node
 // that is behind, the name may already have been defined, or the right granted, through another
-// node. CatchUp waits until everything acknowledged so
-// far is applied here and reports whether there is a newer catalog, in which the name may exist.
+// node. CatchUp waits until all definitions that were acknowledged so far are applied here, and
+// reports whether there is a newer catalog, in which the name may exist.
 func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
 	if !MayBeBehind(err) {
 		return false
@@ -29,9 +29,10 @@ func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
 	before := m.Catalog().Version()
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	if _, err := l.Barrier(ctx); err != nil {
+	if _, err := l.BarrierOf(ctx, log.CatalogGroup); err != nil {
 		return false
 	}
+	_, _ = l.BarrierOf(ctx, m.OutdatedGroups()) // the name may be in a group that does answer
 	return m.Catalog().Version() != before
 }
 

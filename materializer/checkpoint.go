@@ -54,9 +54,16 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 }
 
 func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]log.Offset) (before *catalog.Catalog, err error) {
+	if offered := m.offerStandIn(); offered != nil {
+		defer m.leave(offered)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := errors.Join(m.keepEarlierLocked(s), s.batch.Commit()); err != nil {
+	if m.all.beforeCommit != nil {
+		m.all.beforeCommit(m.id)
+	}
+	err = errors.Join(m.keepEarlierLocked(s), s.batch.Commit())
+	if m.standIn.Store(nil); err != nil {
 		return nil, err
 	}
 	m.spans.Store(s.spans)

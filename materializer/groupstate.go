@@ -42,9 +42,10 @@ type groupState struct {
 
 	spans atomic.Pointer[tablespan.Set] // is replaced with mu held, before the catalog
 
-	// mu is held for writing while a step is committed and published, which takes milliseconds at
-	// most, and for reading by those who need parts of the state that belong together.
-	mu sync.RWMutex
+	// mu is held for writing while a step is committed and published, and for reading by those who
+	// need parts of the state that belong together.
+	mu      sync.RWMutex
+	standIn atomic.Pointer[standIn] // is cleared with mu held, before the step becomes visible
 
 	checkpoint checkpoint
 	index      prometheus.Gauge // of the checkpoint; nil until it is first set
@@ -94,12 +95,6 @@ func (m *groupState) emptyCatalog() *catalog.Catalog {
 
 // Catalog returns the newest catalog that the group has applied.
 func (m *groupState) Catalog() *catalog.Catalog { return m.catalog.Load() }
-
-func (m *groupState) remembers() idempotency.Stats {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.remembered
-}
 
 // Open implements log.Fold.
 func (m *groupState) Open(beforeDurable func() error) (log.Checkpoint, error) {

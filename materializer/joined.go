@@ -68,6 +68,16 @@ func (m *Materializer) noteCopy(id log.TableID) {
 	}
 }
 
+// OutdatedGroups returns the groups that have not applied the newest definition of one of their tables.
+func (m *Materializer) OutdatedGroups() (all log.GroupSet) {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	for id := range m.outdated {
+		all = all.With(m.groupOf(log.Partition{Table: id}).id)
+	}
+	return all
+}
+
 // uncopied returns the tables of which a group has no copy, or an outdated one.
 func (m *Materializer) uncopied(group log.GroupID) (ids []log.TableID) {
 	m.joining.Lock()

@@ -22,6 +22,10 @@ func (v *View) LaggingTables() (all []catalog.LaggingTable) {
 	return all
 }
 
+// IsAheadOfCatalog reports whether the definition of a table comes from a copy that is newer than the
+// first group's catalog on this node. It may then refer to objects that the view lacks.
+func (v *View) IsAheadOfCatalog(t *catalog.Table) bool { return !v.groups[0].catalog.HasCopy(t) }
+
 // PendingDrops returns the tables that the catalog has dropped and that their group still has.
 func (v *View) PendingDrops() (all []*catalog.Table) {
 	for _, g := range v.groups[1:] {

@@ -45,6 +45,8 @@ type Options struct {
 
 	// BeforeLargeStep is large.Committer.BeforeStep, with which tests hold a commit.
 	BeforeLargeStep func(ctx context.Context, done, total int)
+	// BeforeCommit is called within the commit of each step, so that tests can block a group. It may be nil.
+	BeforeCommit func(log.GroupID)
 }
 
 func (o *Options) setDefaults() error {
@@ -97,6 +99,7 @@ type Materializer struct {
 
 	board           *large.Board
 	beforeLargeStep func(ctx context.Context, done, total int)
+	beforeCommit    func(log.GroupID)
 
 	notifying sync.Mutex // held while listeners are called
 	notified  *catalog.Catalog
@@ -120,7 +123,7 @@ func New(o Options) (*Materializer, error) {
 	m := &Materializer{
 		outdated: map[log.TableID]bool{}, clock: o.Clock, logger: o.Logger,
 		features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom,
-		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep,
+		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep, beforeCommit: o.BeforeCommit,
 	}
 	m.revisions = revision.NewGate(len(o.Others) + 1)
 	m.readiness = readiness.New(trackedState{m}, o.Clock)
@@ -155,7 +158,7 @@ func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
 func (m *Materializer) Position() log.Position {
 	parts := make([]log.Part, len(m.groups))
 	for i, g := range m.groups {
-		_, at, _ := g.now() // the next read reports the error
+		at, _ := g.visible()
 		parts[i] = at.part()
 	}
 	return log.PositionOf(parts...)
@@ -175,7 +178,8 @@ func (m *Materializer) Exists(t log.TableID) bool {
 func (m *Materializer) IdempotencyStats() idempotency.Stats {
 	var all idempotency.Stats
 	for _, g := range m.groups {
-		all = all.With(g.remembers())
+		_, stats := g.visible()
+		all = all.With(stats)
 	}
 	return all
 }

@@ -47,6 +47,8 @@ func PrepareRecall(ctx context.Context, catchUp *log.CatchUp, failed error) (ref
 		return false, nil
 	case p.Code == problem.DiskFull: // the node may be unable to catch up
 		return true, nil
+	case MayBeBehind(failed): // the earlier request may have meant another table
+		catchUp.Limit(func() log.GroupSet { return log.AllGroups })
 	}
 	return true, catchUp.Wait(ctx)
 }
@@ -137,8 +139,11 @@ func (m *Materializer) groupOfKey(key string, home *groupState) *groupState {
 
 // recall looks up an idempotency key outside of apply.
 func (m *groupState) recall(key []byte) (r idempotency.Reply, found bool, err error) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
+	s := m.enter()
+	defer m.leave(s)
+	if s != nil {
+		return idempotency.Recall(s.view.snapshot, key)
+	}
 	if err := m.readableLocked(); err != nil {
 		return r, false, err
 	}

@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -38,6 +39,7 @@ type groupView struct {
 	earlier  tablespan.Earlier
 	physical bool // see View.Physical
 	large    large.Records
+	standIn  *standIn // that owns snapshot and earlier, or nil
 }
 
 // KeyedRow is a current row. Its bytes are the caller's to keep.
@@ -49,20 +51,37 @@ type KeyedRow struct {
 	Timestamp int64      // of its last change, microseconds
 }
 
-// View returns the state as of the last commit of each group. It is cheap.
+// View returns the state as of the last commit of each group, at one instant. It is cheap.
 func (m *Materializer) View() (*View, error) {
-	for _, g := range m.groups { // in order; a writer holds only one of them
-		g.mu.RLock()
-		defer g.mu.RUnlock()
+	for {
+		if v, err := m.tryView(); !errors.Is(err, errStandInEnded) {
+			return v, err
+		}
 	}
-	v := &View{catalog: m.Catalog()}
-	for _, g := range m.groups {
+}
+
+var errStandInEnded = errors.New("materializer: a commit has ended while the view was opened")
+
+func (m *Materializer) tryView() (*View, error) {
+	v := &View{groups: make([]*groupView, 0, len(m.groups))}
+	for _, g := range m.groups { // in order; a writer holds only one of them
+		if s := g.enter(); s != nil {
+			v.groups = append(v.groups, s.view)
+			continue
+		}
+		defer g.mu.RUnlock()
 		one, err := g.viewLocked()
 		if err != nil {
 			return nil, errors.Join(err, v.Close())
 		}
 		one.earlier = g.earlier.Share()
 		v.groups = append(v.groups, one)
+	}
+	v.catalog = m.Catalog()
+	for _, g := range v.groups {
+		if g.standIn != nil && g.state.standIn.Load() != g.standIn {
+			return nil, cmp.Or(v.Close(), errStandInEnded)
+		}
 	}
 	return v, nil
 }
@@ -133,20 +152,21 @@ func (v *View) Row(t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, e
 func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, log.Position, error) {
 	const attempts = 3
 	g := m.groupOf(log.Partition{Table: t.ID, ID: p})
-	backend, at, err := g.now()
 	for range attempts {
+		if s := g.enter(); s != nil {
+			return s.row(t, p, key)
+		}
+		backend, at, err := g.backend, g.checkpoint, g.readableLocked()
+		g.mu.RUnlock()
 		if err != nil {
 			return KeyedRow{}, log.Position{}, err
 		}
 		if g.spans.Load().OpenOf(t.ID) != nil {
 			break
 		}
-		row, failed := rowIn(backend, g.Catalog(), t, p, key)
-		var next checkpoint
-		if backend, next, err = g.now(); err == nil && next == at {
-			return row, log.PositionOf(at.part()), failed
+		if row, err := rowIn(backend, g.Catalog(), t, p, key); g.isStillAt(at) {
+			return row, log.PositionOf(at.part()), err
 		}
-		at = next
 	}
 	v, err := m.View()
 	if err != nil {
@@ -155,6 +175,15 @@ func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (Key
 	defer v.Close()
 	row, err := v.Row(t, p, key)
 	return row, log.PositionOf(v.groups[g.id-1].at.part()), err
+}
+
+// isStillAt reports whether no commit has begun since a checkpoint. It may fail for other reasons.
+func (m *groupState) isStillAt(at checkpoint) bool {
+	if !m.mu.TryRLock() {
+		return false
+	}
+	defer m.mu.RUnlock()
+	return m.checkpoint == at && m.readableLocked() == nil
 }
 
 // now returns the backend and its checkpoint. It waits while a step is being committed.
@@ -272,9 +301,13 @@ func (v *View) Close() error {
 			return
 		}
 		for _, g := range v.groups {
-			v.closed = errors.Join(v.closed, g.snapshot.Close())
-			if !v.cursor {
-				v.closed = errors.Join(v.closed, g.earlier.Release())
+			switch {
+			case v.cursor:
+				v.closed = errors.Join(v.closed, g.snapshot.Close())
+			case g.standIn != nil:
+				v.closed = errors.Join(v.closed, g.standIn.release())
+			default:
+				v.closed = errors.Join(v.closed, g.snapshot.Close(), g.earlier.Release())
 			}
 		}
 	})

@@ -313,7 +313,7 @@ func (e *Engine) Write(ctx context.Context, b *mutation.Batch) (materializer.Wri
 	if e.hasTriggers(b) {
 		return e.writeTriggered(ctx, caller, b)
 	}
-	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{CatchUp: e.Log.NewCatchUp()}, clock.Micros(e.Clock))
+	receipt, err := e.policies.Write(ctx, e.Writer, caller, b, policy.Kind{CatchUp: e.policies.CatchUpFor(b)}, clock.Micros(e.Clock))
 	if errors.Is(err, materializer.ErrTriggers) && b.Propose.Queued == nil { // otherwise later writes may have overtaken it
 		return e.writeTriggered(ctx, caller, b)
 	}

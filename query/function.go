@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/groupscope"
 	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/routinedef"
@@ -28,6 +29,7 @@ func (e *Engine) composeCall(ctx context.Context, c *call.Call, r *Request) erro
 	if f == nil {
 		return nil
 	}
+	c.CatchUp.Limit(groupscope.Catalog)
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return call.AsProblem(ctx, err)
 	}

@@ -69,6 +69,9 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	if err != nil {
 		return err
 	}
+	for _, p := range pieces { // a repeated request may have written to the groups of any of them
+		c.Announce(e.Materializer, p)
+	}
 	r.Session.Sent(caller.Name, len(pieces), c.Now)
 	if err := e.check(ctx, c, b, pieces); err != nil {
 		return err
@@ -206,6 +209,7 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	}
 	ctx, c, cancel := session.WithSettings(ctx, c)
 	defer cancel()
+	c.Announce(e.Materializer, piece)
 	if c.OnNotice == nil && c.Frame == nil {
 		c.Local.Notices, out = nil, noticeSink{out, c.Local}
 	}

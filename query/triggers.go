@@ -106,6 +106,7 @@ func isConflict(err error) bool {
 }
 
 func (e *Engine) attemptBatch(ctx context.Context, c *call.Call, b *write.Batch) (none materializer.WriteReceipt, _ error) {
+	c.CatchUp = e.policies.CatchUpFor(b.Batch)
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return none, err
 	}

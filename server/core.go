@@ -34,7 +34,7 @@ type core struct {
 }
 
 func (s *Server) openCore(ctx context.Context) (err error) {
-	s.peers.largeStep = s.largeStep
+	s.peers.hooks = s.hooks
 	open := func(ctx context.Context) (err error) {
 		s.core, err = openCore(ctx, s.config, s.peers, s.clock, s.logger, s.metrics)
 		return err
@@ -61,7 +61,8 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 // only the writes up to its last checkpoint are applied.
 func openCore(ctx context.Context, settings config.Config, p *peers, now clock.Clock, logger *slog.Logger, r prometheus.Registerer) (*core, error) {
 	state := stateOptions(settings, p.identity.Replica, p.identity.GroupCount(), logger)
-	state.Clock, state.Registerer, state.Features, state.BeforeLargeStep = now, r, p.features, p.largeStep
+	state.Clock, state.Registerer, state.Features = now, r, p.features
+	state.BeforeLargeStep, state.BeforeCommit = p.hooks.BeforeLargeStep, p.hooks.BeforeCommit
 	m, err := materializer.New(state)
 	if err != nil {
 		return nil, err

@@ -38,8 +38,8 @@ type peers struct {
 	// checkClock runs before the first proposal. It is nil in the offline tools.
 	checkClock func(context.Context, *log.Log) error
 
-	largeStep func(context.Context, int, int) // see Options.BeforeLargeStep
-	notReady  *readiness.Reasons              // nil in the offline tools
+	hooks    Hooks
+	notReady *readiness.Reasons // nil in the offline tools
 }
 
 func (s *Server) openPeers(ctx context.Context) (err error) {

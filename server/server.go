@@ -52,7 +52,7 @@ type Server struct {
 	logger      *slog.Logger
 	version     string
 	fileCommand []string
-	largeStep   func(context.Context, int, int)
+	hooks       Hooks
 	metrics     *prometheus.Registry
 	notReady    readiness.Reasons
 	certified   certificates
@@ -97,7 +97,7 @@ type Server struct {
 func Start(ctx context.Context, o Options) (*Server, error) {
 	s := &Server{
 		config: o.Config, clock: o.Clock, logger: o.Logger, version: o.Version, fileCommand: o.FileCommand, strategies: o.Strategies, metrics: prometheus.NewRegistry(),
-		listeners: listeners{http: o.HTTP, kafka: o.Kafka}, failed: make(chan error, 4), done: make(chan struct{}), largeStep: o.BeforeLargeStep,
+		listeners: listeners{http: o.HTTP, kafka: o.Kafka}, failed: make(chan error, 4), done: make(chan struct{}), hooks: o.Hooks,
 	}
 	began := s.clock.Now()
 	ctx, s.stop = context.WithCancel(ctx)
@@ -335,8 +335,13 @@ type Options struct {
 	// in package api/http.
 	FileCommand []string
 
-	// BeforeLargeStep is materializer.Options.BeforeLargeStep.
+	Hooks Hooks
+}
+
+// Hooks are the fields of materializer.Options with which tests hold a commit. They may be nil.
+type Hooks struct {
 	BeforeLargeStep func(ctx context.Context, done, total int)
+	BeforeCommit    func(log.GroupID)
 }
 
 // withAbsoluteData returns c with the data directory as an absolute path. The query engine requires

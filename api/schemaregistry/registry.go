@@ -18,7 +18,7 @@ import (
 
 // Barrier waits until everything acknowledged so far is applied on this node: *log.Log.
 type Barrier interface {
-	Barrier(ctx context.Context) (log.Position, error)
+	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
 }
 
 // Options are what a Registry works with. All but Clock are required.
@@ -70,7 +70,7 @@ const (
 func (r *Registry) catchUp(ctx context.Context) (*registryView, error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	if _, err := r.o.Log.Barrier(ctx); err != nil {
+	if _, err := r.o.Log.BarrierOf(ctx, log.CatalogGroup); err != nil {
 		return nil, fmt.Errorf("catch up with the schema registry: %w", err)
 	}
 	return r.view()

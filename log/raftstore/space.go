@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/lni/vfs"
 
@@ -14,23 +16,38 @@ import (
 // file of 64 MiB.
 const StartupBytes = 80 << 20
 
-// preallocStep is how much space a Raft log preallocates beyond its end if the disk has no room for
-// a whole log.
+// preallocStep is how much space a Raft log preallocates beyond its end if it is not preallocated
+// as a whole.
 const preallocStep = 2 << 20
 
-// reserveLog preallocates a whole new Raft log, or only preallocStep if the whole log would cause
-// writes to be rejected. It returns the number of preallocated bytes.
+// reserveLog preallocates a whole new Raft log, or only preallocStep if its group may be idle or the
+// whole log would cause writes to be rejected. It returns the number of preallocated bytes.
 func (f *raftFS) reserveLog(file *os.File) (int64, error) {
 	f.reserving.Lock()
 	defer f.reserving.Unlock()
+	whole := isBusy(filepath.Dir(file.Name()))
 	if f.space != nil {
 		defer f.space.Refresh()
-		if f.space.Refresh(); !f.space.HasRoom(tanLogSize) {
-			_ = fileio.Preallocate(file, preallocStep) // the records may fit even if this fails
-			return preallocStep, nil
-		}
+		f.space.Refresh()
+		whole = whole && f.space.HasRoom(tanLogSize)
+	}
+	if !whole {
+		_ = fileio.Preallocate(file, preallocStep) // the records may fit even if this fails
+		return preallocStep, nil
 	}
 	return tanLogSize, fileio.Preallocate(file, tanLogSize)
+}
+
+// isBusy reports whether dir has the Raft logs of the first group, or of one that has filled a file.
+func isBusy(dir string) bool {
+	if name := filepath.Base(dir); !strings.HasPrefix(name, "node-") || strings.HasPrefix(name, "node-1-") {
+		return true
+	}
+	entries, _ := os.ReadDir(dir)
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		info, err := e.Info()
+		return err == nil && info.Size() >= tanLogSize
+	})
 }
 
 // ReleaseSpace frees the space that is preallocated beyond the ends of the Raft logs in dir, as it

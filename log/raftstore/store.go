@@ -9,10 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4/config"
 )
 
-const (
-	engineWorkers = 4         // must never change for an existing directory
-	entryBuffer   = 256 << 10 // bytes; tan keeps 16 buffers, and allocates one for a larger update
-)
+// entryBuffer is in bytes. tan keeps 16 buffers, and allocates one for a larger update.
+const entryBuffer = 256 << 10
 
 // Store provides the Raft logs of one dragonboat host.
 //
@@ -77,10 +75,7 @@ func (s *Store) configure(c config.NodeHostConfig) config.NodeHostConfig {
 	c.Expert.LogDBFactory = logDBFactory{s}
 	c.Expert.LogDB = config.GetTinyMemLogDBConfig()
 	c.Expert.LogDB.KVWriteBufferSize = entryBuffer
-	c.Expert.Engine = config.EngineConfig{
-		ExecShards: engineWorkers, CommitShards: engineWorkers, ApplyShards: engineWorkers,
-		SnapshotShards: engineWorkers, CloseShards: engineWorkers,
-	}
+	c.Expert.Engine = engineConfig(s.options.Dir, len(s.options.Groups))
 	return c
 }
 

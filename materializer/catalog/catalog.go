@@ -136,6 +136,9 @@ func (c *Catalog) HasTable(namespace, name string) bool {
 // IsVisible reports whether users can refer to the table by name.
 func (t *Table) IsVisible() bool { return t.FilledBy == 0 && !isPrivate(t.ID) }
 
+// Groups returns the number of Raft groups.
+func (c *Catalog) Groups() int { return c.groups }
+
 // GroupOf returns the Raft group that holds p.
 func (c *Catalog) GroupOf(p log.Partition) log.GroupID { return log.GroupOf(p, c.groups) }
 

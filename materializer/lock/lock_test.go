@@ -33,6 +33,7 @@ type node struct {
 func (n node) Node() log.NodeID   { return n.id }
 func (n node) Leader() log.Leader { return log.Leader{Replica: log.ReplicaID(n.leader.Load())} }
 
+func (n node) GroupOf(log.Partition) log.GroupID         { return 1 }
 func (n node) Position() log.Position                    { return log.PositionOf(log.Part{Group: 1, Index: 1}) }
 func (n node) Reach(context.Context, log.Position) error { return nil }
 func (n node) Store(_ context.Context, e string) error   { n.epoch.Store(e); return nil }

@@ -17,6 +17,7 @@ import (
 type Log interface {
 	Node() log.NodeID
 	Leader() log.Leader
+	GroupOf(p log.Partition) log.GroupID
 	Position() log.Position
 	Reach(ctx context.Context, p log.Position) error
 }

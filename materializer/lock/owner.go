@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -126,9 +128,26 @@ func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
 	reply, err := ask(waiting, *r)
 	done()
 	if err == nil {
-		err = m.options.Load().Log.Reach(ctx, reply.At.Position)
+		l := m.options.Load().Log
+		err = l.Reach(ctx, protectedBy(l, r.Claims, reply.At.Position))
 	}
 	return reply, err
+}
+
+// protectedBy reduces the position of a grant to the catalog and the tables of its claims, so that a
+// group in which this node lags does not delay the locks of others. Any other lock can protect anything.
+func protectedBy(l Log, claims []Claim, at log.Position) log.Position {
+	if at.LastGroup() <= 1 || len(claims) == 0 {
+		return at
+	}
+	groups := log.CatalogGroup
+	for _, c := range claims {
+		if c.Partition.Table < catalog.FirstUserTable {
+			return at
+		}
+		groups = groups.With(l.GroupOf(c.Partition))
+	}
+	return groups.Of(at)
 }
 
 func (o *Owner) request(ctx context.Context, op string, claims []Claim) error {

@@ -123,7 +123,7 @@ func stepsLeft(c *catalog.Counter, v int64) uint64 {
 }
 
 func (c *counter) load(ctx context.Context) error {
-	if _, err := c.o.Log.Barrier(ctx); err != nil {
+	if _, err := c.o.Log.BarrierOf(ctx, log.CatalogGroup); err != nil {
 		return err
 	}
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters)

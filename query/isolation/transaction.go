@@ -68,6 +68,11 @@ func newTransaction(l *log.Log, state *materializer.Materializer, user string, s
 
 // Begin takes a snapshot. The caller must call Close once.
 func Begin(ctx context.Context, l *log.Log, state *materializer.Materializer, user string, serializable bool) (*Transaction, error) {
+	if l.Groups() > 1 && !serializable { // the statement has caught up only with its own groups
+		if err := l.CatchUpWith(ctx, log.AllGroups); err != nil {
+			return nil, err
+		}
+	}
 	x := newTransaction(l, state, user, serializable)
 	v, err := x.NewView(ctx)
 	if err != nil {

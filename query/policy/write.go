@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/groupscope"
 )
 
 // Write writes a batch as the policies allow it; see Guard.
@@ -56,6 +57,25 @@ func (e *Engine) write(ctx context.Context, w *materializer.Writer, caller ident
 	return receipt, err
 }
 
+// CatchUpFor returns the barrier of a request that writes some batches. It covers the Raft groups of
+// their tables, and of the tables that their policies read.
+func (e *Engine) CatchUpFor(batches ...*mutation.Batch) *log.CatchUp {
+	c := e.log.NewCatchUp()
+	if !c.CanLimit() {
+		return c
+	}
+	var tables []log.TableID
+	for _, b := range batches {
+		for i := range b.Mutations {
+			if id := b.Mutations[i].Partition.Table; !slices.Contains(tables, id) {
+				tables = append(tables, id)
+			}
+		}
+	}
+	c.Limit(groupscope.OfTables(e.state, tables...))
+	return c
+}
+
 // WriteAll writes batches of the same table, as materializer.Writer.WriteAll does, as the policies
 // allow them. Those of a caller who is subject to policies are written one after the other.
 func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller identity.Caller, batches []*mutation.Batch, o log.ProposeOptions, now int64) []materializer.Written {
@@ -71,7 +91,7 @@ func (e *Engine) WriteAll(ctx context.Context, w *materializer.Writer, caller id
 		}
 		return w.WriteAll(ctx, batches, o)
 	}
-	all, kind := make([]materializer.Written, len(batches)), Kind{CatchUp: e.log.NewCatchUp()}
+	all, kind := make([]materializer.Written, len(batches)), Kind{CatchUp: e.CatchUpFor(batches...)}
 	for i, b := range batches {
 		all[i].Receipt, all[i].Err = e.Write(ctx, w, caller, b, kind, now)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/errorclass"
 )
@@ -29,7 +30,7 @@ func (s *scheduler) attempt(ctx context.Context, j Job, r *Run) (message string,
 	if r.Attempts > 0 {
 		op = mutation.Upsert
 	}
-	if s.Log.NewCatchUp().Wait(ctx) != nil || s.Materializer.Catalog().Objects().ByID(j.ID) != j.Object { // a new leader may lag
+	if s.Log.CatchUpWith(ctx, log.CatalogGroup) != nil || s.Materializer.Catalog().Objects().ByID(j.ID) != j.Object { // a new leader may lag
 		return "", errPostponed
 	}
 	if r.Attempts > 0 && !s.canRepeat(j, r) {

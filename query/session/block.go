@@ -101,6 +101,8 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 		return b.failed
 	}
 	c.Received, c.Now, c.CatchUp = c.Now, b.now, b.manager.Log.NewCatchUp() // each statement sees all earlier commits
+	c.Definitions = b.tx
+	c.Announce(b.manager.Materializer, piece)
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return err
 	}
@@ -109,7 +111,7 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 			return err
 		}
 	}
-	c.Block, c.Definitions, c.Isolation = b, b.tx, b.tx.Isolation
+	c.Block, c.Isolation = b, b.tx.Isolation
 	if s := c.Isolation; s != nil && s.Movable && !c.Describe && !classify.IsDDL(piece) {
 		defer func() { s.Movable = false }()
 	}

@@ -75,6 +75,7 @@ func (b *Block) Nest(ctx context.Context, c call.Call, snapshot *isolation.Trans
 		return b.nestedControl(ctx, &c, piece)
 	}
 	c.CatchUp = b.manager.Log.NewCatchUp()
+	c.Announce(b.manager.Materializer, piece)
 	err := c.CatchUp.Wait(ctx)
 	if err == nil && !classify.IsSessionCommand(piece) {
 		err = b.takeSnapshot(ctx)

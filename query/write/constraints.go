@@ -89,8 +89,9 @@ func errNotDeferrable(name parse.TableName) error {
 func (x *Interactive) recheck(ctx context.Context, c *call.Call, end constraint.End) error {
 	all := x.Catalog()
 	m := end.Mutation(catalog.SystemCluster) // a table in every group
-	m.Partition.ID = log.PartitionID(all.GroupOf(x.tx.changes.Partition()) - 1)
-	err := x.engine.Log.NewCatchUp().Wait(ctx)
+	group := all.GroupOf(x.tx.changes.Partition())
+	m.Partition.ID = log.PartitionID(group - 1)
+	err := x.engine.Log.CatchUpWith(ctx, log.CatalogGroup.With(group))
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {
 		if err := x.apply(ctx, m); !errors.Is(err, errUnlocked) {
 			return rejection.WithDetail(all, c.Caller, err)

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
 )
 
@@ -58,7 +59,7 @@ func (s *Service) checkDigest(ctx context.Context, t *signed) error {
 	if t.Password == "" {
 		return nil
 	}
-	if err := s.log.NewCatchUp().Wait(ctx); err != nil {
+	if err := s.log.CatchUpWith(ctx, log.CatalogGroup); err != nil {
 		return err
 	}
 	return s.matchDigest(t)
@@ -88,7 +89,7 @@ func fileTokenOf(r *http.Request) string {
 func (s *Service) fromFileToken(r *http.Request, token, address string) (_ identity.Caller, err error) {
 	defer func() { s.noteRefusal("", address, err) }()
 	if key, _ := s.secrets.get(keyKind, credential.SigningKey); key == "" { // another node may just have made it
-		if err := s.log.NewCatchUp().Wait(r.Context()); err != nil {
+		if err := s.log.CatchUpWith(r.Context(), log.CatalogGroup); err != nil {
 			return identity.Caller{}, err
 		}
 	}

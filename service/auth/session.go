@@ -105,7 +105,7 @@ func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ 
 
 // SignOut ends a session. It also succeeds if the session has already ended or sessions are disabled.
 func (s *Service) SignOut(ctx context.Context, refreshToken, address string) error {
-	if err := s.log.NewCatchUp().Wait(ctx); err != nil {
+	if err := s.log.CatchUpWith(ctx, log.CatalogGroup); err != nil {
 		return err
 	}
 	t, err := s.findSession(refreshToken)
@@ -134,7 +134,7 @@ func (s *Service) awaitSessions(ctx context.Context) error {
 	if !s.sessions.Enabled {
 		return problem.New(problem.Forbidden, "sessions are disabled").WithHint("set sessions.enabled or sessions.signup_role")
 	}
-	return s.log.NewCatchUp().Wait(ctx)
+	return s.log.CatchUpWith(ctx, log.CatalogGroup)
 }
 
 // sessionID derives the ID of a session from an idempotency key. It is random if key is empty.
@@ -219,7 +219,7 @@ func (s *Service) activeSession(id string) (t *rights.Token, hash string, err er
 // rejects a token, it catches up with the cluster, because another node may have just issued it.
 func (s *Service) verifySigned(ctx context.Context, token string) (*signed, error) {
 	if key, err := s.secrets.get(keyKind, credential.SigningKey); err == nil && key == "" && s.sessions.Enabled {
-		if err := s.log.NewCatchUp().Wait(ctx); err != nil {
+		if err := s.log.CatchUpWith(ctx, log.CatalogGroup); err != nil {
 			return nil, err
 		}
 	}
@@ -233,7 +233,7 @@ func (s *Service) verifySigned(ctx context.Context, token string) (*signed, erro
 	if _, _, err := s.activeSession(t.Token); err == nil {
 		return t, nil
 	}
-	if err = s.log.NewCatchUp().Wait(ctx); err == nil {
+	if err = s.log.CatchUpWith(ctx, log.CatalogGroup); err == nil {
 		_, _, err = s.activeSession(t.Token)
 	}
 	return t, err

@@ -79,7 +79,7 @@ func launch(t *testing.T, flags map[string]any, beforeLargeStep func(context.Con
 	must(t, err)
 	s, err := server.Start(context.Background(), server.Options{
 		Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
-		BeforeLargeStep: beforeLargeStep,
+		Hooks: server.Hooks{BeforeLargeStep: beforeLargeStep},
 	})
 	must(t, err)
 	n := &node{Server: s, address: s.HTTPAddr().String(), t: t, client: &http.Client{Transport: &http.Transport{}}}

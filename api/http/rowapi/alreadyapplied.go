@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/groupscope"
 	"kalamlog.dev/kalam/service/ingest"
 )
 
@@ -52,6 +53,7 @@ func (s *Handler) checkAlreadyApplied(ctx context.Context, w failedWrite, failed
 	if err != nil || key == "" || caller.Name == "" || problem.Is(failed, problem.BadJSON) {
 		return failed
 	}
+	w.catchUp.Limit(groupscope.OfName(s.Materializer, w.namespace, w.table))
 	refused, err := materializer.PrepareRecall(ctx, w.catchUp, failed)
 	if err != nil || !refused {
 		return cmp.Or(err, failed)

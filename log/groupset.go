@@ -1,0 +1,34 @@
+package log
+
+import "slices"
+
+// GroupSet is a set of Raft groups. It has a bit for each of datadir.MaxGroups.
+type GroupSet uint64
+
+// CatalogGroup is the set of the first group alone, and AllGroups that of all groups.
+const (
+	CatalogGroup GroupSet = 1
+	AllGroups             = ^GroupSet(0)
+)
+
+// With returns s with the group g.
+func (s GroupSet) With(g GroupID) GroupSet { return s | 1<<(g-firstGroup) }
+
+// Has reports whether g is in s.
+func (s GroupSet) Has(g GroupID) bool { return s == s.With(g) }
+
+// Of returns the parts of p that belong to the groups in s.
+func (s GroupSet) Of(p Position) Position {
+	return PositionOf(slices.DeleteFunc(p.Parts(), func(part Part) bool { return !s.Has(part.Group) })...)
+}
+
+// set returns the groups as a GroupSet.
+func (gs groups) set() GroupSet { return 1<<len(gs) - 1 }
+
+// in returns the groups that are in s.
+func (gs groups) in(s GroupSet) groups {
+	if gs.set()&^s == 0 {
+		return gs
+	}
+	return slices.DeleteFunc(slices.Clone(gs), func(g *group) bool { return !s.Has(g.id) })
+}
