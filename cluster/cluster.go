@@ -39,10 +39,13 @@ type Log interface {
 	Leaving() <-chan struct{}
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error
 	Barrier(ctx context.Context) (log.Position, error)
+	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
+	GroupOf(p log.Partition) log.GroupID
 	Check(ctx context.Context, p log.Partition) error
 	CheckRaftLog(ctx context.Context) error
 	PrepareRemoval(ctx context.Context) error
 	Leader() log.Leader
+	LeaderOf(g log.GroupID) log.Leader
 	Leaders() []log.Leader
 	Leads() bool
 	DiskFull() bool

@@ -31,10 +31,12 @@ type Flusher interface {
 	Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.PurgeReport, error)
 	Erase(ctx context.Context, e purge.Erasure) error
 	Kill(ctx context.Context, id string, restricted bool) error
+	GroupOfTable(id log.TableID) log.GroupID
+	GroupOfJob(id string) log.GroupID
 }
 
-// Jobs starts and kills flush jobs on the node that leads, wherever it is asked. Safe for
-// concurrent use.
+// Jobs starts and kills flush jobs on the node that maintains their table, wherever it is asked.
+// Safe for concurrent use.
 type Jobs struct {
 	cluster *Cluster
 	local   Flusher
@@ -122,14 +124,22 @@ const (
 	leaderPoll = 100 * time.Millisecond
 )
 
-// onLeader runs here if this node leads, else asks the leader. While there is none it waits a
-// while.
+// groupOf returns the Raft group whose leader serves q.
+func (j *Jobs) groupOf(q jobRequest) log.GroupID {
+	if q.Job != "" {
+		return j.local.GroupOfJob(q.Job)
+	}
+	return j.local.GroupOfTable(q.Table)
+}
+
+// onLeader runs here if this node leads the group of q, else asks its leader. While there is none it
+// waits a while.
 func (j *Jobs) onLeader(ctx context.Context, here func() error, path string, q jobRequest, answer *string) error {
 	c := j.cluster
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	for {
-		leader := c.o.Log.Leader()
+		leader := c.o.Log.LeaderOf(j.groupOf(q))
 		if c.o.Net == nil || leader.Replica == c.o.Identity.Replica {
 			return here()
 		}
@@ -157,13 +167,27 @@ func errNotLeader() error {
 	return problem.New(problem.Overloaded, "this node does not lead")
 }
 
+// jobsFor returns the jobs of this node if it is the one that serves q.
+func (c *Cluster) jobsFor(ctx context.Context, q jobRequest) (*Jobs, error) {
+	j := c.jobs.Load()
+	if j == nil {
+		return nil, errNotLeader()
+	}
+	// The caller may have applied more than this node.
+	groups := log.CatalogGroup.With(c.o.Log.GroupOf(log.Partition{Table: q.Table}))
+	if _, err := c.o.Log.BarrierOf(ctx, groups); err != nil {
+		return nil, err
+	}
+	if c.o.Log.LeaderOf(j.groupOf(q)).Replica != c.o.Identity.Replica {
+		return nil, errNotLeader()
+	}
+	return j, nil
+}
+
 // serveFlush answers Flush of another node.
 func (c *Cluster) serveFlush(ctx context.Context, q jobRequest) (string, error) {
-	j := c.jobs.Load()
-	if j == nil || !c.o.Log.Leads() {
-		return "", errNotLeader()
-	}
-	if _, err := c.o.Log.Barrier(ctx); err != nil { // the caller may have applied more than this node
+	j, err := c.jobsFor(ctx, q)
+	if err != nil {
 		return "", err
 	}
 	t := c.o.State.Catalog().TableByID(q.Table)
@@ -175,9 +199,9 @@ func (c *Cluster) serveFlush(ctx context.Context, q jobRequest) (string, error) 
 
 // serveKill answers Kill of another node.
 func (c *Cluster) serveKill(ctx context.Context, q jobRequest) (string, error) {
-	j := c.jobs.Load()
-	if j == nil || !c.o.Log.Leads() {
-		return "", errNotLeader()
+	j, err := c.jobsFor(ctx, q)
+	if err != nil {
+		return "", err
 	}
 	return q.Job, j.local.Kill(identity.NewContext(ctx, identity.Root), q.Job, q.Restricted)
 }
@@ -190,11 +214,12 @@ func (j *Jobs) Repair(ctx context.Context, t *catalog.Table, acceptLoss bool) (i
 	if id, err = j.start(ctx, t, jobRequest{Table: t.ID, Repair: true, AcceptLoss: acceptLoss}); err != nil {
 		return "", "", err
 	}
-	if _, err := j.cluster.o.Log.Barrier(ctx); err != nil {
+	groups := log.CatalogGroup.With(j.cluster.o.Log.GroupOf(log.Partition{Table: t.ID}))
+	if _, err := j.cluster.o.Log.BarrierOf(ctx, groups); err != nil {
 		return "", "", err
 	}
 	if lost, err = j.local.AwaitRepair(ctx, id); err == nil {
-		_, err = j.cluster.o.Log.Barrier(ctx)
+		_, err = j.cluster.o.Log.BarrierOf(ctx, groups)
 	}
 	return id, lost, err
 }

@@ -11,9 +11,9 @@ import (
 // laggingLeader is a leader that never catches up.
 type laggingLeader struct{ Log }
 
-func (laggingLeader) Leads() bool { return true }
+func (laggingLeader) GroupOf(log.Partition) log.GroupID { return 1 }
 
-func (laggingLeader) Barrier(context.Context) (log.Position, error) {
+func (laggingLeader) BarrierOf(context.Context, log.GroupSet) (log.Position, error) {
 	return log.Position{}, context.DeadlineExceeded
 }
 

@@ -83,7 +83,8 @@ func (f *Flusher) assemble(life context.Context) {
 	o := &f.options
 	f.node = &host.Node{
 		ID: o.Node, Log: o.Log, State: o.State, Writer: reserveWriter{o.Writer}, Store: o.Store, Clock: o.Clock, Logger: o.Logger,
-		Spans: cmp.Or[host.Spans](o.Spans, o.State.Readiness()), Leads: o.Leads, Held: o.Held, Room: o.Room, Spare: o.Spare, Ensure: o.Ensure,
+		Spans: cmp.Or[host.Spans](o.Spans, o.State.Readiness()), Leads: o.Leads, Leaders: o.Leaders,
+		Held: o.Held, Room: o.Room, Spare: o.Spare, Ensure: o.Ensure,
 	}
 	f.jobs = job.NewActor(life, f.node, job.Options{
 		Mailbox: o.Mailbox, Work: f.work, Ended: f.jobEnded,
@@ -142,6 +143,12 @@ func (f *Flusher) Purge(ctx context.Context, q manifest.PurgeRequest) (manifest.
 
 // Erase calls purge.Purger.Erase.
 func (f *Flusher) Erase(ctx context.Context, e purge.Erasure) error { return f.purger.Erase(ctx, e) }
+
+// GroupOfTable returns the Raft group whose leader runs the jobs of a table.
+func (f *Flusher) GroupOfTable(id log.TableID) log.GroupID { return f.node.Duties().Group(id) }
+
+// GroupOfJob returns the Raft group whose leader runs a job.
+func (f *Flusher) GroupOfJob(id string) log.GroupID { return f.GroupOfTable(job.TableOf(f.node, id)) }
 
 // Kill cancels a job; see job.Actor.Kill.
 func (f *Flusher) Kill(ctx context.Context, id string, restricted bool) error {

@@ -39,9 +39,11 @@ type Options struct {
 	Room func() error
 	// Spare returns how many bytes a flush that frees space may write even without Room. Default 0.
 	Spare func() int64
-	// Leads reports whether this node is the one of its cluster that flushes. Default: it is. Two
-	// nodes that both believe it do no harm: of two commits of the same changes one is refused.
+	// Leads reports whether this node leads the first Raft group. Default: it does. Two nodes that
+	// both believe it do no harm: of two commits of the same changes one is refused.
 	Leads func() bool
+	// Leaders divides the tables among the nodes; see host.Duties. Default: Leads decides for all.
+	Leaders host.Leaders
 	// Replicate copies new data files to other nodes. It returns when enough of them have each file
 	// durably. Default: none is needed.
 	Replicate func(ctx context.Context, files []manifest.File) error

@@ -56,13 +56,13 @@ func newScheduler(f *Flusher) *scheduler {
 	return &scheduler{flusher: f, node: f.node, retention: f.newRetention(), pruner: pruner, torn: map[log.TableID]bool{}}
 }
 
-// lead runs while the Flusher is open. When this node becomes the leader, it first cleans up after
+// lead runs while the Flusher is open. When this node becomes a leader, it first cleans up after
 // other leaders. It retries the cleanup until it succeeds, because orphaned files could otherwise
 // accumulate after a single error. It then allows jobs to run and starts those that are due.
 func (f *Flusher) lead(life context.Context) {
 	s := newScheduler(f)
 	leader.Loop{
-		Leads:   f.node.Leads,
+		Leads:   func() bool { return f.node.Duties().Any() },
 		Recover: s.recoverOnce,
 		Step: func(ctx context.Context) bool {
 			s.tick(ctx)
@@ -86,8 +86,8 @@ func (s *scheduler) recoverOnce(life context.Context) bool {
 
 // recover cleans up after an earlier run of this node and after other leaders.
 func (s *scheduler) recover(ctx context.Context) error {
-	if err := s.flusher.garbage.ForgetDropped(ctx); err != nil {
-		return fmt.Errorf("forget dropped tables: %w", err)
+	if err := s.forgetDropped(ctx); err != nil {
+		return err
 	}
 	// Once jobs of this node have run, a file that no manifest names may be one that is being
 	// written.
@@ -99,7 +99,38 @@ func (s *scheduler) recover(ctx context.Context) error {
 	if err := s.flusher.jobs.Redo(ctx); err != nil {
 		return fmt.Errorf("redo interrupted jobs: %w", err)
 	}
+	return s.prune(ctx)
+}
+
+// forgetDropped, prune and expire do nothing unless this node leads the first Raft group.
+func (s *scheduler) forgetDropped(ctx context.Context) error {
+	if !s.node.Leads() {
+		return nil
+	}
+	c := s.node.State.Catalog()
+	commits := s.end(c.TableByID(catalog.SystemFlushed)) // a flush can commit after its table was dropped
+	if c.Version() == s.catalog && commits == s.commits && s.hasRecovered() {
+		return nil
+	}
+	if err := s.flusher.garbage.ForgetDropped(ctx); err != nil {
+		return fmt.Errorf("forget dropped tables: %w", err)
+	}
+	s.catalog, s.commits = c.Version(), commits
+	return nil
+}
+
+func (s *scheduler) prune(ctx context.Context) error {
+	if !s.node.Leads() {
+		return nil
+	}
 	return s.pruner.Prune(ctx)
+}
+
+func (s *scheduler) expire(ctx context.Context) error {
+	if !s.node.Leads() {
+		return nil
+	}
+	return errors.Join(s.pruner.ExpireSnapshots(ctx), s.retention.ExpireDropped(ctx))
 }
 
 func (s *scheduler) hasRecovered() bool {
@@ -113,7 +144,7 @@ func (s *scheduler) hasRecovered() bool {
 
 // tick starts what is due.
 func (s *scheduler) tick(life context.Context) {
-	if err := errors.Join(s.pruner.ExpireSnapshots(life), s.retention.ExpireDropped(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil {
+	if err := errors.Join(s.expire(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil {
 		s.node.Logger.Error("check for tables to flush failed", "error", err)
 	}
 }
@@ -121,21 +152,12 @@ func (s *scheduler) tick(life context.Context) {
 // check starts the flushes that are due. While the disk is full, they could only fail: then it
 // only frees space.
 func (s *scheduler) check(ctx context.Context) error {
-	var version uint64
-	due, err := host.Read(s.node, func(v *materializer.View) ([]*catalog.Table, error) {
-		version = v.Catalog().Version()
-		return s.due(v)
-	})
+	due, err := host.Read(s.node, s.due)
+	if err == nil {
+		err = s.forgetDropped(ctx)
+	}
 	if err != nil {
 		return err
-	}
-	// A flush can commit after its table was dropped.
-	commits := s.end(s.node.State.Catalog().TableByID(catalog.SystemFlushed))
-	if version != s.catalog || commits != s.commits {
-		if err := s.flusher.garbage.ForgetDropped(ctx); err != nil {
-			return fmt.Errorf("forget dropped tables: %w", err)
-		}
-		s.catalog, s.commits = version, commits
 	}
 	s.flusher.jobs.RecordLateEnds(ctx)
 	if errors.Is(s.node.Room(), log.ErrReserved) {
@@ -164,15 +186,22 @@ func (s *scheduler) check(ctx context.Context) error {
 		return nil
 	}
 	s.started, s.pruned = 0, now
-	return s.pruner.Prune(ctx)
+	return s.prune(ctx)
 }
 
 // due lists the tables to flush.
 func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) {
 	seen, before := map[log.TableID]time.Time{}, s.idle
 	s.idle = map[log.TableID]log.Offset{}
+	duties := s.node.Duties()
 	for _, t := range v.Catalog().AllTables() {
 		if t.ID < catalog.FirstUserTable {
+			continue
+		}
+		if !duties.Has(t.ID) {
+			if since, ok := s.waiting[t.ID]; ok { // frequent purges must not postpone the flush forever
+				seen[t.ID] = since
+			}
 			continue
 		}
 		if end, ok := before[t.ID]; ok && end == s.end(t) {

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/purge"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -26,6 +27,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Held:            s.timekeeper.Holds,
 		Room:            s.core.log.Room,
 		Leads:           s.core.log.Leads,
+		Leaders:         groupLeaders{s.core.log, s.core.writer},
 		RestoreFile:     fileRepairs{s}.restore,
 		Replicate:       s.cluster.Files().Spread,
 		Ensure:          s.cluster.Files().Ensure,
@@ -55,6 +57,15 @@ func (s *Server) openFlusher(context.Context) (err error) {
 	fileRepairs{s}.start()
 	return nil
 }
+
+// groupLeaders implements host.Leaders.
+type groupLeaders struct {
+	*log.Log
+	writer *materializer.Writer
+}
+
+// Spreads reports whether the work on each table follows the leader of its Raft group.
+func (l groupLeaders) Spreads() bool { return l.Groups() > 1 && l.writer.Has(feature.Routines) }
 
 // purgeHost implements purge.Cluster. A new kind of file that can hold rows must be erased in
 // EraseHere.

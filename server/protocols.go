@@ -88,6 +88,7 @@ func (s *Server) openKafka(context.Context) error {
 		address = advertised(s.listeners.kafka, s.config)
 	}
 	s.kafka, err = kafka.New(kafka.Options{
+		Spreads:      groupLeaders{s.core.log, s.core.writer}.Spreads,
 		Clock:        s.clock,
 		Log:          s.core.log,
 		Materializer: s.core.materializer,

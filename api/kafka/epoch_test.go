@@ -131,7 +131,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 // lagging is a log that cannot find out where it ends.
 type lagging struct{ Log }
 
-func (lagging) Barrier(context.Context) (log.Position, error) {
+func (lagging) BarrierOf(context.Context, log.GroupSet) (log.Position, error) {
 	return log.Position{}, errors.New("nobody leads")
 }
 

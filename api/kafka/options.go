@@ -32,6 +32,7 @@ import (
 
 // Log is the part of *log.Log that the server and its packages use.
 type Log interface {
+	node.Log
 	admin.Log
 	coordinator.Log
 	fetch.Log
@@ -76,6 +77,7 @@ type Options struct {
 	Rows         node.Writer                          // of tables; default Writer, which knows no row policies
 	Grower       rowjson.Grower                       // nil: plain NUMERIC columns keep their scale
 	IDs          *drafting.IDs                        // of producers; default those of NodeID
+	Spreads      func() bool                          // see node.Options; default false
 	Cluster      node.Cluster                         // required, also of one node
 	Auth         Auth                                 // signs clients in; nil: everybody is root
 	Callers      *callers.Watcher                     // reports ended logins; nil: only requests detect them

@@ -81,6 +81,7 @@ func (s *Server) assemble() {
 	s.node = node.New(node.Options{
 		NodeID: o.NodeID, ClusterID: o.ClusterID, AdvertisedAddress: o.AdvertisedAddress,
 		Cluster: o.Cluster, Log: o.Log, Writer: o.Writer, Logger: o.Logger,
+		Spreads: func() bool { return o.Spreads != nil && o.Spreads() },
 	})
 	s.topics = topic.NewDirectory(o.Materializer.Catalog, o.Origin, o.Log.End)
 	s.offsets = offsets.New(s.ctx, offsets.Options{

@@ -115,9 +115,10 @@ func (c *Compactor) Due(ctx context.Context, v *materializer.View, s *Schedule) 
 	numbers, err := manifest.Versions(v)
 	before := s.checks
 	s.checks = make(map[log.TableID]compactionCheck, len(numbers))
+	duties := c.node.Duties()
 	for id, number := range numbers {
 		t, check := v.Catalog().TableByID(id), before[id]
-		if t == nil {
+		if t == nil || !duties.Has(id) {
 			continue
 		}
 		yes, failed := c.isDue(ctx, v, t, number, &check)

@@ -100,6 +100,11 @@ func (g *Collector) RemoveOrphans(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	duties := g.node.Duties()
+	paths = slices.DeleteFunc(paths, func(path string) bool { // another node may be about to commit it
+		id, _ := manifest.ParsePath(path)
+		return !duties.Has(id)
+	})
 	orphans, err := host.Read(g.node, func(v *materializer.View) ([]string, error) { return orphansAmong(v, paths) })
 	if err != nil || len(orphans) == 0 {
 		return err

@@ -99,19 +99,20 @@ type Writer interface {
 // Node holds the dependencies that all parts of the flusher share. It has no state of its own.
 // flusher.Options describes the fields, and provides their defaults.
 type Node struct {
-	ID     uint64
-	Log    Log
-	State  State
-	Spans  Spans
-	Writer Writer
-	Store  objstore.Store
-	Clock  clock.Clock
-	Logger *slog.Logger
-	Leads  func() bool
-	Held   func(created int64) bool
-	Room   func() error
-	Spare  func() int64
-	Ensure func(context.Context, []manifest.File) error
+	ID      uint64
+	Log     Log
+	State   State
+	Spans   Spans
+	Writer  Writer
+	Store   objstore.Store
+	Clock   clock.Clock
+	Logger  *slog.Logger
+	Leads   func() bool
+	Leaders Leaders // nil with one Raft group
+	Held    func(created int64) bool
+	Room    func() error
+	Spare   func() int64
+	Ensure  func(context.Context, []manifest.File) error
 }
 
 // Now returns the time in microseconds.

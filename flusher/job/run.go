@@ -65,12 +65,12 @@ func (r *Run) watch(ctx context.Context) {
 	}
 }
 
-// cancelIfObsolete cancels the job if this node has stopped leading, or the table was dropped.
+// cancelIfObsolete cancels the job if its table was dropped, or another node now maintains it.
 func (r *Run) cancelIfObsolete() {
-	if !r.node.Leads() {
-		r.job.cancel(errDeposed)
-	} else if r.node.State.Catalog().TableByID(r.Table) == nil {
+	if r.node.State.Catalog().TableByID(r.Table) == nil {
 		r.job.cancel(host.ErrDropped)
+	} else if !r.node.Duties().Has(r.Table) {
+		r.job.cancel(errDeposed)
 	}
 }
 
@@ -203,7 +203,7 @@ func (r *Run) retryConflicts(ctx context.Context, run func(context.Context, *Run
 	for attempt := 1; ; attempt++ {
 		err := run(ctx, r)
 		switch {
-		case !problem.Is(err, problem.VersionConflict) && !problem.Is(err, problem.DuplicateKey), attempt == conflictAttempts, !r.node.Leads():
+		case !problem.Is(err, problem.VersionConflict) && !problem.Is(err, problem.DuplicateKey), attempt == conflictAttempts, !r.node.Duties().Has(r.Table):
 			return err
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

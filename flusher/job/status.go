@@ -178,6 +178,25 @@ func Load(n *host.Node, id string) (Status, error) {
 	})
 }
 
+// TableOf returns the table of a job, or 0 if either does not exist.
+func TableOf(n *host.Node, id string) log.TableID {
+	table, _ := host.Read(n, func(v *materializer.View) (log.TableID, error) {
+		stored, err := host.SystemRow(v, catalog.SystemJobs, id)
+		if err != nil {
+			return 0, err
+		}
+		return idOf(manifest.ReadJob(v.Catalog(), stored.Row.Column).Table(v.Catalog())), nil
+	})
+	return table
+}
+
+func idOf(t *catalog.Table) log.TableID {
+	if t == nil {
+		return 0
+	}
+	return t.ID
+}
+
 // Unknown returns the error for a job that is not active.
 func Unknown(id string) error {
 	return problem.New(problem.UnknownJob, "there is no active job %q", id).WithHint("SELECT * FROM system.jobs lists the jobs that you may see")
@@ -218,16 +237,21 @@ func Purging(n *host.Node, table log.TableID) (bool, error) {
 	return slices.Contains(slices.Collect(maps.Values(purges)), table), err
 }
 
-// Redo ends the jobs that an earlier run or another leader left active, and starts each again if its
-// table still exists. A deposed leader may still be running one: of the two commits, one is rejected.
+// Redo ends the jobs of this node's tables that an earlier run or another leader left active, and starts
+// each again if its table still exists. A deposed leader may still be running one: of the two commits,
+// one is rejected.
 func (a *Actor) Redo(ctx context.Context) error {
 	a.redoing.Lock()
 	defer a.redoing.Unlock()
 	interrupted, err := host.Read(a.node, a.interrupted)
-	if err != nil || !a.node.Leads() { // they may be the jobs of a newer leader
+	if err != nil || len(interrupted) == 0 {
 		return err
 	}
+	duties := a.node.Duties() // after the jobs, which may be those of a newer leader
 	for _, s := range interrupted {
+		if !duties.Has(idOf(s.table)) {
+			continue
+		}
 		s.State, s.Finished, s.Error = Failed, a.node.Now(), "interrupted by a restart or a change of leader"
 		if s.table == nil {
 			s.Error += "; its table is gone"

@@ -37,7 +37,7 @@ type relief struct {
 // Relieve frees some space of each table, and reports whether further steps are needed.
 func (r *Enforcer) Relieve(ctx context.Context) (more bool, err error) {
 	r.Reschedule()
-	tables, err := r.tables(isTrimmed)
+	tables, err := r.trimmedTables()
 	errs := []error{err, r.options.Garbage.RemoveObsolete()}
 	for _, t := range tables {
 		if t.ID >= catalog.FirstUserTable {

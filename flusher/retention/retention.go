@@ -62,7 +62,7 @@ func (r *Enforcer) Run(ctx context.Context) error {
 	if err := r.options.Garbage.RemoveObsolete(); err != nil {
 		return err
 	}
-	tables, err := r.tables(isTrimmed)
+	tables, err := r.trimmedTables()
 	if err != nil {
 		return err
 	}
@@ -109,8 +109,12 @@ func (r *Enforcer) PlanCut(ends map[log.PartitionID]log.Offset) host.Plan {
 	}
 }
 
-func isTrimmed(t *catalog.Table) bool {
-	return t.ID >= catalog.FirstUserTable || !catalog.KeepsLog(t.ID)
+// trimmedTables lists the due tables whose logs this node trims.
+func (r *Enforcer) trimmedTables() ([]*catalog.Table, error) {
+	duties := r.node.Duties()
+	return r.tables(func(t *catalog.Table) bool {
+		return (t.ID >= catalog.FirstUserTable || !catalog.KeepsLog(t.ID)) && duties.Has(t.ID)
+	})
 }
 
 func isCompacted(t *catalog.Table) bool { return t.Topic != nil && t.Topic.Compacts() }

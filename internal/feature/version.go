@@ -20,7 +20,7 @@ const (
 	Safeguards                   // history and default privileges, purges of past versions, and exact values
 	Pipelines                    // version 2 of view plans, and changes to running views and queues
 	Recovery                     // transactions of any size, serializable commits, and dropped objects that can be restored
-	Routines                     // functions, triggers, schedules, domains, notifications and text search
+	Routines                     // functions, triggers, schedules, domains, notifications, text search, and work that follows each group's leader
 	next
 )
 

@@ -1,7 +1,7 @@
 // Package maintain proposes the tasks that materialized views and queues need beyond the writes to
 // their sources: backfill, pending work, the passing of time, rows that apply cannot read, and
-// refreshes. It runs on the leader and has no state of its own, so another node continues after a
-// failover. Apply rejects tasks that are based on an outdated status.
+// refreshes. It runs on the leader of the view's Raft group and has no state of its own, so another
+// node continues after a failover. Apply rejects tasks that are based on an outdated status.
 package maintain
 
 import (
@@ -59,7 +59,7 @@ func Start(o Options) (stop func()) {
 					var own context.Context
 					own, next[id] = context.WithCancel(ctx)
 					w := &worker{Options: &o, id: id}
-					running.Go(func() { leader.Loop{Leads: o.Log.Leads, Step: w.step, RetryInterval: retryInterval}.Run(own) })
+					running.Go(func() { leader.Loop{Leads: w.leads, Step: w.step, RetryInterval: retryInterval}.Run(own) })
 				}
 				delete(workers, id)
 			}

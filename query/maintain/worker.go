@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -46,15 +47,27 @@ type round struct {
 
 func (w *worker) now() int64 { return max(clock.Micros(w.Clock), w.Log.Time()) }
 
+// leads reports whether this node maintains the view. Earlier releases leave all views to the leader of
+// the first group.
+func (w *worker) leads() bool {
+	if !w.Writer.Has(feature.Routines) {
+		return w.Log.Leads()
+	}
+	return w.Log.LeadsGroup(w.Log.GroupOf(log.Partition{Table: w.id.table}))
+}
+
 // step proposes what is due, or waits until something may be.
 func (w *worker) step(ctx context.Context) bool {
+	if !w.Log.Leads() && w.Log.RenewLease(ctx) != nil { // its decisions depend on the catalog
+		return false
+	}
 	changed := w.Materializer.Readiness().ViewChanged(w.id.table)
 	v, err := w.Materializer.View()
 	if err != nil {
 		return false
 	}
 	r := &round{worker: w, view: v, table: v.Catalog().TableByID(w.id.table)}
-	if r.table != nil {
+	if r.table != nil && !v.IsAheadOfCatalog(r.table) {
 		r.generation = r.table.Derived.Generation(w.id.number)
 	}
 	if r.generation != nil {

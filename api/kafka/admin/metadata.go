@@ -20,7 +20,7 @@ import (
 func (s *Service) Metadata(ctx context.Context, local string, q *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	r := kmsg.NewPtrMetadataResponse()
 	brokers := s.o.Node.FillMetadata(local, r)
-	at := leadership{r.ControllerID, s.o.Node.LeaderEpoch(), replicasOf(brokers, r.ControllerID)}
+	at := leaders{s.o.Node, brokers}
 	const access = identity.Consume | identity.Produce
 	topics := s.o.Topics.For(ctx, access)
 	// A null list asks for all topics; so does an empty one of version 0, which has no null.
@@ -38,7 +38,7 @@ func (s *Service) Metadata(ctx context.Context, local string, q *kmsg.MetadataRe
 	}
 	// The table may have been made at another node just now, and a client would take it for
 	// missing.
-	if at.leader >= 0 && s.o.Node.CatchUp(ctx) == errcode.None {
+	if r.ControllerID >= 0 && s.o.Node.CatchUp(ctx) == errcode.None {
 		var impossible []int
 		if q.Version < autoCreationVersion || q.AllowAutoTopicCreation {
 			impossible = s.createMissing(ctx, access, q)
@@ -91,7 +91,7 @@ func unknownTopic(t kmsg.MetadataResponseTopic) bool {
 	return t.ErrorCode == errcode.UnknownTopicOrPartition || t.ErrorCode == errcode.UnknownTopicID
 }
 
-func findTopics(topics *topic.View, q *kmsg.MetadataRequest, at leadership) []kmsg.MetadataResponseTopic {
+func findTopics(topics *topic.View, q *kmsg.MetadataRequest, at leaders) []kmsg.MetadataResponseTopic {
 	found := make([]kmsg.MetadataResponseTopic, len(q.Topics))
 	for i := range q.Topics {
 		found[i] = findTopic(topics, &q.Topics[i], at)
@@ -100,7 +100,7 @@ func findTopics(topics *topic.View, q *kmsg.MetadataRequest, at leadership) []km
 }
 
 // findTopic describes one topic by the name it was asked for, or by its id.
-func findTopic(topics *topic.View, q *kmsg.MetadataRequestTopic, at leadership) kmsg.MetadataResponseTopic {
+func findTopic(topics *topic.View, q *kmsg.MetadataRequestTopic, at leaders) kmsg.MetadataResponseTopic {
 	if q.Topic == nil {
 		if t := topics.ByID(q.TopicID); t != nil && topics.May(t) {
 			return describeTopic(t, t.Name, at)
@@ -128,15 +128,26 @@ func missingTopic(code errcode.Code) kmsg.MetadataResponseTopic {
 	return r
 }
 
-// leadership is where every partition is.
+// leaders finds the leadership of topics.
+type leaders struct {
+	node    *node.Node
+	brokers []node.Broker
+}
+
+func (l leaders) of(t *topic.Topic) leadership {
+	leader := l.node.PartitionLeader(l.brokers, t.Table.ID)
+	return leadership{leader, l.node.PartitionEpoch(t.Table.ID), replicasOf(l.brokers, leader)}
+}
+
+// leadership is where the partitions of a topic are.
 type leadership struct {
 	leader int32 // -1: there is none now
 	epoch  int32
 	nodes  []int32
 }
 
-func describeTopic(t *topic.Topic, name string, at leadership) kmsg.MetadataResponseTopic {
-	r := kmsg.NewMetadataResponseTopic()
+func describeTopic(t *topic.Topic, name string, all leaders) kmsg.MetadataResponseTopic {
+	r, at := kmsg.NewMetadataResponseTopic(), all.of(t)
 	r.Topic = new(name)
 	r.TopicID, r.IsInternal = t.ID, topic.IsInternal(t.Name)
 	for i := range t.Partitions() {
@@ -192,7 +203,7 @@ func validTopicName(name string) bool {
 // named, and is silent about them if the request is for all.
 func (s *Service) ElectLeaders(ctx context.Context, local string, q *kmsg.ElectLeadersRequest) *kmsg.ElectLeadersResponse {
 	r := kmsg.NewPtrElectLeadersResponse()
-	topics, leader := s.o.Topics.For(ctx, identity.Own), s.o.Node.Leader(s.o.Node.Brokers(local))
+	topics, brokers := s.o.Topics.For(ctx, identity.Own), s.o.Node.Brokers(local)
 	for i := range q.Topics {
 		t := kmsg.NewElectLeadersResponseTopic()
 		t.Topic = q.Topics[i].Topic
@@ -205,7 +216,7 @@ func (s *Service) ElectLeaders(ctx context.Context, local string, q *kmsg.ElectL
 				one.ErrorCode = code
 			case !found.Has(number):
 				one.ErrorCode = errcode.UnknownTopicOrPartition
-			case leader < 0:
+			case s.o.Node.PartitionLeader(brokers, found.Table.ID) < 0:
 				one.ErrorCode = errcode.PreferredLeaderNotAvailable
 			default:
 				one.ErrorCode = errcode.ElectionNotNeeded

@@ -64,7 +64,7 @@ func (s *Service) Fetch(ctx context.Context, p *Connection, q *kmsg.FetchRequest
 		defer f.suspend()
 	}
 	if f.ahead { // what the client has read at another node may not have come here yet
-		code := s.o.Node.CatchUp(ctx)
+		code := s.o.Node.CatchUp(ctx, f.tables()...)
 		f.reopen(ctx)
 		if code != errcode.None {
 			f.failBeyondEnd(code)
@@ -84,7 +84,7 @@ func (s *Service) Fetch(ctx context.Context, p *Connection, q *kmsg.FetchRequest
 	}
 	s.shares.count(p, f.bytes >= minShare/2)
 	if f.bytes == 0 {
-		if back := s.sendBack(ctx, q); back != nil {
+		if back := s.sendBack(ctx, q, f); back != nil {
 			f.release()
 			return back, nil, nil
 		}

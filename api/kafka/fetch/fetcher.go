@@ -26,7 +26,6 @@ type fetcher struct {
 	partitions  []*fetchPartition // those of the set that were pending
 	bytes       int               // of records so far
 	maxBytes    int
-	epoch       int32
 	ahead       bool // an offset lies beyond the end known here
 	encoder     recordEncoder
 	nextCatalog <-chan struct{} // closed when the catalog changes
@@ -44,6 +43,7 @@ type fetchPartition struct {
 	seen     log.Offset    // the topic's end then
 	span     matview.Span  // the first that does not end before the last record; zero: not looked up
 	turn     int           // the connection's last fetch that began with this partition, or 0
+	epoch    int32         // the leader epoch
 	code     errcode.Code
 	full     bool // nothing more fits
 	replaced bool // see failReplaced
@@ -54,7 +54,7 @@ type fetchPartition struct {
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
 func newFetcher(ctx context.Context, s *Service, q *kmsg.FetchRequest, set *fetchSet) *fetcher {
-	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o)), epoch: s.o.Node.LeaderEpoch()}
+	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o))}
 	f.nextCatalog = *s.nextCatalog.Load()
 	f.openPending(ctx)
 	return f
@@ -78,7 +78,7 @@ func (f *fetcher) openPending(ctx context.Context) []*fetchPartition {
 // reopen discards what was read and checks the partitions again.
 func (f *fetcher) reopen(ctx context.Context) {
 	f.release()
-	f.bytes, f.epoch = 0, f.s.o.Node.LeaderEpoch()
+	f.bytes = 0
 	topics := f.s.o.Topics.For(ctx, identity.Consume)
 	for _, p := range f.partitions {
 		if !p.replaced {
@@ -98,12 +98,12 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 	if p.code != errcode.None {
 		return p
 	}
-	slot.table = t.Table.ID
+	slot.table, p.epoch = t.Table.ID, f.s.o.Node.PartitionEpoch(t.Table.ID)
 	if !t.Has(r.Partition) {
 		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
 		return p
 	}
-	if p.code = node.CheckEpoch(r.CurrentLeaderEpoch, f.epoch); p.code != errcode.None || f.openPredecessor(p) {
+	if p.code = node.CheckEpoch(r.CurrentLeaderEpoch, p.epoch); p.code != errcode.None || f.openPredecessor(p) {
 		return p
 	}
 	at := t.Partition(r.Partition)
@@ -122,6 +122,16 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 		p.batch = newRowBatches(log.Offset(r.FetchOffset), 0, &f.s.shared)
 	}
 	return p
+}
+
+// tables returns the tables of the open partitions.
+func (f *fetcher) tables() (ids []log.TableID) {
+	for _, p := range f.partitions {
+		if p.topic != nil {
+			ids = append(ids, p.topic.Table.ID)
+		}
+	}
+	return ids
 }
 
 // failBeyondEnd sets code for each offset beyond the local end, because a lagging node cannot know

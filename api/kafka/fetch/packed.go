@@ -82,7 +82,7 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 				p.full = true
 				return
 			}
-			if err := b.add(records[i].Offset, records[i].Data, f.epoch); err != nil {
+			if err := b.add(records[i].Offset, records[i].Data, p.epoch); err != nil {
 				f.fail(p, err)
 				return
 			}

@@ -160,7 +160,7 @@ func (f *fetcher) endStretch(p *fetchPartition, b *rowBatches) {
 		return
 	}
 	if p.full = p.full || b.next >= p.succession.end; b.size() == 0 && b.next > p.succession.from {
-		b.addEmpty(f.epoch)
+		b.addEmpty(p.epoch)
 		f.bytes += b.size()
 	}
 }
@@ -168,7 +168,7 @@ func (f *fetcher) endStretch(p *fetchPartition, b *rowBatches) {
 // skipToEmptyCopy moves a consumer to the first offset of a partition in which no record can do so.
 func (f *fetcher) skipToEmptyCopy(p *fetchPartition, b *rowBatches) {
 	if p.beforeCopy && p.stable == p.topic.Table.FirstOffset && b.size() == 0 {
-		b.addEmpty(f.epoch)
+		b.addEmpty(p.epoch)
 		f.bytes += b.size()
 	}
 }

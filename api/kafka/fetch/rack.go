@@ -21,7 +21,7 @@ func (s *Service) redirect(q *kmsg.FetchRequest) *kmsg.FetchResponse {
 		return nil
 	}
 	brokers := s.o.Node.Members()
-	if brokers[0].Rack == q.Rack || s.o.Node.Leader(brokers) != s.o.Node.ID() {
+	if brokers[0].Rack == q.Rack || !s.o.Node.LeadsPartitions(brokers) {
 		return nil
 	}
 	near := slices.DeleteFunc(brokers, func(b node.Broker) bool { return b.Down || b.Rack != q.Rack })
@@ -37,14 +37,11 @@ func (s *Service) redirect(q *kmsg.FetchRequest) *kmsg.FetchResponse {
 // sendBack answers a fetch with a client.rack that has found no records, if this node is a follower
 // that cannot reach the leader. The error makes the consumer return to the leader. It returns nil if
 // the empty result stands.
-func (s *Service) sendBack(ctx context.Context, q *kmsg.FetchRequest) *kmsg.FetchResponse {
-	if q.Rack == "" {
+func (s *Service) sendBack(ctx context.Context, q *kmsg.FetchRequest, f *fetcher) *kmsg.FetchResponse {
+	if q.Rack == "" || s.o.Node.LeadsLogOf(f.tables()...) {
 		return nil
 	}
-	if s.o.Node.LogLeader() == s.o.Node.ID() {
-		return nil
-	}
-	code := s.o.Node.CatchUp(ctx)
+	code := s.o.Node.CatchUp(ctx, f.tables()...)
 	if code == errcode.None {
 		return nil
 	}

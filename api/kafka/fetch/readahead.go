@@ -82,7 +82,7 @@ func (p *Connection) fill(f *fetcher) {
 	if a := p.next.Swap(nil); a != nil {
 		defer a.drop()
 		<-a.done
-		if a.fetcher.epoch == f.epoch && a.fetcher.q.IsolationLevel == f.q.IsolationLevel {
+		if a.fetcher.q.IsolationLevel == f.q.IsolationLevel {
 			ahead = a.fetcher.partitions
 		}
 	}
@@ -101,7 +101,7 @@ func (f *fetcher) take(to *fetchPartition, ahead []*fetchPartition) {
 		return
 	}
 	i := slices.IndexFunc(ahead, func(from *fetchPartition) bool {
-		return from.code == errcode.None && from.topic.ID == to.topic.ID && from.topic.Rows == to.topic.Rows &&
+		return from.code == errcode.None && from.topic.ID == to.topic.ID && from.topic.Rows == to.topic.Rows && from.epoch == to.epoch &&
 			from.request.Partition == to.request.Partition && from.request.FetchOffset == to.request.FetchOffset
 	})
 	if i < 0 {

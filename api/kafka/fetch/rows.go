@@ -93,7 +93,7 @@ func (f *fetcher) newest(p *fetchPartition) (*topic.Topic, error) {
 
 // keyOf names the next batch of b.
 func (f *fetcher) keyOf(t *topic.Topic, p *fetchPartition, b *rowBatches) batchKey {
-	return batchKey{topic: t.ID, partition: p.request.Partition, base: b.next, epoch: f.epoch, rows: t.Rows, writer: f.encoder.writer}
+	return batchKey{topic: t.ID, partition: p.request.Partition, base: b.next, epoch: p.epoch, rows: t.Rows, writer: f.encoder.writer}
 }
 
 // addShared adds a batch that was made for others, or ends a response that has enough without it. It
@@ -218,7 +218,7 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	if len(changes) == 0 {
 		b.skipTo(end)
 		if end == p.stable {
-			b.addEmpty(f.epoch)
+			b.addEmpty(p.epoch)
 			f.bytes += recordbatch.HeaderSize
 		}
 	}

@@ -35,10 +35,12 @@ type Broker struct {
 	ReadReplica bool // it never coordinates
 }
 
-// Leader returns the broker that leads every partition and coordinates the groups, or -1 if there
-// is none. If the log's leader has no Kafka listener, all nodes choose the same substitute.
-func (n *Node) Leader(brokers []Broker) int32 {
-	node, _ := n.o.Cluster.Leader()
+// Leader returns the broker that is the controller and the coordinator, or -1 if there is none.
+func (n *Node) Leader(brokers []Broker) int32 { return brokerFor(brokers, n.LogLeader()) }
+
+// brokerFor returns the broker that stands for the leader of a Raft group, or -1 if node is 0. If the
+// leader has no Kafka listener, all nodes choose the same substitute.
+func brokerFor(brokers []Broker, node int32) int32 {
 	if node == 0 {
 		return -1
 	}

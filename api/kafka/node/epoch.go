@@ -2,7 +2,7 @@ package node
 
 import "kalamlog.dev/kalam/api/kafka/errcode"
 
-// The leader epoch of every partition is the term of the log, which grows with each election and each
+// Leader epochs are derived from the term of the log, which grows with each election and each
 // start. Only a restore truncates committed data and reuses offsets. It therefore starts a new era, the
 // upper bits of the term, which distinguishes the offsets that clients read before it.
 const (
@@ -23,7 +23,7 @@ func TermAfterRestore(term uint64) uint64 {
 // Era returns the era of a leader epoch or a term.
 func Era[T int32 | uint64](epoch T) int { return int(epoch >> eraBits) }
 
-// LeaderEpoch returns the current leader epoch of all partitions.
+// LeaderEpoch returns the current leader epoch of the partitions in the first Raft group.
 func (n *Node) LeaderEpoch() int32 {
 	_, term := n.o.Cluster.Leader()
 	return int32(term & (1<<epochBits - 1))

@@ -1,5 +1,5 @@
-// Package node presents this node and its cluster in Kafka's terms: brokers, a leader and a leader
-// epoch. It also bounds the waits for the log and the writes that the other packages make.
+// Package node presents this node and its cluster in Kafka's terms: brokers, leaders and leader
+// epochs. It also bounds the waits for the log and the writes that the other packages make.
 package node
 
 import (
@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"time"
 
-	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -15,7 +14,10 @@ import (
 
 // Log is the part of *log.Log that this package uses.
 type Log interface {
-	Barrier(ctx context.Context) (log.Position, error)
+	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
+	Groups() int
+	GroupOf(p log.Partition) log.GroupID
+	LeaderOf(g log.GroupID) log.Leader
 }
 
 // Writer writes a batch to the log for the caller in ctx.
@@ -32,6 +34,9 @@ type Options struct {
 	Log               Log
 	Writer            Writer
 	Logger            *slog.Logger
+
+	// Spreads reports whether all nodes advertise the leader of each table's own Raft group.
+	Spreads func() bool
 }
 
 // Node is the local node. It is safe for concurrent use.
@@ -62,17 +67,6 @@ func (n *Node) Leads() bool {
 
 // CatchUpTimeout bounds the wait for the newest entries of the log.
 const CatchUpTimeout = 5 * time.Second
-
-// CatchUp waits until every acknowledged write is readable on this node. If that fails, it returns
-// a code on which clients try another node.
-func (n *Node) CatchUp(ctx context.Context) errcode.Code {
-	ctx, cancel := context.WithTimeout(ctx, CatchUpTimeout)
-	defer cancel()
-	if _, err := n.o.Log.Barrier(ctx); err != nil {
-		return errcode.NotLeaderOrFollower
-	}
-	return errcode.None
-}
 
 // WriteTimeout bounds a write, which is not canceled when its connection closes.
 const WriteTimeout = 10 * time.Second

@@ -21,7 +21,8 @@ import (
 // Only a restore truncates a log.
 func (s *Service) OffsetForLeaderEpoch(ctx context.Context, q *kmsg.OffsetForLeaderEpochRequest) *kmsg.OffsetForLeaderEpochResponse {
 	r := kmsg.NewPtrOffsetForLeaderEpochResponse()
-	behind := s.o.Node.CatchUp(ctx) // the end of a node that lags would look like a cut
+	// The end of a node that lags would look like a cut.
+	behind := catchUp(ctx, s, q.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) string { return t.Topic })
 	topics := s.o.Topics.For(ctx, identity.Consume)
 	for i := range q.Topics {
 		t := kmsg.NewOffsetForLeaderEpochResponseTopic()
@@ -52,7 +53,7 @@ func (s *Service) epochEnd(
 		r.ErrorCode = errcode.UnknownTopicOrPartition
 		return
 	}
-	now := s.o.Node.LeaderEpoch()
+	now := s.o.Node.PartitionEpoch(t.Table.ID)
 	if r.ErrorCode = node.CheckEpoch(q.CurrentLeaderEpoch, now); r.ErrorCode != errcode.None || q.LeaderEpoch < 0 || node.Era(q.LeaderEpoch) > node.Era(now) {
 		return
 	}
@@ -67,7 +68,7 @@ func (s *Service) epochEnd(
 
 // endOf returns the offset up to which the partition still has the records that it had in an epoch.
 func (s *Service) endOf(t *topic.Topic, at log.Partition, epoch int32) (log.Offset, error) {
-	eras := node.Era(s.o.Node.LeaderEpoch()) - node.Era(epoch)
+	eras := node.Era(s.o.Node.PartitionEpoch(t.Table.ID)) - node.Era(epoch)
 	if eras <= 0 {
 		return s.o.Log.End(at), nil
 	}

@@ -3,6 +3,7 @@ package offsets
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,7 +27,7 @@ const (
 // ListOffsets returns the offset for a time in each requested partition.
 func (s *Service) ListOffsets(ctx context.Context, q *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
 	r := kmsg.NewPtrListOffsetsResponse()
-	behind := s.o.Node.CatchUp(ctx) // a lagging node has a stale end offset
+	behind := catchUp(ctx, s, q.Topics, func(t kmsg.ListOffsetsRequestTopic) string { return t.Topic }) // a lagging node has a stale end offset
 	topics := s.o.Topics.For(ctx, identity.Consume)
 	for i := range q.Topics {
 		t := kmsg.NewListOffsetsResponseTopic()
@@ -46,6 +47,27 @@ func (s *Service) ListOffsets(ctx context.Context, q *kmsg.ListOffsetsRequest) *
 	return r
 }
 
+// catchUp waits until this node has the acknowledged records of the requested topics. The first barrier
+// can reveal further topics.
+func catchUp[T any](ctx context.Context, s *Service, topics []T, name func(T) string) errcode.Code {
+	var done []log.TableID
+	for first := true; ; first = false {
+		var tables []log.TableID
+		for _, asked := range topics {
+			if t := s.o.Topics.Current().ByName(name(asked)); t != nil {
+				tables = append(tables, t.Table.ID)
+			}
+		}
+		if !first && slices.Equal(tables, done) {
+			return errcode.None
+		}
+		if code := s.o.Node.CatchUp(ctx, tables...); code != errcode.None {
+			return code
+		}
+		done = tables
+	}
+}
+
 // ListOffset serves one partition of ListOffsets. t is nil for an unknown topic, and committed
 // excludes open transactions.
 func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPartition, committed bool) kmsg.ListOffsetsResponseTopicPartition {
@@ -55,7 +77,7 @@ func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 		r.ErrorCode = errcode.UnknownTopicOrPartition
 		return r
 	}
-	if r.ErrorCode = node.CheckEpoch(q.CurrentLeaderEpoch, s.o.Node.LeaderEpoch()); r.ErrorCode != errcode.None {
+	if r.ErrorCode = node.CheckEpoch(q.CurrentLeaderEpoch, s.o.Node.PartitionEpoch(t.Table.ID)); r.ErrorCode != errcode.None {
 		return r
 	}
 	offset, millis, err := s.AtTime(t, t.Partition(q.Partition), q.Timestamp, committed)
@@ -70,7 +92,7 @@ func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 	}
 	r.Offset, r.Timestamp = offset, millis
 	if offset >= 0 {
-		r.LeaderEpoch = s.o.Node.LeaderEpoch()
+		r.LeaderEpoch = s.o.Node.PartitionEpoch(t.Table.ID)
 	}
 	return r
 }

@@ -75,7 +75,7 @@ func (p *produced) verifyRetry(ctx context.Context, to *catalog.Table, failure e
 	if !ok || !problem.Is(failure, kafkastate.UnverifiedRetry) {
 		return 0, failure
 	}
-	if code := p.s.o.Node.CatchUp(ctx); code != errcode.None {
+	if code := p.s.o.Node.CatchUp(ctx, to.ID); code != errcode.None {
 		return 0, errcode.New(code, "")
 	}
 	at := log.Offset(r.Version)

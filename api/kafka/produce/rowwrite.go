@@ -108,7 +108,7 @@ func (w *rowWrite) checkRetry(ctx context.Context) error {
 	if len(w.bad) == 0 || w.diverted > 0 || w.header.ProducerID < 0 || w.header.Transactional {
 		return nil
 	}
-	if code := w.s.o.Node.CatchUp(ctx); code != errcode.None { // it may have been written through another node
+	if code := w.s.o.Node.CatchUp(ctx, w.topic.Table.ID); code != errcode.None { // it may have been written through another node
 		return errcode.New(code, "")
 	}
 	b := &mutation.Batch{Mutations: []mutation.Mutation{w.sequences()}}

@@ -30,7 +30,7 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	}) {
 		return nil
 	}
-	if c.o.Node.CatchUp(ctx) != errcode.None { // its batches may have arrived through other nodes
+	if c.o.Node.CatchUpFully(ctx) != errcode.None { // its batches may have arrived through other nodes
 		return errBehind
 	}
 	tables := t.tables(c.o.Materializer.Catalog())

@@ -89,7 +89,7 @@ func (c *Coordinator) decide(ctx context.Context, t *Transaction, state State) e
 	cat := c.o.Materializer.Catalog()
 	elsewhere := func(p WrittenPartition) bool { return cat.GroupOf(log.Partition{Table: p.Table}) > 1 }
 	// The fence of the decision must cover the records in other Raft groups.
-	if state == PrepareCommit && slices.ContainsFunc(t.Writes.Partitions, elsewhere) && c.o.Node.CatchUp(ctx) != errcode.None {
+	if state == PrepareCommit && slices.ContainsFunc(t.Writes.Partitions, elsewhere) && c.o.Node.CatchUpFully(ctx) != errcode.None {
 		return errBehind
 	}
 	t.State = state

@@ -36,7 +36,7 @@ func (c *Coordinator) AbortHanging(ctx context.Context) error {
 	if err != nil || len(open) == 0 {
 		return err
 	}
-	if c.o.Node.CatchUp(ctx) != errcode.None { // the transactions must not be older than the partitions
+	if c.o.Node.CatchUpFully(ctx) != errcode.None { // the transactions must not be older than the partitions
 		return errBehind
 	}
 	all, err := c.List()
