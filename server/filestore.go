@@ -26,6 +26,7 @@ func storeOptions(c config.Config, core *core, local *objstore.Dir) filestore.Op
 		Local:          local,
 		Cache:          objstore.NewDir(vfs.Default, filepath.Join(c.Server.Data, filestore.CacheFolder)),
 		CacheBytes:     int64(c.S3.CacheBytes),
+		RangeBytes:     int64(c.Limits.Share(32, 256<<20)),
 		Timeout:        c.S3.Timeout,
 		MetadataLookup: c.S3.MetadataLookup,
 	}

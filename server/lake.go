@@ -37,7 +37,7 @@ type lakeFiles struct {
 
 func (s lakeFiles) open(ctx context.Context, f manifest.File) (objstore.Reader, error) {
 	if s.store.IsRemote(f.Path) {
-		return s.store.OpenRemote(ctx, &f)
+		return s.store.OpenRanged(ctx, &f)
 	}
 	if err := s.cluster.Files().Ensure(ctx, []manifest.File{f}); err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -28,6 +29,8 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/query/groupscope"
 	"kalamlog.dev/kalam/service/auth"
 )
 
@@ -108,7 +111,9 @@ const timeHeader = "Kalam-Time-Type"
 // that has completed on any node.
 func (s *Catalog) Table(c echo.Context) error {
 	r := c.Request()
-	if err := s.Log.NewCatchUp().Wait(r.Context()); err != nil {
+	catchUp := s.Log.NewCatchUp()
+	catchUp.Limit(groupscope.OfName(s.State, c.Param("namespace"), c.Param("table")))
+	if err := catchUp.Wait(r.Context()); err != nil {
 		return err
 	}
 	a := s.accessOf(c)
@@ -247,7 +252,8 @@ func (s *Catalog) File(c echo.Context, w http.ResponseWriter) error {
 		return problem.New(problem.Forbidden, "permission denied for the files of table %d", id).Because(authorize.ErrDenied)
 	}
 	file, err := s.Publisher.Open(ctx, t, name)
-	if problem.Is(err, problem.NotFound) && s.Log.NewCatchUp().Wait(ctx) == nil { // another node may just have published it
+	group := log.CatalogGroup.With(s.Log.GroupOf(log.Partition{Table: t.ID}))
+	if problem.Is(err, problem.NotFound) && s.Log.CatchUpWith(ctx, group) == nil { // another node may just have published it
 		if later := s.State.Catalog().TableByID(t.ID); later != nil {
 			file, err = s.Publisher.Open(ctx, later, name)
 		}
@@ -256,10 +262,28 @@ func (s *Catalog) File(c echo.Context, w http.ResponseWriter) error {
 		return err
 	}
 	defer file.Close()
+	if err := probe(c.Request(), file); err != nil {
+		return err
+	}
 	h := w.Header()
 	h.Set(echo.HeaderContentType, echo.MIMEOctetStream)
 	h.Set(echo.HeaderCacheControl, "no-store")
 	h.Set("ETag", fmt.Sprintf(`"%.16x-1"`, sha256.Sum256([]byte(name)))) // with a suffix, clients do not take it for an MD5
 	http.ServeContent(w, c.Request(), "", time.UnixMicro(t.Created), io.NewSectionReader(file, 0, file.Size()))
 	return nil
+}
+
+// probe reads the first byte that a GET request asks for. A remote file is read on demand, and a failure
+// after the start of the response can only cut it short.
+func probe(r *http.Request, file objstore.Reader) error {
+	first, _, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Range"), "bytes="), "-")
+	offset, err := strconv.ParseInt(first, 10, 64)
+	if err != nil && r.Header.Get("Range") != "" { // a suffix
+		offset = file.Size() - 1
+	}
+	if r.Method != http.MethodGet || offset < 0 || offset >= file.Size() {
+		return nil
+	}
+	_, err = file.ReadAt(make([]byte, 1), offset)
+	return err
 }

@@ -160,7 +160,7 @@ type Lake struct {
 
 // S3 configures this node's access to S3-compatible storages.
 type S3 struct {
-	CacheBytes     size.Bytes    `koanf:"cache_bytes" doc:"Disk space for local copies of data files in storages. A query fails if its files do not fit."`
+	CacheBytes     size.Bytes    `koanf:"cache_bytes" doc:"Disk space for local copies of data files in storages. A query whose files do not fit reads them by range."`
 	Timeout        time.Duration `koanf:"timeout" doc:"How long a request to a storage may stall."`
 	MetadataLookup bool          `koanf:"metadata_lookup" doc:"Whether a storage without keys may request the credentials of the container's or instance's role."`
 }

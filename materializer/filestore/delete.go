@@ -200,6 +200,7 @@ func (s *Store) Erase(ctx context.Context, selected func(log.TableID) bool) erro
 			return fmt.Errorf("storage %s: %w", def.Name, err)
 		}
 	}
+	s.ranges.remove(ofTable)
 	return s.cleanCache(ofTable)
 }
 

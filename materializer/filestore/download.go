@@ -29,7 +29,8 @@ func (s *Store) CachedBytes() int64 { return s.cache.size() }
 func (s *Store) Distrust(path string) { s.cache.distrust(path) }
 
 // Pin keeps verified copies of distinct remote files in the cache until release is called. held is
-// the size of the other files that the same query has pinned. Pin fails at once if they do not fit.
+// the size of the other files that the same query has pinned. If they do not fit, Pin fails at once
+// with an error that wraps objstore.ErrCacheFull.
 func (s *Store) Pin(ctx context.Context, files []manifest.File, held int64) (release func(), err error) {
 	if err := s.reserved.reserve(files, held); err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (s *Store) makeRoom(size int64) error {
 	}
 	if free := s.o.Free(); free >= 0 && size > free/2 {
 		return problem.New(problem.DiskFull, "the data files that the query must download exceed half of this node's free disk space").
-			WithHint("add a condition that excludes files, or use an engine that reads the Iceberg catalog")
+			WithHint("add a condition that excludes files, or use an engine that reads the Iceberg catalog").Because(objstore.ErrCacheFull)
 	}
 	return nil
 }
@@ -153,11 +154,11 @@ func (r *reservations) reserve(files []manifest.File, held int64) error {
 	}
 	if held > r.limit {
 		return problem.New(problem.TooExpensive, "the remote data files of the query exceed s3.cache_bytes (%s)", size.Bytes(r.limit)).
-			WithHint("add a condition that excludes files, raise the setting, or use an engine that reads the Iceberg catalog")
+			WithHint("add a condition that excludes files, raise the setting, or use an engine that reads the Iceberg catalog").Because(objstore.ErrCacheFull)
 	}
 	if total > r.limit {
 		return problem.New(problem.Overloaded, "the remote data files of the running queries exceed s3.cache_bytes (%s)", size.Bytes(r.limit)).
-			WithHint("retry later, or raise the setting")
+			WithHint("retry later, or raise the setting").Because(objstore.ErrCacheFull)
 	}
 	for i := range files {
 		r.queries[files[i].Path]++

@@ -38,6 +38,7 @@ type Options struct {
 	Cluster string        // ID of the cluster, required for writing and deleting
 
 	CacheBytes     int64
+	RangeBytes     int64         // memory for the parts of files that are read by range, default 32 MiB
 	EmptyCache     bool          // discard the files that an earlier process has cached
 	Timeout        time.Duration // see bucket.Options
 	MetadataLookup bool          // see bucket.Options
@@ -61,6 +62,7 @@ type Store struct {
 
 	o        Options
 	cache    *cache
+	ranges   *rangeCache
 	reserved reservations
 	metrics  *metrics
 
@@ -81,7 +83,7 @@ func Open(o Options) (_ *Store, err error) {
 	if o.Lost == nil {
 		o.Lost = func(string) {}
 	}
-	s := &Store{Dir: o.Local, o: o, remotes: map[string]*remote{}}
+	s := &Store{Dir: o.Local, o: o, remotes: map[string]*remote{}, ranges: newRangeCache(cmp.Or(o.RangeBytes, 32<<20))}
 	s.reserved = reservations{limit: o.CacheBytes, queries: map[string]int{}}
 	if s.cache, err = openCache(&s.o); err != nil {
 		return nil, fmt.Errorf("open the cache of data files: %w", err)

@@ -2,8 +2,12 @@ package objstore
 
 import (
 	"context"
+	"errors"
 	"io"
 )
+
+// ErrCacheFull is the cause of the errors of a store that has no room for copies of remote objects.
+var ErrCacheFull = errors.New("objstore: the cache is full")
 
 // Store is a collection of objects. Implementations are safe for concurrent use.
 type Store interface {

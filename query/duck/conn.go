@@ -28,6 +28,8 @@ type Conn struct {
 	overdue flag
 	// damage is set when a statement could not decode a data file.
 	damage atomic.Bool
+	// unread has the error of a read from a proxy. It is nil if the snapshot has no proxies.
+	unread *atomic.Pointer[error]
 	// entered is the time in microseconds at which the running call of DuckDB began, or 0.
 	entered atomic.Int64
 }
@@ -159,6 +161,11 @@ func (c *Conn) interruptOn(ctx context.Context) (stop func()) {
 func (c *Conn) failed(ctx context.Context, text string) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if c.unread != nil {
+		if why := c.unread.Swap(nil); why != nil {
+			return *why
+		}
 	}
 	e := parseError(WithEnumNames(text))
 	e.Quota = c.db.quota

@@ -125,6 +125,7 @@ func (p *past) load(ctx context.Context, s *Snapshot) (err error) {
 	if err := s.pin(ctx, p.next.manifest.Files); err != nil {
 		return err
 	}
+	p.proxies = s.proxies
 	if err := p.hideRemoved(); err != nil {
 		return err
 	}

@@ -90,6 +90,8 @@ type step struct {
 	view *materializer.View
 	old  state
 	next state
+
+	proxies map[string]string // those of the Snapshot for which it writes a query
 }
 
 // advance brings the mirror of t to the view. The caller holds the lock exclusively.

@@ -67,13 +67,14 @@ type Snapshot struct {
 	pass            share.Pass
 	number          uint64 // of the transaction, for deadSets
 	mirrorSnapshots []mirrorSnapshot
-	shown           []log.TableID    // tables that Show has shown
-	pins            []func()         // release the remote files
-	pinned          map[string]int64 // sizes of those files, by path
-	named           int              // views that Name has made
-	cell            *cell            // cell that Conn belongs to, nil if Conn belongs to db
-	hostKey         string           // in hosts
-	handler         *handler         // may be nil
+	shown           []log.TableID     // tables that Show has shown
+	pins            []func()          // release the remote files
+	pinned          map[string]int64  // sizes of those files, by path
+	proxies         map[string]string // paths of the proxies of other remote files, by path
+	named           int               // views that Name has made
+	cell            *cell             // cell that Conn belongs to, nil if Conn belongs to db
+	hostKey         string            // in hosts
+	handler         *handler          // may be nil
 
 	rewound map[log.TableID][]log.Offset // see Rewind
 
@@ -99,6 +100,7 @@ func (s *Snapshot) release() {
 	if s.damage.Swap(false) {
 		s.distrustFiles()
 	}
+	s.unread = nil
 	if s.cell != nil {
 		s.db.cells.put(s.cell)
 	} else {

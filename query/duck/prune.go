@@ -66,7 +66,9 @@ func (s *Snapshot) Prune(ctx context.Context, table log.TableID, full bool, matc
 			parts, files = append(parts, part), append(files, part.files...)
 		}
 	}
-	return "(" + ms.rows(columns, parts) + ")", p, s.pin(ctx, files)
+	err = s.pin(ctx, files)
+	ms.proxies = s.proxies
+	return "(" + ms.rows(columns, parts) + ")", p, err
 }
 
 // keepOnly removes all files from the part that are not in keep.

@@ -156,7 +156,7 @@ func (s *step) hasDead(f *manifest.File) bool {
 func (s *step) source(p *filePart) string {
 	paths := make([]string, len(p.files))
 	for i, f := range p.files {
-		paths[i] = sqlquote.String(s.db.localPath(f))
+		paths[i] = sqlquote.String(s.pathOf(f))
 	}
 	return "read_parquet([" + strings.Join(paths, ", ") + "])"
 }

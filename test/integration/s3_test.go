@@ -37,6 +37,7 @@ func TestS3(t *testing.T) {
 		},
 		"damaged-cache": testDamagedCache, "new-node": testNewNode, "kill": testKillOfStalledJob,
 		"outage": testOutage, "move": testMove, "purge": testPurgeOfRemoteTable, "restore": testRestoreOfRemoteTable, "cluster": testSharedCopy,
+		"ranges": testRanges,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -95,7 +96,7 @@ func s3Settings(r *remoteRig) []setting {
 				s.flush(name, 1)
 			}
 			s.wantAnswer(`SELECT count(*)::INT FROM a, a c WHERE a.v = c.v`, `[[600]]`)
-			s.want(s.statement(`SELECT count(*) FROM a JOIN b USING (v)`), "of the query exceed s3.cache_bytes (16384)")
+			s.wantAnswer(`SELECT count(*)::INT FROM a JOIN b USING (v)`, `[[600]]`)
 			s.wantAnswer(`SELECT count(DISTINCT v)::INT FROM b`, `[[600]]`)
 			s.await(`SELECT bytes <= 16384 FROM system.storages WHERE name = 'cache'`, "true")
 			r.proxy.Choose(func(q *http.Request) s3test.Fault { // the first file has no n = 2
