@@ -58,19 +58,23 @@ func (s *Store) readRange(ctx context.Context, r *remote, f *manifest.File, p []
 	if err != nil {
 		return err
 	}
-	for len(p) > 0 {
-		i := sort.Search(len(tail.extents), func(i int) bool { return tail.extents[i].End > offset })
-		e, from := tail.extents[i], tail
-		if i < len(tail.extents)-1 {
+	end := offset + int64(len(p))
+	extents := tail.extents[sort.Search(len(tail.extents), func(i int) bool { return tail.extents[i].End > offset }):]
+	extents = extents[:sort.Search(len(extents), func(i int) bool { return extents[i].Start >= end })]
+	fill := func(ctx context.Context, i int) (err error) {
+		e, from := extents[i], tail
+		if e.End < f.Bytes {
 			from, err = s.ranges.get(rangeKey{f.Path, e.Start}, func() (*part, error) { return r.readExtent(ctx, f, e) })
-			if err != nil {
-				return err
-			}
 		}
-		n := copy(p, from.data[offset-e.Start:])
-		p, offset = p[n:], offset+int64(n)
+		if start := max(e.Start, offset); err == nil {
+			copy(p[start-offset:], from.data[start-e.Start:])
+		}
+		return err
 	}
-	return nil
+	if len(extents) == 1 {
+		return fill(ctx, 0)
+	}
+	return inParallel(ctx, len(extents), fill)
 }
 
 // part is the content of an extent. The last one of a file also lists all extents.
