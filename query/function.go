@@ -61,6 +61,10 @@ func (e *Engine) answerCallAgain(ctx context.Context, c *call.Call, once write.O
 	if !mayBeRepeated(once, failed) {
 		return failed
 	}
+	c.CatchUp.Limit(groupscope.All) // the function may be gone
+	if err := c.CatchUp.Wait(ctx); err != nil {
+		return call.AsProblem(ctx, err)
+	}
 	r, found, err := e.writes.Recall(once, c.Now)
 	if !found {
 		return cmp.Or(err, failed)

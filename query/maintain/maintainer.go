@@ -59,7 +59,9 @@ func Start(o Options) (stop func()) {
 					var own context.Context
 					own, next[id] = context.WithCancel(ctx)
 					w := &worker{Options: &o, id: id}
-					running.Go(func() { leader.Loop{Leads: w.leads, Step: w.step, RetryInterval: retryInterval}.Run(own) })
+					running.Go(func() {
+						leader.Loop{Leads: w.leads, Recover: w.catchUp, Step: w.step, RetryInterval: retryInterval}.Run(own)
+					})
 				}
 				delete(workers, id)
 			}

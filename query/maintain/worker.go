@@ -56,6 +56,12 @@ func (w *worker) leads() bool {
 	return w.Log.LeadsGroup(w.Log.GroupOf(log.Partition{Table: w.id.table}))
 }
 
+// catchUp precedes the first step as a leader. A generation must start from everything that was written
+// before its creation, in all groups: a purge relies on that to rebuild a view without its rows.
+func (w *worker) catchUp(ctx context.Context) bool {
+	return w.Log.Groups() == 1 || w.Log.CatchUpWith(ctx, log.AllGroups) == nil
+}
+
 // step proposes what is due, or waits until something may be.
 func (w *worker) step(ctx context.Context) bool {
 	if !w.Log.Leads() && w.Log.RenewLease(ctx) != nil { // its decisions depend on the catalog

@@ -222,6 +222,16 @@ func TestWorkFollowsTheLeaderOfEachGroup(t *testing.T) {
 		s.await(jobNodes("compact", g), strconv.Itoa(leader))
 	}
 
+	// A rebuild includes all earlier writes, even if its node lags in the group of a source.
+	s.sql(`CREATE MATERIALIZED VIEW g2.both_tables WITH (refresh = 'manual') AS SELECT count(*) AS n FROM g2.t a JOIN g3.t b USING (id)`)
+	maintainer, other := nodes[s.leaderOf(2)-1], nodes[s.leaderOf(2)%3]
+	resume := maintainer.block(3)
+	other.sql(`DELETE FROM g3.t WHERE id = 0`)
+	time.AfterFunc(time.Second, resume)
+	other.sql(`REFRESH MATERIALIZED VIEW g2.both_tables`)
+	other.wantAnswer(`SELECT n::INT FROM g2.both_tables`, `[[99]]`)
+	consume(1)
+
 	// A purge runs the jobs of all groups on the leader of the first.
 	s.sql(`PURGE FROM g2.t WHERE id = 7`)
 	s.await(`SELECT state FROM system.jobs WHERE kind = 'purge'`, "completed")
@@ -237,8 +247,8 @@ func TestWorkFollowsTheLeaderOfEachGroup(t *testing.T) {
 	s.await(fmt.Sprint(`SELECT count(*) FROM system.raft_groups WHERE leader NOT IN (0, `, stopped, `)`), "3")
 	s.sql(`INSERT INTO g3.t SELECT range, 1 FROM range(100, 200); CREATE MATERIALIZED VIEW g3.later AS SELECT count(*) AS n FROM g3.t`)
 	consume(100)
-	s.await(`SELECT n FROM g3.later`, "200")
-	s.await(`SELECT end_offset FROM system.flushed JOIN system.tables ON table_id = id WHERE namespace = 'g3' AND name = 't'`, "200")
+	s.await(`SELECT n FROM g3.later`, "199")
+	s.await(`SELECT end_offset FROM system.flushed JOIN system.tables ON table_id = id WHERE namespace = 'g3' AND name = 't'`, "201")
 	if p := partition(3); p.LeaderEpoch <= before || int(p.Leader) != s.leaderOf(3) {
 		t.Errorf("the partition has the leader %d and the epoch %d, which was %d", p.Leader, p.LeaderEpoch, before)
 	}

@@ -92,7 +92,7 @@ func offsetRow(group string, o *groupOffset, now int64) []datum.Value {
 
 // groupOffsets reads the committed offsets of a group.
 func (c *Coordinator) groupOffsets(group string) (storedOffsets, error) {
-	now := c.o.Node.LeaderEpoch()
+	topics := c.o.Topics.Current()
 	offsets := make(storedOffsets)
 	for stored, err := range c.tables.scanOffsets(group) {
 		if err != nil {
@@ -100,6 +100,10 @@ func (c *Coordinator) groupOffsets(group string) (storedOffsets, error) {
 		}
 		row := stored.Row
 		at := topicPartition{row.Column(columnTopic).Str(), int32(row.Column(columnPartition).Int())}
+		now := c.o.Node.LeaderEpoch()
+		if t := topics.ByName(at.topic); t != nil {
+			now = c.o.Node.PartitionEpoch(t.Table.ID)
+		}
 		offsets[at] = committed{
 			offset: row.Column(columnOffset).Int(),
 			// A client that sees a later epoch would ignore all further metadata.
