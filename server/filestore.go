@@ -40,6 +40,7 @@ func (s *Server) openStore(context.Context) (err error) {
 	o.Deletion = &filestore.Deletion{
 		Clock:         s.clock,
 		Leads:         s.core.log.Leads,
+		LeadsAny:      groupLeaders{s.core.log, s.core.writer}.leadsAny,
 		HeldElsewhere: s.cluster.BackupElsewhere,
 		Prepare:       s.core.log.PrepareRemoval,
 		Write:         s.core.writer.Write,

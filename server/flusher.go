@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/purge"
@@ -67,6 +68,10 @@ type groupLeaders struct {
 // Spreads reports whether the work on each table follows the leader of its Raft group.
 func (l groupLeaders) Spreads() bool { return l.Groups() > 1 && l.writer.Has(feature.Routines) }
 
+func (l groupLeaders) leadsAny() bool {
+	return slices.ContainsFunc(l.Leaders(), func(leader log.Leader) bool { return leader.Node() == l.Node() })
+}
+
 // purgeHost implements purge.Cluster. A new kind of file that can hold rows must be erased in
 // EraseHere.
 type purgeHost struct {
@@ -101,7 +106,8 @@ func (h *purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles fu
 	if err := h.server.engine.Erase(ctx, affected); err != nil {
 		return err
 	}
-	if err := errors.Join(dataFiles(), h.server.store.Erase(ctx, affected)); err != nil {
+	eraseRemote := func() error { return h.server.store.Erase(ctx, affected) }
+	if err := errors.Join(dataFiles(), h.server.uploader.Exclusively(ctx, eraseRemote)); err != nil {
 		return err
 	}
 	if err := h.eraseOnce(&h.store, at, func() error { return h.EraseStore(ctx) }); err != nil {

@@ -7,22 +7,39 @@ import (
 
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/flusher/lake"
+	"kalamlog.dev/kalam/flusher/lake/upload"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-func (s *Server) newIcebergCatalog() *iceberg.Catalog {
-	age := s.config.Lake.SnapshotAge
+func (s *Server) openLake(context.Context) error {
 	verified, _ := lru.New[string, objstore.Stamp](verifiedLakeFiles) // the size is valid
+	s.publisher = lake.New(lake.Options{
+		Clock: s.clock, Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Open: lakeFiles{s, verified}.open,
+		Age: s.config.Lake.SnapshotAge, Cluster: s.cluster.ID(), Upgraded: func() bool { return s.core.writer.Has(feature.Safeguards) },
+	})
+	s.uploader = upload.New(upload.Options{
+		Clock: s.clock, Logger: s.logger.With("part", "lake"), Catalog: s.core.materializer.Catalog, Leads: s.core.log.LeadsGroup,
+		Publisher: s.publisher, Put: s.store.PutMetadata,
+		Compact: func(ctx context.Context, t *catalog.Table) (string, error) { return s.jobs.CompactForReader(ctx, t) },
+	})
+	return nil
+}
+
+// startUploader follows openFlusher, whose purges need the uploader before it may start jobs.
+func (s *Server) startUploader(context.Context) error {
+	stop := s.uploader.Start()
+	s.stores.add(func() error { stop(); return nil })
+	return nil
+}
+
+func (s *Server) newIcebergCatalog() *iceberg.Catalog {
 	return &iceberg.Catalog{
-		Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Auth: s.auth, Compact: s.jobs.CompactForReader, TokenAge: age,
-		Flush: s.jobs.Flush,
-		Publisher: lake.New(lake.Options{
-			Clock: s.clock, Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Open: lakeFiles{s, verified}.open, Age: age,
-			Cluster: s.cluster.ID(), Upgraded: func() bool { return s.core.writer.Has(feature.Safeguards) },
-		}),
+		Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Auth: s.auth, Publisher: s.publisher,
+		Flush: s.jobs.Flush, Compact: s.jobs.CompactForReader, TokenAge: s.config.Lake.SnapshotAge,
 	}
 }
 

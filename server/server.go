@@ -27,6 +27,8 @@ import (
 	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/autorepair"
+	"kalamlog.dev/kalam/flusher/lake"
+	"kalamlog.dev/kalam/flusher/lake/upload"
 	"kalamlog.dev/kalam/flusher/shard"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -52,6 +54,8 @@ type Server struct {
 	logger      *slog.Logger
 	version     string
 	fileCommand []string
+	publisher   *lake.Publisher
+	uploader    *upload.Uploader
 	hooks       Hooks
 	metrics     *prometheus.Registry
 	notReady    readiness.Reasons
@@ -166,7 +170,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
 		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openStore, s.openBackups, s.openArchiver, s.openSchemas, s.openEngine,
-		s.openFlusher, s.openSubscriptions, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres, s.closeStoreFirst,
+		s.openLake, s.openFlusher, s.startUploader, s.openSubscriptions, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres, s.closeStoreFirst,
 	)
 	if err != nil {
 		return err

@@ -173,8 +173,9 @@ $(LAKE_COMPAT): $(addprefix test/compat/lake/testdata/,requirements-compat.txt r
 	$(call need,java,default-jdk-headless)
 	$(call need,mvn,maven)
 	rm -rf $@ && python3 -m venv "$$(readlink -m $@)" && $@/bin/pip install -q --no-compile -r $< || { rm -rf $@; exit 1; }
-	for name in iceberg-spark-runtime-3.5_2.12 iceberg-aws-bundle; do \
-	  mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy -Dartifact=org.apache.iceberg:$$name:$(ICEBERG_VERSION) \
+	for name in org.apache.iceberg:iceberg-{spark-runtime-3.5_2.12,aws-bundle}:$(ICEBERG_VERSION) \
+	  org.apache.hadoop:hadoop-aws:3.3.4 com.amazonaws:aws-java-sdk-bundle:1.12.262; do \
+	  mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy -Dartifact=$$name \
 	    -DoutputDirectory=$(CURDIR)/$@/jars || { rm -rf $@; exit 1; }; done
 
 JDBC_VERSION    := 42.7.8

@@ -67,7 +67,7 @@ func render(l layout, s *manifest.Snapshot, t *catalog.Table, files []examinedFi
 	for _, f := range files {
 		lower, upper := f.index.bounds(t.SchemaAt(s.Schema))
 		data = append(data, object{
-			"file_path": l.uri(t.ID, dataName(f.SnapshotFile)), "file_format": "PARQUET", "record_count": f.Rows, "file_size_in_bytes": f.Bytes,
+			"file_path": l.dataURI(t.ID, f.SnapshotFile), "file_format": "PARQUET", "record_count": f.Rows, "file_size_in_bytes": f.Bytes,
 			"lower_bounds": lower, "upper_bounds": upper,
 		})
 	}
@@ -108,7 +108,7 @@ func (r *renderer) addVectors(files []examinedFile) (deletes []object, err error
 		if f.Deleted == 0 {
 			continue
 		}
-		data := r.layout.uri(r.table.ID, dataName(f.SnapshotFile))
+		data := r.layout.dataURI(r.table.ID, f.SnapshotFile)
 		file, length, err := puffin(data, f.deleted)
 		if err != nil {
 			return nil, err

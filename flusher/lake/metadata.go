@@ -47,7 +47,7 @@ func replaceTime(node any) {
 
 // unflushed stands for the snapshot of a table that has never been flushed.
 func unflushed(t *catalog.Table) *manifest.Snapshot {
-	return &manifest.Snapshot{Table: t.ID, ID: snapshotID(t, 0), Schema: t.Schema().Version, Created: t.Created}
+	return &manifest.Snapshot{Table: t.ID, ID: manifest.SnapshotID(t, 0), Schema: t.Schema().Version, Created: t.Created}
 }
 
 // newMetadata returns metadata whose current snapshot is the last one.

@@ -90,7 +90,7 @@ func (p *Publisher) Load(ctx context.Context, t *catalog.Table) (*Metadata, erro
 		if err == nil {
 			return newMetadata(l, t, snapshots), nil
 		}
-		if !isRace(err) {
+		if !IsRace(err) {
 			return nil, err
 		}
 	}
@@ -103,9 +103,9 @@ func (p *Publisher) HasSnapshot(t *catalog.Table) (bool, error) {
 	return err == nil && list.last() != nil, err
 }
 
-// isRace reports whether err results from a flush, retention, expiry, a purge or another node's
+// IsRace reports whether err results from a flush, retention, expiry, a purge or another node's
 // publication.
-func isRace(err error) bool {
+func IsRace(err error) bool {
 	p := problem.As(err)
 	return p != nil && slices.Contains([]problem.Code{problem.VersionConflict, problem.DuplicateKey, problem.KeyNotFound, problem.NotFound, problem.Trimmed}, p.Code)
 }
@@ -134,7 +134,7 @@ func (p *Publisher) update(ctx context.Context, t *catalog.Table) ([]*manifest.S
 	all, last := list.readable, list.last()
 	if last != nil {
 		recent := p.expiry()-last.Expires < p.options.Age.Microseconds()/crowded
-		if last.ID >= snapshotID(t, number) || len(all) >= crowded && recent && last.Schema == t.Schema().Version {
+		if last.ID >= manifest.SnapshotID(t, number) || len(all) >= crowded && recent && last.Schema == t.Schema().Version {
 			return all, p.extend(ctx, last)
 		}
 	}
@@ -143,11 +143,6 @@ func (p *Publisher) update(ctx context.Context, t *catalog.Table) ([]*manifest.S
 		return all, p.extend(ctx, last)
 	}
 	return append(slices.Clip(all), s), err
-}
-
-// snapshotID rises with every commit and every schema version, and is the same on all nodes.
-func snapshotID(t *catalog.Table, manifestNumber int64) int64 {
-	return manifestNumber + int64(t.Schema().Version)
 }
 
 // expiry returns the time until which to keep a snapshot. The margin saves most loads a write.
@@ -204,7 +199,7 @@ const firstSnapshotLead = time.Minute
 // newer than their query.
 func newSnapshot(t *catalog.Table, m *manifest.Manifest, at log.Position, previous *manifest.Snapshot) *manifest.Snapshot {
 	s := &manifest.Snapshot{
-		Table: t.ID, ID: snapshotID(t, m.Flush), Position: at.String(), Flush: m.Flush, Schema: t.Schema().Version, Created: t.Created,
+		Table: t.ID, ID: manifest.SnapshotID(t, m.Flush), Position: at.String(), Flush: m.Flush, Schema: t.Schema().Version, Created: t.Created,
 		Ends: m.Flushed, Files: make([]manifest.SnapshotFile, len(m.Files)),
 	}
 	if previous != nil {

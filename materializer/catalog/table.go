@@ -128,6 +128,8 @@ type TableOptions struct {
 
 	// Storage names the storage of new data files. The default is the data directory.
 	Storage string `json:"storage,omitempty"`
+	// Iceberg keeps Iceberg metadata in Storage. It requires feature.Routines.
+	Iceberg bool `json:"iceberg,omitempty"`
 
 	FlushRows limit.Count `json:"flush_rows,omitempty"`
 

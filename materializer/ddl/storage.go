@@ -39,7 +39,7 @@ func AbandonStorages(c *catalog.Catalog, now int64) (batches [][]mutation.Mutati
 	for _, t := range c.AllTables() {
 		if t.Options.Storage != "" {
 			next := t.Copy()
-			next.Options.Storage, next.Revision = "", t.Revision+1
+			next.Options.Storage, next.Options.Iceberg, next.Revision = "", false, t.Revision+1
 			add(Edit(c).putTable(mutation.Upsert, next, nil, now))
 		}
 	}

@@ -27,6 +27,9 @@ import (
 type Deletion struct {
 	Clock clock.Clock
 	Leads func() bool
+	// LeadsAny reports whether this node leads any Raft group, and so deletes the files that its own jobs
+	// release. It may be nil.
+	LeadsAny func() bool
 	// HeldElsewhere reports whether another node is making a backup.
 	HeldElsewhere func(context.Context) bool
 	// Prepare makes the current state durable.
@@ -69,9 +72,13 @@ func (s *Store) maintain(ctx context.Context) {
 func (s *Store) maintainOne(ctx context.Context, r *remote, interval time.Duration) {
 	defer r.garbage.busy.Store(false)
 	var err error
-	if s.o.Deletion.Leads() {
+	switch d := s.o.Deletion; {
+	case d.Leads():
 		err = s.collect(ctx, r)
-	} else {
+	case d.LeadsAny != nil && d.LeadsAny():
+		r.garbage.listed = time.Time{}
+		err = s.delete(ctx, r, r.garbage.dueAt(time.Time{})) // those that were released
+	default:
 		r.garbage.reset()
 	}
 	if err == nil && r.Failure() != nil && r.def.Dropped == 0 { // so that an idle node notices a recovery
@@ -138,7 +145,7 @@ func (s *Store) delete(ctx context.Context, r *remote, entries []bucket.Entry) e
 	}
 	return inParallel(ctx, len(entries), func(ctx context.Context, i int) (err error) {
 		e := entries[i]
-		if e.Upload != "" || !refs.needs(pathOf(e.Key)) {
+		if refs.mayDelete(e) {
 			err = r.Delete(ctx, e)
 		}
 		if err == nil {
@@ -192,7 +199,7 @@ func (s *Store) Erase(ctx context.Context, selected func(log.TableID) bool) erro
 		return err
 	}
 	for _, def := range refs.catalog.Storages() {
-		err := s.eraseIn(ctx, def, func(e bucket.Entry) bool { return !ofTable(pathOf(e.Key)) || !refs.isGarbage(e) })
+		err := s.eraseIn(ctx, def, func(e bucket.Entry) bool { return !selected(tableOf(e.Key)) || !refs.isGarbage(e) })
 		if err != nil && def.Dropped != 0 {
 			return fmt.Errorf("dropped storage %s (DROP STORAGE ... FORCE abandons its objects): %w", def.Name, err)
 		}
@@ -218,9 +225,10 @@ func (s *Store) eraseIn(ctx context.Context, def *catalog.Storage, keep func(buc
 
 // references describes which data files are needed as of one view.
 type references struct {
-	catalog  *catalog.Catalog
-	needed   map[string]struct{}
-	versions map[log.TableID]int64
+	catalog   *catalog.Catalog
+	needed    map[string]struct{}
+	versions  map[log.TableID]int64
+	snapshots map[snapshotOf]bool // see icebergSnapshots
 }
 
 func readReferences(v *materializer.View) (r *references, err error) {
@@ -233,7 +241,9 @@ func readReferences(v *materializer.View) (r *references, err error) {
 		return nil, err
 	}
 	maps.Copy(r.needed, pinned)
-	r.versions, err = manifest.Versions(v)
+	if r.versions, err = manifest.Versions(v); err == nil {
+		r.snapshots, err = icebergSnapshots(v, r.versions)
+	}
 	return r, err
 }
 
@@ -249,11 +259,26 @@ func (r *references) isSettled(path string) bool {
 	return path != "" && (number <= r.versions[table] || r.catalog.WasDropped(table))
 }
 
-// isGarbage reports whether an entry belongs to a data file, and will never be needed. An incomplete
-// upload may be an earlier attempt to write a file that is needed.
+// mayDelete checks an entry again that was found to be garbage.
+func (r *references) mayDelete(e bucket.Entry) bool {
+	if table, _ := manifest.ParseIcebergKey(e.Key); table != 0 {
+		return r.isEndedMetadata(e.Key)
+	}
+	return e.Upload != "" || !r.needs(pathOf(e.Key))
+}
+
+// tableOf returns the table to which an object belongs, or 0.
+func tableOf(key string) log.TableID {
+	ofMetadata, _ := manifest.ParseIcebergKey(key)
+	ofData, _ := manifest.ParsePath(pathOf(key))
+	return max(ofMetadata, ofData)
+}
+
+// isGarbage reports whether an entry belongs to a data file or to Iceberg metadata, and is not needed any
+// more. An incomplete upload may be an earlier attempt to write a file that is needed.
 func (r *references) isGarbage(e bucket.Entry) bool {
 	path := pathOf(e.Key)
-	return r.isSettled(path) && (e.Upload != "" || !r.needs(path))
+	return r.isSettled(path) && (e.Upload != "" || !r.needs(path)) || r.isEndedMetadata(e.Key)
 }
 
 // garbage holds the objects of a storage that await deletion. It is lost with the leadership. The

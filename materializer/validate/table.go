@@ -187,6 +187,9 @@ func checkOptions(t *catalog.Table) error {
 	if (o.History != 0 || o.PrivateHistory) && t.Kind == catalog.Stream {
 		return invalid("a stream replaces no rows, so it has a ttl instead of a history")
 	}
+	if o.Iceberg && (o.Storage == "" || t.Topic != nil || t.IsQueue()) {
+		return invalid("the option iceberg is for tables and materialized views that have the option storage")
+	}
 	if o.TTL > 0 && t.Kind != catalog.Stream && t.IsMaterialized() {
 		return invalid("the ttl of a view with a key belongs to its incremental query; set it with CREATE OR REPLACE")
 	}

@@ -94,6 +94,9 @@ func (o *options) table(t catalog.TableOptions) {
 	o.text("partition_by", strings.Join(t.PartitionBy, ", "))
 	o.text("sharding", t.Sharding)
 	o.text("storage", t.Storage)
+	if t.Iceberg {
+		*o = append(*o, "iceberg = true")
+	}
 	o.duration("ttl", time.Duration(t.TTL))
 	if t.Age == limit.Unlimited {
 		o.text("retention", "unlimited")

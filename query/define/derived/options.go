@@ -19,7 +19,7 @@ import (
 // setOptions applies WITH (...) of a materialized view or a queue.
 func (d *derivation) setOptions() error {
 	d.generation.Budget = matview.DefaultBudget
-	allowed := []string{"refresh", "force", "type", "partitions", "ttl"}
+	allowed := []string{"refresh", "force", "type", "partitions", "ttl", "iceberg"}
 	if d.Queue {
 		allowed = []string{"lease", "attempts", "ordered_by", "start", "force"}
 		if d.old == nil {

@@ -55,6 +55,8 @@ func (s *Tables) Set(def *catalog.Table, o parse.Option) (err error) {
 		def.Options.PrivateHistory, err = Boolean(o)
 	case "storage":
 		def.Options.Storage, err = s.storageName(o)
+	case "iceberg":
+		def.Options.Iceberg, err = Boolean(o)
 	case "retention_bytes":
 		def.Options.Bytes, err = byteSize(o)
 	case "flush_rows":
@@ -73,7 +75,7 @@ func (s *Tables) Set(def *catalog.Table, o parse.Option) (err error) {
 			return problem.New(problem.InvalidDefinition, "option %q of a %s cannot be altered", o.Name, def.Noun()).WithHint("its CREATE statement sets the options of its query")
 		}
 		return problem.New(problem.InvalidDefinition, "unknown table option %q", o.Name).
-			WithHint("the options are type, partitions, partition_by, sharding, storage, ttl, history, private_history, retention, retention_bytes, flush_rows and dead_letters")
+			WithHint("the options are type, partitions, partition_by, sharding, storage, iceberg, ttl, history, private_history, retention, retention_bytes, flush_rows and dead_letters")
 	}
 	return err
 }
@@ -137,6 +139,9 @@ func (s *Tables) limitTransientHistory(t *catalog.Table) {
 
 // Require fails if a node of the cluster does not support the options of a table.
 func (s *Tables) Require(ctx context.Context, o *catalog.TableOptions) error {
+	if o.Iceberg {
+		return s.Writer.Require(ctx, feature.Routines, "the option iceberg")
+	}
 	if o.PrivateHistory {
 		return s.Writer.Require(ctx, feature.Safeguards, "the option private_history")
 	}

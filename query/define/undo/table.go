@@ -203,7 +203,7 @@ func (r *restore) table(t target) error {
 	next := a.Table()
 	next.Namespace, next.Name = t.namespace, t.name
 	if _, err := c.Storage(next.Options.Storage); err != nil { // a restored backup may have abandoned it
-		next.Options.Storage = ""
+		next.Options.Storage, next.Options.Iceberg = "", false
 	}
 	if next.RowSecurity == "" && len(t.Dropped.Policies) > 0 {
 		next.RowSecurity = catalog.RowSecurityEnabled

@@ -142,6 +142,7 @@ func TestReaders(t *testing.T) {
 		{"kinds", (*lake).testKinds},
 		{"compaction", (*lake).testCompaction},
 		{"bucket", (*lake).testBucket},
+		{"direct", (*lake).testDirect},
 		{"upgrade", (*lake).testUpgrade},
 	} {
 		t.Run(part.name, func(t *testing.T) {
