@@ -1,9 +1,7 @@
 package proxyfile
 
 // #cgo LDFLAGS: -Wl,--wrap=pread -Wl,--wrap=pread64
-// #include <stdbool.h>
-// #include <stdint.h>
-// void kalam_intercept_reads(bool on);
+// #include "pread_linux.h"
 import "C"
 
 import (
