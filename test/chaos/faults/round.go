@@ -38,7 +38,7 @@ func (r *run) newRound(number int, f *fault) (*round, error) {
 	for _, n := range r.cluster.Nodes() {
 		targets = append(targets, load.Target{ID: n.Place, URL: n.Client.URL, Kafka: n.Kafka})
 	}
-	x.load = load.New(load.Options{Namespace: namespace, Targets: targets, Recorder: x.recorder, Seed: seed, Writers: 6, Rate: r.Rate, Produce: r.Rate / 10})
+	x.load = load.New(load.Options{Namespace: namespace, Targets: targets, Recorder: x.recorder, Seed: seed, Writers: 6, Rate: r.Rate, Produce: r.Rate / 10, Groups: r.Groups})
 	x.scene = &scene{
 		Cluster: r.cluster, load: x.load, rnd: rand.New(rand.NewPCG(seed, 1)), hold: r.times().hold, note: x.result.note, violation: x.result.violate,
 		markStart: func() { x.window.Began = x.recorder.Now() }, suspect: r.suspects.add, namespace: namespace, store: &r.store,

@@ -23,7 +23,7 @@ func (w *writer) deliver(ctx context.Context) {
 	var began time.Time
 	w.transact(ctx, op, func(run func(string, ...any) string) {
 		run("UPDATE inventory SET units = units + 1")
-		run("INSERT INTO deliveries VALUES ($1)", op.Value)
+		run("INSERT INTO deliveries (name) VALUES ($1)", op.Value)
 		began = time.Now()
 		select {
 		case w.load.largeCommits <- w.load.largeCommitTime:

@@ -35,6 +35,7 @@ type Options struct {
 	Writers   int
 	Rate      int // operations per second, across all writers
 	Produce   int // records per second for each producer
+	Groups    int // Raft groups over which the tables are spread
 }
 
 // The dimensions of the tables.

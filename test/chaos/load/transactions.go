@@ -33,7 +33,11 @@ const (
 
 // startTransactions starts the clients of interactive transactions and constraints.
 func (l *Load) startTransactions(ctx context.Context) error {
-	if _, err := l.await(ctx, l.targets[0], createLedger, func([]wire.Result) bool { return true }); err != nil {
+	create := createLedger
+	if l.options.Groups > 1 { // a foreign key keeps the tables of a delivery in one group
+		create = strings.Replace(create, "deliveries (", "deliveries (item INT REFERENCES inventory, ", 1)
+	}
+	if _, err := l.await(ctx, l.targets[0], create, func([]wire.Result) bool { return true }); err != nil {
 		return fmt.Errorf("create ledger: %w", err)
 	}
 	if err := l.startLists(ctx); err != nil {
