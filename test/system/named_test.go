@@ -2,6 +2,7 @@ package system
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/testkit/seed"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/test/fixture"
 )
 
@@ -42,6 +44,20 @@ func TestNamedLiveQueryThroughKills(t *testing.T) {
 	ack := func(position string) error {
 		return k.server.Call(fixture.Within(t, fixture.Patience), http.MethodPost, "/v1/subscriptions/mailer/ack", "application/json",
 			strings.NewReader(`{"position":"`+position+`"}`), nil, nil)
+	}
+	// The stored position lacks a part of the tag that clients receive, so tags are not compared.
+	isStored := func(position string) bool {
+		t.Helper()
+		var text string
+		if err := json.Unmarshal(k.sql(`SELECT position FROM system.live_queries WHERE id = 'mailer'`)[0].Rows[0][0], &text); err != nil {
+			t.Fatal(err)
+		}
+		stored, storedErr := log.ParsePosition(text)
+		sent, sentErr := log.ParsePosition(position)
+		if err := errors.Join(storedErr, sentErr); err != nil {
+			t.Fatal(err)
+		}
+		return stored.WithTag(0).String() == sent.WithTag(0).String()
 	}
 	query = strings.Replace(query, `"poll":60`, `"poll":0`, 1)
 	next() // creates the named query
@@ -80,6 +96,9 @@ func TestNamedLiveQueryThroughKills(t *testing.T) {
 			}
 			k.server.Kill()
 			k.start()
+			if !isStored(position) {
+				t.Fatalf("round %d: an acknowledged position is lost", round)
+			}
 			done = last
 		case 2: // killed during the acknowledgement
 			outcome := make(chan error, 1)
@@ -87,8 +106,7 @@ func TestNamedLiveQueryThroughKills(t *testing.T) {
 			k.server.Kill()
 			acknowledged := <-outcome == nil
 			k.start()
-			rows := k.sql(`SELECT position = '` + position + `' FROM system.live_queries WHERE id = 'mailer'`)[0].Rows
-			stored := string(rows[0][0]) == "true"
+			stored := isStored(position)
 			if acknowledged && !stored {
 				t.Fatalf("round %d: an acknowledged position is lost", round)
 			}
