@@ -48,6 +48,9 @@ func TestTableOptions(t *testing.T) {
 		},
 		"history": func() { testHistory(s) },
 		"storage": func() { testStorageDefinitions(s) },
+		"iceberg": func() { // test/compat/lake reads the metadata with other engines
+			s.want(s.statement(`CREATE TABLE x (id BIGINT PRIMARY KEY) WITH (iceberg = true)`), "that have the option storage")
+		},
 		"private_history": func() {
 			s.sql(`CREATE TABLE moderated (id INT PRIMARY KEY) WITH (private_history = true); GRANT SELECT ON moderated TO public`)
 			s.want(s.statement(executeAs("ann", `FROM CHANGES(moderated)`)), "permission denied for the history")

@@ -12,7 +12,7 @@ GRANT monitor, "Odd ""role""; --" TO boss;
 CREATE SCHEMA "Ünï ""x"" 'y'";
 CREATE TABLE "Ünï ""x"" 'y'"."select; --" ("a b" INT, "from" TEXT CHECK ("from" <> E'\n\\q\n'';'), "$1" BLOB, PRIMARY KEY ("from", "a b"))
   WITH (partitions = 2, partition_by = 'from', sharding = 'hash', retention = '14 days', retention_bytes = '10GB', flush_rows = 5000000000,
-    history = '30 days', storage = 'lake');
+    history = '30 days', storage = 'lake', iceberg = true);
 CREATE INDEX "by ""$1""" ON "Ünï ""x"" 'y'"."select; --" ("$1", "a b");
 CREATE TABLE defaults (
   id INT PRIMARY KEY, a BOOLEAN DEFAULT true, b SMALLINT DEFAULT -32768, c BIGINT DEFAULT -9223372036854775808, d REAL DEFAULT 0.1,
