@@ -48,7 +48,7 @@ type progress struct {
 	snapshot string // the one that is in the storage
 	uploaded time.Time
 	failed   time.Time
-	failure  string // the last logged error
+	warned   bool // about a failure since the last upload
 }
 
 // New returns an Uploader that has yet to be started.
@@ -93,8 +93,8 @@ func (u *Uploader) step(ctx context.Context) bool {
 		if err == nil || lake.IsRace(err) || ctx.Err() != nil {
 			continue
 		}
-		if p.failed = u.o.Clock.Now(); err.Error() != p.failure && !errors.Is(err, lake.ErrElsewhere) {
-			p.failure = err.Error()
+		if p.failed = u.o.Clock.Now(); !p.warned && !errors.Is(err, lake.ErrElsewhere) {
+			p.warned = true
 			u.o.Logger.Warn("the Iceberg metadata in a storage is outdated, trying again", "table", t.QualifiedName(), "error", err)
 		}
 	}
