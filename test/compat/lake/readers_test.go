@@ -141,8 +141,8 @@ func TestReaders(t *testing.T) {
 		{"schemas", (*lake).testSchemas},
 		{"kinds", (*lake).testKinds},
 		{"compaction", (*lake).testCompaction},
+		{"direct", (*lake).testDirect}, // its purges need all storages, and testBucket leaves one that is stopped
 		{"bucket", (*lake).testBucket},
-		{"direct", (*lake).testDirect},
 		{"upgrade", (*lake).testUpgrade},
 	} {
 		t.Run(part.name, func(t *testing.T) {
