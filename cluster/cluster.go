@@ -228,7 +228,7 @@ func (c *Cluster) identify(ctx context.Context) error {
 	if c.o.Net != nil {
 		c.o.Contacts.announce(stateOf(c.o.Identity)) // it is not founding any more
 	}
-	return datadir.WriteIdentity(c.o.Dir, c.o.Identity)
+	return datadir.UpdateIdentity(c.o.Dir, c.o.Identity, func(stored *log.Identity) { stored.Cluster = id })
 }
 
 // name proposes an id. Of several nodes that do the first wins.

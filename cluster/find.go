@@ -104,7 +104,8 @@ func (s FindOptions) checkData(id log.Identity) error {
 	case s.Net == nil && len(id.Members) != 1:
 		return fmt.Errorf("the data in %s are those of a node of a cluster: set cluster.raft and cluster.peers", s.Dir)
 	}
-	return s.checkGroups("the cluster of the data in "+s.Dir, id.Groups)
+	s.noteGroups(id.InitialGroups(), id.GroupCount())
+	return nil
 }
 
 // keepCopy ends the messages that ask for a data directory to be emptied.
@@ -185,13 +186,20 @@ func (s FindOptions) search(ctx context.Context) (log.Identity, error) {
 	}
 }
 
-// checkGroups refuses to be configured with another number of Raft groups than whose has.
+// noteGroups warns of a cluster.groups that the operator may expect to have an effect.
+func (s FindOptions) noteGroups(initial, groups int) {
+	if s.Groups > 1 && s.Groups != initial && s.Groups != groups {
+		s.Logger.Warn(`cluster.groups is ignored, because it applies only to a new cluster; "kalam cluster add-group" adds Raft groups`, "setting", s.Groups, "groups", groups)
+	}
+}
+
+// checkGroups refuses to create a cluster with a node that wants another number of Raft groups.
 func (s FindOptions) checkGroups(whose string, groups int) error {
 	if groups = max(groups, 1); groups == max(s.Groups, 1) {
 		return nil
 	}
-	return fmt.Errorf("cluster.groups is %d, and %s has %d Raft groups: their number is fixed when a cluster is made; set cluster.groups = %d",
-		s.Groups, whose, groups, groups)
+	return fmt.Errorf("cluster.groups is %d, and %s has %d Raft groups: the nodes of a new cluster must have the same setting",
+		s.Groups, whose, groups)
 }
 
 // join takes the place that a member knows of. The replica must be in every Raft group first, or it
@@ -200,9 +208,6 @@ func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err
 	place := s.ask(ctx, "")
 	if place == nil {
 		return id, "a cluster exists, but no majority of its nodes answers", nil
-	}
-	if err := s.checkGroups("the cluster", place.Groups); err != nil {
-		return id, "", err
 	}
 	switch {
 	case place.Used:
@@ -222,7 +227,8 @@ func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err
 		s.Book.Set(target, address)
 	}
 	id = datadir.JoiningIdentity(place.Replica, place.Cluster)
-	id.Voter, id.Groups = place.Voter, place.Groups
+	id.Voter, id.Groups, id.Added = place.Voter, place.Groups, make([]datadir.AddedGroup, place.AddedGroups)
+	s.noteGroups(id.InitialGroups(), id.GroupCount())
 	return id, "", nil
 }
 

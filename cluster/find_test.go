@@ -199,16 +199,6 @@ func TestNodeThatAddsItself(t *testing.T) {
 	}
 }
 
-func TestNodeWithOtherGroupsDoesNotAddItself(t *testing.T) {
-	t.Parallel()
-	m := &member{state: State{Node: 1, Replica: 1}, place: Place{Groups: 4}}
-	s := optionsOf(t, m)
-	s.Join = "db-3:2901"
-	if _, err := find(t, s, false); err == nil || !strings.Contains(err.Error(), "cluster.groups = 4") || m.added.Load() != nil {
-		t.Errorf("Find returned %v after adding %+v", err, m.added.Load())
-	}
-}
-
 func TestRemovalCancelsStartup(t *testing.T) {
 	t.Parallel()
 	c := optionsOf(t, &member{place: Place{Cluster: "c"}}).Contacts

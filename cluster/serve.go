@@ -107,7 +107,7 @@ func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
 	if err != nil {
 		return Place{}, err
 	}
-	p := Place{Cluster: c.ID(), Groups: c.o.Identity.Groups, Addresses: c.o.Book.All()}
+	p := Place{Cluster: c.ID(), Groups: c.o.Identity.Groups, AddedGroups: len(c.o.State.Catalog().AddedGroups()), Addresses: c.o.Book.All()}
 	m, ok := members.Of(asker.Node)
 	if !ok {
 		return p, nil

@@ -71,9 +71,10 @@ type Place struct {
 	Voter     bool              `json:"voter,omitempty"`     // whether that one votes
 	Used      bool              `json:"used,omitempty"`      // whether it has ever run
 	Cluster   string            `json:"cluster,omitempty"`   // id
-	Groups    int               `json:"groups,omitempty"`    // Raft groups, 0: 1
+	Groups    int               `json:"groups,omitempty"`    // initial Raft groups, 0: 1
 	Addresses map[string]string `json:"addresses,omitempty"` // of all nodes, by target
 
+	AddedGroups int  `json:"added_groups,omitempty"`
 	ReadReplica bool `json:"read_replica,omitempty"`
 	Partly      bool `json:"partly,omitempty"`  // some Raft groups do not have the replica
 	Leaving     bool `json:"leaving,omitempty"` // some Raft groups have removed it

@@ -40,9 +40,7 @@ func (c *Cluster) becomeVoter(ctx context.Context) {
 	for c.awaitPromotion(ctx) {
 		err := c.promote(ctx)
 		if err == nil {
-			id := c.o.Identity
-			id.Voter = true
-			if err = datadir.WriteIdentity(c.o.Dir, id); err == nil {
+			if err = datadir.UpdateIdentity(c.o.Dir, c.o.Identity, func(id *log.Identity) { id.Voter = true }); err == nil {
 				c.o.Logger.Info("this node has caught up and votes from now on")
 				return
 			}

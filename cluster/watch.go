@@ -19,6 +19,7 @@ func (c *Cluster) watch(ctx context.Context) {
 	defer tick.Stop()
 	balance := balancer{self: c.o.Identity.Node, log: c.o.Log, logger: c.o.Logger}
 	leaderless := 0 // looks
+	completed := c.o.Identity.InitialGroups()
 	for {
 		select {
 		case <-ctx.Done():
@@ -49,6 +50,7 @@ func (c *Cluster) watch(ctx context.Context) {
 			}
 		}
 		balance.look(ctx, states)
+		completed = c.completeGroups(ctx, completed)
 	}
 }
 

@@ -19,11 +19,12 @@ type Run struct {
 // the changes that were kept at the time of the call can be read, even if retention removes them
 // meanwhile.
 func (l *Log) Hold() (release func()) {
-	for _, g := range l.groups {
+	groups := l.groups()
+	for _, g := range groups {
 		g.replica.Cleaner.Hold()
 	}
 	return func() {
-		for _, g := range l.groups {
+		for _, g := range groups {
 			g.replica.Cleaner.Release()
 		}
 	}
@@ -54,7 +55,7 @@ func (l *Log) Runs(p Partition, from, to Offset) ([]Run, error) {
 // same bytes. SaveRun must be called between Hold and release.
 func (l *Log) SaveRun(w io.Writer, r Run, stop <-chan struct{}) error {
 	out := bufio.NewWriterSize(w, segment.ScanChunk)
-	if err := l.groups.of(r.Partition).store.Save(out, segment.Range{Partition: r.Partition, Start: r.From, End: r.To}, stop); err != nil {
+	if err := l.groups().of(r.Partition).store.Save(out, segment.Range{Partition: r.Partition, Start: r.From, End: r.To}, stop); err != nil {
 		return err
 	}
 	return out.Flush()

@@ -16,15 +16,19 @@ import (
 
 // Position returns how far this node has applied: everything up to it is readable here.
 func (l *Log) Position() Position {
-	parts := make([]Part, len(l.groups))
-	for i, g := range l.groups {
+	groups := l.groups()
+	parts := make([]Part, len(groups))
+	for i, g := range groups {
 		parts[i] = g.part()
 	}
 	return PositionOf(parts...)
 }
 
 // Covers reports whether Position covers p, a position of this log.
-func (l *Log) Covers(p Position) bool { return len(l.groups.behind(p)) == 0 }
+func (l *Log) Covers(p Position) bool {
+	groups := l.groups()
+	return p.LastGroup() <= GroupID(len(groups)) && len(groups.behind(p)) == 0
+}
 
 // part is how far the group is applied here.
 func (g *group) part() Part { return Part{Group: g.id, Index: g.store.Applied()} }
@@ -35,11 +39,11 @@ func (g *group) positionAt(i Index) Position {
 
 // Wait returns when Position covers p. Its error is ctx's, or tells that the log has ended.
 func (l *Log) Wait(ctx context.Context, p Position) error {
-	if err := l.groups.known(p); err != nil {
+	if err := l.learnOf(ctx, p); err != nil {
 		return err
 	}
 	for part := range p.All() {
-		if err := l.groups[part.Group-1].store.Wait(ctx, part.Index); err != nil {
+		if err := l.groups()[part.Group-1].store.Wait(ctx, part.Index); err != nil {
 			return err
 		}
 	}
@@ -53,10 +57,10 @@ const reachTimeout = 10 * time.Second
 // ends. Its error is a *problem.Error: PositionInvalid if p lies beyond the end or is from another
 // log, Trimmed if p is Lost, Timeout if a group does not answer.
 func (l *Log) Reach(ctx context.Context, p Position) error {
-	if err := errors.Join(l.groups.known(p), l.Lost(p)); err != nil {
+	if err := errors.Join(l.learnOf(ctx, p), l.Lost(p)); err != nil {
 		return err
 	}
-	behind := l.groups.behind(p)
+	behind := l.groups().behind(p)
 	if len(behind) == 0 {
 		return nil
 	}
@@ -69,7 +73,7 @@ func (l *Log) Reach(ctx context.Context, p Position) error {
 			WithHint("ask another node").Because(err)
 	case err != nil:
 		return err
-	case len(l.groups.behind(p)) > 0:
+	case len(l.groups().behind(p)) > 0:
 		return problem.New(problem.PositionInvalid, "the position %s lies in the future: the newest is %s", p, all).
 			WithHint("positions belong to the server that gave them; is it from another one, or from before its data were lost?")
 	}
@@ -79,18 +83,18 @@ func (l *Log) Reach(ctx context.Context, p Position) error {
 // Barrier returns a position that covers everything acknowledged, on any node, before the call. It
 // is applied here on return.
 func (l *Log) Barrier(ctx context.Context) (Position, error) {
-	return barrier(ctx, l.groups, (*group).barrier)
+	return l.barrierOf(ctx, AllGroups, (*group).barrier)
 }
 
 // BarrierOf is Barrier for some groups. The position has only their parts.
 func (l *Log) BarrierOf(ctx context.Context, s GroupSet) (Position, error) {
-	return barrier(ctx, l.groups.in(s), (*group).barrier)
+	return l.barrierOf(ctx, s, (*group).barrier)
 }
 
 // Latest is Barrier for a request without a deadline. It waits while this node catches up, but
 // fails with problem.Timeout if a group neither responds nor applies entries for reachTimeout.
 func (l *Log) Latest(ctx context.Context) (Position, error) {
-	return barrier(ctx, l.groups, (*group).latest)
+	return l.barrierOf(ctx, AllGroups, (*group).latest)
 }
 
 func (g *group) latest(ctx context.Context) (Position, error) {
@@ -107,6 +111,17 @@ func (g *group) latest(ctx context.Context) (Position, error) {
 	})
 	defer stalled.Stop()
 	return g.barrier(ctx)
+}
+
+// barrierOf is barrier for the groups in s, including those that the first group adds meanwhile.
+func (l *Log) barrierOf(ctx context.Context, s GroupSet, read func(*group, context.Context) (Position, error)) (Position, error) {
+	before := l.groups()
+	at, err := barrier(ctx, before.in(s), read)
+	if now := l.groups(); err == nil && len(now) > len(before) {
+		added, err := barrier(ctx, now.in(s&^before.set()), read)
+		return at.Max(added), err
+	}
+	return at, err
 }
 
 // barrier calls read for the groups concurrently, and combines their positions.
@@ -163,7 +178,12 @@ const longestRead = time.Minute
 // answerTime is the time after which a request may have been lost with its leader.
 func (g *group) answerTime() time.Duration { return 2 * electionTicks * g.log.options.RTT }
 
-func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(context.Context) (T, error)) (T, error) {
+func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(context.Context) (T, error)) (none T, _ error) {
+	for !g.isStarted() {
+		if clock.Sleep(ctx, g.log.options.RTT); ctx.Err() != nil || g.store.Err() != nil {
+			return none, cmp.Or(context.Cause(ctx), g.store.Err())
+		}
+	}
 	for {
 		v, lost, err := askOnce(ctx, g, limit, ask)
 		switch {

@@ -34,7 +34,7 @@ func TestBarrierOnANodeThatKeepsLagging(t *testing.T) {
 	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
 		t.Fatal(err)
 	}
-	fold.delay.Store(int64(logs[2].groups[0].answerTime() * 5 / 4))
+	fold.delay.Store(int64(logs[2].groups()[0].answerTime() * 5 / 4))
 	ctx, stop := context.WithCancel(testContext(t))
 	var writer sync.WaitGroup
 	writer.Go(func() {
@@ -73,7 +73,7 @@ func TestRequestsToAClosedReplica(t *testing.T) {
 	defer cancel()
 	got := make(map[string]error)
 	for _, closed := range []error{dragonboat.ErrShardClosed, dragonboat.ErrShardNotFound} { // before markRemoved
-		_, got[closed.Error()] = readAgain(ctx, l.groups[0], func(context.Context) (int, error) { return 0, closed })
+		_, got[closed.Error()] = readAgain(ctx, l.groups()[0], func(context.Context) (int, error) { return 0, closed })
 	}
 	closeNodes(t, l)
 	_, got["Barrier"] = l.Barrier(ctx)

@@ -109,7 +109,7 @@ func openBareRaft(b *testing.B) func([]byte) error {
 	}
 	o.store = raftstore.New(raftstore.Options{Dir: dir, Replica: o.identity.RaftReplica()})
 	o.create = func(uint64, uint64) statemachine.IOnDiskStateMachine { return nothing{} }
-	host, err := startRaft(o)
+	host, err := startRaft(o, groups{{id: firstGroup}})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -22,7 +22,7 @@ type CatchUp struct {
 // NewCatchUp returns the barrier for a request that has just arrived. It is nil on a node without
 // peers, which has applied all that it has acknowledged.
 func (l *Log) NewCatchUp() *CatchUp {
-	if !l.groups[0].hasPeers() {
+	if !l.groups()[0].hasPeers() {
 		return nil
 	}
 	return &CatchUp{log: l}
@@ -30,14 +30,14 @@ func (l *Log) NewCatchUp() *CatchUp {
 
 // CatchUpWith is CatchUp.Wait for the first group and some others.
 func (l *Log) CatchUpWith(ctx context.Context, others GroupSet) error {
-	if !l.groups[0].hasPeers() {
+	if !l.groups()[0].hasPeers() {
 		return nil
 	}
-	return barrierInTime(ctx, l.groups.in(CatalogGroup|others))
+	return l.barrierInTime(ctx, CatalogGroup|others)
 }
 
 // CanLimit reports whether Limit has any effect.
-func (c *CatchUp) CanLimit() bool { return c != nil && len(c.log.groups) > 1 }
+func (c *CatchUp) CanLimit() bool { return c != nil && len(c.log.groups()) > 1 }
 
 // Limit restricts Wait to the first group and the groups that scope and all earlier scopes return. A
 // scope may depend on the catalog, because Wait calls it again when the first group has caught up.
@@ -57,7 +57,7 @@ func (c *CatchUp) missing() GroupSet {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	rest := c.log.groups.set() &^ c.done
+	rest := c.log.groups().set() &^ c.done
 	if rest == 0 || len(c.scopes) == 0 {
 		return rest
 	}
@@ -86,7 +86,7 @@ func (c *CatchUp) Needed() bool {
 // NewCatchUp. The error is a *problem.Error Timeout if no majority answers in time.
 func (c *CatchUp) Wait(ctx context.Context) error {
 	for missing := c.missing(); missing != 0; missing = c.missing() {
-		if err := barrierInTime(ctx, c.log.groups.in(missing)); err != nil {
+		if err := c.log.barrierInTime(ctx, missing); err != nil {
 			return err
 		}
 		c.mu.Lock()
@@ -97,10 +97,10 @@ func (c *CatchUp) Wait(ctx context.Context) error {
 }
 
 // barrierInTime is a barrier of some groups with the time limit and the error of Wait.
-func barrierInTime(ctx context.Context, groups []*group) error {
+func (l *Log) barrierInTime(ctx context.Context, s GroupSet) error {
 	asking, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	_, err := barrier(asking, groups, (*group).barrier)
+	_, err := l.barrierOf(asking, s, (*group).barrier)
 	if err != nil && errors.Is(asking.Err(), context.DeadlineExceeded) {
 		return problem.New(problem.Timeout, "this node could not catch up with the cluster in time").
 			WithHint("ask another node; writes need a majority of the nodes").Because(err)

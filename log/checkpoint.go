@@ -19,10 +19,10 @@ const checkpointTimeout = time.Minute
 // need. It may run beside writes, which it hardly delays. ctx bounds the wait for a checkpoint
 // already under way; one that has begun is finished.
 func (l *Log) Checkpoint(ctx context.Context) error {
-	if err := l.groups[0].store.Err(); err != nil {
+	if err := l.groups()[0].store.Err(); err != nil {
 		return err
 	}
-	return l.groups.each(func(g *group) error { return g.checkpoint(ctx) })
+	return l.groups().each(func(g *group) error { return g.checkpoint(ctx) })
 }
 
 // PrepareRemoval makes everything applied durable, so that the caller can remove files that only
@@ -31,10 +31,10 @@ func (l *Log) Checkpoint(ctx context.Context) error {
 // It skips the checkpoint if the disk might lack the space for it, because the removal may be what
 // frees that space. A restart is safe either way: it applies the later entries again.
 func (l *Log) PrepareRemoval(ctx context.Context) error {
-	if err := l.groups[0].store.Err(); err != nil || l.space.LacksCheckpointRoom() {
+	if err := l.groups()[0].store.Err(); err != nil || l.space.LacksCheckpointRoom() {
 		return err
 	}
-	return l.groups.each(func(g *group) error {
+	return l.groups().each(func(g *group) error {
 		if !g.store.Readable() { // the replica that is being installed is durable
 			return nil
 		}
@@ -83,7 +83,7 @@ func (g *group) compactRaftLog() error {
 
 // requestSnapshot asks dragonboat to take a snapshot and then compact the Raft log up to compactTo.
 func (g *group) requestSnapshot(compactTo Index) error {
-	if g.removed.Load() {
+	if g.removed.Load() || !g.isStarted() {
 		g.replica.Logged.Clear()
 		return nil
 	}
@@ -167,7 +167,7 @@ func (m *maintenance) stop() {
 }
 
 func (m *maintenance) run(ctx context.Context) {
-	for _, g := range m.log.groups {
+	for _, g := range m.log.groups() {
 		if err := g.replica.Cleaner.QueueLeftovers(); err != nil {
 			m.log.options.Logger.Warn("segments that a deletion may have left stay until the next start", "error", err)
 		}
@@ -175,7 +175,7 @@ func (m *maintenance) run(ctx context.Context) {
 	tick := time.NewTicker(maintenanceTick)
 	defer tick.Stop()
 	// since the first entry of the group that no checkpoint covers
-	waited := make([]time.Duration, len(m.log.groups))
+	var waited [MaxGroups]time.Duration
 	for {
 		select {
 		case <-ctx.Done():
@@ -186,7 +186,7 @@ func (m *maintenance) run(ctx context.Context) {
 		}
 		m.log.space.Refresh()
 		m.removeFiles()
-		for i, g := range m.log.groups {
+		for i, g := range m.log.groups() {
 			m.handOverIfUnable(ctx, g)
 			m.yieldIfFull(ctx, g)
 			m.compactIfRequested(ctx, g)
@@ -204,7 +204,7 @@ func (m *maintenance) removeFiles() {
 		lasts = maintenanceTick
 	}
 	budget := fileio.NewRemovalBudget(m.log.options.Clock, lasts)
-	for _, g := range m.log.groups {
+	for _, g := range m.log.groups() {
 		g.removeFiles(budget)
 	}
 }
@@ -222,7 +222,7 @@ func (m *maintenance) checkpointIfDue(ctx context.Context, g *group, waited time
 		m.log.metrics.Postponed.Inc()
 		return waited
 	}
-	if n := len(m.log.groups); n == 1 || !m.log.space.HasRoom(int64(n)*m.log.options.CheckpointBytes) {
+	if n := len(m.log.groups()); n == 1 || !m.log.space.HasRoom(int64(n)*m.log.options.CheckpointBytes) {
 		g.dueCheckpoint(ctx)
 		return 0
 	}

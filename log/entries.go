@@ -31,7 +31,7 @@ func (l *Log) Entries(id GroupID, after, to Index) ([]Entry, Index, error) {
 
 // KeepFrom lets the Raft logs remove the entries before p. See Options.KeepBytes.
 func (l *Log) KeepFrom(p Position) {
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		g.kept.mu.Lock()
 		g.kept.from = p.Part(g.id).Index
 		g.kept.mu.Unlock()
@@ -82,7 +82,7 @@ func (g *group) removable(index uint64) uint64 {
 	for _, s := range k.spans {
 		bytes += s.bytes
 	}
-	if bytes > g.log.KeepLimit()/int64(len(g.log.groups)) || g.log.space.Full() {
+	if bytes > g.log.KeepLimit()/int64(len(g.log.groups())) || g.log.space.Full() {
 		if bytes > 0 {
 			g.log.options.Logger.Warn("removing log entries that the archive lacks, to save disk space", "group", g.id, "bytes", bytes)
 		}

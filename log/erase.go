@@ -19,14 +19,14 @@ import (
 func (l *Log) EraseSegments(ctx context.Context, before map[Partition]Offset) error {
 	var erasures []func() error
 	for p, offset := range before {
-		part, err := l.groups.partition(p)
+		part, err := l.groups().partition(p)
 		if err == nil {
 			err = part.SealBefore(offset)
 		}
 		if err != nil {
 			return err
 		}
-		cleaner, start := l.groups.of(p).replica.Cleaner, part.Start()
+		cleaner, start := l.groups().of(p).replica.Cleaner, part.Start()
 		erasures = append(erasures, func() error {
 			return cleaner.ErasePrefix(part, start, offset, fileio.NewRemovalBudget(l.options.Clock, fileio.RemovalTime))
 		})
@@ -35,7 +35,7 @@ func (l *Log) EraseSegments(ctx context.Context, before map[Partition]Offset) er
 	if _, err := l.Barrier(ctx); err != nil || l.Room() != nil {
 		return errors.Join(err, l.Room())
 	}
-	err := l.groups.each(func(g *group) error { return g.eraseDropped(ctx) })
+	err := l.groups().each(func(g *group) error { return g.eraseDropped(ctx) })
 	for i := 0; i < len(erasures) && err == nil; i++ {
 		err = erasures[i]()
 	}
@@ -69,14 +69,14 @@ func (g *group) checkNoTransfer() error {
 // only up to a later snapshot, so filler, a batch without effect, is proposed a few times. A node that
 // is down meanwhile will need a replica transfer.
 func (l *Log) EraseRaftLog(ctx context.Context, filler []byte) error {
-	if err := errors.Join(l.groups[0].store.Err(), l.Room()); err != nil {
+	if err := errors.Join(l.groups()[0].store.Err(), l.Room()); err != nil {
 		return err
 	}
 	old, err := l.raftStore.Rotate()
 	if err != nil {
 		return err
 	}
-	if err := l.groups.each(func(g *group) error { return g.compactPast(ctx, old, filler) }); err != nil {
+	if err := l.groups().each(func(g *group) error { return g.compactPast(ctx, old, filler) }); err != nil {
 		return err
 	}
 	return old.Erase()
@@ -110,14 +110,14 @@ func (g *group) compactPast(ctx context.Context, old *raftstore.Rotation, filler
 // be applied or about to be: no change may follow. Readers of the table end with Trimmed at once;
 // the files go with a later checkpoint, those of a large table bit by bit after it.
 func (l *Log) Drop(t TableID) error {
-	r := l.groups.of(Partition{Table: t}).replica
+	r := l.groups().of(Partition{Table: t}).replica
 	return r.Cleaner.Drop(t, r.Applying())
 }
 
 // Seal ends the segment of p that is appended to, if it has an offset below before, so that Rewrite
 // can replace it. Other nodes have their own files.
 func (l *Log) Seal(p Partition, before Offset) error {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return err
 	}
@@ -129,11 +129,11 @@ func (l *Log) Seal(p Partition, before Offset) error {
 // at the sealed segments that end at or before an offset, oldest first, and may stop with
 // ErrPostponed. Other nodes have their own files.
 func (l *Log) Rewrite(p Partition, before Offset, rewrite segment.BatchRewriter) (freed int64, err error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return 0, err
 	}
-	return l.groups.of(p).replica.Cleaner.Rewrite(part, before, l.options.SegmentBytes/mergeDivisor, rewrite)
+	return l.groups().of(p).replica.Cleaner.Rewrite(part, before, l.options.SegmentBytes/mergeDivisor, rewrite)
 }
 
 // mergeDivisor says which neighbors Rewrite merges: those that fill at most this fraction of a

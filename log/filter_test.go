@@ -76,7 +76,7 @@ func TestBusySuccessorStandsForElection(t *testing.T) {
 	var term uint64
 	eventually(t, "the successor is asked", func() bool {
 		_ = leader.host.RequestLeaderTransfer(uint64(firstGroup), uint64(successor.options.Identity.Replica)) // retried by the loop
-		s := &successor.groups[0].timeoutNow
+		s := &successor.groups()[0].timeoutNow
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.pending != nil {

@@ -43,7 +43,7 @@ func TestWritesDuringAReplicaAreSentFromTheLog(t *testing.T) {
 	for logs[2] = nil; logs[2] == nil; {
 		writeTo(t, logs[0], 5)
 		for _, l := range logs[:2] {
-			if err := l.groups[0].requestSnapshot(l.groups[0].compactTo(1)); err != nil {
+			if err := l.groups()[0].requestSnapshot(l.groups()[0].compactTo(1)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -95,7 +95,7 @@ func TestWritesGoOnWhileAReplicaIsInstalled(t *testing.T) {
 			continue
 		}
 		for _, l := range logs[:2] {
-			if err := l.groups[0].requestSnapshot(l.groups[0].compactTo(1)); err != nil {
+			if err := l.groups()[0].requestSnapshot(l.groups()[0].compactTo(1)); err != nil {
 				t.Error(err)
 			}
 		}

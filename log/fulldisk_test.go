@@ -27,7 +27,7 @@ func TestFullNodeFallsBehindAndCatchesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.free.Store(testReserve / 16)
-	waitFor(t, func() bool { return full.space.Free() == testReserve/16 && !full.groups[0].leads() })
+	waitFor(t, func() bool { return full.space.Free() == testReserve/16 && !full.groups()[0].leads() })
 	catchUp(t, c.logs[:2]...)
 	c.write(10)
 	waitFor(t, func() bool { return strings.Contains(o.NotReady.String(), "not enough disk space for the replica") })

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -13,26 +14,12 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/layout"
-	"kalamlog.dev/kalam/log/internal/metrics"
 	"kalamlog.dev/kalam/log/internal/replica"
 	"kalamlog.dev/kalam/log/internal/segment"
 	"kalamlog.dev/kalam/log/internal/space"
 	"kalamlog.dev/kalam/log/internal/spool"
 	"kalamlog.dev/kalam/log/internal/transfer"
 )
-
-// firstUserTable is the lowest id of a table that is not the server's own.
-const firstUserTable TableID = 1000
-
-// GroupOf returns the group, of so many, that p lives in. A table of users is in one group, whose
-// entries write to all of its partitions at once. A system table has a partition for each group
-// that has something to put there.
-func GroupOf(p Partition, groups int) GroupID {
-	if p.Table < firstUserTable {
-		return firstGroup + GroupID(int(p.ID)%groups)
-	}
-	return firstGroup + GroupID(uint64(p.Table)%uint64(groups))
-}
 
 // group is a node's share of one Raft group: the replica, and what writes to it.
 type group struct {
@@ -43,7 +30,8 @@ type group struct {
 	replica  *replica.Replica
 	proposer *proposer
 	leader   leadership
-	removed  atomic.Bool // the group has removed this replica
+	started  chan struct{} // closed when Raft runs the replica
+	removed  atomic.Bool   // the group has removed this replica
 
 	followers      followers          // progress of the followers while this node is the leader
 	installLimiter installLimiter     // limits incoming entries while a replica is installed
@@ -70,35 +58,33 @@ type group struct {
 	lastAsked     atomic.Uint64 // the ReplicaID that was asked to lead last
 }
 
-// Groups returns how many groups there are: 1 to Groups.
-func (l *Log) Groups() int { return len(l.groups) }
-
-// GroupOf returns the group that p lives in.
-func (l *Log) GroupOf(p Partition) GroupID { return GroupOf(p, len(l.groups)) }
+// Groups returns how many groups there are: 1 to Groups. The number can increase.
+func (l *Log) Groups() int { return len(l.groups()) }
 
 // openGroup opens what does not need Raft.
-func (l *Log) openGroup(id GroupID, fold Fold) error {
+func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	o := &l.options
 	g := &group{id: id, log: l, dir: datadir.GroupDir(o.FS, o.Dir, id), checkpointing: make(chan struct{}, 1), failedSends: make(chan failedSend, 1), sinceHandOver: handOverPause}
+	g.started = make(chan struct{})
 	g.leader.init()
 	g.followers.clock, g.diskAdmission.Space = o.Clock, l.space
 	g.installLimiter.limit = o.inMemory() / 2
-	if !o.Identity.Voter {
+	if !l.identity().RaftReplica().In(uint64(id)).Voter {
 		g.saved.limit = o.inMemory() / 2
 	}
-	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && l.groups[0].replica.MinIndex() > 0 {
+	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && !l.growth.opened && l.groups()[0].replica.MinIndex() > 0 {
 		o.Logger.Warn("the directory of a Raft group is missing; it is rebuilt if the Raft log is complete", "path", g.dir)
 	}
 	if err := datadir.MakeGroupDir(o.FS, o.Dir, id); err != nil {
-		return fmt.Errorf("make folder of group %d: %w", id, err)
+		return nil, fmt.Errorf("make folder of group %d: %w", id, err)
 	}
 	r, err := replica.Open(replica.Options{
 		Group: id, FS: o.FS, Dir: g.dir, RaftDir: filepath.Join(o.Dir, layout.RaftDir), Fold: fold, Offline: o.Offline,
-		SegmentBytes: o.SegmentBytes, Files: o.fileLimits(), Spools: spool.LimitsOf(o.SegmentBytes),
+		SegmentBytes: o.SegmentBytes, Files: l.fileLimits(), Spools: spool.LimitsOf(o.SegmentBytes),
 		Failure: l.failure, Metrics: l.metrics, Clock: o.Clock, Wrote: l.space.Wrote,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	t := &transfer.Options{
 		Group: id, Replica: r, Leader: g.leader.now, Space: l.space, Status: l.transfers,
@@ -112,8 +98,10 @@ func (l *Log) openGroup(id GroupID, fold Fold) error {
 		},
 	}
 	g.replica, g.store, g.incoming, g.outgoing = r, r.Store, transfer.NewReceiver(t), &transfer.Sender{Options: t}
-	l.groups = append(l.groups, g)
-	return nil
+	if !o.Offline {
+		g.proposer = g.newProposer()
+	}
+	return g, nil
 }
 
 // close closes the files, after Raft.
@@ -126,7 +114,16 @@ func (g *group) close() error {
 // groups is a node's Raft groups, ordered by GroupID.
 type groups []*group
 
-func (gs groups) of(p Partition) *group { return gs[GroupOf(p, len(gs))-1] }
+// get returns a group, or nil if this node does not have it.
+func (gs groups) get(id GroupID) *group {
+	if id < firstGroup || id > GroupID(len(gs)) {
+		return nil
+	}
+	return gs[id-1]
+}
+
+// of returns the group of p. A partition of an unknown group is empty, as it is in the first group.
+func (gs groups) of(p Partition) *group { return cmp.Or(gs.get(gs[0].log.GroupOf(p)), gs[0]) }
 
 // ofTable returns the group that has all partitions of a table.
 func (gs groups) ofTable(id TableID, partitions int) (*group, error) {
@@ -165,7 +162,7 @@ func (gs groups) known(p Position) error {
 func (gs groups) behind(p Position) []*group {
 	var behind []*group
 	for part := range p.All() {
-		if g := gs[part.Group-1]; g.part().Index < part.Index {
+		if g := gs.get(part.Group); g != nil && g.part().Index < part.Index {
 			behind = append(behind, g)
 		}
 	}
@@ -190,17 +187,18 @@ func (gs groups) closeProposers() {
 	closing.Wait()
 }
 
-// registerGauges registers the metrics that are read from the groups.
-func (gs groups) registerGauges(m *metrics.Metrics) {
-	for _, g := range gs {
-		f := m.Labeled("group", fmt.Sprint(g.id))
-		f.Flag("has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader)
-		f.Flag("is_leader", "1 while this node leads the Raft group.", g.leads)
-	}
-	m.GaugeFunc("segments_kept_bytes", "Bytes of the segments that hold kept changes, of partitions used since the start.", func() (sum float64) {
-		for _, g := range gs {
+// registerGauges registers the metrics that are read from all groups.
+func (l *Log) registerGauges() {
+	l.metrics.GaugeFunc("segments_kept_bytes", "Bytes of the segments that hold kept changes, of partitions used since the start.", func() (sum float64) {
+		for _, g := range l.groups() {
 			sum += g.store.KeptBytes()
 		}
 		return sum
 	})
+}
+
+func (g *group) registerGauges() {
+	f := g.log.metrics.Labeled("group", fmt.Sprint(g.id))
+	f.Flag("has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader)
+	f.Flag("is_leader", "1 while this node leads the Raft group.", g.leads)
 }

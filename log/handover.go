@@ -121,9 +121,10 @@ func (m *maintenance) handOverIfUnable(ctx context.Context, g *group) {
 func (l *Log) Resign(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*electionTicks*l.options.RTT)
 	defer cancel()
-	errs := make([]error, len(l.groups))
+	groups := l.groups()
+	errs := make([]error, len(groups))
 	var resigning sync.WaitGroup
-	for i, g := range l.groups {
+	for i, g := range groups {
 		if !g.hasPeers() || !g.leads() {
 			continue
 		}

@@ -46,18 +46,27 @@ func (l *leadership) another() <-chan struct{} {
 
 // Leader returns the leader of the first group, which has the catalog. It counts as the leader of
 // the cluster.
-func (l *Log) Leader() Leader { return l.groups[0].leader.now() }
+func (l *Log) Leader() Leader { return l.groups()[0].leader.now() }
 
 // LeaderOf returns the leader of a group.
-func (l *Log) LeaderOf(id GroupID) Leader { return l.groups[id-1].leader.now() }
+func (l *Log) LeaderOf(id GroupID) Leader {
+	if g := l.groups().get(id); g != nil {
+		return g.leader.now()
+	}
+	return Leader{}
+}
 
 // LeadsGroup is Leads for any group.
-func (l *Log) LeadsGroup(id GroupID) bool { return l.groups[id-1].leads() }
+func (l *Log) LeadsGroup(id GroupID) bool {
+	g := l.groups().get(id)
+	return g != nil && g.leads()
+}
 
 // Leaders returns the leader of each group, from the first.
 func (l *Log) Leaders() []Leader {
-	leaders := make([]Leader, len(l.groups))
-	for i, g := range l.groups {
+	groups := l.groups()
+	leaders := make([]Leader, len(groups))
+	for i, g := range groups {
 		leaders[i] = g.leader.now()
 	}
 	return leaders

@@ -26,12 +26,12 @@ type lease struct {
 
 // HasLease reports whether RenewLease has nothing to do.
 func (l *Log) HasLease() bool {
-	return !l.groups[0].hasPeers() || time.Duration(l.lease.end.Load())-time.Since(leaseEpoch) > leaseTime/2
+	return !l.groups()[0].hasPeers() || time.Duration(l.lease.end.Load())-time.Since(leaseEpoch) > leaseTime/2
 }
 
 // LeaseHolds reports whether what RenewLease ensures is true now, although a renewal may be due.
 func (l *Log) LeaseHolds() bool {
-	return !l.groups[0].hasPeers() || time.Duration(l.lease.end.Load()) > time.Since(leaseEpoch)
+	return !l.groups()[0].hasPeers() || time.Duration(l.lease.end.Load()) > time.Since(leaseEpoch)
 }
 
 // RenewLease returns when this node has applied every entry of the first group that was committed
@@ -48,7 +48,7 @@ func (l *Log) RenewLease(ctx context.Context) error {
 		}
 		defer l.lease.renewing.Store(false)
 	}
-	if err := barrierInTime(ctx, l.groups[:1]); err != nil {
+	if err := l.barrierInTime(ctx, CatalogGroup); err != nil {
 		return err
 	}
 	for end := int64(now + leaseTime); ; {
@@ -61,7 +61,7 @@ func (l *Log) RenewLease(ctx context.Context) error {
 // AwaitLeases returns when RenewLease covers, on every node, what this node has applied of the first
 // group, or when ctx ends.
 func (l *Log) AwaitLeases(ctx context.Context) {
-	if !l.groups[0].hasPeers() {
+	if !l.groups()[0].hasPeers() {
 		return
 	}
 	select {

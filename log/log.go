@@ -43,7 +43,7 @@ type Options struct {
 
 	// Fold is the state of the first group. It is required. Open opens it and Close closes it.
 	Fold Fold
-	// Others are the Folds of groups 2, 3 and so on. Their number is fixed when a cluster is made.
+	// Others are the Folds of groups 2, 3 and so on. A GrowingFold adds to them.
 	Others []Fold
 
 	Identity Identity // default: node 1 of a cluster of one
@@ -164,20 +164,21 @@ type Network interface {
 
 // Log is one node's share of the Raft groups. Safe for concurrent use.
 type Log struct {
-	options     Options
-	lock        io.Closer
-	groups      groups
-	host        *dragonboat.NodeHost
-	raftStore   *raftstore.Store // has the logs of host
-	failure     *replica.Failure
-	metrics     *metrics.Metrics
-	maintenance *maintenance
-	space       *space.Space
-	transfers   *transfer.Status
-	lease       lease
-	onIsolated  isolationHooks
-	opened      atomic.Bool // Open has returned
-	unwatch     func()      // stops the monitor; nil if it does not run
+	options       Options
+	lock          io.Closer
+	growth        growth
+	initialGroups int // with which the cluster was created
+	host          *dragonboat.NodeHost
+	raftStore     *raftstore.Store // has the logs of host
+	failure       *replica.Failure
+	metrics       *metrics.Metrics
+	maintenance   *maintenance
+	space         *space.Space
+	transfers     *transfer.Status
+	lease         lease
+	onIsolated    isolationHooks
+	opened        atomic.Bool // Open has returned
+	unwatch       func()      // stops the monitor; nil if it does not run
 
 	closing sync.Once
 	closed  error
@@ -210,7 +211,7 @@ func (l *Log) ProposeTo(ctx context.Context, id GroupID, batch []byte, o Propose
 		return Receipt{}, err
 	}
 	defer l.space.Done(len(batch))
-	r, err := l.groups[id-1].proposer.propose(ctx, batch, o)
+	r, err := l.groups()[id-1].proposer.propose(ctx, batch, o)
 	if err != nil {
 		l.metrics.Refused.Inc()
 	}
@@ -230,7 +231,7 @@ func (l *Log) ProposeAll(ctx context.Context, id GroupID, batches [][]byte, o Pr
 		return slices.Repeat([]Answer{{Err: err}}, len(batches))
 	}
 	defer l.space.Done(size)
-	answers := l.groups[id-1].proposer.proposeAll(ctx, batches, o)
+	answers := l.groups()[id-1].proposer.proposeAll(ctx, batches, o)
 	for _, a := range answers {
 		if a.Err != nil {
 			l.metrics.Refused.Inc()
@@ -280,7 +281,7 @@ func (l *Log) Failed() <-chan struct{} { return l.failure.Done() }
 func (l *Log) Err() error { return l.failure.Err() }
 
 // fileLimits divides the descriptors that segments may take among the groups.
-func (o *Options) fileLimits() segment.FileLimits {
-	most := max(descriptors.OfProcess().Segments()/(len(o.Others)+1), 4)
-	return segment.FileLimits{Idle: min(o.OpenFiles, most/2), Max: most}
+func (l *Log) fileLimits() segment.FileLimits {
+	most := max(descriptors.OfProcess().Segments()/l.identity().GroupCount(), 4)
+	return segment.FileLimits{Idle: min(l.options.OpenFiles, most/2), Max: most}
 }

@@ -322,7 +322,7 @@ func TestKeeperCheckpointsByItself(t *testing.T) {
 	l := openTestLog(t, o)
 	proposeN(t, l, 3)
 	want := l.Position().Part(firstGroup).Index
-	waitFor(t, func() bool { return l.groups[0].replica.Durable() >= want })
+	waitFor(t, func() bool { return l.groups()[0].replica.Durable() >= want })
 }
 
 func TestOpenValidatesOptions(t *testing.T) {

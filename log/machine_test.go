@@ -102,7 +102,7 @@ func TestFailedSyncBeforeASnapshotIsNoted(t *testing.T) {
 	o.Fold, o.CheckpointInterval = unsyncedFold{o.Fold}, time.Hour
 	l := openNodes(t, o)[0]
 	writeTo(t, l, 5)
-	g := l.groups[0]
+	g := l.groups()[0]
 	if err := g.compactRaftLog(); !errors.Is(err, errInjected) {
 		t.Errorf("note a snapshot: %v", err)
 	}

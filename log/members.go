@@ -96,7 +96,8 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 	defer cancel()
 	var m Members
 	members := make(map[ReplicaID]*Member)
-	for _, g := range l.groups {
+	for i := 0; i < l.Groups(); i++ { // reading the first group may reveal others
+		g := l.groups()[i]
 		s, err := readAgain(ctx, g, g.readMembers)
 		if err != nil {
 			return Members{}, fmt.Errorf("read members of group %d: %w", g.id, membersError(err))
@@ -217,15 +218,15 @@ func (l *Log) Promote(ctx context.Context, of Members, r ReplicaID) error {
 // election once it has applied all committed entries (see timeoutNowRepeater). The request is
 // repeated, because it can be lost, and because the leader ignores it during another transfer.
 func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error {
-	g := l.groups[id-1]
+	g := l.groups()[id-1]
 	for {
 		elected := g.leader.another() // before looking, or an election in between is missed
 		if g.leader.now().Replica == r {
 			return nil
 		}
-		if err := l.host.RequestLeaderTransfer(uint64(id), uint64(r)); isReplicaClosed(err) {
+		if err := l.host.RequestLeaderTransfer(uint64(id), uint64(r)); isReplicaClosed(err) && g.isStarted() {
 			return g.stopped(err)
-		} else if err != nil && !dragonboat.IsTempError(err) {
+		} else if err != nil && !dragonboat.IsTempError(err) && !isReplicaClosed(err) {
 			return fmt.Errorf("transfer leadership: %w", err)
 		}
 		select {
@@ -280,7 +281,7 @@ func (g *group) markRemoved() {
 	l := g.log
 	g.removed.Store(true)
 	g.leader.set(Leader{})
-	if slices.ContainsFunc(l.groups, func(g *group) bool { return !g.removed.Load() }) {
+	if slices.ContainsFunc(l.groups(), func(g *group) bool { return !g.removed.Load() }) {
 		l.MarkLeaving()
 	} else {
 		l.failure.Fail(ErrRemoved)

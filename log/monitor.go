@@ -3,7 +3,6 @@ package log
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +21,6 @@ type monitor struct {
 
 // start begins the periodic checks, and returns a function that stops them.
 func (m *monitor) start() (stop func()) {
-	m.stalls = slices.Repeat([]stallMonitor{{sinceDrop: time.Hour}}, len(m.log.groups))
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() {
@@ -48,7 +46,10 @@ func (m *monitor) start() (stop func()) {
 // reportDropping reports when groups start or stop dropping entries because the disk is full.
 func (m *monitor) reportDropping(ctx context.Context) {
 	dropping := false
-	for i, g := range m.log.groups {
+	for i, g := range m.log.groups() {
+		if i == len(m.stalls) {
+			m.stalls = append(m.stalls, stallMonitor{sinceDrop: time.Hour})
+		}
 		dropping = m.stalls[i].check(ctx, g) || dropping
 	}
 	const reason = "the disk is full: this node stores no more writes and falls behind until space is freed"
@@ -82,7 +83,7 @@ func (m *monitor) startReason() string {
 		return "" // MarkLeaving has reported it
 	}
 	applied, committed := uint64(0), uint64(0)
-	for _, g := range m.log.groups {
+	for _, g := range m.log.groups() {
 		if g.leader.now().Replica == 0 {
 			return "waiting for a leader: a majority of the nodes must be up"
 		}
@@ -109,7 +110,7 @@ func (m *monitor) endStart() {
 // checkIsolation is called once per maintenanceTick.
 func (m *monitor) checkIsolation() {
 	began := false
-	for _, g := range m.log.groups {
+	for _, g := range m.log.groups() {
 		if g.leads() || !m.log.opened.Load() { // a leader without a majority steps down
 			g.silentTicks.Store(0)
 			continue
@@ -136,7 +137,7 @@ func (m *monitor) checkIsolation() {
 // yieldIfLeaving transfers the groups that a partly removed node leads, because Kafka clients
 // connect to the leader.
 func (m *monitor) yieldIfLeaving(ctx context.Context) {
-	for _, g := range m.log.groups {
+	for _, g := range m.log.groups() {
 		if m.log.isLeaving.Load() && g.leads() {
 			g.yield(ctx, "this node is being removed")
 		}
@@ -164,7 +165,7 @@ type isolationHooks struct {
 // isolated while one of its groups has had no contact with a leader for several seconds. The code
 // is ShuttingDown, because clients of all releases reconnect and resume after it.
 func (l *Log) Isolated() *problem.Error {
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		if g.silentTicks.Load() >= isolationTicks {
 			return problem.New(problem.ShuttingDown, "this node has had no leader of Raft group %d for more than %s", g.id, isolationTime).
 				WithHint("connect to another node, and resume live queries after their last positions")

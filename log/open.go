@@ -40,19 +40,17 @@ func (l *Log) open(ctx context.Context) error {
 		return err
 	}
 	if l.options.Offline {
-		return l.groups.each(checkComplete)
+		return l.groups().each(checkComplete)
 	}
+	groups := l.groups() // without those that the replay adds
 	if err := l.startRaft(); err != nil {
 		return err
 	}
-	for _, g := range l.groups {
+	for _, g := range groups {
 		if err := g.replica.RemoveReplaced(); err != nil {
 			return err
 		}
-	}
-	for _, g := range l.groups {
-		g.proposer = g.newProposer()
-		g.proposer.start(l.host.GetNoOPSession(uint64(g.id)))
+		g.run()
 	}
 	m := &monitor{log: l}
 	defer m.endStart()
@@ -60,7 +58,7 @@ func (l *Log) open(ctx context.Context) error {
 	if l.options.Network != nil {
 		l.unwatch = m.start()
 	}
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		if err := g.awaitLeader(ctx); err != nil {
 			return err
 		}
@@ -69,15 +67,15 @@ func (l *Log) open(ctx context.Context) error {
 	if _, err := l.Barrier(ctx); err != nil {
 		return cmp.Or(l.failure.Err(), err)
 	}
-	if err := errors.Join(l.failure.Err(), l.groups.each(checkComplete)); err != nil {
+	if err := errors.Join(l.failure.Err(), l.groups().each(checkComplete)); err != nil {
 		return err
 	}
 	for id, size := range l.raftStore.FinishStartup() {
-		logged := &l.groups[id-1].replica.Logged
+		logged := &l.groups()[id-1].replica.Logged
 		logged.Clear()
 		logged.Add(size.Entries, 0, size.Bytes)
 	}
-	for _, g := range l.groups {
+	for _, g := range groups {
 		g.replica.Spooler.Replayed(g.store.Applied())
 	}
 	l.maintenance = startMaintenance(l)
@@ -90,7 +88,7 @@ func (g *group) newProposer() *proposer {
 	l := g.log
 	o := &l.options
 	p := &proposer{
-		host: l.host, group: g.id, clock: o.Clock, metrics: l.metrics, failure: l.failure, leader: &g.leader, barrier: g.barrier, applies: g.replica.Applies,
+		group: g.id, clock: o.Clock, metrics: l.metrics, failure: l.failure, leader: &g.leader, barrier: g.barrier, applies: g.replica.Applies,
 		limits: proposerLimits{
 			entry: o.MaxEntryBytes, batch: o.MaxBatchBytes, queue: o.QueueBytes, timeout: o.ProposeTimeout, senders: o.Senders,
 			takeover: takeoverTicks * o.RTT,
@@ -147,13 +145,9 @@ func (l *Log) openStorage() (err error) {
 	}
 	l.transfers = &transfer.Status{Groups: len(o.Others) + 1, Clock: o.Clock, Logger: o.Logger, NotReady: o.NotReady, Metrics: l.metrics}
 	l.failure, l.leaving = replica.NewFailure(l.fail), make(chan struct{})
-	for i, fold := range append([]Fold{o.Fold}, o.Others...) {
-		if err := l.openGroup(firstGroup+GroupID(i), fold); err != nil {
-			return err
-		}
-	}
-	l.groups.registerGauges(l.metrics)
-	return nil
+	l.initialGroups = o.Identity.InitialGroups()
+	l.registerGauges()
+	return l.openGroups()
 }
 
 // fail is told the first failure of storage.
@@ -162,7 +156,7 @@ func (l *Log) fail(err error) {
 	if !returnedByOpen && !errors.Is(err, ErrRemoved) {
 		l.options.Logger.Error("storage failed: nothing more is acknowledged, restart the process", "error", err)
 	}
-	l.groups.end(errFailed(err))
+	l.groups().end(errFailed(err))
 }
 
 // Close makes a checkpoint and closes the log and its Folds. Calls that wait return an error. It is
@@ -181,15 +175,16 @@ func (l *Log) shut() error {
 	if l.maintenance != nil {
 		l.maintenance.stop()
 	}
-	l.groups.closeProposers()
-	l.groups.end(problem.New(problem.ShuttingDown, "the server is shutting down"))
+	l.stopGrowth()
+	l.groups().closeProposers()
+	l.groups().end(errShuttingDown())
 	if l.maintenance != nil && l.failure.Err() == nil {
-		errs = append(errs, l.groups.each((*group).closingCheckpoint))
+		errs = append(errs, l.groups().each((*group).closingCheckpoint))
 	}
 	if l.host != nil {
 		errs = append(errs, closeHost(l.host))
 	}
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		if g.proposer != nil {
 			g.proposer.done.Wait()
 		}

@@ -54,7 +54,7 @@ func TestCancelledProposals(t *testing.T) {
 		answers <- err
 	}
 	go propose(inFlight, "in flight")
-	waitFor(t, func() bool { return l.groups[0].replica.Applying() > 0 && waitingBatches(l) == 0 })
+	waitFor(t, func() bool { return l.groups()[0].replica.Applying() > 0 && waitingBatches(l) == 0 })
 	go propose(queued, "queued")
 	waitFor(t, func() bool { return waitingBatches(l) == 1 })
 	cancelQueued()
@@ -91,7 +91,7 @@ func TestCancelledEntryOccupiesItsSender(t *testing.T) {
 		cancel()
 		return <-answer
 	}
-	applying := func() bool { return l.groups[0].replica.Applying() > 0 }
+	applying := func() bool { return l.groups()[0].replica.Applying() > 0 }
 	if err := giveUp("by a sender", applying); !problem.Is(err, problem.Timeout) {
 		t.Errorf("cancelled with a sender: %v", err)
 	}
@@ -108,9 +108,9 @@ func TestCancelledEntryOccupiesItsSender(t *testing.T) {
 }
 
 func waitingBatches(l *Log) int {
-	l.groups[0].proposer.mu.Lock()
-	defer l.groups[0].proposer.mu.Unlock()
-	return len(l.groups[0].proposer.mu.waiting)
+	l.groups()[0].proposer.mu.Lock()
+	defer l.groups()[0].proposer.mu.Unlock()
+	return len(l.groups()[0].proposer.mu.waiting)
 }
 
 func TestQueueIsBounded(t *testing.T) {
@@ -125,7 +125,7 @@ func TestQueueIsBounded(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, func() bool { return waitingBatches(l) == 2 && l.groups[0].replica.Applying() > 0 })
+	waitFor(t, func() bool { return waitingBatches(l) == 2 && l.groups()[0].replica.Applying() > 0 })
 	ctx, cancel := context.WithCancel(testContext(t))
 	refused := make(chan error)
 	go func() { _, err := l.Propose(ctx, batch); refused <- err }()
@@ -151,7 +151,7 @@ func TestWaitingBatchesShareAnEntry(t *testing.T) {
 		}
 	}
 	wg.Go(propose)
-	waitFor(t, func() bool { return l.groups[0].replica.Applying() > 0 })
+	waitFor(t, func() bool { return l.groups()[0].replica.Applying() > 0 })
 	for range 50 {
 		wg.Go(propose)
 	}

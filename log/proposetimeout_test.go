@@ -26,10 +26,10 @@ func TestSlowEntryIsAnswered(t *testing.T) {
 		}
 	}
 	wg.Go(propose)
-	waitFor(t, func() bool { return l.groups[0].replica.Busy() })
+	waitFor(t, func() bool { return l.groups()[0].replica.Busy() })
 	// Only now, as the disk may take any time to commit the first entry.
 	const short = 20 * time.Millisecond
-	sender := l.groups[0].proposer
+	sender := l.groups()[0].proposer
 	sender.mu.Lock()
 	sender.limits.timeout = short
 	sender.mu.Unlock()

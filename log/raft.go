@@ -38,8 +38,8 @@ const (
 type raftOptions struct {
 	dir      string
 	identity Identity
-	network  Network  // nil: there are no peers
-	groups   []*group // observe and filter incoming messages
+	network  Network       // nil: there are no peers
+	groups   func() groups // observe and filter incoming messages
 	tick     time.Duration
 	inMemory uint64 // limit on a group's unapplied entries, in bytes
 	store    *raftstore.Store
@@ -50,7 +50,7 @@ type raftOptions struct {
 
 // startRaft starts dragonboat and the groups. dragonboat reports corruption by panicking, which
 // startRaft converts to an error.
-func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
+func startRaft(o raftOptions, groups groups) (host *dragonboat.NodeHost, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = o.store.PanicError(r)
@@ -64,13 +64,21 @@ func startRaft(o raftOptions) (host *dragonboat.NodeHost, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open raft log in %s: %w", o.dir, err)
 	}
-	members := o.identity.RaftReplica().InitialMembers
-	for id := firstGroup; id <= GroupID(o.identity.GroupCount()); id++ {
-		if err := startReplica(host, members, o, id); err != nil {
-			return host, fmt.Errorf("start raft group %d in %s: %w", id, o.dir, err)
+	return host, startGroups(host, o, groups)
+}
+
+func startGroups(host *dragonboat.NodeHost, o raftOptions, groups groups) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = o.store.PanicError(r)
+		}
+	}()
+	for _, g := range groups {
+		if err := startReplica(host, o.identity.RaftReplica().In(uint64(g.id)).InitialMembers, o, g.id); err != nil {
+			return fmt.Errorf("start raft group %d in %s: %w", g.id, o.dir, err)
 		}
 	}
-	return host, nil
+	return nil
 }
 
 // startReplica starts the replica of one group. It returns when the replica has failed or is ready,
@@ -160,32 +168,39 @@ func (l *Log) startRaft() (err error) {
 	if err := raftstore.Prepare(dir, o.Identity.Target, o.Logger); err != nil {
 		return err
 	}
-	opened, groups := make([]Index, len(l.groups)), make([]raftstore.Group, len(l.groups))
-	for i, g := range l.groups {
-		opened[i], groups[i] = g.replica.Checkpoint().Index, g.raftGroup()
+	described := make([]raftstore.Group, len(l.groups()))
+	for i, g := range l.groups() {
+		described[i] = g.raftGroup()
 	}
 	if o.Network != nil {
-		l.groups.routeReplicas(o.Network)
+		l.routeReplicas(o.Network)
 	}
 	l.raftStore = raftstore.New(raftstore.Options{
-		Dir: dir, Replica: o.Identity.RaftReplica(), Peers: o.Network != nil, Groups: groups, Space: l.space,
+		Dir: dir, Replica: o.Identity.RaftReplica(), Peers: o.Network != nil, Groups: described, Space: l.space,
 	})
-	l.host, err = startRaft(raftOptions{
-		dir:      dir,
-		identity: o.Identity,
+	l.growth.turn.Lock()
+	defer l.growth.turn.Unlock()
+	l.host, err = startRaft(l.raftOptions(), l.groups())
+	return errors.Join(l.failure.Err(), err)
+}
+
+func (l *Log) raftOptions() raftOptions {
+	o := &l.options
+	return raftOptions{
+		dir:      filepath.Join(o.Dir, layout.RaftDir),
+		identity: l.identity(),
 		network:  o.Network,
 		groups:   l.groups,
 		tick:     o.RTT,
 		inMemory: uint64(o.inMemory()),
 		store:    l.raftStore,
 		create: func(id, _ uint64) statemachine.IOnDiskStateMachine {
-			g := l.groups[id-1]
-			return &machine{replica: g.replica, group: g, opened: opened[id-1]}
+			g := l.groups()[id-1]
+			return &machine{replica: g.replica, group: g, opened: g.replica.Checkpoint().Index}
 		},
 		events: groupEvents{log: l},
 		failed: l.failure.Done(),
-	})
-	return errors.Join(l.failure.Err(), err)
+	}
 }
 
 // raftGroup describes g to the Raft store. It must be called before Raft starts.
@@ -228,7 +243,7 @@ type groupEvents struct {
 // LeaderUpdated implements raftio.IRaftEventListener.
 func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	now := Leader{Replica: ReplicaID(info.LeaderID), Term: info.Term}
-	if g := e.log.groups[info.ShardID-1]; !g.removed.Load() && g.leader.set(now) {
+	if g := e.log.groups()[info.ShardID-1]; !g.removed.Load() && g.leader.set(now) {
 		g.silentTicks.Store(0)
 		e.log.options.Logger.Info("a leader is elected", "group", info.ShardID, "node", now.Node(), "term", now.Term)
 	}
@@ -237,14 +252,14 @@ func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
 // NodeUnloaded implements raftio.ISystemEventListener. dragonboat unloads a replica that its group
 // has removed, or when it is closed itself.
 func (e groupEvents) NodeUnloaded(info raftio.NodeInfo) {
-	if e.log.groups[0].store.Err() == nil {
-		e.log.groups[info.ShardID-1].markRemoved()
+	if e.log.groups()[0].store.Err() == nil {
+		e.log.groups()[info.ShardID-1].markRemoved()
 	}
 }
 
 // SendSnapshotAborted implements raftio.ISystemEventListener.
 func (e groupEvents) SendSnapshotAborted(info raftio.SnapshotInfo) {
-	e.log.groups[info.ShardID-1].aborted(ReplicaID(info.ReplicaID))
+	e.log.groups()[info.ShardID-1].aborted(ReplicaID(info.ReplicaID))
 }
 
 // noEvents ignores every event.

@@ -19,11 +19,11 @@ func TestLengthOfTheRaftLogIsKnownAfterARestart(t *testing.T) {
 	options := func() Options { return w.options(dir, datadir.FirstIdentity(1, 1)) }
 	l := openNodes(t, options())[0]
 	writeTo(t, l, 60)
-	bytes := l.groups[0].replica.Logged.Bytes.Load()
+	bytes := l.groups()[0].replica.Logged.Bytes.Load()
 	for range 2 {
 		closeNodes(t, l)
 		l = openNodes(t, options())[0]
-		logged := &l.groups[0].replica.Logged
+		logged := &l.groups()[0].replica.Logged
 		if n, size := logged.Entries.Load(), logged.Bytes.Load(); n < 60 || n > 70 || size < bytes/2 {
 			t.Errorf("%d entries of %d bytes, want 60 and some of Raft's own of about %d", n, size, bytes)
 		}

@@ -11,7 +11,7 @@ import (
 // Start returns the first offset of p that is kept: the end if none is. It is the same on every
 // node that has applied the same.
 func (l *Log) Start(p Partition) Offset {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		l.failure.Fail(err)
 		return 0
@@ -21,7 +21,7 @@ func (l *Log) Start(p Partition) Offset {
 
 // End returns the offset behind the last readable change of p: 0 for a partition never written.
 func (l *Log) End(p Partition) Offset {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		l.failure.Fail(err)
 		return 0
@@ -33,7 +33,7 @@ func (l *Log) End(p Partition) Offset {
 // and without waiting; none if from is the end. Offsets below Start give *problem.Error Trimmed,
 // beyond End OutOfRange. Data is freshly allocated.
 func (l *Log) Read(p Partition, from Offset, maxBytes int) ([]Record, error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (l *Log) Read(p Partition, from Offset, maxBytes int) ([]Record, error) {
 
 // Scan starts a Scan of p from offset from up to, but not including, end.
 func (l *Log) Scan(p Partition, from, end Offset) (*Scan, error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (l *Log) Scan(p Partition, from, end Offset) (*Scan, error) {
 // WaitEnd returns when End(p) > end. Its error is ctx's, or tells that the table or the log has
 // ended.
 func (l *Log) WaitEnd(ctx context.Context, p Partition, end Offset) error {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (l *Log) WaitEnd(ctx context.Context, p Partition, end Offset) error {
 // the log has ended. It runs on the goroutine that applies entries and must neither block nor call
 // the Log. After stop has returned, f is not called.
 func (l *Log) AfterEnd(p Partition, end Offset, f func()) (stop func(), err error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return nil, err
 	}
@@ -74,17 +74,17 @@ func (l *Log) AfterEnd(p Partition, end Offset, f func()) (stop func(), err erro
 // OffsetAtTime returns the first kept change of p with a timestamp of at least micros, and that
 // timestamp; End and 0 if there is none.
 func (l *Log) OffsetAtTime(p Partition, micros int64) (Offset, int64, error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return 0, 0, err
 	}
-	return part.OffsetAtTime(part.End(), micros, l.groups.of(p).replica.Checkpoint().Resets)
+	return part.OffsetAtTime(part.End(), micros, l.groups().of(p).replica.Checkpoint().Resets)
 }
 
 // OffsetBehind returns the first kept offset of p whose change an entry behind index has made, its
 // end if there is none.
 func (l *Log) OffsetBehind(p Partition, index Index) (Offset, error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return 0, err
 	}
@@ -93,7 +93,7 @@ func (l *Log) OffsetBehind(p Partition, index Index) (Offset, error) {
 
 // Segments lists the segments of p that hold kept changes, in order.
 func (l *Log) Segments(p Partition) ([]SegmentInfo, error) {
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (l *Log) Segments(p Partition) ([]SegmentInfo, error) {
 // Check reads all kept changes of a partition and compares their checksums. It may run beside
 // writes and retention.
 func (l *Log) Check(ctx context.Context, id Partition) error {
-	p, err := l.groups.partition(id)
+	p, err := l.groups().partition(id)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (l *Log) Check(ctx context.Context, id Partition) error {
 // PositionInvalid: Wait for it first. One that retention has passed, or that is Lost, gives
 // Trimmed.
 func (l *Log) Tail(id TableID, partitions int, from Position) (*Tail, error) {
-	g, err := l.groups.ofTable(id, partitions)
+	g, err := l.groups().ofTable(id, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (l *Log) EndsAt(id TableID, partitions int, at Position) ([]Offset, error) 
 // partitions-1, are all kept. Retention may move on at any time: then a Tail from there says
 // Trimmed.
 func (l *Log) Earliest(id TableID, partitions int) (Position, error) {
-	g, err := l.groups.ofTable(id, partitions)
+	g, err := l.groups().ofTable(id, partitions)
 	if err != nil {
 		return Position{}, err
 	}
@@ -162,7 +162,7 @@ func (l *Log) Earliest(id TableID, partitions int) (Position, error) {
 // least micros (microseconds UTC): the present one if there is none. If changes from that time may
 // have been removed, the position is one from which a Tail says Trimmed.
 func (l *Log) PositionAtTime(id TableID, partitions int, micros int64) (Position, error) {
-	g, err := l.groups.ofTable(id, partitions)
+	g, err := l.groups().ofTable(id, partitions)
 	if err != nil {
 		return Position{}, err
 	}
@@ -185,7 +185,7 @@ func (l *Log) PositionAtTime(id TableID, partitions int, micros int64) (Position
 
 // Written returns how many changes were written since the start. They are readable.
 func (l *Log) Written() (n uint64) {
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		n += g.store.Written()
 	}
 	return n
@@ -193,14 +193,14 @@ func (l *Log) Written() (n uint64) {
 
 // WrittenTo returns how many changes were written to a user's table since the start.
 func (l *Log) WrittenTo(t TableID) uint64 {
-	return l.groups.of(Partition{Table: t}).store.WrittenTo(t)
+	return l.groups().of(Partition{Table: t}).store.WrittenTo(t)
 }
 
 // Tables lists the tables that have segments, dropped ones excluded, ascending. With the catalog
 // beside it one finds what a drop left behind whose marker was lost with the power.
 func (l *Log) Tables() ([]TableID, error) {
 	var tables []TableID
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		some, err := g.replica.Cleaner.Tables()
 		if err != nil {
 			return nil, err

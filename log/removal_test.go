@@ -43,7 +43,7 @@ func TestLeavingNodeYieldsLeadership(t *testing.T) {
 	t.Parallel()
 	logs := openThree(t, newNetwork(t, 3))
 	leader := logs[leaderOf(t, logs)]
-	elected := leader.groups[0].leader.another()
+	elected := leader.groups()[0].leader.another()
 	leader.MarkLeaving()
 	select {
 	case <-elected:

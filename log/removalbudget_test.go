@@ -102,7 +102,7 @@ func TestCheckpointsSaveNoIndexOfATableThatIsBeingRemoved(t *testing.T) {
 	if len(segmentFiles(t, l, small)) > 0 || len(segmentFiles(t, l, large)) == 0 {
 		t.Fatal("the first budget does not end within the second partition")
 	}
-	if err := l.groups[0].store.SaveIndexes(); err != nil {
+	if err := l.groups()[0].store.SaveIndexes(); err != nil {
 		t.Error(err)
 	}
 }

@@ -143,11 +143,11 @@ func TestTailsDuringARestore(t *testing.T) {
 	proposeN(t, leader, 40)
 	proposeN(t, l, 10)
 	var snapshot bytes.Buffer
-	view, err := leader.groups[0].replica.NewView()
+	view, err := leader.groups()[0].replica.NewView()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := saveSnapshot(leader.groups[0].replica, view, &snapshot, nil); err != nil {
+	if err := saveSnapshot(leader.groups()[0].replica, view, &snapshot, nil); err != nil {
 		t.Fatal(err)
 	}
 	var tails [2]*Tail
@@ -176,7 +176,7 @@ func TestTailsDuringARestore(t *testing.T) {
 	}
 	rest := make(chan []Record)
 	go func() { rest <- collect(t, tails[0], has-had, 1) }()
-	if err := l.groups[0].replica.Restore(&snapshot, nil); err != nil {
+	if err := l.groups()[0].replica.Restore(&snapshot, nil); err != nil {
 		t.Fatal(err)
 	}
 	for i, r := range <-rest {

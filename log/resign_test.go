@@ -20,7 +20,7 @@ func TestResignSkipsAStoppedFollower(t *testing.T) {
 	}
 	closeNodes(t, logs[1])
 	writeTo(t, logs[0], 1)
-	if got := logs[0].groups[0].followers.rank([]ReplicaID{2, 3}); logs[0].Leads() && slices.Index(got, 3) != 0 {
+	if got := logs[0].groups()[0].followers.rank([]ReplicaID{2, 3}); logs[0].Leads() && slices.Index(got, 3) != 0 {
 		t.Errorf("the candidates are %v, want node 3 first", got)
 	}
 	for logs[0].Resign(ctx) != nil && ctx.Err() == nil { // a busy machine can exceed the time limit

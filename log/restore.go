@@ -21,7 +21,7 @@ import (
 // Restoring is a log that is being made from a backup, without Raft. Not safe for concurrent use.
 type Restoring struct {
 	log    *Log
-	groups []restored // from the first group on
+	groups [MaxGroups]restored // from the first group on
 
 	// inPlace is set for a Survivor. Its segments may be ahead of its state, as after any crash.
 	inPlace bool
@@ -48,64 +48,81 @@ func BeginRestore(o Options) (*Restoring, error) {
 	if err := l.openStorage(); err != nil {
 		return nil, fmt.Errorf("make log in %s: %w", o.Dir, errors.Join(err, l.shut()))
 	}
-	return &Restoring{log: l, groups: make([]restored, len(l.groups))}, nil
+	return &Restoring{log: l}, nil
 }
 
-// Load installs the SnapshotStream of a group and makes it durable. The group goes on behind the
-// gap that Load returns, and the first proposal must note the gap in the state. The caller calls
+// Load installs the SnapshotStream of a group and makes it durable. The group goes on behind a
+// gap (see Gaps), and the first proposal must note the gap in the state. The caller calls
 // Check for each partition that the state knows.
-func (r *Restoring) Load(id GroupID, stream io.Reader) (Gap, error) {
-	replica := r.log.groups[id-1].replica
+func (r *Restoring) Load(id GroupID, stream io.Reader) error {
+	replica := r.log.groups()[id-1].replica
 	if err := replica.Restore(stream, nil); err != nil {
-		return Gap{}, err
+		return err
 	}
 	parts, err := replica.Store.Partitions()
 	if err != nil {
-		return Gap{}, err
+		return err
 	}
 	for _, part := range parts {
 		if r.log.GroupOf(part) != id {
-			return Gap{}, fmt.Errorf("partition %d of table %d does not belong to group %d", part.ID, part.Table, id)
+			return fmt.Errorf("partition %d of table %d does not belong to group %d", part.ID, part.Table, id)
 		}
 		if err := r.Check(part); err != nil {
-			return Gap{}, err
+			return err
 		}
 	}
 	return r.skipAhead(id)
 }
 
-// Replay applies entries of the original log that follow those of a loaded group. It returns the gap
-// that replaces the one from Load.
-func (r *Restoring) Replay(id GroupID, entries []Entry) (Gap, error) {
-	g := r.log.groups[id-1]
+// Replay applies entries of the original log that follow those of a loaded group. It moves the gap
+// behind them.
+func (r *Restoring) Replay(id GroupID, entries []Entry) error {
+	g := r.log.groups()[id-1]
 	if _, err := g.replica.Apply(entries); err != nil {
-		return Gap{}, err
+		return err
 	}
 	if g.replica.Backlog.Bytes.Load() >= r.log.options.CheckpointBytes { // retention must free the disk
 		if err := g.replica.Sync(); err != nil {
-			return Gap{}, err
+			return err
 		}
 		if err := g.replica.Cleaner.RemovePrefixes(g.replica.Durable(), fileio.NewRemovalBudget(r.log.options.Clock, time.Minute)); err != nil {
-			return Gap{}, err
+			return err
 		}
 	}
 	return r.skipAhead(id)
 }
 
+// Groups returns the number of groups, which Replay can increase.
+func (r *Restoring) Groups() int { return r.log.Groups() }
+
+// Gaps returns the gap of each group. Those that were added by Replay and have no entries get theirs now.
+func (r *Restoring) Gaps() ([]Gap, error) {
+	gaps := make([]Gap, r.Groups())
+	for i := range gaps {
+		if r.groups[i].next == 0 {
+			if err := r.skipAhead(GroupID(i + 1)); err != nil {
+				return nil, err
+			}
+		}
+		gaps[i] = r.groups[i].gap
+	}
+	return gaps, nil
+}
+
 // skipAhead places the gap of a group after its last entry.
-func (r *Restoring) skipAhead(id GroupID) (_ Gap, err error) {
+func (r *Restoring) skipAhead(id GroupID) (err error) {
 	g := &r.groups[id-1]
-	last := r.log.groups[id-1].replica.Checkpoint().Index
+	last := r.log.groups()[id-1].replica.Checkpoint().Index
 	if g.next, err = afterRestore(last); err != nil {
-		return Gap{}, err
+		return err
 	}
 	g.gap = Gap{After: last, To: g.next}
-	return g.gap, nil
+	return nil
 }
 
 // Check makes sure that the log has all of a partition that the state says it has.
 func (r *Restoring) Check(id Partition) error {
-	p, err := r.log.groups.partition(id)
+	p, err := r.log.groups().partition(id)
 	if err != nil {
 		return err
 	}
@@ -123,7 +140,7 @@ func (r *Restoring) Propose(ctx context.Context, batch []byte) (Receipt, error) 
 // ProposeTo applies batch as an entry of its own. Nothing else is proposed beside it, so the
 // options change nothing.
 func (r *Restoring) ProposeTo(_ context.Context, id GroupID, batch []byte, _ ProposeOptions) (Receipt, error) {
-	g, replica := &r.groups[id-1], r.log.groups[id-1].replica
+	g, replica := &r.groups[id-1], r.log.groups()[id-1].replica
 	if g.next == 0 {
 		return Receipt{}, errors.New("propose to a log that has nothing yet")
 	}
@@ -136,7 +153,7 @@ func (r *Restoring) ProposeTo(_ context.Context, id GroupID, batch []byte, _ Pro
 	if err != nil {
 		return Receipt{}, err
 	}
-	receipt := Receipt{Position: r.log.groups[id-1].positionAt(g.next), Result: result[0]}
+	receipt := Receipt{Position: r.log.groups()[id-1].positionAt(g.next), Result: result[0]}
 	g.next++
 	return receipt, nil
 }
@@ -152,11 +169,11 @@ func (r *Restoring) ProposeAll(ctx context.Context, id GroupID, batches [][]byte
 
 // EraseSegments deletes the segments of a partition whose start has been moved to its end.
 func (r *Restoring) EraseSegments(id Partition) error {
-	p, err := r.log.groups.partition(id)
+	p, err := r.log.groups().partition(id)
 	if err != nil {
 		return err
 	}
-	g, start := r.log.groups.of(id), p.Start()
+	g, start := r.log.groups().of(id), p.Start()
 	if err := errors.Join(p.SealBefore(start.Offset), g.replica.Sync()); err != nil {
 		return err
 	}
@@ -167,12 +184,12 @@ func (r *Restoring) EraseSegments(id Partition) error {
 // closes the log.
 func (r *Restoring) Finish(term uint64) error {
 	l := r.log
-	ends := make([]uint64, len(r.groups))
-	for i := range r.groups {
-		if err := r.finish(l.groups[i], r.groups[i].gap); err != nil {
-			return errors.Join(fmt.Errorf("finish group %d: %w", l.groups[i].id, err), r.Close())
+	ends := make([]uint64, l.Groups())
+	for i := range ends {
+		if err := r.finish(l.groups()[i], r.groups[i].gap); err != nil {
+			return errors.Join(fmt.Errorf("finish group %d: %w", l.groups()[i].id, err), r.Close())
 		}
-		ends[i] = uint64(l.groups[i].replica.Checkpoint().Index)
+		ends[i] = uint64(l.groups()[i].replica.Checkpoint().Index)
 	}
 	o := &l.options
 	err := raftstore.Seed(filepath.Join(o.Dir, layout.RaftDir), o.Identity.RaftReplica(), ends, term+1, o.Logger)
@@ -212,10 +229,10 @@ func afterRestore(last Index) (Index, error) {
 // has seen changes that the restored backup does not have.
 func (l *Log) Lost(p Position) error {
 	for part := range p.All() {
-		if part.Group > GroupID(len(l.groups)) {
+		if part.Group > GroupID(len(l.groups())) {
 			break
 		}
-		g := l.groups[part.Group-1]
+		g := l.groups()[part.Group-1]
 		for _, gap := range g.replica.Gaps() {
 			if gap.After < part.Index && part.Index < gap.To {
 				return problem.New(problem.Trimmed, "the position %s is from before this log was restored from a backup, which ends at %s", p,
@@ -229,6 +246,6 @@ func (l *Log) Lost(p Position) error {
 // RestoredSince reports whether the log of table t was restored or recovered at or after p.
 func (l *Log) RestoredSince(t TableID, p Position) bool {
 	group := l.GroupOf(Partition{Table: t})
-	gaps := l.groups[group-1].replica.Gaps()
+	gaps := l.groups().of(Partition{Table: t}).replica.Gaps()
 	return slices.ContainsFunc(gaps, func(gap Gap) bool { return p.Part(group).Index <= gap.After })
 }

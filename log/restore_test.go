@@ -35,7 +35,7 @@ func backupOf(t *testing.T, l *Log) (runs, fold []byte, at Index) {
 	}
 	at = m.state.Checkpoint.Index
 	var out bytes.Buffer
-	ids, err := l.groups[0].store.Partitions()
+	ids, err := l.groups()[0].store.Partitions()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,10 +82,14 @@ func restoreTo(t *testing.T, dir string, runs, fold io.Reader, node NodeID) Gap 
 	if err != nil {
 		t.Fatal(err)
 	}
-	gap, err := r.Load(firstGroup, SnapshotStream(runs, fold))
+	if err := r.Load(firstGroup, SnapshotStream(runs, fold)); err != nil {
+		t.Fatal(err)
+	}
+	gaps, err := r.Gaps()
 	if err != nil {
 		t.Fatal(err)
 	}
+	gap := gaps[0]
 	m, _ := o.Fold.(*mapFold)
 	noteGap(m, gap)
 	receipt, err := r.Propose(testContext(t), batchOf(write{Partition{Table: 9, ID: 0}, "restored"}))
@@ -269,7 +273,7 @@ func TestRestoreRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = r.Load(firstGroup, SnapshotStream(bytes.NewReader(stream), bytes.NewReader(fold)))
+		err = r.Load(firstGroup, SnapshotStream(bytes.NewReader(stream), bytes.NewReader(fold)))
 		if name == "no runs" && err == nil {
 			err = r.Check(Partition{Table: 1, ID: 0})
 		}
@@ -374,7 +378,7 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	if err := logs[2].Checkpoint(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if logs[2].groups[0].replica.Durable() == 0 {
+	if logs[2].groups()[0].replica.Durable() == 0 {
 		t.Fatal("the follower has no checkpoint that it could fall behind")
 	}
 	closeNodes(t, logs[2])

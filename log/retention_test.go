@@ -132,7 +132,7 @@ func TestDeletionDuringACheckpoint(t *testing.T) {
 	t.Parallel()
 	p, l := Partition{Table: 5, ID: 0}, openTestLog(t, smallSegments(t.TempDir()))
 	fill(t, l, p, 3)
-	r, deleted := l.groups[0].replica, make(chan struct{})
+	r, deleted := l.groups()[0].replica, make(chan struct{})
 	// A watcher that blocks stops the entry just before it counts as applied.
 	publishing, resume := make(chan struct{}), make(chan struct{})
 	if _, err := l.AfterEnd(p, 3, func() { close(publishing); <-resume }); err != nil {
@@ -558,7 +558,7 @@ func TestIdleLogCostsNothing(t *testing.T) {
 	if infos, err := l.Segments(Partition{Table: 6, ID: 0}); err != nil || len(infos) != 0 {
 		t.Errorf("a partition never written: %v, %v", infos, err)
 	}
-	eventually(t, "the last checkpoint", func() bool { return l.groups[0].replica.Durable() == l.groups[0].store.Applied() })
+	eventually(t, "the last checkpoint", func() bool { return l.groups()[0].replica.Durable() == l.groups()[0].store.Applied() })
 	if err := l.Checkpoint(testContext(t)); err != nil { // waits for the one under way
 		t.Fatal(err)
 	}
@@ -588,7 +588,7 @@ func TestRaftLogStaysSmall(t *testing.T) {
 	data := strings.Repeat("x", 512<<10)
 	most := int64(0)
 	// A slow disk holds the writer up: the log may have so many entries that no checkpoint covers.
-	uncovered := func() Index { return l.groups[0].store.Applied() - l.groups[0].replica.Durable() }
+	uncovered := func() Index { return l.groups()[0].store.Applied() - l.groups()[0].replica.Durable() }
 	for range written / len(data) {
 		if _, err := l.Propose(testContext(t), batchOf(write{Partition{Table: 5, ID: 0}, data})); err != nil {
 			t.Fatal(err)
@@ -596,7 +596,7 @@ func TestRaftLogStaysSmall(t *testing.T) {
 		eventually(t, "a checkpoint", func() bool { return uncovered() < 100 })
 		most = max(most, sizeOf(t, filepath.Join(dir, "raft")))
 	}
-	eventually(t, "the last checkpoint", func() bool { return l.groups[0].replica.Durable() == l.groups[0].store.Applied() })
+	eventually(t, "the last checkpoint", func() bool { return l.groups()[0].replica.Durable() == l.groups()[0].store.Applied() })
 	eventually(t, "the Raft log is small", func() bool { return sizeOf(t, filepath.Join(dir, "raft")) < 150<<20 })
 	t.Logf("%d MiB written, the Raft log took up to %d MiB, %d MiB at the end", written>>20, most>>20, sizeOf(t, filepath.Join(dir, "raft"))>>20)
 	if most > 260<<20 {

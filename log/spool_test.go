@@ -258,7 +258,7 @@ func TestBufferOfAnUnansweredSpooledEntryIsNotReused(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, spoolOptions(t.TempDir()))
 	writeLarge(t, l, "first", 3)
-	p := l.groups[0].newProposer()
+	p := l.groups()[0].newProposer()
 	p.host, p.applies = deafHost{make(chan struct{}, 1)}, func(time.Duration) bool { return false }
 	p.limits.timeout, p.limits.senders = time.Millisecond, 0 // the test acts as the sender
 	p.start(nil)

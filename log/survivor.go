@@ -20,7 +20,6 @@ import (
 // Replayed is the log of a Survivor that has applied all that it had.
 type Replayed struct {
 	*Restoring
-	Gaps []Gap  // behind which the groups go on, from the first
 	Term uint64 // the highest of the former cluster
 }
 
@@ -42,6 +41,9 @@ func OpenSurvivor(o Options) (*Survivor, error) {
 	return &Survivor{log: l}, nil
 }
 
+// Groups returns the number of groups, which Preview and Replay can increase.
+func (s *Survivor) Groups() int { return s.log.Groups() }
+
 // Close closes what is open. It is idempotent.
 func (s *Survivor) Close() error { return s.log.Close() }
 
@@ -61,13 +63,13 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 		return r, fmt.Errorf("remove the raft log: %w", err)
 	}
 	r = Replayed{Restoring: &Restoring{log: s.log, inPlace: true}, Term: o.Identity.Recovery.Term}
-	for _, g := range s.log.groups {
+	for i, g := range s.log.groups() {
 		gap := Gap{After: g.replica.Checkpoint().Index}
 		if gap.To, err = afterRestore(gap.After); err != nil {
 			return r, err
 		}
 		gap.To = max(gap.To, g.replica.MinIndex()) // an interrupted recovery may have written more entries
-		r.groups, r.Gaps = append(r.groups, restored{gap: gap, next: gap.To}), append(r.Gaps, gap)
+		r.groups[i] = restored{gap: gap, next: gap.To}
 	}
 	return r, nil
 }
@@ -89,7 +91,7 @@ func (s *Survivor) replay(dir string) error {
 		return err
 	})
 	if err == nil {
-		err = s.log.groups.each(func(g *group) error { return g.replica.Sync() })
+		err = s.log.groups().each(func(g *group) error { return g.replica.Sync() })
 	}
 	if err != nil {
 		return err
@@ -110,8 +112,9 @@ func (s *Survivor) readTails(dir string, begin func() error, apply func(*replica
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, logs.Close()) }()
-	tails := make([]raftstore.Tail, len(s.log.groups))
-	for i, g := range s.log.groups {
+	groups := s.log.groups() // those that the entries add have no Raft log
+	tails := make([]raftstore.Tail, len(groups))
+	for i, g := range groups {
 		tails[i], err = logs.Tail(uint64(g.id), uint64(g.replica.Checkpoint().Index), uint64(g.replica.MinIndex()))
 		if err != nil {
 			return 0, fmt.Errorf("group %d: %w", g.id, err)
@@ -121,7 +124,7 @@ func (s *Survivor) readTails(dir string, begin func() error, apply func(*replica
 	if err := begin(); err != nil {
 		return 0, err
 	}
-	for i, g := range s.log.groups {
+	for i, g := range groups {
 		err := logs.ReadCommands(tails[i], func(c []entry.Committed) error { return apply(g.replica, c) })
 		if err != nil {
 			return 0, fmt.Errorf("group %d: %w", g.id, err)
@@ -147,7 +150,7 @@ func (s *Survivor) Preview() error {
 // Check returns an error if changes of a partition that the last checkpoint has are missing or
 // damaged. It must be called before Preview.
 func (s *Survivor) Check(ctx context.Context, id Partition) error {
-	p, err := s.log.groups.partition(id)
+	p, err := s.log.groups().partition(id)
 	if err != nil || p.End() == 0 {
 		return err
 	}

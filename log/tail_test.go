@@ -117,7 +117,7 @@ func checkTailFrom(t *testing.T, l *Log, table TableID, partitions int, all []Re
 	if !slices.EqualFunc(got, all[at+1:], func(a, b Record) bool { return order(a, b) == 0 && string(a.Data) == string(b.Data) }) {
 		t.Fatalf("tail from %s: %d records, want %d", from, len(got), len(all)-at-1)
 	}
-	if len(got) > 0 && !tail.Position().Covers(l.groups[0].positionAt(all[len(all)-1].Index)) {
+	if len(got) > 0 && !tail.Position().Covers(l.groups()[0].positionAt(all[len(all)-1].Index)) {
 		t.Errorf("tail read everything and stands at %s", tail.Position())
 	}
 }
@@ -255,7 +255,7 @@ func TestDropEndsReadersAndRemovesFilesAfterTheCheckpoint(t *testing.T) {
 	if err := l.Checkpoint(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if names, _ := l.options.FS.List(l.groups[0].store.Dir()); len(names) != 0 {
+	if names, _ := l.options.FS.List(l.groups()[0].store.Dir()); len(names) != 0 {
 		t.Errorf("left of a dropped table: %v", names)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Time returns the latest time of any group, in microseconds UTC.
 func (l *Log) Time() (latest int64) {
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		latest = max(latest, g.replica.Checkpoint().Timestamp)
 	}
 	return latest
@@ -18,7 +18,7 @@ func (l *Log) Time() (latest int64) {
 
 // ResetAt returns the time of the last reset of any group, or 0 if there is none.
 func (l *Log) ResetAt() (last int64) {
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		last = max(last, g.replica.Checkpoint().Resets.Last())
 	}
 	return last
@@ -35,7 +35,7 @@ func (l *Log) Corrected(stored int64) int64 {
 
 // ResetTime takes the time of every group that is ahead of the clock back to the clock.
 func (l *Log) ResetTime(ctx context.Context) error {
-	for _, g := range l.groups {
+	for _, g := range l.groups() {
 		_, err := askAgain(ctx, g, func(ctx context.Context) (any, error) {
 			e := entry.Reset(clock.Micros(l.options.Clock))
 			return l.host.SyncPropose(ctx, l.host.GetNoOPSession(uint64(g.id)), e)
@@ -56,7 +56,7 @@ type Reset struct {
 
 // LastReset returns the last reset of the time of p's group to micros or earlier, or nil.
 func (l *Log) LastReset(p Partition, micros int64) (*Reset, error) {
-	c, index := l.groups.of(p).replica.Checkpoint(), Index(0)
+	c, index := l.groups().of(p).replica.Checkpoint(), Index(0)
 	for at, to := range c.Resets.All() {
 		if to <= micros {
 			index = at
@@ -65,7 +65,7 @@ func (l *Log) LastReset(p Partition, micros int64) (*Reset, error) {
 	if index == 0 {
 		return nil, nil
 	}
-	part, err := l.groups.partition(p)
+	part, err := l.groups().partition(p)
 	if err != nil {
 		return nil, err
 	}

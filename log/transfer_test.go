@@ -198,9 +198,9 @@ func TestSecondTransferWaitsForTheFirst(t *testing.T) {
 	var offers atomic.Int64
 	var second sync.WaitGroup
 	o := c.third(once(func([]byte) error {
-		g := c.logs[0].groups[0]
+		g := c.logs[0].groups()[0]
 		if g.leader.now().Node() == 2 {
-			g = c.logs[1].groups[0]
+			g = c.logs[1].groups()[0]
 		}
 		leader, before := g.leader.now(), offers.Load()
 		v, err := g.replica.NewView()

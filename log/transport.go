@@ -19,7 +19,7 @@ import (
 // before dragonboat receives them.
 type filteringTransport struct {
 	config.TransportFactory
-	groups []*group
+	groups func() groups
 }
 
 // Create implements config.TransportFactory.
@@ -34,7 +34,7 @@ func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.Messag
 				first.Requests = []raftpb.Message{*before}
 				handle(first)
 			}
-			if !admit || m.Type == raftpb.Propose && t.hasGroup(m) && t.groups[m.ShardID-1].forwarded.delay(&b, m, handle) {
+			if !admit || m.Type == raftpb.Propose && t.hasGroup(m) && t.groups()[m.ShardID-1].forwarded.delay(&b, m, handle) {
 				continue
 			}
 			if n < i {
@@ -49,16 +49,16 @@ func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.Messag
 }
 
 func (t filteringTransport) hasGroup(m *raftpb.Message) bool {
-	return m.ShardID != 0 && m.ShardID <= uint64(len(t.groups))
+	return m.ShardID != 0 && m.ShardID <= uint64(len(t.groups()))
 }
 
 // filter reports whether m may be passed to dragonboat. It also returns a message to deliver before
 // m, or nil.
 func (t filteringTransport) filter(m *raftpb.Message) (admit bool, before *raftpb.Message) {
-	if !t.hasGroup(m) {
-		return true, nil
+	if !t.hasGroup(m) { // it may be added and started at any moment
+		return false, nil
 	}
-	g := t.groups[m.ShardID-1]
+	g := t.groups()[m.ShardID-1]
 	g.observeLeader(m)
 	if !g.admits(m) {
 		return false, nil
@@ -102,13 +102,13 @@ func (soloTransport) GetSnapshotConnection(context.Context, string) (raftio.ISna
 // replicaTransport is a transport whose snapshot connections are replicaLinks.
 type replicaTransport struct {
 	raftio.ITransport
-	groups []*group
+	groups func() groups
 }
 
 // GetSnapshotConnection implements raftio.ITransport.
 func (t replicaTransport) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
 	return &replicaLink{open: func(first raftpb.Chunk) (raftio.ISnapshotConnection, error) {
-		g := t.groups[first.ShardID-1]
+		g := t.groups()[first.ShardID-1]
 		if err := g.outgoing.Send(ctx, target, ReplicaID(first.ReplicaID), Index(first.OnDiskIndex)); err != nil {
 			return nil, err
 		}
@@ -143,24 +143,25 @@ func (l *replicaLink) Close() {
 }
 
 // routeReplicas serves the requests of replica transfers.
-func (gs groups) routeReplicas(n Network) {
-	gs.route(n, transfer.PathRequest, (*group).serveRequest)
-	gs.route(n, transfer.PathOffer, func(g *group, w http.ResponseWriter, r *http.Request) { g.incoming.ServeOffer(w, r) })
-	gs.route(n, transfer.PathData, func(g *group, w http.ResponseWriter, r *http.Request) { g.incoming.ServeData(w, r) })
+func (l *Log) routeReplicas(n Network) {
+	l.route(n, transfer.PathRequest, (*group).serveRequest)
+	l.route(n, transfer.PathOffer, func(g *group, w http.ResponseWriter, r *http.Request) { g.incoming.ServeOffer(w, r) })
+	l.route(n, transfer.PathData, func(g *group, w http.ResponseWriter, r *http.Request) { g.incoming.ServeData(w, r) })
 }
 
 // route passes the requests of other nodes to the group that they name.
-func (gs groups) route(n Network, path string, serve func(*group, http.ResponseWriter, *http.Request)) {
+func (l *Log) route(n Network, path string, serve func(*group, http.ResponseWriter, *http.Request)) {
 	n.Route(path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if identity.Require(r.Context(), identity.Peer) != nil || r.Header.Get("Origin") != "" {
 			http.Error(w, "only nodes may call this", http.StatusForbidden)
 			return
 		}
 		id, err := strconv.Atoi(r.URL.Query().Get("group"))
-		if err != nil || id < 1 || id > len(gs) {
+		g := l.groups().get(GroupID(id))
+		if err != nil || g == nil {
 			http.Error(w, "this node has no such Raft group", http.StatusNotFound)
 			return
 		}
-		serve(gs[id-1], w, r)
+		serve(g, w, r)
 	}))
 }

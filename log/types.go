@@ -26,17 +26,19 @@ type (
 
 // The contract between the log and the state. Package types documents it.
 type (
-	Fold       = types.Fold
-	Step       = types.Step
-	SplitStep  = types.SplitStep
-	Appender   = types.Appender
-	EntryMeta  = types.EntryMeta
-	Checkpoint = types.Checkpoint
-	Start      = types.Start
-	Gap        = types.Gap
-	Packed     = types.Packed
-	BatchAt    = types.BatchAt
-	TimeResets = types.TimeResets
+	Fold        = types.Fold
+	GrowingFold = types.GrowingFold
+	NewGroup    = types.NewGroup
+	Step        = types.Step
+	SplitStep   = types.SplitStep
+	Appender    = types.Appender
+	EntryMeta   = types.EntryMeta
+	Checkpoint  = types.Checkpoint
+	Start       = types.Start
+	Gap         = types.Gap
+	Packed      = types.Packed
+	BatchAt     = types.BatchAt
+	TimeResets  = types.TimeResets
 )
 
 // Types of the other parts of the log that appear in its interface.
@@ -52,6 +54,7 @@ type (
 
 // Constants of package types.
 const (
+	MaxGroups     = datadir.MaxGroups
 	FirstBatches  = types.FirstBatches
 	MaxNodeID     = types.MaxNodeID
 	MinTag        = types.MinTag

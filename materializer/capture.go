@@ -37,14 +37,14 @@ type captures struct {
 
 // ExpectCapture returns a Capture that is taken when its marker is applied. The caller closes it.
 func (m *Materializer) ExpectCapture(group log.GroupID, id string) (*Capture, error) {
-	if group < 1 || int(group) > len(m.groups) {
+	if group < 1 || int(group) > len(m.groups()) {
 		return nil, problem.New(problem.BadRequest, "there is no Raft group %d", group)
 	}
 	marker, err := m.Catalog().CaptureMarker(group, id)
 	if err != nil {
 		return nil, err
 	}
-	g := m.groups[group-1]
+	g := m.groups()[group-1]
 	c := &Capture{state: g, key: string(marker.Key), taken: make(chan struct{})}
 	g.captures.mu.Lock()
 	defer g.captures.mu.Unlock()

@@ -31,6 +31,9 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	var changed *catalog.Catalog
 	if s.catalog != m.Catalog() {
 		changed = s.catalog
+		if err := m.all.grow(changed); err != nil {
+			return fmt.Errorf("commit entry %d: %w", c.Index, err)
+		}
 	}
 	if err := m.histories.Record(m.backend, m.checkpoint.Index, next.Index, s.samples, changed); err != nil {
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
@@ -120,7 +123,7 @@ func (m *groupState) load() error {
 	case cp.group != m.id:
 		err = fmt.Errorf("the state is that of group %d, not of %d", cp.group, m.id)
 	default:
-		err = m.createSystemPartitions()
+		err = m.createSystemPartitions(m.emptyCatalog())
 	}
 	if err != nil {
 		return err
@@ -130,6 +133,9 @@ func (m *groupState) load() error {
 	}
 	catalog, err := m.loadCatalog(cp.catalog)
 	if err != nil {
+		return err
+	}
+	if err := errors.Join(m.createSystemPartitions(catalog), m.all.grow(catalog)); err != nil {
 		return err
 	}
 	spans, err := tablespan.Load(m.backend)
@@ -176,13 +182,13 @@ func (m *groupState) clear() error {
 	if err := batch.Commit(); err != nil {
 		return fmt.Errorf("empty the state: %w", err)
 	}
-	return m.createSystemPartitions()
+	return m.createSystemPartitions(m.emptyCatalog())
 }
 
 // createSystemPartitions makes the partitions of system tables that are missing: all in an empty
 // state, those that are newer than the release that made it in another.
-func (m *groupState) createSystemPartitions() error {
-	for _, t := range catalog.BuiltinTables(m.groups) {
+func (m *groupState) createSystemPartitions(c *catalog.Catalog) error {
+	for t := range c.TablesIn(catalog.SystemNamespace) {
 		for _, name := range m.namesOf(t) {
 			if err := m.backend.CreatePartition(name); err != nil {
 				return fmt.Errorf("make state of %s: %w", t.QualifiedName(), err)

@@ -24,7 +24,7 @@ import (
 // missing returns the mutations that bring the copies of a group, as it is known here, up to the
 // catalog of now.
 func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
-	first := m.groups[0]
+	first := m.groupState
 	first.mu.RLock()
 	cat := first.Catalog()
 	first.mu.RUnlock()
@@ -33,7 +33,7 @@ func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := m.groups[group-1]
+	g := m.groups()[group-1]
 	copies := g.Catalog()
 	var all []mutation.Mutation
 	for _, id := range m.uncopied(group) {
@@ -55,8 +55,8 @@ func (m *Materializer) missing(group log.GroupID) ([]mutation.Mutation, error) {
 
 // groupOfBatch returns the group that all of b belongs to, or refuses b.
 func (m *Materializer) groupOfBatch(b *mutation.Batch) (*groupState, error) {
-	if len(m.groups) == 1 {
-		return m.groups[0], nil
+	if len(m.groups()) == 1 {
+		return m.groupState, nil
 	}
 	if len(b.Mutations) == 0 {
 		return m.groupOfKey(b.IdempotencyKey, m.groupOf(log.Partition{Table: b.Table})), nil
@@ -73,10 +73,10 @@ func (m *Materializer) groupOfBatch(b *mutation.Batch) (*groupState, error) {
 // prepare returns the group that b belongs to, after making sure that the group has the definitions
 // of b's tables.
 func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, error) {
-	if w.state == nil {
+	if !w.hasGroups() {
 		return 1, nil
 	}
-	group, err := w.state.groupOfBatch(b)
+	group, err := w.locking.groupOfBatch(b)
 	if err != nil || group.id == 1 {
 		return 1, err
 	}
@@ -87,7 +87,7 @@ func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, e
 			continue
 		}
 		last = p.Table
-		if t := w.state.groups[0].Catalog().TableByID(p.Table); t != nil && t.ID >= catalog.FirstUserTable && !group.Catalog().HasCopy(t) {
+		if t := w.locking.groupState.Catalog().TableByID(p.Table); t != nil && t.ID >= catalog.FirstUserTable && !group.Catalog().HasCopy(t) {
 			if err := w.copyTo(ctx, group.id, b.Propose.FreesSpace); err != nil {
 				return 0, err
 			}
@@ -119,7 +119,7 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 // is answered. If that fails the catalog has changed all the same: the first write to the table
 // makes up for it, or the next change of the catalog, or the next start.
 func (w *Writer) copyDefinitions(ctx context.Context, b *mutation.Batch) {
-	if w.state == nil || !slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool {
+	if !w.hasGroups() || !slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool {
 		return m.Partition.Table == catalog.SystemTables || m.Partition.Table == catalog.SystemDroppedTables
 	}) {
 		return
@@ -131,11 +131,11 @@ func (w *Writer) copyDefinitions(ctx context.Context, b *mutation.Batch) {
 func (w *Writer) CopyDefinitions(ctx context.Context) error { return w.copyToAll(ctx, false) }
 
 func (w *Writer) copyToAll(ctx context.Context, freesSpace bool) error {
-	if w.state == nil {
+	if !w.hasGroups() {
 		return nil
 	}
 	var errs []error
-	for _, g := range w.state.groups[1:] {
+	for _, g := range w.locking.groups()[1:] {
 		errs = append(errs, w.copyTo(ctx, g.id, freesSpace))
 	}
 	return errors.Join(errs...)
@@ -143,7 +143,7 @@ func (w *Writer) copyToAll(ctx context.Context, freesSpace bool) error {
 
 // copyTo writes what a group's copies lack. freesSpace is that of the batch that needs them.
 func (w *Writer) copyTo(ctx context.Context, group log.GroupID, freesSpace bool) error {
-	ms, err := w.state.missing(group)
+	ms, err := w.locking.missing(group)
 	if err != nil || len(ms) == 0 {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 
 // CheckErasable returns an error if the storage backend does not support EraseStore.
 func (m *Materializer) CheckErasable() error {
-	_, err := m.groups[0].eraser()
+	_, err := m.groupState.eraser()
 	return err
 }
 
@@ -22,7 +22,7 @@ func (m *Materializer) EraseStore(ctx context.Context) error {
 		return err
 	}
 	defer m.leases.limit(eraseGrace)()
-	for _, g := range m.groups {
+	for _, g := range m.groups() {
 		e, err := g.eraser()
 		if err == nil {
 			err = errors.Join(g.releaseEarlier(), e.Erase(ctx))

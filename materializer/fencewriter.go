@@ -26,15 +26,15 @@ type FenceOptions struct {
 // without peers needs none, because its groups never lag.
 func (w *Writer) WithFences(o FenceOptions) *Writer {
 	other := *w
-	if w.state != nil {
-		other.fences = &o
-	}
+	other.fences = &o
 	return &other
 }
 
+func (w *Writer) writesFences() bool { return w.fences != nil && w.hasGroups() }
+
 // needsAccessFences reports whether b must be enclosed by fenceBefore and fenceAfter.
 func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
-	if w.fences == nil {
+	if !w.writesFences() {
 		return false
 	}
 	last := log.TableID(0)
@@ -59,7 +59,7 @@ func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
 func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 	err := w.fences.CatchUp(ctx)
 	if err == nil {
-		err = w.writeFence(ctx, catalog.AccessFence, group, w.state.Position())
+		err = w.writeFence(ctx, catalog.AccessFence, group, w.locking.Position())
 	}
 	if problem.Is(err, problem.Timeout) {
 		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond").NothingWritten().
@@ -71,14 +71,14 @@ func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
 // fenceAfter makes the next entries of the other groups depend on the writes to a group, so that a
 // revocation hides the rows that are written after it.
 func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
-	return w.fenceAll(ctx, catalog.AccessFence, w.state.Position().Part(group))
+	return w.fenceAll(ctx, catalog.AccessFence, w.locking.Position().Part(group))
 }
 
 // fenceAll writes a fence for an applied change to each group.
 func (w *Writer) fenceAll(ctx context.Context, kind catalog.FenceKind, written log.Part) error {
 	ctx = context.WithoutCancel(ctx) // the write is in effect even if its client has left
 	var all errgroup.Group
-	for _, g := range w.locking.groups {
+	for _, g := range w.locking.groups() {
 		all.Go(func() error { return w.writeFence(ctx, kind, g.id, log.PositionOf(written)) })
 	}
 	if err := all.Wait(); err != nil {
@@ -91,7 +91,7 @@ func (w *Writer) fenceAll(ctx context.Context, kind catalog.FenceKind, written l
 // ConfirmUnchanged must precede the success of a statement that found nothing to change in a
 // table. The statement may repeat a revocation that failed between its write and its fences.
 func (w *Writer) ConfirmUnchanged(ctx context.Context, table log.TableID) error {
-	if w.fences == nil || !catalog.IsCatalogTable(table) && !w.fences.ControlsAccess(table) {
+	if !w.writesFences() || !catalog.IsCatalogTable(table) && !w.fences.ControlsAccess(table) {
 		return nil
 	}
 	return w.fenceAfter(ctx, w.catalog().GroupOf(log.Partition{Table: table}))
@@ -116,10 +116,10 @@ func (w *Writer) writeFence(ctx context.Context, kind catalog.FenceKind, group l
 
 // withCommitFence returns b, followed by a fence if b.Commits requires one.
 func (w *Writer) withCommitFence(b *mutation.Batch, group log.GroupID) (*mutation.Batch, error) {
-	if w.fences == nil || !b.Commits {
+	if !w.writesFences() || !b.Commits {
 		return b, nil
 	}
-	ms, err := w.fenceMutations(catalog.CommitFence, group, w.state.Position())
+	ms, err := w.fenceMutations(catalog.CommitFence, group, w.locking.Position())
 	fenced := *b
 	fenced.Mutations = slices.Concat(b.Mutations, ms)
 	return &fenced, err

@@ -26,7 +26,6 @@ import (
 type groupState struct {
 	all     *Materializer
 	id      log.GroupID
-	groups  int // how many there are
 	open    Opener
 	metrics *metrics
 	backend storage.Backend
@@ -57,8 +56,8 @@ type groupState struct {
 	earlier    tablespan.Earlier
 }
 
-func newGroupState(all *Materializer, id log.GroupID, groups int, open Opener, metrics *metrics) *groupState {
-	g := &groupState{all: all, id: id, groups: groups, open: open, metrics: metrics, dedup: &idempotency.Memory{}, ends: map[log.Partition]log.Offset{}}
+func newGroupState(all *Materializer, id log.GroupID, open Opener, metrics *metrics) *groupState {
+	g := &groupState{all: all, id: id, open: open, metrics: metrics, dedup: &idempotency.Memory{}, ends: map[log.Partition]log.Offset{}}
 	g.catalog.Store(g.emptyCatalog())
 	g.spans.Store(new(tablespan.Set))
 	g.step = newStep(g)
@@ -66,7 +65,7 @@ func newGroupState(all *Materializer, id log.GroupID, groups int, open Opener, m
 }
 
 func (m *Materializer) isOpen() bool {
-	for _, g := range m.groups {
+	for _, g := range m.states() {
 		g.mu.RLock()
 		open := g.backend != nil
 		g.mu.RUnlock()
@@ -78,7 +77,7 @@ func (m *Materializer) isOpen() bool {
 }
 
 // holds reports whether p lives in the group.
-func (m *groupState) holds(p log.Partition) bool { return log.GroupOf(p, m.groups) == m.id }
+func (m *groupState) holds(p log.Partition) bool { return log.GroupOf(p, m.all.growth.initial) == m.id }
 
 // home returns the group's partition of a system table that has one for each.
 func (m *groupState) home(t log.TableID) log.Partition {
@@ -88,9 +87,9 @@ func (m *groupState) home(t log.TableID) log.Partition {
 // emptyCatalog is what the group knows before anything is defined.
 func (m *groupState) emptyCatalog() *catalog.Catalog {
 	if m.id > 1 {
-		return catalog.NewCopies(m.groups)
+		return catalog.NewCopies(m.all.growth.initial, m.id)
 	}
-	return catalog.New(m.groups)
+	return catalog.New(m.all.growth.initial)
 }
 
 // Catalog returns the newest catalog that the group has applied.

@@ -25,20 +25,20 @@ func (m *Materializer) replace(g *groupState, c *catalog.Catalog) {
 	defer m.joining.Unlock()
 	g.catalog.Store(c)
 	known := m.joined.Load().StoredTables()
-	for _, other := range m.groups {
+	for _, other := range m.states() {
 		known = append(known, other.Catalog().StoredTables()...)
 	}
 	m.joinLocked(idsOf(known))
 }
 
 func (m *Materializer) joinLocked(changed []log.TableID) {
-	first := m.groups[0].Catalog()
-	if len(m.groups) == 1 {
+	first, states := m.groupState.Catalog(), m.states()
+	if len(states) == 1 {
 		m.joined.Store(first)
 		return
 	}
-	copies := make([]*catalog.Catalog, 0, len(m.groups)-1)
-	for _, other := range m.groups[1:] {
+	copies := make([]*catalog.Catalog, 0, len(states)-1)
+	for _, other := range states[1:] {
 		copies = append(copies, other.Catalog())
 	}
 	all := first.Join(copies, m.joined.Load(), changed)
@@ -60,7 +60,7 @@ func idsOf(tables []*catalog.Table) (ids []log.TableID) {
 // noteCopy notes whether the copy that a table's group has of its definition is outdated. The
 // caller holds joining.
 func (m *Materializer) noteCopy(id log.TableID) {
-	g, first := m.groupOf(log.Partition{Table: id}), m.groups[0].Catalog()
+	g, first := m.groupOf(log.Partition{Table: id}), m.groupState.Catalog()
 	if t := first.StoredTable(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || isStaleCopy(first, id, g.Catalog())) {
 		m.outdated[id] = true
 	} else {

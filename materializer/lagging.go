@@ -79,7 +79,7 @@ func (v *View) AdoptCopies(now int64) (*ddl.Adoption, error) {
 // ResetCopy returns the mutation that replaces the copy of a table's definition even if it is newer
 // than the catalog. Its offset in the lost part of the log would make it outrank later changes.
 func (m *Materializer) ResetCopy(id log.TableID) (mutation.Mutation, error) {
-	c := m.groups[0].Catalog()
+	c := m.groupState.Catalog()
 	defined, err := m.End(log.Partition{Table: catalog.SystemTables})
 	if err != nil {
 		return mutation.Mutation{}, err

@@ -174,13 +174,20 @@ type lockEpochs struct {
 }
 
 func (e lockEpochs) Store(ctx context.Context, epoch string) error {
-	for _, g := range e.state.groups {
-		m, err := catalog.LockEpoch(e.state.Catalog(), mutation.Upsert, g.id, epoch)
-		if err == nil {
-			_, err = e.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}})
-		}
-		if err != nil {
+	for g := 1; g <= e.state.Catalog().Groups(); g++ { // the first write may reveal further groups
+		if err := e.write(ctx, mutation.Upsert, log.GroupID(g), epoch); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func (e lockEpochs) Extend(ctx context.Context, epoch string) error {
+	for _, g := range e.state.Catalog().AddedGroups() {
+		if _, err := e.read(g.ID); problem.Is(err, problem.KeyNotFound) {
+			if err := e.write(ctx, mutation.Insert, g.ID, epoch); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -188,15 +195,32 @@ func (e lockEpochs) Store(ctx context.Context, epoch string) error {
 
 func (e lockEpochs) Is(epoch string) bool {
 	c := e.state.Catalog()
-	for _, g := range e.state.groups {
-		m, err := catalog.LockEpoch(c, mutation.Check, g.id, epoch)
-		if err != nil {
-			return false
-		}
-		r, _, err := e.state.Row(c.TableByID(catalog.SystemCluster), m.Partition.ID, m.Key)
-		if err != nil || r.Row.Column(1).Str() != epoch {
+	for g := 1; g <= c.Groups(); g++ {
+		stored, err := e.read(log.GroupID(g))
+		if stored != epoch && (g <= c.InitialGroups() || !problem.Is(err, problem.KeyNotFound)) {
 			return false
 		}
 	}
 	return true
+}
+
+func (e lockEpochs) write(ctx context.Context, op mutation.Op, g log.GroupID, epoch string) error {
+	m, err := catalog.LockEpoch(e.state.Catalog(), op, g, epoch)
+	if err == nil {
+		_, err = e.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}})
+	}
+	return err
+}
+
+func (e lockEpochs) read(g log.GroupID) (string, error) {
+	c := e.state.Catalog()
+	m, err := catalog.LockEpoch(c, mutation.Check, g, "")
+	if err != nil {
+		return "", err
+	}
+	r, _, err := e.state.Row(c.TableByID(catalog.SystemCluster), m.Partition.ID, m.Key)
+	if err != nil {
+		return "", err
+	}
+	return r.Row.Column(1).Str(), nil
 }

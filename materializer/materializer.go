@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,8 +31,13 @@ type Opener = func(beforeDurable func() error) (storage.Backend, error)
 
 // Options of New. Zero means default.
 type Options struct {
-	Backend    Opener                // required: that of the first Raft group
-	Others     []Opener              // those of groups 2, 3 and so on, each with a store of its own
+	Backend Opener   // required: that of the first Raft group
+	Others  []Opener // those of groups 2, 3 and so on, each with a store of its own
+	// Initial is the number of groups with which the cluster was created, by default all of the above.
+	Initial int
+	// Added returns the backend of a group that is added, of so many. It is required if that can happen.
+	Added func(group log.GroupID, groups int) Opener
+
 	Clock      clock.Clock           // default the machine's
 	Logger     *slog.Logger          // default discards
 	Registerer prometheus.Registerer // metrics kalam_materializer_*; nil: none
@@ -73,7 +79,7 @@ func (o *Options) setDefaults() error {
 // all others are safe for concurrent use once the log is open.
 type Materializer struct {
 	*groupState
-	groups []*groupState // by log.GroupID, from the first
+	growth growth
 
 	clock      clock.Clock
 	logger     *slog.Logger
@@ -108,10 +114,11 @@ type Materializer struct {
 }
 
 var (
-	_ log.Fold   = (*Materializer)(nil)
-	_ log.Fold   = (*groupState)(nil)
-	_ log.Step   = (*step)(nil)
-	_ apply.Step = (*step)(nil)
+	_ log.Fold        = (*Materializer)(nil)
+	_ log.GrowingFold = (*Materializer)(nil)
+	_ log.Fold        = (*groupState)(nil)
+	_ log.Step        = (*step)(nil)
+	_ apply.Step      = (*step)(nil)
 )
 
 // New returns a Materializer whose Open has yet to be called; until then its catalog holds the
@@ -125,14 +132,17 @@ func New(o Options) (*Materializer, error) {
 		features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom,
 		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep, beforeCommit: o.BeforeCommit,
 	}
-	m.revisions = revision.NewGate(len(o.Others) + 1)
+	m.revisions = revision.NewGate(log.MaxGroups)
 	m.readiness = readiness.New(trackedState{m}, o.Clock)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
+	m.growth.initial, m.growth.backend = cmp.Or(o.Initial, len(o.Others)+1), o.Added
 	metrics := newMetrics(o.Registerer, m, o.Clock)
+	var all []*groupState
 	for i, open := range append([]Opener{o.Backend}, o.Others...) {
-		m.groups = append(m.groups, newGroupState(m, log.GroupID(i+1), len(o.Others)+1, open, metrics))
+		all = append(all, newGroupState(m, log.GroupID(i+1), open, metrics))
 	}
-	m.groupState = m.groups[0]
+	m.growth.states.Store(&all)
+	m.groupState = all[0]
 	m.publish(m.groupState, m.groupState.Catalog(), nil)
 	return m, nil
 }
@@ -140,15 +150,10 @@ func New(o Options) (*Materializer, error) {
 // Others returns the Folds of the groups behind the first: log.Options.Others.
 func (m *Materializer) Others() []log.Fold {
 	var folds []log.Fold
-	for _, g := range m.groups[1:] {
+	for _, g := range m.states()[1:] {
 		folds = append(folds, g)
 	}
 	return folds
-}
-
-// groupOf returns the state that has the rows of p.
-func (m *Materializer) groupOf(p log.Partition) *groupState {
-	return m.groups[log.GroupOf(p, len(m.groups))-1]
 }
 
 // Catalog returns the newest catalog that is applied here.
@@ -156,8 +161,9 @@ func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
 
 // Position returns the position of the newest state.
 func (m *Materializer) Position() log.Position {
-	parts := make([]log.Part, len(m.groups))
-	for i, g := range m.groups {
+	states := m.states()
+	parts := make([]log.Part, len(states))
+	for i, g := range states {
 		at, _ := g.visible()
 		parts[i] = at.part()
 	}
@@ -177,7 +183,7 @@ func (m *Materializer) Exists(t log.TableID) bool {
 // groups.
 func (m *Materializer) IdempotencyStats() idempotency.Stats {
 	var all idempotency.Stats
-	for _, g := range m.groups {
+	for _, g := range m.groups() {
 		_, stats := g.visible()
 		all = all.With(stats)
 	}

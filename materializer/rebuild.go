@@ -42,7 +42,7 @@ const maxDifferences = 100
 // is storage.ErrDamaged.
 func (m *Materializer) CheckStore(ctx context.Context) error {
 	var errs []error
-	for _, g := range m.groups {
+	for _, g := range m.groups() {
 		errs = append(errs, g.checkStore(ctx))
 	}
 	return errors.Join(errs...)

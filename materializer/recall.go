@@ -63,13 +63,13 @@ func (m *Materializer) Recall(key string, now int64, age time.Duration) (Remembe
 // Raft group than that of b's mutations. Apply would not find that key. A transaction that searches
 // several tables may find rows in another one when it is repeated.
 func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *mutation.Batch, now int64) (WriteReceipt, error) {
-	if w.state == nil || b.IdempotencyKey == "" || len(b.Mutations) == 0 {
+	if !w.hasGroups() || b.IdempotencyKey == "" || len(b.Mutations) == 0 {
 		return WriteReceipt{}, nil
 	}
 	if err := catchUp.Wait(ctx); err != nil {
 		return WriteReceipt{}, err
 	}
-	return w.replayExcept(ctx, w.state.groupOf(b.Mutations[0].Partition), b, now)
+	return w.replayExcept(ctx, w.locking.groupOf(b.Mutations[0].Partition), b, now)
 }
 
 func (w *Writer) replayExcept(ctx context.Context, skip *groupState, b *mutation.Batch, now int64) (WriteReceipt, error) {
@@ -98,7 +98,7 @@ func errOtherRequest() *problem.Error {
 
 // recallExcept is Recall without the group skip, which may be nil.
 func (m *Materializer) recallExcept(skip *groupState, key string, now int64, age time.Duration) (Remembered, bool, error) {
-	for _, g := range m.groups {
+	for _, g := range m.groups() {
 		if g == skip {
 			continue
 		}
@@ -126,7 +126,7 @@ func (m *Materializer) recallExcept(skip *groupState, key string, now int64, age
 // groupOfKey returns the group that remembers an idempotency key, or else home. A repeated
 // statement may find no rows, so that its batch has no mutations.
 func (m *Materializer) groupOfKey(key string, home *groupState) *groupState {
-	for _, g := range m.groups {
+	for _, g := range m.groups() {
 		if g == home {
 			continue
 		}

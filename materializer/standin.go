@@ -19,7 +19,7 @@ type standIn struct {
 
 // offerStandIn precedes the commit of a step. It returns nil if there is no other group to delay.
 func (m *groupState) offerStandIn() *standIn {
-	if m.groups == 1 {
+	if len(m.all.states()) == 1 {
 		return nil
 	}
 	m.mu.RLock()

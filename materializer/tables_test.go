@@ -112,7 +112,7 @@ func TestLostTableAfterStart(t *testing.T) {
 		for m.groupOf(log.Partition{Table: lost.ID}).id == 1 {
 			lost.ID++
 		}
-		first, copies := m.groups[0].emptyCatalog(), m.groups[1].emptyCatalog()
+		first, copies := m.groups()[0].emptyCatalog(), m.groups()[1].emptyCatalog()
 		history, err := first.TableByID(catalog.SystemSchemaHistory).KeyMutation(mutation.Check, []datum.Value{big(int64(lost.ID)), big(1)})
 		if err != nil {
 			t.Fatal(err)
@@ -130,11 +130,11 @@ func TestLostTableAfterStart(t *testing.T) {
 		}
 		first, copies = load(first, history), load(copies, definition) // the first has only given out the ID
 		if firstLast {
-			m.replace(m.groups[1], copies)
-			m.replace(m.groups[0], first)
+			m.replace(m.groups()[1], copies)
+			m.replace(m.groups()[0], first)
 		} else {
-			m.replace(m.groups[0], first)
-			m.replace(m.groups[1], copies)
+			m.replace(m.groups()[0], first)
+			m.replace(m.groups()[1], copies)
 		}
 		if got := m.uncopied(2); !slices.Equal(got, []log.TableID{lost.ID}) {
 			t.Errorf("the first group's catalog read last: %t: the second is to be told of %d", firstLast, got)

@@ -54,17 +54,18 @@ type KeyedRow struct {
 // View returns the state as of the last commit of each group, at one instant. It is cheap.
 func (m *Materializer) View() (*View, error) {
 	for {
-		if v, err := m.tryView(); !errors.Is(err, errStandInEnded) {
+		if v, err := m.tryView(); !errors.Is(err, errOvertaken) {
 			return v, err
 		}
 	}
 }
 
-var errStandInEnded = errors.New("materializer: a commit has ended while the view was opened")
+var errOvertaken = errors.New("materializer: a commit has ended while the view was opened")
 
 func (m *Materializer) tryView() (*View, error) {
-	v := &View{groups: make([]*groupView, 0, len(m.groups))}
-	for _, g := range m.groups { // in order; a writer holds only one of them
+	groups := m.groups()
+	v := &View{groups: make([]*groupView, 0, len(groups))}
+	for _, g := range groups { // in order; a writer holds only one of them
 		if s := g.enter(); s != nil {
 			v.groups = append(v.groups, s.view)
 			continue
@@ -77,10 +78,12 @@ func (m *Materializer) tryView() (*View, error) {
 		one.earlier = g.earlier.Share()
 		v.groups = append(v.groups, one)
 	}
-	v.catalog = m.Catalog()
+	if v.catalog = m.Catalog(); v.catalog.Groups() != len(groups) {
+		return nil, cmp.Or(v.Close(), errOvertaken)
+	}
 	for _, g := range v.groups {
 		if g.standIn != nil && g.state.standIn.Load() != g.standIn {
-			return nil, cmp.Or(v.Close(), errStandInEnded)
+			return nil, cmp.Or(v.Close(), errOvertaken)
 		}
 	}
 	return v, nil
@@ -108,7 +111,12 @@ func (m *groupState) readableLocked() error {
 }
 
 // groupOf returns the part of the view that has p.
-func (v *View) groupOf(p log.Partition) *groupView { return v.groups[log.GroupOf(p, len(v.groups))-1] }
+func (v *View) groupOf(p log.Partition) *groupView {
+	if g := v.catalog.GroupOf(p); int(g) <= len(v.groups) {
+		return v.groups[g-1]
+	}
+	return v.groups[0].state.all.groupOf(p).absentView()
+}
 
 // Catalog returns the catalog as of the view.
 func (v *View) Catalog() *catalog.Catalog { return v.catalog }
@@ -174,7 +182,7 @@ func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (Key
 	}
 	defer v.Close()
 	row, err := v.Row(t, p, key)
-	return row, log.PositionOf(v.groups[g.id-1].at.part()), err
+	return row, log.PositionOf(v.groupOf(log.Partition{Table: t.ID, ID: p}).at.part()), err
 }
 
 // isStillAt reports whether no commit has begun since a checkpoint. It may fail for other reasons.

@@ -41,7 +41,6 @@ type GroupProposer interface {
 type Writer struct {
 	send              func(ctx context.Context, group log.GroupID, batch []byte, o log.ProposeOptions) (log.Receipt, error)
 	sendAll           func(ctx context.Context, group log.GroupID, batches [][]byte, o log.ProposeOptions) []log.Answer
-	state             *Materializer // nil: there is one group
 	fences            *FenceOptions // nil: it writes no fences
 	idempotencyLimits mutation.IdempotencyLimits
 	steps             int64                   // of the budget of batches; 0: the default
@@ -82,11 +81,11 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 	if w.progress != nil {
 		w.throttle = &backpressure.Throttle{Backlog: m.readiness.Backlog}
 	}
-	if len(m.groups) > 1 {
-		w.state = m
-	}
 	return w
 }
+
+// hasGroups reports whether there are several Raft groups.
+func (w *Writer) hasGroups() bool { return w.locking != nil && w.catalog().Groups() > 1 }
 
 // WithIdempotencyLimits returns a Writer like w whose batches have the limits l.
 func (w *Writer) WithIdempotencyLimits(l mutation.IdempotencyLimits) *Writer {
@@ -129,13 +128,16 @@ func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, er
 	if err != nil {
 		return WriteReceipt{}, err
 	}
-	if !w.needsAccessFences(b) {
-		return w.writeTo(ctx, group, b)
-	}
-	if err := w.fenceBefore(ctx, group); err != nil {
-		return WriteReceipt{}, err
+	fenced, hadGroups := w.needsAccessFences(b), w.hasGroups()
+	if fenced {
+		if err := w.fenceBefore(ctx, group); err != nil {
+			return WriteReceipt{}, err
+		}
 	}
 	out, err := w.writeTo(ctx, group, b)
+	if !fenced && (hadGroups || !w.needsAccessFences(b)) { // the second group may have been added meanwhile
+		return out, err
+	}
 	if err != nil && !problem.Is(err, problem.KeyNotFound) { // a repeated deletion needs the fences too
 		return WriteReceipt{}, err
 	}

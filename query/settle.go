@@ -66,7 +66,7 @@ func (e *Engine) outcome(ctx context.Context, c *call.Call, once write.Once) (no
 	if r, found, err := e.writes.Recall(once, c.Now); found || err != nil {
 		return r.WriteReceipt, err
 	}
-	for g := 1; g <= e.Log.Groups() && c.Caller.May(identity.Write|identity.Create|identity.Own); g++ {
+	for g := 1; g <= e.Materializer.Catalog().Groups() && c.Caller.May(identity.Write|identity.Create|identity.Own); g++ {
 		nothing, err := catalog.LockEpoch(e.Materializer.Catalog(), mutation.Check, log.GroupID(g), "")
 		if err != nil {
 			return none, err

@@ -81,8 +81,8 @@ func RestoreTarget(c config.Config, asCopy bool, logger *slog.Logger, progress *
 	return backup.Target{
 		Dir:  c.Server.Data,
 		Node: node,
-		State: func(groups int) materializer.Options {
-			o := stateOptions(c, log.ReplicaID(node), groups, logger)
+		State: func(initial, groups int) materializer.Options {
+			o := stateOptions(c, log.ReplicaID(node), initial, groups, logger)
 			o.Features = features
 			return o
 		},

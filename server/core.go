@@ -60,7 +60,7 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 // return, every acknowledged write has been applied. If a cluster node is opened without its peers,
 // only the writes up to its last checkpoint are applied.
 func openCore(ctx context.Context, settings config.Config, p *peers, now clock.Clock, logger *slog.Logger, r prometheus.Registerer) (*core, error) {
-	state := stateOptions(settings, p.identity.Replica, p.identity.GroupCount(), logger)
+	state := stateOptions(settings, p.identity.Replica, p.identity.InitialGroups(), p.identity.GroupCount(), logger)
 	state.Clock, state.Registerer, state.Features = now, r, p.features
 	state.BeforeLargeStep, state.BeforeCommit = p.hooks.BeforeLargeStep, p.hooks.BeforeCommit
 	m, err := materializer.New(state)

@@ -138,13 +138,15 @@ func openSurvivor(c config.Config, logger *slog.Logger, inMemory bool) (s *survi
 	if s.id, err = survivorIdentity(c); err != nil {
 		return nil, err
 	}
-	o := stateOptions(c, s.id.Replica, s.id.GroupCount(), logger)
+	o := stateOptions(c, s.id.Replica, s.id.InitialGroups(), s.id.GroupCount(), logger)
 	o.Features = s.features
 	if inMemory {
 		o.Features, o.Backend = feature.NewState(feature.Options{Max: s.features.Range().Max}), overlaid(o.Backend)
 		for i, open := range o.Others {
 			o.Others[i] = overlaid(open)
 		}
+		added := o.Added
+		o.Added = func(group log.GroupID, groups int) materializer.Opener { return overlaid(added(group, groups)) }
 	}
 	if s.state, err = materializer.New(o); err != nil {
 		return nil, err
@@ -170,7 +172,7 @@ func survivorIdentity(c config.Config) (log.Identity, error) {
 		return id, fmt.Errorf("the node in %s has never served in a cluster", dir)
 	case c.Cluster.NodeID != defaults.NodeID && log.NodeID(c.Cluster.NodeID) != id.Node:
 		return id, fmt.Errorf("the data in %s are those of node %d, cluster.node_id is %d", dir, id.Node, c.Cluster.NodeID)
-	case c.Cluster.Groups != defaults.Groups && c.Cluster.Groups != id.GroupCount():
+	case c.Cluster.Groups != defaults.Groups && c.Cluster.Groups != id.InitialGroups() && len(id.Added) == 0:
 		return id, fmt.Errorf("the data in %s have %d Raft groups, cluster.groups is %d", dir, id.GroupCount(), c.Cluster.Groups)
 	}
 	return id, nil
@@ -196,7 +198,13 @@ func (s *survivor) preview(ctx context.Context) error {
 	if err := cluster.CheckStored(ctx, s.state, s.log.Check, s.logger); err != nil {
 		return err
 	}
-	return s.log.Preview()
+	if err := s.log.Preview(); err != nil {
+		return err
+	}
+	if known := s.state.Catalog().Groups(); known < s.log.Groups() {
+		return fmt.Errorf("the node's catalog has only %d of the %d Raft groups", known, s.log.Groups())
+	}
+	return nil
 }
 
 // checkAlone returns an error if any other node of the cluster responds.

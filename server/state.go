@@ -38,9 +38,12 @@ const leastCache = 8 << 20
 
 // stateOptions returns the options for opening the state of a replica. Each Raft group has its own
 // store.
-func stateOptions(settings config.Config, replica log.ReplicaID, groups int, logger *slog.Logger) materializer.Options {
-	settings.Storage.Cache = max(settings.Storage.Cache/size.Bytes(groups), min(settings.Storage.Cache, leastCache))
+func stateOptions(settings config.Config, replica log.ReplicaID, initial, groups int, logger *slog.Logger) materializer.Options {
 	o := materializer.Options{Backend: openState(settings, replica, 1, groups, logger), Logger: logger.With("part", "materializer")}
+	o.Initial = initial
+	o.Added = func(group log.GroupID, groups int) materializer.Opener {
+		return openState(settings, replica, group, groups, logger)
+	}
 	entries, _ := settings.Storage.BudgetEntries() // the settings have been validated
 	o.ExpressionSteps, o.BudgetFrom = int64(settings.Limits.ExpressionSteps), make(map[log.GroupID]log.Index)
 	for group, index := range entries {
@@ -81,8 +84,8 @@ func openState(settings config.Config, replica log.ReplicaID, group log.GroupID,
 		case config.BackendPebble:
 			return pebble.Open(pebble.Options{
 				Dir:           dir,
-				CacheBytes:    int64(settings.Storage.Cache),
-				MemtableBytes: int(settings.Limits.Share(64*settings.Cluster.Groups, 16<<20)),
+				CacheBytes:    int64(max(settings.Storage.Cache/size.Bytes(groups), min(settings.Storage.Cache, leastCache))),
+				MemtableBytes: int(settings.Limits.Share(64*groups, 16<<20)),
 				MinFreeBytes:  int64(settings.Limits.MinFree),
 				OpenFiles:     descriptors.OfProcess().State() / groups,
 				BeforeDurable: beforeDurable,

@@ -183,10 +183,11 @@ type ClusterNode struct {
 	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"` // the highest that it supports; 0: not known
 }
 
-// ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote and transfer.
+// ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote, transfer and add-group.
 type ClusterChange struct {
 	Node    uint64 `json:"node"`
 	Address string `json:"address,omitempty"` // of add: where the node listens for peers
+	Group   uint64 `json:"group,omitempty"`   // of add-group: the last Raft group to add, by default the next one
 
 	ReadReplica    bool `json:"read_replica,omitempty"`     // of add: the node does not vote until it is promoted
 	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // of remove and replace: give up data that only this node has
@@ -208,6 +209,8 @@ type Backup struct {
 
 	// FeatureVersion is what a release must support to restore it; 0 from a release without versions.
 	FeatureVersion uint32 `json:"feature_version,omitempty"`
+	// AddedGroups is how many of the Groups the cluster was not created with.
+	AddedGroups int `json:"added_groups,omitempty"`
 	// Stale means that the node had no majority, so the backup may lack acknowledged writes.
 	Stale bool `json:"stale,omitempty"`
 }

@@ -42,7 +42,8 @@ type replay struct {
 	route     history
 	target    Target
 	base      base
-	newest    int64 // the time of the base backup or of the newest replayed entry
+	applied   log.Position // as far as the replay has come
+	newest    int64        // the time of the base backup or of the newest replayed entry
 	omitted   []large.ID
 	warnings  []string
 	progress  *backup.Progress
@@ -120,10 +121,13 @@ func (r *replay) HasFile(ctx context.Context, sum string) (bool, error) {
 }
 
 // Replay takes the groups that a position does not name to the time of its last entry.
-func (r *replay) Replay(ctx context.Context, apply backup.Apply) (int64, error) {
-	r.newest = r.route[0].Base.Time
+func (r *replay) Replay(ctx context.Context, to backup.Replayer) (int64, error) {
+	r.newest, r.applied = r.route[0].Base.Time, r.route[0].Base.position()
 	for part := range r.target.Position.All() {
-		if err := r.replayGroup(ctx, part, math.MaxInt64, apply); err != nil {
+		if err := r.replayAddition(ctx, part.Group, to); err != nil {
+			return 0, err
+		}
+		if err := r.replayGroup(ctx, part, math.MaxInt64, to); err != nil {
 			return 0, err
 		}
 	}
@@ -134,10 +138,10 @@ func (r *replay) Replay(ctx context.Context, apply backup.Apply) (int64, error) 
 		until = r.target.Time.UnixMicro()
 	}
 	for part := range end.position().All() {
-		if r.target.Position.Part(part.Group).Index > 0 {
+		if r.target.Position.Part(part.Group).Index > 0 || int(part.Group) > to.Groups() {
 			continue
 		}
-		if err := r.replayGroup(ctx, part, until, apply); err != nil {
+		if err := r.replayGroup(ctx, part, until, to); err != nil {
 			return 0, err
 		}
 	}
@@ -146,15 +150,45 @@ func (r *replay) Replay(ctx context.Context, apply backup.Apply) (int64, error) 
 
 var errReached = errors.New("the target time is reached")
 
-// replayGroup applies the entries up to end, but stops before the first one that is later than until.
-func (r *replay) replayGroup(ctx context.Context, end log.Part, until int64, apply backup.Apply) error {
-	g, after := end.Group, r.route[0].Base.Indexes[end.Group-1]
-	for _, one := range r.route {
-		to := min(one.To.Indexes[g-1], end.Index)
-		err := r.archive.readEntries(ctx, one, g, after, to, func(entries []log.Entry) error {
-			due, err := r.due(entries, until)
-			return cmp.Or(r.applyInSteps(end, due, apply), err)
+// replayAddition replays the first group up to the entry that adds g, unless g exists.
+func (r *replay) replayAddition(ctx context.Context, g log.GroupID, to backup.Replayer) error {
+	end := r.route.last().To.position().Part(1)
+	if int(g) > to.Groups() && r.target.Position.Part(1).Index == 0 {
+		err := r.readGroup(ctx, end, func(entries []log.Entry) error {
+			for i := 0; i < len(entries) && int(g) > to.Groups(); i++ {
+				if err := r.applyInSteps(end, entries[i:i+1], to); err != nil {
+					return err
+				}
+			}
+			if int(g) <= to.Groups() {
+				return errReached
+			}
+			return nil
 		})
+		if err != nil {
+			return err
+		}
+	}
+	if int(g) > to.Groups() {
+		return fmt.Errorf("at %s, Raft group %d does not exist yet", r.target, g)
+	}
+	return nil
+}
+
+// replayGroup applies the entries up to end, but stops before the first one that is later than until.
+func (r *replay) replayGroup(ctx context.Context, end log.Part, until int64, to backup.Replayer) error {
+	return r.readGroup(ctx, end, func(entries []log.Entry) error {
+		due, err := r.due(entries, until)
+		return cmp.Or(r.applyInSteps(end, due, to), err)
+	})
+}
+
+// readGroup passes the entries up to end that are not applied yet to use, until it returns errReached.
+func (r *replay) readGroup(ctx context.Context, end log.Part, use func([]log.Entry) error) error {
+	g, after := end.Group, r.applied.Part(end.Group).Index
+	for _, one := range r.route {
+		to := min(one.To.index(g), end.Index)
+		err := r.archive.readEntries(ctx, one, g, after, to, use)
 		if errors.Is(err, errReached) {
 			return nil
 		}
@@ -170,7 +204,7 @@ func (r *replay) replayGroup(ctx context.Context, end log.Part, until int64, app
 const stepEntries = 64
 
 // applyInSteps applies entries of the group of end, and reports the progress.
-func (r *replay) applyInSteps(end log.Part, entries []log.Entry, apply backup.Apply) error {
+func (r *replay) applyInSteps(end log.Part, entries []log.Entry, to backup.Replayer) error {
 	goal := r.target
 	if goal.isLatest() {
 		goal.Position = log.PositionOf(end)
@@ -178,9 +212,10 @@ func (r *replay) applyInSteps(end log.Part, entries []log.Entry, apply backup.Ap
 	for step := range slices.Chunk(entries, stepEntries) {
 		last := step[len(step)-1]
 		at, err := log.TimeOf(last)
-		if err := cmp.Or(err, apply(end.Group, step)); err != nil {
+		if err := cmp.Or(err, to.Replay(end.Group, step)); err != nil {
 			return err
 		}
+		r.applied = r.applied.Max(log.PositionOf(log.Part{Group: end.Group, Index: last.Index}))
 		r.progress.Reportf("replaying the log up to %s: at position %d:%d, %s", goal, end.Group, last.Index, time.UnixMicro(at).UTC().Format(TimeLayout))
 	}
 	return nil

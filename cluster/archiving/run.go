@@ -32,6 +32,14 @@ func pointOf(p log.Position, groups int, micros int64) point {
 	return point{Indexes: indexes, Time: micros}
 }
 
+// index returns the index of a Raft group, which is 0 if the group was added later.
+func (p point) index(g log.GroupID) log.Index {
+	if int(g) > len(p.Indexes) {
+		return 0
+	}
+	return p.Indexes[g-1]
+}
+
 func (p point) position() log.Position {
 	parts := make([]log.Part, len(p.Indexes))
 	for i, index := range p.Indexes {

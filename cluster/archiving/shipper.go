@@ -61,7 +61,7 @@ func (o *Options) resume(ctx context.Context) (*shipper, error) {
 // canContinue reports whether r ends with entries of this node's log. A copy of the data directory
 // has the same cluster ID, but other entries.
 func (o *Options) canContinue(r run) bool {
-	if r.damage != nil || r.TimeReset != o.Log.ResetAt() || !o.Log.Covers(r.To.position()) {
+	if r.damage != nil || len(r.To.Indexes) > o.Log.Groups() || r.TimeReset != o.Log.ResetAt() || !o.Log.Covers(r.To.position()) {
 		return false
 	}
 	for i, sum := range r.LastEntries {
@@ -122,6 +122,7 @@ func (s *shipper) ship(ctx context.Context, based *point, idle time.Duration) er
 	if err := s.checkRun(ctx); err != nil {
 		return err
 	}
+	s.sent = append(s.sent, make([]log.Index, len(to.Indexes)-len(s.sent))...) // for added groups
 	for part := range to.position().All() {
 		for s.sent[part.Group-1] < part.Index {
 			if err := s.shipObject(ctx, part.Group, part.Index); err != nil {
@@ -218,10 +219,12 @@ func (s *shipper) commit(ctx context.Context, to point, based *point) error {
 		r.Base, r.BaseTime = based, based.Time
 	}
 	r.To.Time = max(to.Time, s.run.To.Time, r.BaseTime)
-	for i, l := range s.Log.Leaders() {
-		r.Term = max(r.Term, l.Term)
-		if to.Indexes[i] != s.run.To.Indexes[i] {
-			r.LastEntries[i] = s.entrySum(log.GroupID(i+1), to.Indexes[i])
+	r.LastEntries = append(r.LastEntries, make([]string, len(to.Indexes)-len(r.LastEntries))...)
+	for i, index := range to.Indexes {
+		g := log.GroupID(i + 1)
+		r.Term = max(r.Term, s.Log.LeaderOf(g).Term)
+		if index != s.run.To.index(g) {
+			r.LastEntries[i] = s.entrySum(g, index)
 		}
 	}
 	if err := s.Archive.writeJSON(ctx, r.key(), r); err != nil {

@@ -40,7 +40,7 @@ func (a *Archive) hasExpired(ctx context.Context, r run) bool {
 
 func (a *Archive) verifyLog(ctx context.Context, r run) (err error) {
 	for i, to := range r.To.Indexes {
-		err = errors.Join(err, a.readEntries(ctx, r, log.GroupID(i+1), r.From.Indexes[i], to, func([]log.Entry) error { return nil }))
+		err = errors.Join(err, a.readEntries(ctx, r, log.GroupID(i+1), r.From.index(log.GroupID(i+1)), to, func([]log.Entry) error { return nil }))
 	}
 	return err
 }

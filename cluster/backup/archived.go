@@ -21,8 +21,13 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Apply applies one or more consecutive entries to a Raft group.
-type Apply func(log.GroupID, []log.Entry) error
+// Replayer applies entries: *log.Restoring.
+type Replayer interface {
+	// Replay applies one or more consecutive entries to a Raft group.
+	Replay(g log.GroupID, entries []log.Entry) error
+	// Groups returns the number of groups, to which entries of the first one can add.
+	Groups() int
+}
 
 // Archived is a backup together with the entries and data files that follow it.
 type Archived interface {
@@ -31,7 +36,7 @@ type Archived interface {
 	// HasFile reports whether the archive has a data file with this SHA-256.
 	HasFile(ctx context.Context, sum string) (bool, error)
 	// Replay applies the entries, and returns the time that they lead to, in microseconds.
-	Replay(ctx context.Context, apply Apply) (int64, error)
+	Replay(ctx context.Context, to Replayer) (int64, error)
 	// Omitted returns the large transactions whose steps the replay must not apply.
 	Omitted() []large.ID
 	// EndsInCommit is called with the large transactions that the replay has left unfinished.
@@ -49,16 +54,12 @@ func RestoreArchived(ctx context.Context, location string, b wire.Backup, a Arch
 	return restoreFrom(ctx, &source{about: b, dir: location, archived: a, progress: t.Progress}, t)
 }
 
-// replay applies the archived entries, moves the gaps after them, and copies the data files of the
-// resulting state.
-func (r *restore) replay(ctx context.Context, l *log.Restoring, gaps []log.Gap) (err error) {
+// replay applies the archived entries, and copies the data files of the resulting state.
+func (r *restore) replay(ctx context.Context, l *log.Restoring) (err error) {
 	for _, id := range r.source.archived.Omitted() {
 		r.state.OmitLarge(id)
 	}
-	r.backup.Created, err = r.source.archived.Replay(ctx, func(g log.GroupID, entries []log.Entry) (err error) {
-		gaps[g-1], err = l.Replay(g, entries)
-		return err
-	})
+	r.backup.Created, err = r.source.archived.Replay(ctx, l)
 	if err != nil {
 		return fmt.Errorf("replay the log: %w", err)
 	}

@@ -142,7 +142,7 @@ func checkDescription(b wire.Backup) error {
 		}
 		seen[p.Name] = true
 	}
-	if b.Groups < 0 || b.Groups > datadir.MaxGroups {
+	if b.Groups < 0 || b.Groups > datadir.MaxGroups || b.AddedGroups < 0 || b.AddedGroups >= max(b.Groups, 1) {
 		return fmt.Errorf("%d Raft groups", b.Groups)
 	}
 	for i := range max(b.Groups, 1) {

@@ -36,8 +36,8 @@ type Target struct {
 	Dir string // required: data directory, empty
 	// required: the number of the node, which is alone in a new cluster
 	Node log.NodeID
-	// required: the options with which the node will open its state, by the number of Raft groups
-	State        func(groups int) materializer.Options
+	// required: the options with which the node will open its state, by the initial and the current number of Raft groups
+	State        func(initial, groups int) materializer.Options
 	SegmentBytes int64        // likewise
 	Logger       *slog.Logger // default discards
 	Progress     *Progress    // nil: none
@@ -100,7 +100,8 @@ func restoreFrom(ctx context.Context, s *source, t Target) (Restored, error) {
 		return Restored{}, err
 	}
 	r := &restore{from: dir, source: s, target: t, backup: b, identity: datadir.FirstIdentity(t.Node, t.Node)}
-	r.identity.Cluster, r.identity.Groups = uuid.NewString(), b.Groups
+	r.identity.Cluster, r.identity.Groups = uuid.NewString(), b.Groups-b.AddedGroups
+	r.identity = r.identity.AloneIn(max(b.Groups, 1))
 	done, err := r.run(ctx)
 	if errors.As(err, new(*DamagedError)) { // empties the directory for another backup
 		err = errors.Join(err, emptyTarget(t.Dir))
@@ -169,7 +170,7 @@ func (r *restore) copyFile(ctx context.Context, store *objstore.Dir, p wire.Back
 
 // makeLog makes the log and the state, and the entries with which the new cluster begins.
 func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
-	if r.state, err = materializer.New(r.target.State(r.identity.GroupCount())); err != nil {
+	if r.state, err = materializer.New(r.target.State(r.identity.InitialGroups(), r.identity.GroupCount())); err != nil {
 		return at, err
 	}
 	l, err := log.BeginRestore(log.Options{
@@ -179,25 +180,29 @@ func (r *restore) makeLog(ctx context.Context) (at log.Position, err error) {
 		return at, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	gaps := make([]log.Gap, r.identity.GroupCount())
-	for i := range gaps {
-		if gaps[i], err = r.load(ctx, l, log.GroupID(i+1)); err != nil {
+	for i := range r.identity.GroupCount() {
+		if err := r.load(ctx, l, log.GroupID(i+1)); err != nil {
 			return at, fmt.Errorf("restore the log and the state: %w", err)
 		}
 	}
 	if r.source.archived != nil {
-		if err := r.replay(ctx, l, gaps); err != nil {
+		if err := r.replay(ctx, l); err != nil {
 			return at, err
 		}
+		r.identity = r.identity.AloneIn(l.Groups())
 	}
-	if at, err = r.beginCluster(ctx, l, gaps); err != nil {
+	if at, err = r.beginCluster(ctx, l); err != nil {
 		return at, err
 	}
 	return at, l.Finish(node.TermAfterRestore(r.backup.Term))
 }
 
 // beginCluster writes the first entries of the new cluster, and returns their position.
-func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log.Gap) (at log.Position, err error) {
+func (r *restore) beginCluster(ctx context.Context, l *log.Restoring) (at log.Position, err error) {
+	gaps, err := l.Gaps()
+	if err != nil {
+		return at, err
+	}
 	batches, err := r.newCluster(l, gaps)
 	if err != nil {
 		return at, err
@@ -223,7 +228,7 @@ func (r *restore) beginCluster(ctx context.Context, l *log.Restoring, gaps []log
 }
 
 // load takes up the log and the state of one group.
-func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID) (log.Gap, error) {
+func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID) error {
 	runs, fold := &partReader{source: r.source, ctx: ctx}, &partReader{source: r.source, ctx: ctx}
 	for _, p := range r.backup.Parts {
 		if p.Name == statePartOf(group) {
@@ -234,14 +239,14 @@ func (r *restore) load(ctx context.Context, l *log.Restoring, group log.GroupID)
 		}
 		of, err := partitionOfRun(p.Name)
 		if err != nil {
-			return log.Gap{}, err
+			return err
 		}
-		if log.GroupOf(of, r.identity.GroupCount()) == group {
+		if log.GroupOf(of, r.identity.InitialGroups()) == group {
 			runs.parts = append(runs.parts, p)
 		}
 	}
-	gap, err := l.Load(group, log.SnapshotStream(runs, fold))
-	return gap, cmp.Or(runs.finishPart(), fold.finishPart(), err)
+	err := l.Load(group, log.SnapshotStream(runs, fold))
+	return cmp.Or(runs.finishPart(), fold.finishPart(), err)
 }
 
 // partitionOfRun reads the name that runName gave.
@@ -357,13 +362,17 @@ func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 // shuts out the former members, and positions that only they had are refused. state is the Fold of
 // l. Restored.Backup has the last position and the id of the former cluster.
 func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, state *materializer.Materializer) (done Restored, err error) {
-	ends := make([]log.Part, len(l.Gaps))
-	for i, gap := range l.Gaps {
+	gaps, err := l.Gaps()
+	if err != nil {
+		return done, err
+	}
+	ends := make([]log.Part, len(gaps))
+	for i, gap := range gaps {
 		ends[i] = log.Part{Group: log.GroupID(i + 1), Index: gap.After}
 	}
-	r := &restore{from: dir, inPlace: true, state: state, identity: id.Recovered(uuid.NewString())}
+	r := &restore{from: dir, inPlace: true, state: state, identity: id.Recovered(uuid.NewString(), l.Groups())}
 	r.backup = wire.Backup{ID: fmt.Sprintf("the data of node %d", id.Node), Cluster: id.Cluster, Position: log.PositionOf(ends...).String()}
-	at, err := r.beginCluster(ctx, l.Restoring, l.Gaps)
+	at, err := r.beginCluster(ctx, l.Restoring)
 	if err != nil {
 		return done, err
 	}

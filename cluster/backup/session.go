@@ -75,9 +75,6 @@ func newSession(ctx context.Context, o *Options, id string, allowStale bool) (*s
 	for _, l := range o.Log.Leaders() {
 		s.about.Term = max(s.about.Term, l.Term)
 	}
-	if n := o.Log.Groups(); n > 1 {
-		s.about.Groups = n
-	}
 	segments := o.Log.Hold()
 	s.release = append(s.release, func() error { segments(); return nil }, o.Store.Hold())
 	if err := s.pin(ctx, allowStale); err != nil {
@@ -93,6 +90,9 @@ func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
 	s.release = append(s.release, s.view.Close)
 	s.about.Position = s.view.Position().String()
 	s.about.FeatureVersion = uint32(s.view.FeatureVersion())
+	if c := s.view.Catalog(); c.Groups() > 1 {
+		s.about.Groups, s.about.AddedGroups = c.Groups(), len(c.AddedGroups())
+	}
 	// a view may be ahead of what the log shows to readers, for a moment
 	if err := s.options.Log.Wait(ctx, s.view.Position()); err != nil {
 		return fmt.Errorf("wait for the view's position: %w", err)
@@ -102,7 +102,7 @@ func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
 			return err
 		}
 	}
-	for i := range s.options.Log.Groups() {
+	for i := range s.view.Catalog().Groups() {
 		group := log.GroupID(i + 1)
 		name := statePartOf(group)
 		s.states[name] = group

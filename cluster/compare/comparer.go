@@ -91,7 +91,7 @@ func (c *Comparer) Compare(ctx context.Context) (wire.Comparison, error) {
 			r.exclude(m.Replica.Node(), errors.New(`its addition or removal has not finished; see "kalam cluster status"`))
 		}
 	}
-	for group := range c.o.Log.Groups() {
+	for group := range c.o.State.Catalog().Groups() {
 		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, log.GroupID(group+1), r) }); err != nil {
 			return wire.Comparison{}, err
 		}

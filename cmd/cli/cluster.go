@@ -44,6 +44,7 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: stop it, run this, copy and empty its data directory, start it", 1, namedNode),
 		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
 		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
+		clusterVerb("add-group [GROUP]", "Add the next Raft group, or all groups up to a number; a group cannot be removed", 1, namedGroup),
 		clusterInitCommand(), clusterRecoverCommand(),
 	)
 	return cmd
@@ -57,6 +58,8 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 	switch verb {
 	case "add":
 		cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node does not vote until it is promoted")
+	case "add-group":
+		cmd.Args = cobra.MaximumNArgs(args)
 	case "remove", "replace":
 		cmd.Flags().BoolVar(&acceptLoss, acceptLossFlag, false, "skip the check of the other copies, and give up the data that only this node has")
 	}
@@ -64,7 +67,7 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 		if change == nil {
 			return askCluster(cmd, http.MethodGet, "", nil)
 		}
-		q, err := change(args[0])
+		q, err := change(strings.Join(args, ""))
 		if err != nil {
 			return err
 		}
@@ -108,6 +111,14 @@ func namedNode(arg string) (wire.ClusterChange, error) {
 		return wire.ClusterChange{}, fmt.Errorf("%q is not the number of a node", arg)
 	}
 	return wire.ClusterChange{Node: node}, nil
+}
+
+func namedGroup(arg string) (wire.ClusterChange, error) {
+	group, err := strconv.ParseUint(arg, 10, 64)
+	if arg != "" && (err != nil || group == 0) {
+		return wire.ClusterChange{}, fmt.Errorf("%q is not the number of a Raft group", arg)
+	}
+	return wire.ClusterChange{Group: group}, nil
 }
 
 func addedNode(arg string) (wire.ClusterChange, error) {

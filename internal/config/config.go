@@ -90,7 +90,7 @@ type Cluster struct {
 	Raft   string   `koanf:"raft" doc:"Address of the listener for other nodes, as host:port. Empty: this node's address in peers. If there is no such address, the node runs as a single node."`
 	Peers  []string `koanf:"peers" doc:"All nodes of the cluster, including this one, each as \"1=host:port\". A node that joins later lists the existing nodes."`
 	Join   bool     `koanf:"join" doc:"Whether a node that is not yet a member adds itself to the cluster. Otherwise it waits for \"kalam cluster add\"."`
-	Groups int      `koanf:"groups" doc:"Number of Raft groups. Tables are distributed across the groups, and each group has its own leader. The number is fixed when the cluster is created."`
+	Groups int      `koanf:"groups" doc:"Number of Raft groups of a new cluster. Tables are distributed across the groups, and each group has its own leader. The command kalam cluster add-group adds groups later."`
 
 	SpreadTables bool `koanf:"spread_tables" doc:"Whether new tables are spread over all Raft groups. Otherwise the tables of a schema share a group, which transactions and foreign keys require."`
 

@@ -21,6 +21,7 @@ const (
 	Pipelines                    // version 2 of view plans, and changes to running views and queues
 	Recovery                     // transactions of any size, serializable commits, and dropped objects that can be restored
 	Routines                     // functions, triggers, schedules, domains, notifications, text search, and work that follows each group's leader
+	Growth                       // added Raft groups, remote segments of topics, and events that leave the state
 	next
 )
 

@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -47,11 +49,19 @@ type Identity struct {
 	// false until a replica that joined has caught up
 	Voter bool `json:"voter"`
 
-	// Raft groups of the cluster, which never change; 0: 1
+	// Raft groups with which the cluster was created; 0: 1
 	Groups int `json:"groups,omitempty"`
+	// the groups after those, in order; they need feature.Growth
+	Added []AddedGroup `json:"added,omitempty"`
 
 	Former   string    `json:"former,omitempty"`   // id of the cluster that this one was recovered from
 	Recovery *Recovery `json:"recovery,omitempty"` // set while that recovery is unfinished
+}
+
+// AddedGroup is a Raft group that was added to a running cluster.
+type AddedGroup struct {
+	// targets of its first members; none if this replica joined it later
+	Members map[types.ReplicaID]string `json:"members,omitempty"`
 }
 
 // FirstIdentity is that of a node of a new cluster of nodes, which includes itself.
@@ -69,13 +79,23 @@ func JoiningIdentity(replica types.ReplicaID, cluster string) Identity {
 }
 
 // GroupCount returns how many Raft groups the cluster has.
-func (id Identity) GroupCount() int { return max(id.Groups, 1) }
+func (id Identity) GroupCount() int { return id.InitialGroups() + len(id.Added) }
+
+// InitialGroups returns how many Raft groups the cluster was created with.
+func (id Identity) InitialGroups() int { return max(id.Groups, 1) }
+
+// AloneIn returns id as the only initial member of a number of groups, which includes the initial ones.
+func (id Identity) AloneIn(groups int) Identity {
+	id.Members, id.Voter = map[types.ReplicaID]string{id.Replica: id.Target}, true
+	id.Added = append([]AddedGroup(nil), slices.Repeat([]AddedGroup{{Members: id.Members}}, groups-id.InitialGroups())...)
+	return id
+}
 
 // Check returns an error if id is inconsistent.
 func (id Identity) Check() error {
 	switch {
-	case id.Groups < 0 || id.Groups > MaxGroups:
-		return fmt.Errorf("log: a cluster has 1 to %d Raft groups, not %d", MaxGroups, id.Groups)
+	case id.Groups < 0 || id.GroupCount() > MaxGroups:
+		return fmt.Errorf("log: a cluster has 1 to %d Raft groups, not %d", MaxGroups, id.Groups+len(id.Added))
 	case id.Node < 1 || id.Node > types.MaxNodeID:
 		return fmt.Errorf("log: the node id %d is not between 1 and %d", id.Node, types.MaxNodeID)
 	case id.Replica.Node() != id.Node:
@@ -135,6 +155,22 @@ func WriteIdentity(dir string, id Identity) error {
 	return writeIdentity(dir, id)
 }
 
+// updating orders the calls of UpdateIdentity. Other processes are excluded by the lock of the directory.
+var updating sync.Mutex
+
+// UpdateIdentity changes some fields of the identity in dir. If there is no identity file, it starts from id.
+func UpdateIdentity(dir string, id Identity, change func(*Identity)) error {
+	updating.Lock()
+	defer updating.Unlock()
+	if _, err := os.Stat(filepath.Join(dir, IdentityFile)); !errors.Is(err, fs.ErrNotExist) {
+		if id, err = ReadIdentity(dir); err != nil {
+			return err
+		}
+	}
+	change(&id)
+	return WriteIdentity(dir, id)
+}
+
 func writeIdentity(dir string, id Identity) error {
 	if err := id.Check(); err != nil {
 		return err
@@ -186,21 +222,28 @@ type Recovery struct {
 
 // Recovered returns the identity that the node has as the only member of a new cluster. The replica
 // keeps its number, which is part of its keys in Redis.
-func (id Identity) Recovered(cluster string) Identity {
+func (id Identity) Recovered(cluster string, groups int) Identity {
 	id.Former, id.Cluster, id.Recovery = id.Cluster, cluster, nil
-	id.Members, id.Voter = map[types.ReplicaID]string{id.Replica: id.Target}, true
-	return id
+	return id.AloneIn(groups)
 }
 
 // RaftReplica describes id to the Raft store.
 func (id Identity) RaftReplica() raftstore.Replica {
-	members := make(map[uint64]string, len(id.Members))
-	for r, target := range id.Members {
-		members[uint64(r)] = target
+	added := make(map[uint64]map[uint64]string, len(id.Added))
+	for i, g := range id.Added {
+		added[uint64(id.InitialGroups()+i+1)] = raftMembers(g.Members)
 	}
 	return raftstore.Replica{
-		ID: uint64(id.Replica), Node: uint64(id.Node), Target: id.Target, Voter: id.Voter, InitialMembers: members,
+		ID: uint64(id.Replica), Node: uint64(id.Node), Target: id.Target, Voter: id.Voter, InitialMembers: raftMembers(id.Members), Added: added,
 	}
+}
+
+func raftMembers(targets map[types.ReplicaID]string) map[uint64]string {
+	members := make(map[uint64]string, len(targets))
+	for r, target := range targets {
+		members[uint64(r)] = target
+	}
+	return members
 }
 
 // MaxGroups is the most groups that a cluster can have.

@@ -19,7 +19,7 @@ func (s *Store) Commands(group, low, high uint64) ([]entry.Committed, uint64, er
 	if err == nil && len(entries) == 0 {
 		err = ErrCompacted
 	}
-	spooled, size := spooledLog{groups: s.options.Groups}, 0
+	spooled, size := spooledLog{group: s.group}, 0
 	for i := 0; err == nil && i < len(entries); i++ {
 		err = spooled.expand(group, &entries[i])
 		size += len(entries[i].Cmd)

@@ -13,7 +13,7 @@ import (
 // membership changes at every start, and panics if it adds a voter as a learner. It must be called
 // after NewHost.
 func (s *Store) StartsNonVoting(group uint64) (bool, error) {
-	db, r := s.db, s.options.Replica
+	db, r := s.db, s.members.Load().replica.In(group)
 	if !r.Voter || len(r.InitialMembers) > 0 {
 		return !r.Voter, nil
 	}

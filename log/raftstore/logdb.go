@@ -29,7 +29,7 @@ func (f logDBFactory) Create(c config.NodeHostConfig, cb config.LogDBCallback, d
 	s.db, s.read = db, make(map[uint64]readStats)
 	wrapped := newLogDB(db, s)
 	if s.options.Groups != nil {
-		wrapped.ILogDB = spooledLog{ILogDB: db, groups: s.options.Groups, peers: s.options.Peers}
+		wrapped.ILogDB = spooledLog{ILogDB: db, group: s.group, peers: s.options.Peers}
 	}
 	s.wrapped = wrapped
 	return wrapped, nil
@@ -197,7 +197,7 @@ func (l *logDB) checkState(group, node uint64) error {
 		return nil
 	}
 	s, err := l.GetSnapshot(group, node)
-	g := l.store.options.Groups[group-1]
+	g := l.store.group(group)
 	if at := g.Applied(); err == nil && s.OnDiskIndex > at && !hasPayload(s) {
 		return &fileio.CorruptionError{Path: g.Dir, Err: fmt.Errorf("group %d is at index %d although index %d was durable: "+
 			"its files were lost; if this node has peers, replace it with \"kalam cluster replace %d\", else restore a backup",

@@ -28,6 +28,16 @@ type Replica struct {
 	// InitialMembers maps the IDs of the cluster's first replicas to their targets. It is empty for
 	// a replica that joined later.
 	InitialMembers map[uint64]string
+	// Added has the InitialMembers of the groups that were added to the cluster, by group.
+	Added map[uint64]map[uint64]string
+}
+
+// In returns r as it is in one group. An initial member of an added group is a voter.
+func (r Replica) In(group uint64) Replica {
+	if members, ok := r.Added[group]; ok {
+		r.InitialMembers, r.Voter = members, r.Voter || len(members) > 0
+	}
+	return r
 }
 
 // Group connects the Raft log of one group to the state that is derived from it. All fields but

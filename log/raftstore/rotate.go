@@ -34,7 +34,7 @@ func (s *Store) Rotate() (*Rotation, error) {
 		r.files = append(r.files, filepath.Join(s.options.Dir, name))
 	}
 	l.reopenLocked()
-	for i := range uint64(len(s.options.Groups)) {
+	for i := range uint64(len(s.members.Load().groups)) {
 		if r.last[i+1], err = lastIndex(l.db, i+1, s.options.Replica.ID); err != nil {
 			return nil, fmt.Errorf("reopen the raft log of group %d: %w", i+1, err)
 		}

@@ -12,7 +12,7 @@ import (
 type spooledLog struct {
 	raftio.ILogDB
 
-	groups []Group // starting with group 1
+	group func(id uint64) *Group
 
 	// peers reports whether entries may be sent to other nodes. Those nodes cannot use the stubs
 	// that this node wrote while it had no peers.
@@ -46,7 +46,7 @@ func (l spooledLog) expand(group uint64, e *raftpb.Entry) error {
 	if e.Type != raftpb.EncodedEntry || len(e.Cmd) == 0 || e.Cmd[0] != plainCommand {
 		return nil
 	}
-	whole, err := l.groups[group-1].Expand(e.Cmd[1:], 1)
+	whole, err := l.group(group).Expand(e.Cmd[1:], 1)
 	if err != nil || whole == nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (l spooledLog) expand(group uint64, e *raftpb.Entry) error {
 func (l spooledLog) RemoveEntriesTo(group, node, index uint64) error {
 	err := l.ILogDB.RemoveEntriesTo(group, node, index)
 	if err == nil {
-		l.groups[group-1].Compacted(index)
+		l.group(group).Compacted(index)
 	}
 	return err
 }

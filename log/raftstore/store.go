@@ -3,7 +3,9 @@ package raftstore
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
@@ -20,6 +22,7 @@ const entryBuffer = 256 << 10
 // would be indistinguishable from the original.
 type Store struct {
 	options Options
+	members atomic.Pointer[membership] // replaces options.Groups and options.Replica.Added
 	fs      *raftFS
 	db      *reopenableLog // tan, once it is open
 	wrapped *logDB         // around db
@@ -37,10 +40,22 @@ type Store struct {
 func New(o Options) *Store {
 	s := &Store{options: o, fs: newRaftFS(), unchecked: make(map[uint64]uint64)}
 	s.fs.space = o.Space
+	s.members.Store(&membership{o.Groups, o.Replica})
 	for i, g := range o.Groups {
 		s.unchecked[uint64(i)+1] = g.MinIndex
 	}
 	return s
+}
+
+// membership has the groups of a Store, and the place of its replica in them. It is immutable.
+type membership struct {
+	groups  []Group
+	replica Replica
+}
+
+// AddGroup adds the next group, whose log must be empty, before its replica starts. r includes the group.
+func (s *Store) AddGroup(g Group, r Replica) {
+	s.members.Store(&membership{append(slices.Clip(s.members.Load().groups), g), r})
 }
 
 // Prepare readies dir for a Store whose replica has the given Raft address. It creates dir if
@@ -79,12 +94,13 @@ func (s *Store) configure(c config.NodeHostConfig) config.NodeHostConfig {
 	return c
 }
 
-// group returns the Group with the given ID, or nil if Options.Groups does not have it.
+// group returns the Group with the given ID, or nil if s does not have it.
 func (s *Store) group(id uint64) *Group {
-	if id > uint64(len(s.options.Groups)) {
+	groups := s.members.Load().groups
+	if id > uint64(len(groups)) {
 		return nil
 	}
-	return &s.options.Groups[id-1]
+	return &groups[id-1]
 }
 
 // LogSize is the size of a group's Raft log after the snapshot with which it begins.

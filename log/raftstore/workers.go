@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	leastWorkers    = 4  // of each kind; earlier releases have exactly so many
-	mostStepWorkers = 16 // tan has buffers for so many
+	leastWorkers      = 4  // of each kind; earlier releases have exactly so many
+	mostStepWorkers   = 16 // tan has buffers for so many
+	leastApplyWorkers = 16 // leaves some for the groups that are added while the host runs
 )
 
 // engineConfig gives each group a worker of its own, so that a slow apply delays no other group.
@@ -18,7 +19,8 @@ const (
 func engineConfig(dir string, groups int) config.EngineConfig {
 	n := uint64(max(groups, leastWorkers))
 	return config.EngineConfig{
-		ExecShards: stepWorkers(dir, n), ApplyShards: n, SnapshotShards: n, CommitShards: leastWorkers, CloseShards: leastWorkers,
+		ExecShards: stepWorkers(dir, n), ApplyShards: max(n, leastApplyWorkers), SnapshotShards: max(n, leastApplyWorkers),
+		CommitShards: leastWorkers, CloseShards: leastWorkers,
 	}
 }
 

@@ -26,7 +26,8 @@ type Catalog struct {
 	rights     *rights.Rights
 	storages   []*Storage
 
-	groups  int                           // number of Raft groups in the cluster
+	initial int                           // number of Raft groups with which the cluster was created
+	added   []AddedGroup                  // the groups after those
 	copies  bool                          // it holds the definition copies of a group other than the first
 	dropped cow.IntMap[log.TableID, bool] // if copies: the tables that the group has dropped
 
@@ -41,12 +42,15 @@ func New(groups int) *Catalog {
 	c := &Catalog{
 		lastID:     FirstUserTable - 1,
 		namespaces: []string{DefaultNamespace, SystemNamespace},
-		groups:     groups,
+		initial:    groups,
 		rights:     rights.New(),
 	}
-	for _, t := range BuiltinTables(groups) {
-		c.tables.put(t)
+	for _, t := range systemDefinitions() {
+		if !isPerGroup(t.ID) {
+			c.tables.put(t)
+		}
 	}
+	c.putGroupTables()
 	return c
 }
 
@@ -136,12 +140,6 @@ func (c *Catalog) HasTable(namespace, name string) bool {
 // IsVisible reports whether users can refer to the table by name.
 func (t *Table) IsVisible() bool { return t.FilledBy == 0 && !isPrivate(t.ID) }
 
-// Groups returns the number of Raft groups.
-func (c *Catalog) Groups() int { return c.groups }
-
-// GroupOf returns the Raft group that holds p.
-func (c *Catalog) GroupOf(p log.Partition) log.GroupID { return log.GroupOf(p, c.groups) }
-
 // Tables returns all tables that users can see, sorted by qualified name.
 func (c *Catalog) Tables() []*Table {
 	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool { return !t.IsVisible() })
@@ -162,7 +160,7 @@ func (c *Catalog) HasName(namespace, name string) bool {
 // WasAssigned reports whether an ID is no longer available for a new table.
 func (c *Catalog) WasAssigned(id log.TableID) bool {
 	_, temporary := c.temporaryIDs.Get(id)
-	return temporary || id <= c.lastID
+	return temporary || id <= c.lastID && !IsTemporaryID(id)
 }
 
 // TableNamed returns a table by name, even if it is hidden, or nil.

@@ -27,10 +27,14 @@ func (c *Catalog) AwaitsDefinition(t *Table, err error) bool {
 }
 
 // NewCopies returns the initial catalog of a Raft group other than the first. Such a catalog holds
-// copies of the definitions of the group's tables.
-func NewCopies(groups int) *Catalog {
-	c := New(groups)
+// copies of the definitions of the group's tables. It knows no added group after its own.
+func NewCopies(initial int, group log.GroupID) *Catalog {
+	c := New(initial)
 	c.copies = true
+	if int(group) > initial {
+		c.added = make([]AddedGroup, int(group)-initial)
+		c.putGroupTables()
+	}
 	return c
 }
 
@@ -41,6 +45,9 @@ func (c *Catalog) Join(copies []*Catalog, previous *Catalog, changed []log.Table
 	all := c.clone()
 	if previous != nil {
 		all.tables = previous.tables.clone()
+		if previous.Groups() != c.Groups() {
+			all.putGroupTables()
+		}
 	}
 	for _, other := range copies {
 		all.version += other.version // so that it increases with every change
@@ -66,7 +73,7 @@ func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
 			t = mine
 		}
 	}
-	if group := log.GroupOf(log.Partition{Table: id}, len(copies)+1); t != nil && group > 1 {
+	if group := c.GroupOf(log.Partition{Table: id}); t != nil && group > 1 {
 		return markLagging(t, copies[group-2].StoredTable(id))
 	}
 	return t

@@ -24,7 +24,7 @@ const (
 	ExtensionObject ObjectKind = "extension"
 	ScheduleObject  ObjectKind = "schedule"
 	SettingsObject  ObjectKind = "settings" // of the role with its name
-	SchemaObject    ObjectKind = "schema"   // has the comment of its namespace, and no name
+	SchemaObject    ObjectKind = "schema"   // has the comment and the SchemaDefinition of its namespace, and no name
 )
 
 // The IDs of objects are multiples of ObjectIDStep from FirstObjectID to before twice that.

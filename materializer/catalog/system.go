@@ -22,7 +22,7 @@ const (
 // FirstUserTable is the lowest ID of a table that is created by a user.
 const FirstUserTable log.TableID = 1000
 
-// The system tables. Their schemas are compiled in (see BuiltinTables). The catalog is built from
+// The system tables. Their schemas are compiled in (see systemDefinitions). The catalog is built from
 // those that IsCatalogTable selects. System tables belong to the first Raft group, except for those
 // that apply needs together with a table's rows, which have a partition in each group (see
 // groupPartitionOf).
@@ -108,6 +108,8 @@ const (
 	SystemRuns log.TableID = 52
 	// SystemCallResults has no rows. Its changes carry the results with which repeated calls are answered.
 	SystemCallResults log.TableID = 53
+	// SystemAddedGroups holds the Raft groups that the cluster was not created with; see AddedGroup.
+	SystemAddedGroups log.TableID = 55
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -153,23 +155,7 @@ func groupPartitionOf(t *Table, key []datum.Value) log.PartitionID {
 	default:
 	}
 	about.Table = log.TableID(key[0].Int())
-	return log.PartitionID(log.GroupOf(about, t.Partitions) - 1)
-}
-
-// BuiltinTables returns the prepared definitions of the system tables, ordered by ID, for a cluster
-// with the given number of Raft groups.
-func BuiltinTables(groups int) []*Table {
-	all := systemDefinitions()
-	if groups <= 1 {
-		all = slices.DeleteFunc(all, func(t *Table) bool { return t.ID == SystemDefinitions })
-	}
-	for _, t := range all {
-		if isPerGroup(t.ID) {
-			t.Partitions = groups
-			t.Prepare()
-		}
-	}
-	return all
+	return log.PartitionID(log.GroupOf(about, t.initialGroups)-1) % log.PartitionID(t.Partitions)
 }
 
 // systemDefinitions returns all system tables, each with one partition.
@@ -249,6 +235,7 @@ func systemDefinitions() []*Table {
 			col("definition", jsn)),
 		systemTable(SystemDroppedTables, "dropped_tables", 1, col("table_id", bigint), col("definition", jsn)),
 		systemTable(SystemObjects, "stored_objects", 1, col("id", bigint), col("definition", jsn)),
+		systemTable(SystemAddedGroups, "added_groups", 1, col("id", integer), col("definition", jsn)),
 		systemTable(SystemRuns, "stored_runs", 2, col("job", bigint), col("number", bigint), col("run", jsn)),
 		systemTable(SystemCallResults, "call_results", 1, col("partition", integer), col("result", blob)),
 		systemTable(SystemNotifications, "notifications", 1, col("partition", integer), col("follows", datum.Type{Kind: datum.List, Elem: &bigint}),
@@ -259,7 +246,7 @@ func systemDefinitions() []*Table {
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool {
 	switch t {
-	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications:
+	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications, SystemAddedGroups:
 		return true
 	}
 	return false
@@ -318,7 +305,7 @@ func partitionOfProperty(name string) log.PartitionID {
 // IsCatalogTable reports whether t is one of the system tables that store the catalog.
 func IsCatalogTable(t log.TableID) bool {
 	return t == SystemNamespaces || t == SystemTables || t == SystemSchemaHistory || t == SystemViews || t == SystemSequences || t == SystemTypes ||
-		t == SystemDroppedTables || t == SystemObjects || IsRightsTable(t)
+		t == SystemDroppedTables || t == SystemObjects || t == SystemAddedGroups || IsRightsTable(t)
 }
 
 // RightsTables are the system tables from which Catalog.Rights is built.
@@ -334,8 +321,12 @@ const lockEpochProperty = "locks/"
 // LockEpoch returns the Upsert that stores an epoch, or the Check that expects it.
 func LockEpoch(c *Catalog, op mutation.Op, group log.GroupID, epoch string) (mutation.Mutation, error) {
 	t, name, value := c.TableByID(SystemCluster), datum.TextOf(lockEpochProperty+strconv.Itoa(int(group))), datum.TextOf(epoch)
-	if op == mutation.Upsert {
-		return t.RowMutation(op, []datum.Value{name, value})
+	if op != mutation.Check {
+		m, err := t.RowMutation(op, []datum.Value{name, value})
+		if op == mutation.Insert {
+			m.Miss = mutation.Skip
+		}
+		return m, err
 	}
 	m, err := t.KeyMutation(op, []datum.Value{name})
 	m.Where, m.Miss = expr.Binary{Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: value}}, mutation.Refuse

@@ -90,9 +90,10 @@ type Table struct {
 
 	Group log.GroupID `json:"-"` // in which to create the table, or 0 for any
 
-	prepared   *tablePlan // nil until Prepare is called
-	defined    log.Offset // see DefinedAt
-	awaitsRows bool       // see AwaitsRows
+	prepared      *tablePlan // nil until Prepare is called
+	defined       log.Offset // see DefinedAt
+	initialGroups int        // of the cluster, if the table has a partition in each group
+	awaitsRows    bool       // see AwaitsRows
 
 	private, isNew bool // see IsPrivate and IsNew
 	keysLag        bool // see KeysLag

@@ -15,7 +15,9 @@ const (
 )
 
 // IsTemporaryID reports whether id is in the range of temporary tables.
-func IsTemporaryID(id log.TableID) bool { return id >= FirstTemporaryID }
+func IsTemporaryID(id log.TableID) bool {
+	return id >= FirstTemporaryID && id < FirstTemporaryID+TemporaryIDCount
+}
 
 // WithoutTemporary returns a copy of c without the objects of sessions. It is only for reading definitions.
 func (c *Catalog) WithoutTemporary() *Catalog {

@@ -128,7 +128,8 @@ type TopicChange struct {
 	Options TableOptions
 	Topic
 
-	DryRun bool // only validate the request
+	Group  log.GroupID // for a new topic, or 0 for any
+	DryRun bool        // only validate the request
 }
 
 // The topic settings that control retention and compaction.

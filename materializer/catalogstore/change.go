@@ -47,6 +47,8 @@ func Apply(c *catalog.Catalog, change *row.Change) (_ *catalog.Catalog, changed 
 		err = changeRights(b, change.Partition.Table, key, change.New)
 	case catalog.SystemObjects:
 		err = applyObject(b, uint32(key[0].Int()), change.New)
+	case catalog.SystemAddedGroups:
+		changed, err = catalog.SystemDefinitions, applyGroup(b, change.New) // the second group creates that table
 	case catalog.SystemTypes:
 		err = applyEnum(b, key, change.New)
 	case catalog.SystemSequences:
@@ -146,7 +148,7 @@ func checkTable(c *catalog.Catalog, old, t *catalog.Table) error {
 	if c.StoredView(t.Namespace, t.Name) != nil {
 		return problem.New(problem.DuplicateTable, "%s is a view", t.QualifiedName())
 	}
-	if err := cmp.Or(validate.Derived(c, t), checkStorageOf(c, t), checkEnumsOf(c, t), checkSequencesOf(c, t)); err != nil {
+	if err := cmp.Or(checkGroupOf(c, t), validate.Derived(c, t), checkStorageOf(c, t), checkEnumsOf(c, t), checkSequencesOf(c, t)); err != nil {
 		return err
 	}
 	if old == nil {

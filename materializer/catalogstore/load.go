@@ -10,7 +10,7 @@ import (
 
 // SourcePartitions returns the partitions whose rows make up the catalog, in the order of loading.
 func SourcePartitions() []log.Partition {
-	first := []log.TableID{catalog.SystemNamespaces, catalog.SystemSchemaHistory, catalog.SystemTables, catalog.SystemViews, catalog.SystemCredentials, catalog.SystemSequences}
+	first := []log.TableID{catalog.SystemAddedGroups, catalog.SystemNamespaces, catalog.SystemSchemaHistory, catalog.SystemTables, catalog.SystemViews, catalog.SystemCredentials, catalog.SystemSequences}
 	var all []log.Partition
 	for _, t := range append(first, catalog.RightsTables...) {
 		all = append(all, log.Partition{Table: t})
@@ -43,6 +43,8 @@ func (l Loader) Add(table log.TableID, encodedKey []byte, r row.Stored) error {
 	switch table {
 	case catalog.SystemNamespaces:
 		return applyNamespace(b, key, r.Raw)
+	case catalog.SystemAddedGroups:
+		return applyGroup(b, r.Raw)
 	case catalog.SystemDefinitions:
 		_, err := applyCopy(b, r.Raw)
 		return err

@@ -1,10 +1,12 @@
 package ddl
 
 import (
+	"encoding/json"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -85,4 +87,12 @@ func referrersOutside(c *catalog.Catalog, namespace string) (all []catalog.Table
 		all = append(all, c.Referrers(t.ID)...)
 	}
 	return slices.DeleteFunc(all, func(r catalog.TableKey) bool { return r.Table.Namespace == namespace })
+}
+
+// PlaceNamespace chooses the Raft group for the tables of a namespace that the same batch creates. It requires
+// feature.Growth.
+func (e *Editor) PlaceNamespace(name string, g log.GroupID, now int64) *Editor {
+	o := catalog.Object{Kind: catalog.SchemaObject, Namespace: name, Revision: 1}
+	o.ID, o.Definition = e.NewObjectID(o.String(), now), json.RawMessage(e.encode(catalog.SchemaDefinition{Group: g}).Str())
+	return e.check(validate.Group(e.Catalog, g)).put(mutation.Upsert, catalog.SystemObjects, objectKey(&o), e.encode(&o))
 }

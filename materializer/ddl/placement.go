@@ -11,12 +11,14 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
-// PlaceWithSchema makes CreateTable put def into the Raft group of the other tables of its schema.
+// PlaceWithSchema makes CreateTable put def into the Raft group of its schema, or of its other tables.
 // With nearCatalog, the first table of a schema goes to the group of the catalog, as all tables of
-// the default schema do. Topics are always spread over the groups.
+// the default schema do. Topics keep the group that was chosen for them.
 func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, nearCatalog bool) {
-	def.Group = 0
 	if def.Topic != nil {
+		return
+	}
+	if def.Group = c.GroupOfSchema(def.Namespace); def.Group != 0 {
 		return
 	}
 	if nearCatalog || identity.IsTemporary(def.Namespace) || def.Namespace == catalog.DefaultNamespace {
@@ -27,7 +29,7 @@ func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, nearCatalog bool) {
 	}
 	oldest := c.LastID() + 1
 	for t := range c.TablesIn(def.Namespace) {
-		if t.Derived == nil && t.ID < oldest {
+		if t.Derived == nil && t.ID < oldest && !catalog.IsTemporaryID(t.ID) {
 			oldest, def.Group = t.ID, c.GroupOf(log.Partition{Table: t.ID})
 		}
 	}
@@ -44,7 +46,7 @@ func UseTemporaryID(t *catalog.Table) {
 // nextID returns the ID for a new table, which determines its Raft group. A derived table is placed
 // with its first source that is not a topic, and a table with a foreign key with its parent.
 func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
-	id, group := c.LastID()+1, t.Group
+	id, group := c.LastID()+1, cmp.Or(t.Group, c.GroupOfSchema(t.Namespace))
 	for _, k := range t.Keys {
 		if k.References != nil && k.References.Table != 0 {
 			group = c.GroupOf(log.Partition{Table: k.References.Table})
@@ -56,8 +58,14 @@ func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
 			break
 		}
 	}
-	if catalog.IsTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) {
+	if catalog.IsTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) && int(group) <= c.InitialGroups() {
 		return nextTemporaryID(c, t, group, now)
+	}
+	if group == 0 && len(c.AddedGroups()) > 0 {
+		group = c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)})%log.GroupID(c.Groups()) + 1
+	}
+	if int(group) > c.InitialGroups() {
+		id = max(id, log.FirstPlacedTable)
 	}
 	for group != 0 && c.GroupOf(log.Partition{Table: id}) != group {
 		id++

@@ -36,6 +36,7 @@ func (n node) Leader() log.Leader { return log.Leader{Replica: log.ReplicaID(n.l
 func (n node) GroupOf(log.Partition) log.GroupID         { return 1 }
 func (n node) Position() log.Position                    { return log.PositionOf(log.Part{Group: 1, Index: 1}) }
 func (n node) Reach(context.Context, log.Position) error { return nil }
+func (node) Extend(context.Context, string) error        { return nil }
 func (n node) Store(_ context.Context, e string) error   { n.epoch.Store(e); return nil }
 func (n node) Is(e string) bool                          { return n.epoch.Load() == e }
 

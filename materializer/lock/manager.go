@@ -31,6 +31,8 @@ type Peers interface {
 // Epochs keeps the epoch in the state of every Raft group.
 type Epochs interface {
 	Store(ctx context.Context, epoch string) error
+	// Extend stores the epoch in the added groups that have none. Is ignores those groups.
+	Extend(ctx context.Context, epoch string) error
 	Is(epoch string) bool
 }
 

@@ -82,10 +82,16 @@ func (s *server) prepare(ctx context.Context, r *Request) error {
 	}
 	s.epochMu.Lock()
 	defer s.epochMu.Unlock()
-	if s.epoch != "" || r.Owner.Kind != Transaction {
+	switch {
+	case r.Owner.Kind != Transaction:
 		return nil
+	case s.epoch == "":
+		return s.newEpoch(ctx)
 	}
-	return s.newEpoch(ctx)
+	if err := s.Epochs.Extend(ctx, s.epoch); err != nil {
+		return errNotLeader.Because(err)
+	}
+	return nil
 }
 
 func (s *server) use(t log.TableID) *guardedTable {

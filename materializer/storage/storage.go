@@ -123,6 +123,20 @@ type Snapshot interface {
 	Close() error
 }
 
+// Empty is a Snapshot in which every partition exists and has no keys.
+type Empty struct{}
+
+// Value implements Reader.
+func (Empty) Value(PartitionName, []byte) ([]byte, error) { return nil, ErrNotFound }
+
+// Scan implements Reader.
+func (Empty) Scan(PartitionName, Range) iter.Seq2[Entry, error] {
+	return func(func(Entry, error) bool) {}
+}
+
+// Close implements Snapshot.
+func (Empty) Close() error { return nil }
+
 // CursorSource is implemented by snapshots that serve many small reads faster through a cursor.
 // A backend can implement it too, for use while nothing is written.
 type CursorSource interface {

@@ -37,6 +37,8 @@ func Understood(t *catalog.Table, m *mutation.Raw) error {
 		return nil
 	case t.ID == catalog.SystemObjects:
 		return unknownField(row.Column(place), new(catalog.Object))
+	case t.ID == catalog.SystemAddedGroups:
+		return unknownField(row.Column(place), new(catalog.AddedGroup))
 	case t.ID == catalog.SystemTypes:
 		return unknownField(row.Column(place), new(datum.Enum))
 	case t.ID == catalog.SystemSequences:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
@@ -15,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/profile"
@@ -30,6 +32,10 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 	if err := s.mayCreateSchema(st.Name); err != nil {
 		return result.Summary{}, err
 	}
+	group, err := s.groupOfSchema(ctx, st.Options)
+	if err != nil {
+		return result.Summary{}, err
+	}
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.HasNamespace(st.Name) || s.isPublic(st.Name) && len(slices.Collect(c.TablesIn(st.Name))) == 0 {
 			return nil, nil
@@ -40,7 +46,11 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 		if identity.IsTemporary(st.Name) {
 			return nil, problem.New(problem.InvalidDefinition, "schema name %q is reserved for temporary objects", st.Name)
 		}
-		all, err := ddl.Edit(c).CreateNamespace(st.Name, s.Now).Result()
+		edit := ddl.Edit(c).CreateNamespace(st.Name, s.Now)
+		if group != 0 {
+			edit.PlaceNamespace(st.Name, group, s.Now)
+		}
+		all, err := edit.Result()
 		if err != nil {
 			return nil, err
 		}
@@ -49,6 +59,21 @@ func (e *Engine) CreateSchema(ctx context.Context, of call.Statement, once write
 		}
 		return s.OwnedByCaller(c, rights.Object{Schema: st.Name}, all)
 	})
+}
+
+// groupOfSchema returns the Raft group in the options of CREATE SCHEMA, or 0.
+func (s *statement) groupOfSchema(ctx context.Context, options []parse.Option) (log.GroupID, error) {
+	if len(options) == 0 {
+		return 0, nil
+	}
+	if len(options) > 1 || options[0].Name != "group" {
+		return 0, problem.New(problem.InvalidDefinition, `a schema has only the option "group"`)
+	}
+	g, err := option.CountUpTo(options[0], log.MaxGroups)
+	if err != nil {
+		return 0, err
+	}
+	return log.GroupID(g), s.Writer.Require(ctx, feature.Growth, "the Raft group of a schema")
 }
 
 // mayCreateSchema leaves to administrators the names that would capture the objects of others.

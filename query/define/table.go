@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/dump"
@@ -59,6 +60,9 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 	}
 	s.engine.options.DefaultHistory(def)
 	if err := s.engine.options.Require(ctx, &def.Options); err != nil {
+		return nil, err
+	}
+	if err := validate.Group(c, def.Group); err != nil {
 		return nil, err
 	}
 	s.place(c, def)

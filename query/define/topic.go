@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -27,7 +28,7 @@ func (e *Engine) CreateTopic(ctx context.Context, of call.Statement, t catalog.T
 		return err
 	}
 	def := catalog.NewTopicTable(t.Name, t.Topic)
-	def.Options = t.Options
+	def.Options, def.Group = t.Options, t.Group
 	return s.changeTopic(ctx, t.DryRun, s.Alter, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		return s.create(ctx, c, def, parse.TableName{})
 	})
@@ -60,11 +61,15 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 		return nil, err
 	}
 	var options []parse.Option
-	partitions, settings := 0, map[string]string{}
+	partitions, group, settings := 0, 0, map[string]string{}
 	for _, o := range st.Options {
 		switch {
 		case o.Name == "partitions":
 			if partitions, err = option.CountUpTo(o, catalog.MaxTopicPartitions); err != nil {
+				return nil, err
+			}
+		case o.Name == "group":
+			if group, err = option.CountUpTo(o, log.MaxGroups); err != nil {
 				return nil, err
 			}
 		case strings.Contains(o.Name, "."), o.Name == "preallocate": // Kafka's only setting without a dot
@@ -78,7 +83,7 @@ func (s *statement) topicDefinition(st parse.CreateTopic, b broker.Broker) (_ *c
 		return nil, err
 	}
 	def := catalog.NewTopicTable(t.Name, t.Topic)
-	def.Options = t.Options
+	def.Options, def.Group = t.Options, cmp.Or(log.GroupID(group), t.Group)
 	for _, o := range options {
 		if err := s.engine.options.Set(def, o); err != nil {
 			return nil, err

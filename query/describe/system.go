@@ -35,6 +35,8 @@ func (s *System) Tables() []*duck.Computed {
 			"batches", truth)},
 		&duck.Computed{Namespace: "system", Name: "raft_groups", Live: true, Rows: s.raftGroups, Columns: fields(
 			"group_id", integers, "leader", number, "term", number, "applied_index", number)},
+		&duck.Computed{Namespace: "system", Name: "table_groups", Rows: tableGroups, Shows: aboutTable(0, 1), Columns: fields(
+			"namespace", text, "table", text, "group_id", integers)},
 		&duck.Computed{Namespace: "system", Name: "caches", Live: true, Rows: s.caches, Columns: cacheFields()},
 		&duck.Computed{Namespace: "information_schema", Name: "schemata", Rows: schemata, Shows: aboutSchema(1), Columns: fields(
 			"catalog_name", text, "schema_name", text)},
@@ -95,6 +97,16 @@ func (s *System) segments(c *catalog.Catalog) (rows [][]datum.Value) {
 					bigint(segment.Bytes), datum.BoolOf(segment.Sealed), datum.BoolOf(at.ID >= log.FirstBatches),
 				})
 			}
+		}
+	}
+	return rows
+}
+
+// tableGroups lists the Raft group of each table of users.
+func tableGroups(c *catalog.Catalog) (rows [][]datum.Value) {
+	for _, t := range c.Tables() {
+		if t.Namespace != catalog.SystemNamespace {
+			rows = append(rows, []datum.Value{datum.TextOf(t.Namespace), datum.TextOf(t.Name), integer(int(c.GroupOf(log.Partition{Table: t.ID})))})
 		}
 	}
 	return rows

@@ -70,6 +70,7 @@ func (l *Listener) change(channel string, listens bool, from []log.Offset) {
 // channel. After an error, notifications may have been lost.
 func (l *Listener) Receive(send func(Notification) error) error {
 	l.seen, l.awaited = l.bus.ends(), 0
+	l.next = append(l.next, make([]log.Offset, len(l.seen)-len(l.next))...) // for added groups
 	for progress := true; progress; {
 		progress = false
 		for i, from := range l.next {
@@ -125,7 +126,7 @@ func (l *Listener) deliver(e envelope, send func(Notification) error) (done bool
 // one writes its notifications before its rows.
 func (l *Listener) isDue(r log.Record, follows []datum.Value) bool {
 	for i, end := range follows {
-		if l.next[i] < log.Offset(end.Int()) {
+		if end.Int() > 0 && (i >= len(l.next) || l.next[i] < log.Offset(end.Int())) {
 			return false
 		}
 	}
@@ -153,6 +154,9 @@ func (l *Listener) Wait(ctx context.Context) error {
 		}
 		defer stop()
 	}
-	<-ctx.Done()
+	select {
+	case <-ctx.Done():
+	case <-l.bus.log.Exceeds(len(l.seen)):
+	}
 	return nil
 }

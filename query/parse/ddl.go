@@ -345,3 +345,14 @@ func (t ddlTranslator) comment(s *pg.CommentStmt) (_ Statement, err error) {
 	c.Name, err = t.pathName(path)
 	return c, err
 }
+
+// createSchema reads what follows CREATE SCHEMA if it has options.
+func (n *native) createSchema() Statement {
+	c := CreateSchema{IfNotExists: n.ifNotExists(), Name: n.identifier()}
+	if n.accept("authorization") {
+		c.Owner = n.roleName()
+	}
+	n.expect("with")
+	c.Options = n.options()
+	return n.finish(c)
+}

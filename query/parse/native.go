@@ -23,7 +23,8 @@ func (ts tokens) isNative() bool {
 	case "execute", "set", "reset", "prepare", "deallocate":
 		return true
 	case "create":
-		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isDerived(word) || rest.isAboutKafka(word)
+		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isSchemaWithOptions() ||
+			rest.isDerived(word) || rest.isAboutKafka(word)
 	case "alter", "drop":
 		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isDerived(word) || rest.isAboutKafka(word)
 	default:
@@ -52,6 +53,12 @@ func (ts tokens) isTableAs() bool {
 	}
 	ts.until("as")
 	return ts.peek().Is("as")
+}
+
+// isSchemaWithOptions reports whether CREATE is CREATE SCHEMA with a WITH clause, which PostgreSQL lacks.
+func (ts tokens) isSchemaWithOptions() bool {
+	const longest = len([...]string{"schema", "if", "not", "exists", "name", "authorization", "role", "with"})
+	return ts.peek().Is("schema") && slices.ContainsFunc(ts[:min(len(ts), longest)], func(t Token) bool { return t.Is("with") })
 }
 
 // isExecuteAs reports whether a whole statement is EXECUTE AS.
@@ -148,6 +155,8 @@ func (n *native) definition(word string) Statement {
 		return n.dropTopic()
 	case n.accept("topic"):
 		return n.createTopic()
+	case word == "create" && n.accept("schema"):
+		return n.createSchema()
 	case n.accept("storage"):
 		return n.storage(word)
 	case n.accept("consumer"):

@@ -24,8 +24,9 @@ func (t TableName) String() string {
 	return t.Namespace + "." + t.Name
 }
 
-// CreateSchema is CREATE SCHEMA [IF NOT EXISTS] Name.
+// CreateSchema is CREATE SCHEMA [IF NOT EXISTS] Name [WITH (Options)].
 type CreateSchema struct {
+	Options     []Option
 	Owner       string // of AUTHORIZATION, which is also the default of Name
 	Name        string
 	IfNotExists bool

@@ -45,6 +45,7 @@ type Cluster interface {
 	Replace(ctx context.Context, q wire.ClusterChange) error
 	Promote(ctx context.Context, node log.NodeID) error
 	Transfer(ctx context.Context, node log.NodeID) error
+	AddGroups(ctx context.Context, last uint64) error
 }
 
 // ClusterStatus serves GET /v1/cluster.
@@ -59,8 +60,8 @@ func (s *Handler) ClusterStatus(c echo.Context) error {
 // maxChange is the maximum size of a membership change request in bytes.
 const maxChange = 4 << 10
 
-// ChangeCluster serves POST /v1/cluster/add, remove, replace, promote and transfer. It responds
-// with the status after the change.
+// ChangeCluster serves POST /v1/cluster/add, remove, replace, promote, transfer and add-group.
+// It responds with the status after the change.
 func (s *Handler) ChangeCluster(c echo.Context) error {
 	var q wire.ClusterChange
 	if err := s.Reader.JSON(c, maxChange, &q, `{"node": 3}, to add a node {"node": 4, "address": "host:port"}`); err != nil {
@@ -70,6 +71,12 @@ func (s *Handler) ChangeCluster(c echo.Context) error {
 		return err
 	}
 	object := "node " + strconv.FormatUint(q.Node, 10)
+	if c.Param("change") == "add-group" {
+		object = "the next Raft group"
+		if q.Group > 0 {
+			object = "Raft groups up to " + strconv.FormatUint(q.Group, 10)
+		}
+	}
 	if q.AcceptDataLoss {
 		object += ", accepting data loss"
 	}
@@ -94,8 +101,10 @@ func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChang
 		return s.Cluster.Promote(ctx, node)
 	case "transfer":
 		return s.Cluster.Transfer(ctx, node)
+	case "add-group":
+		return s.Cluster.AddGroups(ctx, q.Group)
 	}
-	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote and transfer")
+	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer and add-group")
 }
 
 // Comparer compares the replicas of the cluster and checks their files.

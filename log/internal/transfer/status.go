@@ -139,7 +139,7 @@ func (t *Status) statusLocked() string {
 	missing := int64(0)
 	for _, id := range slices.Sorted(maps.Keys(t.groups)) {
 		text := t.groups[id].String()
-		if t.Groups > 1 {
+		if t.Groups > 1 || id > 1 {
 			text = fmt.Sprintf("group %d: %s", id, text)
 		}
 		parts = append(parts, text)

@@ -157,3 +157,18 @@ type BatchAt struct {
 	Offset    Offset      // of its first record
 	Count     uint32
 }
+
+// GrowingFold is a Fold of the first group whose entries can add Raft groups.
+type GrowingFold interface {
+	// OnGrowth is called before Open. The Fold calls add for each group that it has not had, in
+	// ascending order, during Open, Commit or Restore, and before readers can learn of the group.
+	OnGrowth(add func(NewGroup) error)
+}
+
+// NewGroup is a Raft group that is being added.
+type NewGroup struct {
+	ID     GroupID
+	Fold   Fold
+	Voters map[ReplicaID]string // the targets of its initial members
+	Opened func()               // is called after Fold.Open, and before any entry is applied
+}

@@ -153,8 +153,8 @@ func (s *Statement) dropped(st *pg.DropStmt) (all []*catalog.Object, _ error) {
 func (s *Statement) commentOnSchema(ctx context.Context, st *pg.CommentStmt) error {
 	namespace := s.View().Namespace(st.Object.GetString_().GetSval())
 	return s.Edit(ctx, func(d *ddl.Editor) error {
-		o := *cmp.Or(d.Catalog.Objects().Find(catalog.SchemaObject, namespace, ""), &catalog.Object{Kind: catalog.SchemaObject, Namespace: namespace})
+		o := *cmp.Or(d.Catalog.Objects().Find(catalog.SchemaObject, namespace, ""), &catalog.Object{Kind: catalog.SchemaObject, Namespace: namespace, Definition: []byte("{}")})
 		o.Comment = st.Comment
-		return cmp.Or(s.Checker().RequireOwner(o.Parent()), d.PutObject(o, struct{}{}, s.Now).Err())
+		return cmp.Or(s.Checker().RequireOwner(o.Parent()), d.PutObject(o, nil, s.Now).Err())
 	})
 }

@@ -1,0 +1,137 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// AddGroups adds Raft groups until the cluster has a group with the number last, or one group if last is 0.
+// It returns when they accept writes and have all members.
+func (c *Cluster) AddGroups(ctx context.Context, last uint64) error {
+	if err := c.Require(ctx, feature.Growth, "adding a Raft group"); err != nil {
+		return leaderless(err)
+	}
+	if _, err := c.o.Log.BarrierOf(ctx, log.CatalogGroup); err != nil {
+		return leaderless(err)
+	}
+	have := uint64(c.o.State.Catalog().Groups())
+	if last == 0 {
+		last = have + 1
+	}
+	if last > log.MaxGroups {
+		return problem.New(problem.BadRequest, "a cluster has at most %d Raft groups", log.MaxGroups)
+	}
+	ctx, cancel := finishing(ctx)
+	defer cancel()
+	var err error
+	if last > have {
+		if err = c.proposeGroups(ctx, log.GroupID(have+1), log.GroupID(last)); err != nil && !problem.Is(err, problem.Timeout) {
+			return err
+		}
+	}
+	if err == nil {
+		err = c.addReadReplicas(ctx)
+	}
+	if err != nil {
+		p := problem.As(leaderless(err))
+		return problem.New(p.Code, "Raft group %d may have been added: %s", last, p.BareMessage()).
+			WithHint(`run "kalam cluster add-group %d" to complete it`, last).Because(err)
+	}
+	return nil
+}
+
+// proposeGroups writes the entry at which every node creates the groups from first to last. Changes of the
+// members write to system.nodes, so the entry is rejected if one has overtaken it.
+func (c *Cluster) proposeGroups(ctx context.Context, first, last log.GroupID) error {
+	nodes := log.Partition{Table: catalog.SystemNodes}
+	b := &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{catalog.ExpectEnd(nodes, c.o.Log.End(nodes))}}
+	voters, err := c.initialVoters(ctx)
+	if err != nil {
+		return err
+	}
+	for g := first; g <= last; g++ {
+		m, err := c.o.State.Catalog().GroupMutation(catalog.AddedGroup{ID: g, Voters: voters})
+		if err != nil {
+			return err
+		}
+		b.Mutations = append(b.Mutations, m)
+	}
+	_, err = c.o.Writer.Write(ctx, b)
+	if problem.Is(err, problem.VersionConflict) || problem.Is(err, problem.DuplicateKey) || problem.Is(err, problem.Serialization) {
+		return problem.New(problem.VersionConflict, "the cluster was changed at the same time").WithHint("look at the cluster's status and repeat the command").Because(err)
+	}
+	return err
+}
+
+// initialVoters returns the voters of a new group. It refuses while a node is being added or removed.
+func (c *Cluster) initialVoters(ctx context.Context) (map[log.ReplicaID]string, error) {
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return nil, leaderless(err)
+	}
+	nodes, err := c.Nodes()
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		if _, ok := members.Of(n.ID); !ok {
+			return nil, problem.New(problem.BadRequest, "node %d is listed, but is not a member", n.ID).WithHint(`repeat the "kalam cluster" command that was interrupted`)
+		}
+	}
+	voters := map[log.ReplicaID]string{}
+	for _, m := range members.List {
+		switch {
+		case m.Voter:
+			voters[m.Replica] = m.Target
+		case m.Leaving:
+			return nil, errPartial(m)
+		case !isReadReplica(nodes, m):
+			return nil, problem.New(problem.BadRequest, "node %d does not vote yet", m.Replica.Node()).WithHint("start it and wait until it has caught up, or remove it")
+		}
+	}
+	return voters, nil
+}
+
+func isReadReplica(nodes []Node, m log.Member) bool {
+	return slices.ContainsFunc(nodes, func(n Node) bool { return n.Replica == m.Replica && n.ReadReplica })
+}
+
+// addReadReplicas makes the read replicas members of the added groups, which begin with voters only.
+func (c *Cluster) addReadReplicas(ctx context.Context) error {
+	for {
+		members, err := c.o.Log.Members(ctx)
+		if err != nil {
+			return err
+		}
+		nodes, err := c.Nodes()
+		i := slices.IndexFunc(members.List, func(m log.Member) bool { return m.Partly && !m.Leaving && isReadReplica(nodes, m) })
+		if i < 0 || err != nil {
+			return err
+		}
+		if err := c.o.Log.AddMember(ctx, members, members.List[i].Replica); err != nil && !problem.Is(err, problem.VersionConflict) {
+			return err
+		}
+	}
+}
+
+// completeGroups does on the leader what an interrupted AddGroups has left. completed and the result are the
+// number of groups that are known to have all members.
+func (c *Cluster) completeGroups(ctx context.Context, completed int) int {
+	groups := c.o.State.Catalog().Groups()
+	if groups == completed || !c.o.Log.Leads() {
+		return completed
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*watchEvery)
+	defer cancel()
+	if c.addReadReplicas(ctx) != nil {
+		return completed
+	}
+	return groups
+}
