@@ -93,8 +93,8 @@ func TestGroupsAreAddedUnderWritesAndKills(t *testing.T) {
 
 	const sums = `SELECT (SELECT sum(id) FROM g2.t) + (SELECT sum(id) FROM g3.t) + (SELECT sum(id) FROM g4.t)`
 	restored, backup := newKillRig(t), filepath.Join(t.TempDir(), "backup")
-	restored.mustKalam("backup", "--url", c.servers[2].URL, "--to", backup)
-	restored.mustKalam("restore", "--from", backup, "--data", restored.options.Data)
+	restored.mustKalam("backup", backup, "--url", c.servers[2].URL)
+	restored.mustKalam("restore", backup, "--data", restored.options.Data)
 	restored.start()
 	restored.sql(`INSERT INTO g4.t VALUES (10)`)
 	shows(t, restored.server, map[string]string{sums: "[[145]]", `SELECT count(*) FROM app.m`: fmt.Sprintf("[[%d]]", written)})
@@ -162,7 +162,6 @@ func TestReadReplicaGetsAddedGroups(t *testing.T) {
 }
 
 func TestArchiveSpansAddedGroups(t *testing.T) {
-	t.Parallel()
 	r := newArchiveRig(t, t.TempDir(), 1, []int{1})
 	const groups, rows = `SELECT count(*) FROM system.raft_groups`, `SELECT count(*) FROM g3.t`
 	before := r.note(groups)

@@ -13,6 +13,7 @@ import (
 type fault struct {
 	name     string
 	nodes    int           // minimum number of nodes
+	groups   int           // minimum number of Raft groups
 	majority bool          // with three nodes, writes continue except during an election
 	single   bool          // writes continue even with a single node
 	short    bool          // included in short runs
@@ -86,7 +87,7 @@ func faults() []*fault {
 		name: "none", nodes: 1, majority: true, single: true, short: true,
 		inject: func(context.Context, *scene) (func(context.Context) error, error) { return nothing, nil },
 	})
-	all = append(all, processFaults()...)
+	all = append(append(all, growthFault()), processFaults()...)
 	all = append(all, networkFaults()...)
 	all = append(all, diskFaults()...)
 	all = append(all, storeFaults()...)

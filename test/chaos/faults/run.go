@@ -51,9 +51,9 @@ func (o *Options) choose() ([]*fault, error) {
 	}
 	for _, f := range faults() {
 		asked := slices.Contains(o.Only, f.name)
-		if f.nodes > o.Nodes {
+		if f.nodes > o.Nodes || f.groups > max(o.Groups, 1) {
 			if asked {
-				return nil, fmt.Errorf("%s needs %d nodes", f.name, f.nodes)
+				return nil, fmt.Errorf("%s needs %d nodes and at least %d groups", f.name, f.nodes, max(f.groups, 1))
 			}
 			continue
 		}
