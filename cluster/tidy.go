@@ -160,7 +160,7 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 	known := map[string]bool{}
 	last := map[log.TableID]int64{}
 	for _, id := range tables {
-		files, err := manifest.Files(v, id)
+		files, err := manifest.Objects(v, id)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/flusher/purge"
 	"kalamlog.dev/kalam/flusher/repair"
 	"kalamlog.dev/kalam/flusher/retention"
+	"kalamlog.dev/kalam/flusher/tiering"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -43,6 +44,7 @@ type Flusher struct {
 	commits   *commit.Writer
 	compactor *compact.Compactor
 	purger    *purge.Purger
+	tiering   *tiering.Manager
 
 	locks      job.TableLocks
 	flushing   job.Slots // a running flush holds one
@@ -71,6 +73,7 @@ func New(o Options) (*Flusher, error) {
 	if o.CheckInterval > 0 {
 		topics := retention.NewTopicCompactor(f.newRetention())
 		f.owned.Go(func() { topics.Run(life, min(o.CheckInterval, o.RetentionInterval)) })
+		f.owned.Go(func() { f.tiering.Run(life, f.recovered, o.CheckInterval) })
 	}
 	if o.Purges != nil {
 		f.owned.Go(func() { f.purger.Run(life, f.recovered) })
@@ -99,6 +102,7 @@ func (f *Flusher) assemble(life context.Context) {
 		Jobs: f.jobs, Locks: &f.locks, Commits: f.commits, Compacted: f.metrics.compacted,
 		FileRows: o.FileRows, CompactAfter: o.CompactAfter, Bandwidth: o.Bandwidth,
 	})
+	f.tiering = tiering.New(f.node, tiering.Options{Locks: &f.locks, Commits: f.commits, Limits: f.newRetention().TotalLimits})
 	f.purger = purge.New(f.node, purge.Options{
 		Cluster: o.Purges, Jobs: f.jobs, Locks: &f.locks, Garbage: f.garbage, Compactor: f.compactor, Retention: f.newRetention(),
 		Ended: f.jobEnded, Queue: o.Mailbox,
@@ -214,7 +218,8 @@ func (f *Flusher) jobEnded(s job.State, err error) {
 }
 
 func (f *Flusher) repair(ctx context.Context, r *job.Run) error {
-	return repair.Run(ctx, f.node, r, repair.Options{Locks: &f.locks, Commits: f.commits, RestoreFile: f.options.RestoreFile})
+	err := repair.Run(ctx, f.node, r, repair.Options{Locks: &f.locks, Commits: f.commits, RestoreFile: f.options.RestoreFile})
+	return job.CauseOf(ctx, errors.Join(err, f.tiering.Repair(ctx, r, f.options.RestoreFile)))
 }
 
 func (f *Flusher) compact(ctx context.Context, r *job.Run) error {

@@ -215,7 +215,7 @@ func (d dataFiles) Named(group log.GroupID) (map[string]int64, error) {
 		if v.Catalog().GroupOf(log.Partition{Table: t}) != group {
 			continue
 		}
-		files, err := manifest.Files(v, t)
+		files, err := manifest.Objects(v, t)
 		if err != nil {
 			return nil, err
 		}

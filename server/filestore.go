@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 
@@ -51,6 +53,21 @@ func (s *Server) openStore(context.Context) (err error) {
 	s.stores.add(s.store.Close)
 	s.archive = archive.New(archive.Options{Log: s.core.log, State: s.core.materializer, Store: s.store, Ensure: s.cluster.Files().Ensure})
 	return nil
+}
+
+// peek implements tier.Options.Peek. A file is local after a restore, or if its table has no storage.
+func (s *Server) peek(ctx context.Context, f *manifest.File, read func(io.ReaderAt) error) error {
+	if s.store.IsRemote(f.Path) {
+		return s.store.Peek(ctx, f, read)
+	}
+	if err := s.cluster.Files().Ensure(ctx, []manifest.File{*f}); err != nil {
+		return err
+	}
+	r, err := s.store.Open(f.Path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(read(r), r.Close())
 }
 
 // closeStoreFirst ensures that no component waits for a stalled storage during shutdown.

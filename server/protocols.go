@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/materializer/tier"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -93,6 +94,7 @@ func (s *Server) openKafka(context.Context) error {
 		Log:          s.core.log,
 		Materializer: s.core.materializer,
 		Archive:      s.archive,
+		Remote:       tier.NewReader(tier.Options{Log: s.core.log, State: s.core.materializer, Peek: s.peek}),
 		Writer:       s.core.writer,
 		Schemas:      s.schemas,
 		Definitions:  s.engine,

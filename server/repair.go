@@ -47,7 +47,7 @@ func (s fileRepairs) repairWithOwnCopies(ctx context.Context, t *catalog.Table) 
 	if err != nil {
 		return err
 	}
-	files, err := manifest.Files(v, t.ID)
+	files, err := manifest.Objects(v, t.ID)
 	err = errors.Join(err, v.Close())
 	for _, f := range files {
 		if err == nil && !s.store.IsRemote(f.Path) && s.tableOf(f.Path) != nil {

@@ -22,6 +22,8 @@ import (
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/filestore"
+	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/tier"
 )
 
 // missingFileHint explains a missing data file, for example on a follower that was killed just
@@ -63,7 +65,10 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	changes := history.New(view, core.log, store)
 	v.Position = view.Position()
 	v.Rows, v.Differences, err = materializer.Verify(ctx, view, changes, progress)
-	if missing, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(missing.Path, ".parquet") {
+	if err == nil {
+		err = tier.Verify(ctx, view, store)
+	}
+	if missing, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) && (strings.HasSuffix(missing.Path, ".parquet") || manifest.IsSegment(missing.Path)) {
 		err = fmt.Errorf("%w; %s", err, missingFileHint)
 	}
 	return v, err

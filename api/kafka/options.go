@@ -26,6 +26,7 @@ import (
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/tier"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
@@ -72,6 +73,7 @@ type Options struct {
 	Materializer Materializer                         // required
 	Writer       node.Writer                          // required
 	Archive      *archive.Archive                     // nil: the topics of tables begin where their log does
+	Remote       *tier.Reader                         // nil: topics have no remote segments
 	Definitions  Definitions                          // nil: topics cannot be made or changed
 	Schemas      Schemas                              // required: those of tables
 	Rows         node.Writer                          // of tables; default Writer, which knows no row policies

@@ -85,7 +85,7 @@ func (s *Server) assemble() {
 	})
 	s.topics = topic.NewDirectory(o.Materializer.Catalog, o.Origin, o.Log.End)
 	s.offsets = offsets.New(s.ctx, offsets.Options{
-		Node: s.node, Topics: s.topics, Log: o.Log, Materializer: o.Materializer, Archive: o.Archive, Logger: o.Logger,
+		Node: s.node, Topics: s.topics, Log: o.Log, Materializer: o.Materializer, Archive: o.Archive, Remote: o.Remote, Logger: o.Logger,
 	})
 	s.groups = coordinator.New(coordinator.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, Log: o.Log, Materializer: o.Materializer,
@@ -101,7 +101,7 @@ func (s *Server) assemble() {
 	})
 	s.fetch = fetch.New(s.ctx, fetch.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, Log: o.Log, Materializer: o.Materializer,
-		Archive: o.Archive, Schemas: o.Schemas, Clock: o.Clock, Logger: o.Logger,
+		Archive: o.Archive, Remote: o.Remote, Schemas: o.Schemas, Clock: o.Clock, Logger: o.Logger,
 		MaxBytes: o.MaxFetchBytes, Memory: o.FetchMemory, SessionBytes: o.SessionBytes,
 	})
 	s.admin = admin.New(admin.Options{

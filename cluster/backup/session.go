@@ -326,7 +326,7 @@ func neededFiles(v *materializer.View, t log.TableID) ([]manifest.File, error) {
 	if v.Catalog().WasDropped(t) {
 		return nil, nil
 	}
-	return manifest.Files(v, t)
+	return manifest.Objects(v, t)
 }
 
 // allFiles returns the data files that any table needs.

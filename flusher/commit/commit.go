@@ -107,7 +107,7 @@ func (s *Step) batches(v *materializer.View, c *manifest.Commit, done *job.Statu
 	if number != s.Number-1 {
 		return nil, false, s.errNumberTaken()
 	}
-	if err := checkStorage(v.Catalog(), c.Files); err != nil {
+	if err := CheckStorage(v.Catalog(), c.Files); err != nil {
 		return nil, false, err
 	}
 	if batches, err = c.Batches(v, manifest.DefaultBatchBytes); err != nil || done == nil {
@@ -214,8 +214,8 @@ func (w *Writer) PlaceOf(c *catalog.Catalog, t *catalog.Table) manifest.Place {
 	return manifest.PlaceIn(s, w.Cluster)
 }
 
-// checkStorage rejects files whose storage was dropped while they were written.
-func checkStorage(c *catalog.Catalog, files []manifest.File) error {
+// CheckStorage rejects files whose storage was dropped while they were written.
+func CheckStorage(c *catalog.Catalog, files []manifest.File) error {
 	if len(files) == 0 || manifest.PlaceOf(files[0].Path) == "" {
 		return nil
 	}

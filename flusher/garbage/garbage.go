@@ -227,7 +227,7 @@ func dropped(v *materializer.View) (batches []*mutation.Batch, paths []string, e
 		if !v.Catalog().WasDropped(id) {
 			continue
 		}
-		files, err := manifest.Files(v, id)
+		files, err := manifest.Objects(v, id)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
@@ -13,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/tier"
 )
 
 // forgetAtOnce is how much of a topic's state is removed in one write.
@@ -34,6 +36,7 @@ func (r *Enforcer) forgetProducers(ctx context.Context, t *catalog.Table) error 
 // moveBatches plans where the batches of a topic are to begin: behind those whose records are rows
 // that have left the log, since what is left of the rows refers to them.
 func (r *Enforcer) moveBatches(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
+	uploaded := sync.OnceValues(func() (tier.Listing, error) { return manifest.Segments(v, t.ID) })
 	starts := map[log.PartitionID]log.Start{}
 	for number := range t.Topic.Partitions {
 		p := t.BatchPartition(int32(number))
@@ -51,6 +54,9 @@ func (r *Enforcer) moveBatches(v *materializer.View, t *catalog.Table) (*mutatio
 		to, err := r.unneeded(t, p)
 		if err == nil && t.Topic.Compacts() {
 			to, err = r.oldBatches(t, p, to)
+		}
+		if err == nil && to > start.Offset && t.Topic.Uploads() {
+			to, err = r.uploadedBatches(t, p, uploaded, to)
 		}
 		if err == nil && to > start.Offset {
 			starts[p.ID], err = r.startAt(p, to)
@@ -89,6 +95,26 @@ func (r *Enforcer) oldBatches(t *catalog.Table, p log.Partition, most log.Offset
 	}
 	old, _, err := r.node.Log.OffsetAtTime(p, r.node.Now()-time.Duration(age).Microseconds())
 	return min(max(old, deleted), most), err
+}
+
+// uploadedBatches returns the offset, at most most, before which the batches of a partition are in remote
+// segments, or have exceeded the retention of the topic.
+func (r *Enforcer) uploadedBatches(t *catalog.Table, p log.Partition, uploaded func() (tier.Listing, error), most log.Offset) (log.Offset, error) {
+	segments, err := uploaded()
+	if err != nil {
+		return 0, err
+	}
+	total := r.TotalLimits(t)
+	before, err := r.node.State.Deleted(p)
+	if err == nil {
+		before, err = r.beforeBytes(p, before, total.Bytes)
+	}
+	if err == nil && total.Age < limit.Unlimited {
+		var old log.Offset
+		old, _, err = r.node.Log.OffsetAtTime(p, r.node.Now()-time.Duration(total.Age).Microseconds())
+		before = max(before, old)
+	}
+	return min(max(before, manifest.SegmentsEnd(segments[p.ID])), most), err
 }
 
 // lastRemoved returns the last entry of which a partition that begins at start has no change any

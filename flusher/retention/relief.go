@@ -182,7 +182,7 @@ func (r *Enforcer) planDiscard(v *materializer.View, t *catalog.Table) (relief, 
 		return relief{}, err
 	}
 	if altered {
-		limits = r.limits(t)
+		limits = r.TotalLimits(t)
 	}
 	due, err := r.overdue(v, t, limits)
 	if err != nil || len(due) == 0 || t.Topic.Compacts() {

@@ -150,8 +150,11 @@ func (r *Enforcer) isDue(t *catalog.Table, now time.Time) bool {
 }
 
 // interval is how often t is looked at: often enough that its starts lag by a tenth of its age at
-// most.
+// most. A topic with a local size limit is looked at in every round.
 func (r *Enforcer) interval(t *catalog.Table) time.Duration {
+	if t.Topic.LocalRetention().Bytes < limit.Unlimited {
+		return 0
+	}
 	return min(time.Duration(r.limits(t).Age/10), r.options.RetentionInterval)
 }
 
@@ -161,9 +164,19 @@ func unflushedLimits() limit.Retention {
 	return limit.Retention{Age: limit.Duration(24 * time.Hour), Bytes: 64 << 20}
 }
 
-// limits returns what t may keep of its flushed changes in the log. The rows of a stream leave the
-// log with their TTL at the latest, and those of other tables with their history.
+// limits returns what t may keep of its flushed changes in the log.
 func (r *Enforcer) limits(t *catalog.Table) limit.Retention {
+	l, local := r.TotalLimits(t), t.Topic.LocalRetention()
+	if !r.node.Held(t.Created) {
+		l.Age = min(l.Age, local.Age)
+	}
+	l.Bytes = min(l.Bytes, local.Bytes)
+	return l
+}
+
+// TotalLimits returns what t may keep in the log and in remote segments together. The rows of a stream
+// leave them with their TTL at the latest, and those of other tables with their history.
+func (r *Enforcer) TotalLimits(t *catalog.Table) limit.Retention {
 	if !catalog.KeepsLog(t.ID) {
 		return unflushedLimits()
 	}

@@ -171,9 +171,13 @@ func (r Reader) Forget(t *catalog.Table, since int64, most int) ([]mutation.Muta
 			keys++
 			return keys < most
 		}
+		before := map[byte]log.Offset{topicAborted: start.Offset, topicCommitted: start.Offset}
+		if t.Topic.IsTiered() { // consumers of remote segments must still skip aborted records
+			before[topicAborted], err = r.Deleted(p)
+		}
 		for _, kind := range []byte{topicAborted, topicCommitted} {
 			err = errors.Join(err, r.scan(p, kind, 0, func(e storage.Entry) (bool, error) {
-				return log.Offset(binary.BigEndian.Uint64(e.Key[3:])) < start.Offset && add(e.Key), nil
+				return log.Offset(binary.BigEndian.Uint64(e.Key[3:])) < before[kind] && add(e.Key), nil
 			}))
 		}
 		err = errors.Join(err, r.scan(p, topicProducer, 0, func(e storage.Entry) (bool, error) {

@@ -107,8 +107,14 @@ func Read(v *materializer.View, t *catalog.Table) (*Manifest, error) {
 	return m, err
 }
 
-// Files lists the files named for a table, by path. The table may have been dropped.
+// Files lists the Parquet files of a table, by path. The table may have been dropped.
 func Files(v *materializer.View, t log.TableID) ([]File, error) {
+	all, err := Objects(v, t)
+	return slices.DeleteFunc(all, func(f File) bool { return IsSegment(f.Path) }), err
+}
+
+// Objects is like Files, but includes the Segments of a topic.
+func Objects(v *materializer.View, t log.TableID) ([]File, error) {
 	var files []File
 	err := scan(v, catalog.SystemDataFiles, t, func(r materializer.KeyedRow) error {
 		f, err := decodeFile(r.Row)

@@ -37,10 +37,10 @@ func plainName(s string) string {
 
 // dataFile requires the UUID of the job, which no folder that a person has named contains.
 var dataFile = regexp.MustCompile(`^` + DataFolder +
-	`/\w*\.\w*-\d+/\d+-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}(\.\w+-\w*)?/[^/]+\.parquet(\.tmp)?$`)
+	`/\w*\.\w*-\d+/\d+-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}(\.\w+-\w*)?/[^/]+\.(parquet|segment)(\.tmp)?$`)
 
-// IsDataFile reports whether path has the name of a file that a flush writes, complete or not. Other
-// files below DataFolder are the operator's, and must not be removed.
+// IsDataFile reports whether path has the name of a file that a flush or an upload writes, complete or
+// not. Other files below DataFolder are the operator's, and must not be removed.
 func IsDataFile(path string) bool { return dataFile.MatchString(path) }
 
 // ParsePath returns the table and the flush that Folder made the folder of a path for, zeros if it
@@ -111,7 +111,7 @@ func Checksum(v *materializer.View, path string) ([]byte, error) {
 func FilesIn(v *materializer.View, s *catalog.Storage) (found []File, err error) {
 	tables, err := Tables(v)
 	for _, t := range tables {
-		files, err := Files(v, t)
+		files, err := Objects(v, t)
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 
 	"kalamlog.dev/kalam/materializer/catalog"
 )
@@ -57,3 +58,6 @@ type Reset struct {
 	To           Target
 	Value        int64 // the offset, or the time in microseconds
 }
+
+// ErrTopicSettings is the cause of errors that reject the Kafka settings of a topic.
+var ErrTopicSettings = errors.New("invalid settings of a topic")

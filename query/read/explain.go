@@ -14,8 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -143,24 +142,19 @@ func (e *Engine) explainFiles(x *Explanation, tables []*catalog.Table) error {
 		return err
 	}
 	defer v.Close()
-	files := v.Catalog().TableByID(catalog.SystemDataFiles)
-	rows, _ := files.Schema().Column("rows")
 	for _, t := range tables {
 		if t.ID < catalog.FirstUserTable {
 			continue
 		}
-		of, err := row.EncodeKey(nil, []datum.Value{datum.IntOf(datum.BigInt, int64(t.ID))})
+		files, err := manifest.Files(v, t.ID)
 		if err != nil {
-			return fmt.Errorf("explain: %w", err)
+			return err
 		}
-		n, flushed := 0, int64(0)
-		for row, err := range v.Scan(files, 0, storage.Range{Start: of, End: storage.After(of)}) {
-			if err != nil {
-				return err
-			}
-			n, flushed = n+1, flushed+row.Row.Column(rows).Int()
+		flushed := int64(0)
+		for i := range files {
+			flushed += files[i].Rows
 		}
-		x.Add("table", "%s, %d rows in %d data files", t.QualifiedName(), flushed, n)
+		x.Add("table", "%s, %d rows in %d data files", t.QualifiedName(), flushed, len(files))
 	}
 	return nil
 }

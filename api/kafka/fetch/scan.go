@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -20,14 +21,21 @@ func (s *partitionScan) from(f *fetcher, at log.Partition, offset log.Offset) (r
 	if len(s.left) > 0 {
 		return s.left, nil
 	}
+	if s.left, err = s.fromLog(f, at, offset); at.ID >= log.FirstBatches && problem.Is(err, problem.Trimmed) {
+		s.scan = nil
+		s.left, err = f.s.o.Remote.Read(f.s.ctx, at, offset)
+	}
+	return s.left, err
+}
+
+func (s *partitionScan) fromLog(f *fetcher, at log.Partition, offset log.Offset) (_ []log.Record, err error) {
 	if s.scan == nil {
 		s.table = at.Table
 		if s.scan, err = f.s.o.Log.Scan(at, offset, math.MaxUint64); err != nil {
 			return nil, err
 		}
 	}
-	s.left, err = s.scan.Next(context.WithoutCancel(f.s.ctx)) // it has no need to wait
-	return s.left, err
+	return s.scan.Next(context.WithoutCancel(f.s.ctx)) // it has no need to wait
 }
 
 // skipTo continues at a later offset of a table's partition.

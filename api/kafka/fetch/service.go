@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/tier"
 )
 
 // Log is the part of *log.Log that this package uses.
@@ -60,6 +61,7 @@ type Options struct {
 	Log          Log
 	Materializer Materializer
 	Archive      *archive.Archive // nil: the topics of tables begin where their log does
+	Remote       *tier.Reader     // nil: topics have no remote segments
 	Schemas      Schemas
 	Clock        clock.Clock
 	Logger       *slog.Logger

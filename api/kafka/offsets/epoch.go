@@ -95,10 +95,10 @@ func (s *Service) endOf(t *topic.Topic, at log.Partition, epoch int32) (log.Offs
 
 // endBefore returns the end that the partition had at the restore that caused the gap.
 func (s *Service) endBefore(at log.Partition, g log.Gap) (log.Offset, error) {
-	first, end := s.o.Log.Start(at), s.o.Log.End(at)
-	var failed error
+	first, failed := s.o.Remote.Start(at, s.o.Log.Start(at))
+	end := s.o.Log.End(at)
 	n := sort.Search(int(end-first), func(i int) bool {
-		records, err := s.o.Log.Read(at, first+log.Offset(i), 1)
+		records, err := s.read(at, first+log.Offset(i), 1)
 		if problem.Is(err, problem.Trimmed) {
 			return false
 		}

@@ -64,10 +64,18 @@ func (s *Service) packedNewest(t *topic.Topic, at log.Partition) (foundTime, err
 		return notFound, err
 	}
 	newest, err := s.newestFrom(at, from)
-	if err == nil && newest.millis < last && from > start { // the last batch is a marker, or has lost records
-		return s.newestFrom(at, start)
+	if err != nil || newest.millis >= last || from <= start {
+		return newest, err
 	}
-	return newest, err
+	// The last batch is a marker, or has lost records.
+	remote, err := s.o.Remote.MaxTime(at)
+	if err == nil {
+		from, err = s.searchFrom(t, at, max(newest.millis, remote))
+	}
+	if err != nil {
+		return notFound, err
+	}
+	return s.newestFrom(at, from)
 }
 
 func (s *Service) newestFrom(at log.Partition, from log.Offset) (foundTime, error) {
@@ -99,10 +107,12 @@ func (s *Service) eachLater(at log.Partition, from log.Offset, least *int64, f f
 
 // searchFrom returns an offset before which no record has the time or a later one.
 func (s *Service) searchFrom(t *topic.Topic, at log.Partition, millis int64) (log.Offset, error) {
-	start := s.Start(t, at)
+	local := s.o.Log.Start(at)
+	remote, err := s.o.Remote.SearchFrom(at, millis)
+	start := max(s.Start(t, at), remote)
 	ahead := topicconfig.Number(t.Table, topicconfig.TimestampAhead)
-	if millis <= ahead || ahead > math.MaxInt64/2 {
-		return start, nil
+	if err != nil || start < local || millis <= ahead || ahead > math.MaxInt64/2 {
+		return start, err
 	}
 	found, _, err := s.o.Log.OffsetAtTime(at, min(millis-ahead, math.MaxInt64/1000)*1000)
 	return max(found, start), err
@@ -112,11 +122,11 @@ func (s *Service) searchFrom(t *topic.Topic, at log.Partition, millis int64) (lo
 // errFound is none.
 func (s *Service) eachBatch(at log.Partition, from log.Offset, f func(base log.Offset, h *recordbatch.Header, batch []byte) error) error {
 	for from < s.o.Log.End(at) {
-		records, err := s.o.Log.Read(at, from, readBytes)
+		records, err := s.read(at, from, readBytes)
 		if problem.Is(err, problem.Trimmed) { // meanwhile
-			start := s.o.Log.Start(at)
-			if start <= from { // the topic was deleted
-				return nil
+			start, err := s.o.Remote.Start(at, s.o.Log.Start(at))
+			if err != nil || start <= from { // the topic was deleted
+				return err
 			}
 			from = start
 			continue

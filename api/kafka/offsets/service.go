@@ -9,6 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -18,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/readiness"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/tier"
 )
 
 // Log is the part of *log.Log that this package uses.
@@ -47,6 +49,7 @@ type Options struct {
 	Log          Log
 	Materializer Materializer
 	Archive      *archive.Archive // nil: the topics of tables begin where their log does
+	Remote       *tier.Reader     // nil: topics have no remote segments
 	Logger       *slog.Logger
 }
 
@@ -65,7 +68,9 @@ func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 	var deleted log.Offset
 	var err error
 	if t.HoldsBatches() {
-		deleted, err = s.o.Materializer.Deleted(at)
+		if start, err = s.o.Remote.Start(at, start); err == nil {
+			deleted, err = s.o.Materializer.Deleted(at)
+		}
 	} else if start > 0 && s.o.Archive != nil {
 		start, err = s.startOfFiles(t.Table, at)
 	}
@@ -73,6 +78,15 @@ func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 		s.o.Logger.Error("kafka: where a partition begins cannot be read", "topic", t.Name, "error", err)
 	}
 	return max(start, deleted)
+}
+
+// read is Log.Read, which also finds the batches in remote segments.
+func (s *Service) read(at log.Partition, from log.Offset, maxBytes int) ([]log.Record, error) {
+	records, err := s.o.Log.Read(at, from, maxBytes)
+	if problem.Is(err, problem.Trimmed) {
+		return s.o.Remote.Read(s.ctx, at, from)
+	}
+	return records, err
 }
 
 // End returns the high watermark. It stays before a span until it has ended.

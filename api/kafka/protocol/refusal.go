@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/kafkastate"
+	"kalamlog.dev/kalam/query/broker"
 )
 
 // FetchRefusal refuses each partition of q. Clients treat an error at the top of the response as one of
@@ -168,6 +169,8 @@ func ErrorFields(err error) (errcode.Code, *string) {
 		return errcode.MessageTooLarge, new(err.Error())
 	case errors.Is(err, recordbatch.ErrFormat):
 		return errcode.InvalidRecord, new(err.Error())
+	case errors.Is(err, broker.ErrTopicSettings):
+		return errcode.InvalidConfig, new(problem.As(err).Message)
 	}
 	if p := problem.As(err); p != nil {
 		return codeOfProblem(p), new(p.Message)

@@ -99,10 +99,10 @@ func alteredValue(t *catalog.TopicChange, c *kmsg.IncrementalAlterConfigsRequest
 	return new(strings.Join(list, ",")), nil
 }
 
-// Check refuses settings that are valid one by one, but not together or not here.
+// Check refuses settings that are valid one by one, but not together.
 func Check(t *catalog.TopicChange) error {
-	if t.Config[configRemoteStorage] == "true" {
-		return errcode.New(errcode.InvalidConfig, configRemoteStorage+" must be false: Kafka's tiered storage is not supported")
+	if t.IsTiered() && t.Compacts() {
+		return errcode.New(errcode.InvalidConfig, catalog.RemoteStorage+" must be false for a compacted topic")
 	}
 	if least, most := t.CompactionLag(); least > most {
 		return errcode.New(errcode.InvalidConfig, catalog.MinCompactionLag+" must not exceed "+catalog.MaxCompactionLag)

@@ -24,7 +24,6 @@ const (
 	CleanupPolicy       = "cleanup.policy"
 	configRetention     = "retention.ms"
 	configRetentionSize = "retention.bytes"
-	configRemoteStorage = "remote.storage.enable"
 	MaxMessageBytes     = "max.message.bytes"
 	TimestampType       = "message.timestamp.type"
 	TimestampAhead      = "message.timestamp.after.max.ms"
@@ -89,8 +88,8 @@ var topicSettings = []topicSetting{
 	{name: "min.insync.replicas", value: "1", least: 1, most: maxInt},
 	{name: "preallocate", value: "false", kind: boolSetting},
 	{name: "remote.log.copy.disable", value: "false", kind: boolSetting},
-	{name: "remote.log.delete.on.disable", value: "false", kind: boolSetting},
-	{name: configRemoteStorage, value: "false", kind: boolSetting},
+	{name: catalog.RemoteDeleteOnDisable, value: "false", kind: boolSetting},
+	{name: catalog.RemoteStorage, value: "false", kind: boolSetting},
 	{name: configRetentionSize, value: "-1", least: math.MinInt64},
 	{name: configRetention, value: "604800000", least: -1},
 	{name: "segment.bytes", value: "1073741824", least: 14, most: maxInt},

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -64,7 +65,7 @@ func (o *objectStore) close() {
 }
 
 // breakStore moves the tables to the object store, which then applies the faults to its requests in
-// turn. The leader is killed while it flushes and compacts them.
+// turn. The leader is killed while it flushes and compacts them, and uploads the segments of a topic.
 func breakStore(faults ...s3test.Fault) func(context.Context, *scene) (func(context.Context) error, error) {
 	return func(ctx context.Context, s *scene) (func(context.Context) error, error) {
 		leader, err := s.leader(ctx)
@@ -76,6 +77,10 @@ func breakStore(faults ...s3test.Fault) func(context.Context, *scene) (func(cont
 		}
 		if err == nil {
 			err = s.compactTables(ctx)
+		}
+		var tiered *load.Tiered
+		if err == nil {
+			tiered, err = s.startTiered(ctx, leader)
 		}
 		if err != nil {
 			return nil, err
@@ -92,9 +97,37 @@ func breakStore(faults ...s3test.Fault) func(context.Context, *scene) (func(cont
 			if s.note("%d requests reached the broken store", requests.Load()); requests.Load() == 0 {
 				return errors.New("the nodes did not use the store")
 			}
-			return errors.Join(s.start(ctx), s.compactTables(ctx))
+			return errors.Join(s.start(ctx), s.compactTables(ctx), s.checkTiered(ctx, tiered))
 		}, err
 	}
+}
+
+func (s *scene) startTiered(ctx context.Context, n *cluster.Node) (*load.Tiered, error) {
+	if _, err := n.Client.SQL(ctx, s.load.TieredTopic()); err != nil {
+		return nil, err
+	}
+	return s.load.StartTiered(ctx)
+}
+
+// checkTiered waits until all records of the topic have left the log, and consumes them.
+func (s *scene) checkTiered(ctx context.Context, t *load.Tiered) error {
+	sent, err := t.Finish(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*stableTime)
+	defer cancel()
+	query := "SELECT max(start_offset) FROM system.log_starts JOIN system.tables ON id = table_id WHERE partition = 32768 AND name = '" + t.Topic + "'"
+	for start := ""; strings.Trim(start, `"`) != strconv.Itoa(sent); wait(ctx, time.Second) {
+		if start, err = latest(ctx, s.Node(1), query); ctx.Err() != nil {
+			return fmt.Errorf("the %d records of %s do not leave the log: %w", sent, t.Topic, errors.Join(err, ctx.Err()))
+		}
+	}
+	if err := t.Check(ctx); err != nil {
+		s.violation("remote segments have all records", "%s: %v", t.Topic, err)
+	}
+	s.note("%d records were read from remote segments", sent)
+	return nil
 }
 
 func (s *scene) eachTable(ctx context.Context, n *cluster.Node, statement string) error {
