@@ -16,6 +16,7 @@ import (
 
 	"kalamlog.dev/kalam/flusher/commit"
 	"kalamlog.dev/kalam/flusher/compact"
+	"kalamlog.dev/kalam/flusher/eviction"
 	"kalamlog.dev/kalam/flusher/fileset"
 	"kalamlog.dev/kalam/flusher/garbage"
 	"kalamlog.dev/kalam/flusher/host"
@@ -72,6 +73,7 @@ func New(o Options) (*Flusher, error) {
 	f.owned.Go(func() { f.lead(life) })
 	if o.CheckInterval > 0 {
 		topics := retention.NewTopicCompactor(f.newRetention())
+		f.owned.Go(func() { eviction.New(f.node, m.evicted).Run(life, o.CheckInterval) })
 		f.owned.Go(func() { topics.Run(life, min(o.CheckInterval, o.RetentionInterval)) })
 		f.owned.Go(func() { f.tiering.Run(life, f.recovered, o.CheckInterval) })
 	}

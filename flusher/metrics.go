@@ -14,6 +14,7 @@ type metrics struct {
 	files prometheus.Counter
 
 	compacted prometheus.Counter
+	evicted   prometheus.Counter
 }
 
 // newMetrics registers the metrics with r, which may be nil.
@@ -26,6 +27,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		files: f.Counter("files_total", "Parquet files committed."),
 
 		compacted: f.Counter("compacted_bytes_total", "Bytes of the Parquet files that compaction has replaced."),
+		evicted:   f.Counter("evicted_events_total", "Flushed events that this node has evicted from the state of all nodes."),
 	}
 }
 

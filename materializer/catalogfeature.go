@@ -125,7 +125,7 @@ func (s *step) changeFeaturePartitions(r apply.Redefinition) {
 	}
 }
 
-// featurePartitions returns the storage partitions for Keys, the stream versions of an event table, the
+// featurePartitions returns the storage partitions for Keys, the counters and locators of events, the
 // schedule of a queue, the spans of a view, and the operator state of each generation.
 func featurePartitions(t *catalog.Table) (names []storage.PartitionName) {
 	for _, k := range t.Keys {
@@ -133,6 +133,9 @@ func featurePartitions(t *catalog.Table) (names []storage.PartitionName) {
 	}
 	if t.Kind == catalog.Events || t.IsQueue() || t.HasSpans() {
 		names = append(names, statekey.Feature(t.ID, 0))
+	}
+	if t.Evicts {
+		names = append(names, statekey.Evicted(t.ID))
 	}
 	for _, g := range t.Derived.Generations() {
 		names = append(names, statekey.Feature(t.ID, g.Number))

@@ -27,7 +27,7 @@ type IndexedRow struct {
 // rows if ix is nil. An error ends it.
 func (v *View) Entries(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range) iter.Seq2[storage.Entry, error] {
 	return func(yield func(storage.Entry, error) bool) {
-		for e, err := range v.groupOf(log.Partition{Table: t.ID, ID: p}).scan(t, entriesOf(t, ix, p), r) {
+		for e, err := range v.groupOf(log.Partition{Table: t.ID, ID: p}).entries(t, ix, p, r) {
 			if err != nil {
 				err = explain(t, err)
 			}
@@ -36,6 +36,13 @@ func (v *View) Entries(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r
 			}
 		}
 	}
+}
+
+func (v *groupView) entries(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r storage.Range) iter.Seq2[storage.Entry, error] {
+	if ix == nil {
+		return v.rows(t, p, r, true)
+	}
+	return v.scan(t, entriesOf(t, ix, p), r)
 }
 
 // Run returns the first n of Entries, or fewer. All partitions share the entries of a key.
@@ -48,7 +55,12 @@ func (v *View) Run(t *catalog.Table, ix *catalog.Index, p log.PartitionID, r sto
 	if err != nil {
 		return storage.Run{}, err
 	}
-	run, err := storage.ReadRun(rows, entriesOf(t, ix, p), r, n)
+	var run storage.Run
+	if ix == nil && evicts(g.catalog, t) {
+		run, err = coldPartition{g.state.all, rows, log.Partition{Table: t.ID, ID: p}}.run(t, r, n)
+	} else {
+		run, err = storage.ReadRun(rows, entriesOf(t, ix, p), r, n)
+	}
 	if err != nil && !g.catalog.AwaitsDefinition(t, err) {
 		return storage.Run{}, explain(t, err)
 	}

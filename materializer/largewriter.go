@@ -27,7 +27,9 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	}
 	b, guarded := tx.Header, w.needsAccessFences(outline)
 	b.IdempotencyKey = cmp.Or(b.IdempotencyKey, "large "+rand.Text()) // settles an unknown outcome
-	err = w.committer().Commit(ctx, group, tx, func(ctx context.Context, ms []mutation.Mutation) (err error) {
+	complete := *tx
+	complete.Journal = w.journalWithEvents(ctx, tx.Journal)
+	err = w.committer().Commit(ctx, group, &complete, func(ctx context.Context, ms []mutation.Mutation) (err error) {
 		b.Mutations = ms
 		if guarded = guarded || w.needsAccessFences(&b); guarded {
 			err = w.fenceBefore(ctx, group)
@@ -62,6 +64,9 @@ func (w *Writer) decide(ctx context.Context, group log.GroupID, b *mutation.Batc
 		return out, err
 	}
 	if err := w.checkKnown(ctx, b); err != nil {
+		return out, err
+	}
+	if err := w.recallEvents(ctx, b.Mutations); err != nil {
 		return out, err
 	}
 	err := w.authorized(ctx, group, b, func(at log.Index) (err error) {

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/backpressure"
+	"kalamlog.dev/kalam/materializer/internal/eventcache"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -102,6 +103,9 @@ type Materializer struct {
 	kafka kafkastate.Reader
 
 	readiness *readiness.Tracker
+
+	files  atomic.Pointer[EventFiles]
+	events eventcache.Cache
 
 	board           *large.Board
 	beforeLargeStep func(ctx context.Context, done, total int)

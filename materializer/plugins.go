@@ -24,7 +24,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		logstart.New(s),
 		indexing.New(s),
 		s.constraints.Plugin(),
-		eventstream.New(s),
+		eventstream.New(s, func(p log.Partition, key []byte) { s.keys.Add(s.parts[p].keys, key) }),
 		queue.New(s),
 		s.large.Plugin(),
 		matview.New(s, s.wakeView),

@@ -116,6 +116,7 @@ type verifier struct {
 	removed func(log.Offset) bool
 
 	live bitset    // the versions of the view's rows
+	cold bitset    // those of evicted events, of which only keys and versions are compared
 	want rowHasher // from the history
 	have rowHasher // from the view
 }
@@ -173,7 +174,7 @@ func (w *verifier) run() error {
 		return err
 	}
 	if w.t.Kind != catalog.Stream {
-		w.live = make(bitset, end/64+1)
+		w.live, w.cold = make(bitset, end/64+1), make(bitset, end/64+1)
 		if err := w.sumState(end); err != nil {
 			return err
 		}
@@ -196,7 +197,7 @@ func (w *verifier) run() error {
 }
 
 func (w *verifier) sumState(end log.Offset) error {
-	for row, err := range w.v.Scan(w.t, w.p, storage.Range{}) {
+	for row, err := range w.v.Versions(w.t, w.p) {
 		if err != nil {
 			return err
 		}
@@ -216,6 +217,9 @@ func (w *verifier) sumState(end log.Offset) error {
 			return err
 		}
 		w.live.set(row.Version)
+		if row.Raw == nil {
+			w.cold.set(row.Version)
+		}
 		w.have.addState(row.Key, row.Version, row.Timestamp, raw)
 		w.have.addChain(row.Key, row.Version, raw, 1)
 	}
@@ -293,6 +297,9 @@ func (w *verifier) follows(c *row.Change) bool {
 }
 
 func (w *verifier) sumChange(c *row.Change) {
+	if w.cold.has(c.Offset) {
+		c.New, c.Timestamp = nil, 0
+	}
 	if w.follows(c) {
 		w.want.addChain(c.Key, c.Previous, c.Old, -1)
 	}
@@ -319,7 +326,7 @@ func (w *verifier) explain(end log.Offset) error {
 	if err != nil {
 		return err
 	}
-	for row, err := range w.v.Scan(w.t, w.p, storage.Range{}) {
+	for row, err := range w.v.Versions(w.t, w.p) {
 		if err != nil {
 			return err
 		}
@@ -389,6 +396,7 @@ func (w *verifier) compare(row KeyedRow, last row.Change, ok bool) {
 		w.differ(row.Key, "the row should not exist")
 	case row.Version != last.Offset:
 		w.differ(row.Key, "the row has version %d instead of %d", row.Version, last.Offset)
+	case row.Raw == nil: // evicted
 	case !bytes.Equal(row.Raw, last.New):
 		w.differ(row.Key, "the row is not the one that offset %d put", last.Offset)
 	case row.Timestamp != last.Timestamp:

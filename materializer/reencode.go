@@ -26,6 +26,9 @@ type reencodedRow struct {
 // Plan implements apply.Feature.
 func (f *reencodeFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	f.step.Report(mutation.Applied{})
+	if m.Version != mutation.AnyVersion { // see eventstream.Evict
+		return nil, nil
+	}
 	at, err := f.step.Partition(t, m.Partition)
 	if err != nil {
 		return nil, err

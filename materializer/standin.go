@@ -79,7 +79,7 @@ func (s *standIn) row(t *catalog.Table, p log.PartitionID, key []byte) (r KeyedR
 	defer s.view.state.leave(s)
 	rows, err := s.view.rowsOf(t)
 	if err == nil {
-		r, err = rowIn(rows, s.view.catalog, t, p, key)
+		r, err = s.view.state.all.rowIn(rows, s.view.catalog, t, p, key)
 	}
 	return r, log.PositionOf(s.view.at.part()), err
 }

@@ -84,7 +84,8 @@ type step struct {
 	cascaded bool   // a referential action has made one of the drafts
 	prefetch prefetch
 
-	statementEnd int // see inStatement
+	statementEnd int                       // see inStatement
+	removed      map[mutation.Address]bool // see noteRemoved
 
 	claiming bool // a Preview wants claims
 	claims   []lock.Claim
@@ -235,7 +236,7 @@ func (s *step) beginFold(meta log.EntryMeta) {
 	s.candidate, s.touched, s.replaced = s.catalog, s.touched[:0], nil
 	clear(s.drafts)
 	s.drafts, s.applied, s.volume = s.drafts[:0], s.applied[:0], 0
-	s.cascaded, s.statementEnd = false, 0
+	s.cascaded, s.statementEnd, s.removed = false, 0, nil
 	s.reserve(min(s.reader.Remaining, maxReserved))
 	s.beginBudget(meta)
 }
@@ -308,8 +309,10 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *mutation.Raw) (*problem.
 	if !s.m.holds(m.Partition) {
 		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.Partition.ID, t.QualifiedName(), s.m.id), nil
 	}
-	if refused := s.large.Admit(m.Op, t.ID); refused != nil {
-		return refused, nil
+	if !eventstream.IsRecall(m) { // it changes no row, and a large transaction needs it behind its own fence
+		if refused := s.large.Admit(m.Op, t.ID); refused != nil {
+			return refused, nil
+		}
 	}
 	if s.constraints.Wants(m.Op) {
 		if refused, err := s.constraints.Plan(t, m); refused != nil || err != nil {
@@ -331,9 +334,9 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *mutation.Raw) (*problem.
 
 // mutateRow evaluates a row operation and drafts its change, if it has one.
 func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mutation.Raw) (*problem.Error, error) {
-	at, cur, err := s.row(t, place, m)
-	if err != nil {
-		return nil, err
+	at, cur, refused, err := s.rowFor(t, place, m)
+	if refused != nil || err != nil {
+		return refused, err
 	}
 	e, err := s.applier.Apply(t, cur, m)
 	if e.Refused != nil && e.Refused.Code == problem.Internal {
@@ -357,6 +360,7 @@ func (s *step) mutateRow(meta log.EntryMeta, t *catalog.Table, place int, m *mut
 	}
 	s.applied = append(s.applied, mutation.Applied{Done: true, Partition: at.ID, Offset: at.Next})
 	s.drafts = append(s.drafts, s.draft(meta, t, at, cur, m, e))
+	s.noteRemoved(t, m)
 	if refused := s.large.AdmitChange(t, &s.drafts[len(s.drafts)-1].change); refused != nil {
 		return refused, nil
 	}

@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -151,7 +150,7 @@ func (v *View) Row(t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, e
 	if err != nil {
 		return KeyedRow{}, err
 	}
-	return rowIn(rows, g.catalog, t, p, key)
+	return g.state.all.rowIn(rows, g.catalog, t, p, key)
 }
 
 // Row returns the newest row of t with an encoded key, as View.Row does, and the position that it
@@ -172,7 +171,7 @@ func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (Key
 		if g.spans.Load().OpenOf(t.ID) != nil {
 			break
 		}
-		if row, err := rowIn(backend, g.Catalog(), t, p, key); g.isStillAt(at) {
+		if row, err := m.rowIn(backend, g.Catalog(), t, p, key); g.isStillAt(at) {
 			return row, log.PositionOf(at.part()), err
 		}
 	}
@@ -202,11 +201,14 @@ func (m *groupState) now() (storage.Backend, checkpoint, error) {
 }
 
 // rowIn reads a row from r, the state of a group that knows the tables of c.
-func rowIn(r storage.Reader, c *catalog.Catalog, t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, error) {
+func (m *Materializer) rowIn(r storage.Reader, c *catalog.Catalog, t *catalog.Table, p log.PartitionID, key []byte) (KeyedRow, error) {
 	if t.IsNew() {
 		return KeyedRow{}, NoSuchKey(t, key)
 	}
 	raw, err := r.Value(t.StatePartition(p), key)
+	if errors.Is(err, storage.ErrNotFound) && evicts(c, t) {
+		raw, err = coldPartition{m, r, log.Partition{Table: t.ID, ID: p}}.value(key)
+	}
 	if errors.Is(err, storage.ErrNotFound) || c.AwaitsDefinition(t, err) {
 		return KeyedRow{}, NoSuchKey(t, key)
 	}
@@ -260,6 +262,9 @@ func keyedRow(t *catalog.Table, key, raw []byte) (KeyedRow, error) {
 	if err != nil {
 		return KeyedRow{}, fmt.Errorf("read %s: %w", t.QualifiedName(), err)
 	}
+	if t.Kind == catalog.Events && string(state.Raw) == notLoaded { // see Versions
+		return KeyedRow{Key: key, Version: state.Version}, nil
+	}
 	row, err := t.DecodeRow(state.Raw)
 	if err != nil {
 		return KeyedRow{}, fmt.Errorf("read %s: %w", t.QualifiedName(), err)
@@ -270,10 +275,13 @@ func keyedRow(t *catalog.Table, key, raw []byte) (KeyedRow, error) {
 // Scan yields the rows of a partition of t in key order; r limits it to encoded keys, from
 // storage.Range's Start to before its End. An error ends it.
 func (v *View) Scan(t *catalog.Table, p log.PartitionID, r storage.Range) iter.Seq2[KeyedRow, error] {
+	return keyedRows(t, v.groupOf(log.Partition{Table: t.ID, ID: p}).rows(t, p, r, true))
+}
+
+func keyedRows(t *catalog.Table, entries iter.Seq2[storage.Entry, error]) iter.Seq2[KeyedRow, error] {
 	return func(yield func(KeyedRow, error) bool) {
-		g := v.groupOf(log.Partition{Table: t.ID, ID: p})
 		var chunk []byte
-		for e, err := range g.scan(t, statekey.Rows(t.ID, p), r) {
+		for e, err := range entries {
 			if err != nil {
 				yield(KeyedRow{}, explain(t, err))
 				return

@@ -64,8 +64,8 @@ func (r viewVerifier) checkFed(in matview.Input, c matview.Cursor) error {
 // each visits all rows of t.
 func (r viewVerifier) each(ctx context.Context, t *catalog.Table, visit func(matview.Origin, *row.Row) error) error {
 	for p := range log.PartitionID(t.Partitions) {
-		if t.Kind == catalog.Stream {
-			if err := r.eachInStream(ctx, t, p, visit); err != nil {
+		if t.Kind == catalog.Stream || t.Evicts {
+			if err := r.eachInHistory(ctx, t, p, visit); err != nil {
 				return err
 			}
 			continue
@@ -82,7 +82,8 @@ func (r viewVerifier) each(ctx context.Context, t *catalog.Table, visit func(mat
 	return nil
 }
 
-func (r viewVerifier) eachInStream(ctx context.Context, t *catalog.Table, p log.PartitionID, visit func(matview.Origin, *row.Row) error) error {
+// eachInHistory visits the rows of a table whose state does not have them all.
+func (r viewVerifier) eachInHistory(ctx context.Context, t *catalog.Table, p log.PartitionID, visit func(matview.Origin, *row.Row) error) error {
 	start, err := r.v.Start(log.Partition{Table: t.ID, ID: p})
 	if err != nil {
 		return err
@@ -94,9 +95,16 @@ func (r viewVerifier) eachInStream(ctx context.Context, t *catalog.Table, p log.
 	if err != nil {
 		return err
 	}
+	live, err := r.liveEvents(t, p, end)
+	if err != nil {
+		return err
+	}
 	for c, err := range r.h.Changes(ctx, t, p, end) {
 		if err != nil {
 			return err
+		}
+		if t.Evicts && !live.has(c.Offset) {
+			continue
 		}
 		decoded, err := t.DecodeRow(c.New)
 		if err == nil {
@@ -107,4 +115,19 @@ func (r viewVerifier) eachInStream(ctx context.Context, t *catalog.Table, p log.
 		}
 	}
 	return nil
+}
+
+// liveEvents returns the offsets of the current rows of t, if it evicts.
+func (r viewVerifier) liveEvents(t *catalog.Table, p log.PartitionID, end log.Offset) (bitset, error) {
+	if !t.Evicts {
+		return nil, nil
+	}
+	live := make(bitset, end/64+1)
+	for event, err := range r.v.Versions(t, p) {
+		if err != nil {
+			return nil, err
+		}
+		live.set(min(event.Version, end))
+	}
+	return live, nil
 }

@@ -156,9 +156,11 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 		return WriteReceipt{}, err
 	}
 	var out WriteReceipt
-	err = w.authorized(ctx, group, b, func(at log.Index) (err error) {
-		out, err = decodeReceipt(w.propose(ctx, group, fenced, at))
-		return err
+	err = w.withEvents(ctx, b.Mutations, func() error {
+		return w.authorized(ctx, group, b, func(at log.Index) (err error) {
+			out, err = decodeReceipt(w.propose(ctx, group, fenced, at))
+			return err
+		})
 	})
 	if err != nil {
 		return WriteReceipt{}, err
@@ -198,7 +200,10 @@ type Written struct {
 // and Order.
 func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.ProposeOptions) []Written {
 	all := make([]Written, len(batches))
-	if slices.ContainsFunc(batches, func(b *mutation.Batch) bool { return hasLongKey(b) || w.checkKnown(ctx, b) != nil }) {
+	alone := func(b *mutation.Batch) bool {
+		return hasLongKey(b) || w.checkKnown(ctx, b) != nil || w.mayRecall(b.Mutations)
+	}
+	if slices.ContainsFunc(batches, alone) {
 		for i, b := range batches {
 			all[i].Receipt, all[i].Err = w.Write(ctx, b)
 		}

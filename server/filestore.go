@@ -52,6 +52,7 @@ func (s *Server) openStore(context.Context) (err error) {
 	}
 	s.stores.add(s.store.Close)
 	s.archive = archive.New(archive.Options{Log: s.core.log, State: s.core.materializer, Store: s.store, Ensure: s.cluster.Files().Ensure})
+	s.core.materializer.UseFiles(s.archive)
 	return nil
 }
 

@@ -16,7 +16,6 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // previewKeys is the number of keys that a preview lists.
@@ -51,7 +50,7 @@ func countDeleted(ctx context.Context, v *materializer.View, q manifest.PurgeReq
 		if selected[p].IsEmpty() {
 			continue
 		}
-		for r, err := range v.Scan(q.Table, p, storage.Range{}) {
+		for r, err := range v.Versions(q.Table, p) {
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
@@ -59,6 +58,9 @@ func countDeleted(ctx context.Context, v *materializer.View, q manifest.PurgeReq
 				continue
 			}
 			report.Deleted++
+			if r.Raw == nil { // an evicted event has one version, which has matched
+				continue
+			}
 			if matches, _ := q.Match(&r.Row); matches { // an error does not prevent the deletion
 				continue
 			}

@@ -19,7 +19,6 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // cleanState removes the selected rows and the dropped columns from the current rows, and completes the
@@ -118,7 +117,7 @@ func (w *purgeWriter) deleteCurrent(ctx context.Context, v *materializer.View, s
 	if err != nil {
 		return err
 	}
-	for r, err := range v.Scan(t, p, storage.Range{}) {
+	for r, err := range v.Versions(t, p) {
 		if err == nil && selected.Contains(uint64(r.Version)) {
 			m := mutation.Mutation{
 				Op: mutation.Remove, Partition: log.Partition{Table: t.ID, ID: p}, Schema: t.Schema().Version,
@@ -334,9 +333,12 @@ func (p *purge) reencodeRows(ctx context.Context, v *materializer.View, t *catal
 	}
 	w := &purgeWriter{purge: p}
 	for part := range log.PartitionID(t.Partitions) {
-		for r, err := range v.Scan(t, part, storage.Range{}) {
+		for r, err := range v.Versions(t, part) {
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
+			}
+			if r.Raw == nil { // evicted
+				continue
 			}
 			version, err := row.SchemaVersion(r.Raw)
 			if err == nil && outdated[version] {

@@ -22,7 +22,6 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // salvage determines which changes of a table's lost files still exist elsewhere, as of one view.
@@ -126,7 +125,7 @@ func (s *salvage) findLoss(ctx context.Context) error {
 		}
 		if s.Definition.Kind == catalog.Stream {
 			s.loss[p] = unlogged
-		} else if err := s.findLostHistory(ctx, p); err != nil {
+		} else if err := cmp.Or(s.checkNoneEvicted(p), s.findLostHistory(ctx, p)); err != nil {
 			return err
 		}
 	}
@@ -351,7 +350,7 @@ func (g *gapFiller) find(ctx context.Context, at log.Offset) (datafile.Meta, []b
 func (g *gapFiller) keyAt(ctx context.Context, at log.Offset) ([]byte, error) {
 	if at >= g.keysEnd {
 		g.keys, g.keysEnd = map[log.Offset][]byte{}, at+keyWindow
-		for r, err := range g.view.Scan(g.Definition, g.partition, storage.Range{}) {
+		for r, err := range g.view.Versions(g.Definition, g.partition) {
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return nil, err
 			}

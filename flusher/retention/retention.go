@@ -182,7 +182,7 @@ func (r *Enforcer) TotalLimits(t *catalog.Table) limit.Retention {
 	}
 	own := t.Options.Retention
 	l := own.Or(r.options.Retention)
-	l.Age = min(l.Age, TTL(t), history.Age(t))
+	l.Age = min(l.Age, TTL(t), history.Age(t), cmp.Or(t.Options.LocalRetention, limit.Unlimited))
 	if isCompacted(t) {
 		l.Age = min(l.Age, compactAfter, limit.Duration(CompactionDelay(t)))
 	}

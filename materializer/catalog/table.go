@@ -61,6 +61,9 @@ type Table struct {
 	// FirstOffset is where the log of each partition begins. It is above all offsets of the Predecessors.
 	FirstOffset log.Offset `json:"first_offset,omitempty"`
 
+	// Evicts is set with Options.LocalRetention and never cleared: the state may lack some events.
+	Evicts bool `json:"evicts,omitempty"`
+
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
 	// ForceRowSecurity subjects the owners of the table to its policies.
 	ForceRowSecurity bool `json:"force_row_security,omitempty"`
@@ -121,6 +124,10 @@ type TableOptions struct {
 
 	// Retention applies to flushed changes in the log.
 	limit.Retention
+
+	// LocalRetention is how long flushed events stay in the state and in the log. It requires
+	// feature.Growth.
+	LocalRetention limit.Duration `json:"local_retention,omitempty"`
 
 	// History is how long replaced and deleted rows are kept. The default is unlimited.
 	History limit.Duration `json:"history,omitempty"`

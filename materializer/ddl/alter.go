@@ -50,6 +50,9 @@ func (a *Alteration) Table() *catalog.Table {
 // Options returns the options, which the caller may modify.
 func (a *Alteration) Options() *catalog.TableOptions { return &a.table.Options }
 
+// AllowEviction sets catalog.Table.Evicts.
+func (a *Alteration) AllowEviction() { a.table.Evicts = true }
+
 // SetRowSecurity sets whether the table's row policies apply.
 func (a *Alteration) SetRowSecurity(s catalog.RowSecurity) { a.table.RowSecurity = s }
 

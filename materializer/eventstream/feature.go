@@ -1,6 +1,8 @@
 // Package eventstream enforces the rules of event tables during apply: the versions of each stream
 // count from 1 without gaps, and events are never updated. A counter for each stream outlives the
 // deletion of its events, so a version is never assigned twice unless the stream is purged.
+//
+// A table with local_retention replaces old events by their locators. See DESIGN.md.
 package eventstream
 
 import (
@@ -61,20 +63,25 @@ func countersOf(step apply.Step, t *catalog.Table) (*apply.Partition, error) {
 
 type feature struct {
 	apply.Base
-	step      apply.Step
-	forgotten []forgotten
+	step     apply.Step
+	recalled func(p log.Partition, event []byte)
+	writes   []write // of the current batch
 }
 
-// New returns the plugin for the event tables in step.
-func New(step apply.Step) apply.Plugin {
+// New returns the plugin for the event tables in step. It calls recalled for a key that returns to the
+// state without a change.
+func New(step apply.Step, recalled func(p log.Partition, event []byte)) apply.Plugin {
 	isEvents := func(t *catalog.Table) bool { return t.Kind == catalog.Events }
-	return apply.Plugin{Feature: &feature{step: step}, Guards: isEvents, Watches: isEvents}
+	return apply.Plugin{Feature: &feature{step: step, recalled: recalled}, Guards: isEvents, Watches: isEvents}
 }
 
 // Plan implements apply.Feature. It checks or assigns the version of a new event.
 func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	if m.Op == mutation.Upsert || m.Op == mutation.Patch {
 		return t.CheckWritable(identity.Update), nil
+	}
+	if m.Op == mutation.Reencode {
+		return f.move(t, m)
 	}
 	if m.Op == mutation.Check && m.Version == forgetVersion && m.Miss == mutation.Skip && int(m.Partition.ID) < t.Partitions {
 		return nil, f.forget(t, m)

@@ -7,7 +7,6 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -19,12 +18,6 @@ const forgetVersion = math.MaxInt64 - 2
 // counter holds the key of the stream. It requires feature.Lake, and a batch without inserts.
 func Forget(p log.Partition, event []byte) mutation.Mutation {
 	return mutation.Mutation{Op: mutation.Check, Partition: p, Key: event, Version: forgetVersion, Miss: mutation.Skip}
-}
-
-// forgotten is a counter that the current batch deletes.
-type forgotten struct {
-	table  log.TableID
-	stream []byte
 }
 
 var errNotEmpty = errors.New("the stream has events")
@@ -40,22 +33,37 @@ func (f *feature) forget(t *catalog.Table, m *mutation.Raw) error {
 	}
 	_, stream, _ := Counter(t.ID, bytes.Clone(m.Key))
 	err = f.step.Scan(rows, storage.Range{Start: stream, End: storage.After(stream)}, func(_, _ []byte) error { return errNotEmpty })
+	if err == nil && t.Evicts {
+		err = f.checkNoneEvicted(t, withPartition(m.Partition.ID, stream))
+	}
 	if errors.Is(err, errNotEmpty) {
 		return nil
 	}
-	f.step.Stage(counters, stream, nil)
-	f.forgotten = append(f.forgotten, forgotten{t.ID, stream})
+	f.set(counters, stream, nil)
 	return err
 }
 
+// checkNoneEvicted returns errNotEmpty if the key of a block has a prefix.
+func (f *feature) checkNoneEvicted(t *catalog.Table, prefix []byte) error {
+	blocks, err := blocksOf(f.step, t)
+	if err != nil {
+		return err
+	}
+	return f.step.Scan(blocks, storage.Range{Start: prefix, End: storage.After(prefix)}, func(_, _ []byte) error { return errNotEmpty })
+}
+
 // Rollback implements apply.Feature.
-func (f *feature) Rollback() { f.forgotten = nil }
+func (f *feature) Rollback() { f.writes = nil }
 
 // Accept implements apply.Feature.
 func (f *feature) Accept(log.Appender) error {
-	for _, c := range f.forgotten {
-		f.step.Batch().Delete(statekey.Feature(c.table, 0), c.stream)
+	for _, w := range f.writes {
+		if w.value == nil {
+			f.step.Batch().Delete(w.partition, w.key)
+		} else {
+			f.step.Batch().Put(w.partition, w.key, w.value)
+		}
 	}
-	f.forgotten = nil
+	f.writes = nil
 	return nil
 }

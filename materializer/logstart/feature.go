@@ -96,7 +96,7 @@ func (f *feature) checkBatchStart(t *catalog.Table, p log.Partition, c *row.Chan
 // removableEnd returns the offset before which p's changes may be removed from the log.
 func (f *feature) removableEnd(t *catalog.Table, p log.Partition) (log.Offset, error) {
 	if catalog.KeepsLog(t.ID) {
-		return f.flushedEnd(p)
+		return FlushedEnd(f.step, p)
 	}
 	at, err := f.step.Partition(t, p)
 	if err != nil {
@@ -105,19 +105,19 @@ func (f *feature) removableEnd(t *catalog.Table, p log.Partition) (log.Offset, e
 	return at.Next, nil
 }
 
-// flushedEnd returns the offset before which p's changes are in data files. It includes the step's
+// FlushedEnd returns the offset before which p's changes are in data files. It includes the step's
 // own writes.
-func (f *feature) flushedEnd(p log.Partition) (log.Offset, error) {
+func FlushedEnd(step apply.Step, p log.Partition) (log.Offset, error) {
 	key, err := partitionKey(p)
 	if err != nil {
 		return 0, err
 	}
-	flushed := f.step.Catalog().TableByID(catalog.SystemFlushed)
-	at, err := f.step.Partition(flushed, f.step.GroupPartition(catalog.SystemFlushed))
+	flushed := step.Catalog().TableByID(catalog.SystemFlushed)
+	at, err := step.Partition(flushed, step.GroupPartition(catalog.SystemFlushed))
 	if err != nil {
 		return 0, err
 	}
-	raw, err := f.step.Read(at, key)
+	raw, err := step.Read(at, key)
 	if raw == nil || err != nil {
 		return 0, err
 	}

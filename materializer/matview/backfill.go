@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// start creates the cursors. From now on, new rows of local streams arrive directly, and the leader
-// feeds the earlier ones.
+// start creates the cursors. From now on, new rows of local streams and of tables that evict arrive
+// directly, and the leader feeds the earlier ones.
 func (u *update) start() error {
 	s := &u.status
 	s.Started, s.Cursors = true, make([]Cursor, len(u.generation.inputs))
@@ -25,7 +25,7 @@ func (u *update) start() error {
 			_, own := in.selections(u.generation.program)
 			s.Cursors[i].Done = own.score == 0
 		}
-		if !in.Direct || in.Table.Kind != catalog.Stream {
+		if !in.Direct || in.Table.Kind != catalog.Stream && !in.Table.Evicts {
 			continue
 		}
 		for p := range log.PartitionID(in.Table.Partitions) {
@@ -79,7 +79,7 @@ func (u *update) backfill(budget int64) (err error) {
 	budget -= u.status.Backlog
 	for _, i := range u.generation.backfillOrder() {
 		in, c := &u.generation.inputs[i], &u.status.Cursors[i]
-		for in.Scans() && !c.Done && budget > 0 && err == nil {
+		for in.Scans() && !in.Replays(c) && !c.Done && budget > 0 && err == nil {
 			budget, err = u.readPartition(in, c, budget)
 		}
 	}

@@ -100,7 +100,7 @@ func (in *Input) Delta(at Origin, r datum.Row) delta.Delta {
 // AppendChange appends the deltas of a change. There are none if the backfill has yet to read the
 // row, or if no column of the source has changed.
 func (in *Input) AppendChange(dst []delta.Delta, c *row.Change, cursor *Cursor) ([]delta.Delta, error) {
-	if in.Table.Kind != catalog.Stream && !cursor.covers(c.Partition.ID, c.Key) {
+	if !in.hasReceived(c, cursor) {
 		return dst, nil
 	}
 	start := len(dst)
@@ -127,6 +127,14 @@ func (in *Input) AppendChange(dst []delta.Delta, c *row.Change, cursor *Cursor) 
 		return dst[:start], nil
 	}
 	return dst, nil
+}
+
+// hasReceived reports whether the backfill has passed the row of a change.
+func (in *Input) hasReceived(c *row.Change, cursor *Cursor) bool {
+	if in.Replays(cursor) {
+		return cursor.replayed(c)
+	}
+	return in.Table.Kind == catalog.Stream || cursor.covers(c.Partition.ID, c.Key)
 }
 
 // Describe identifies the row with an ID to users.

@@ -228,16 +228,7 @@ func (u *update) applyTask(k *Task, run *dataflow.Run) (submit bool, err error) 
 	case Work:
 		return !s.Busy() && s.Due() != 0 && s.Due() <= now, u.backfill(k.Budget)
 	case Feed:
-		if !s.Filled(u.generation.Generation) {
-			s.Scanned += int64(len(k.deltas))
-		}
-		for i := range min(len(k.Cursors), len(s.Cursors)) {
-			if !u.generation.inputs[i].Scans() {
-				s.Cursors[i] = k.Cursors[i]
-			}
-		}
-		u.deltas, s.FedAt = k.deltas, k.Position
-		return true, nil
+		return true, u.feed(k)
 	case BeginRefresh, Refresh:
 		for _, d := range k.deltas {
 			run.Stage(d)
@@ -254,6 +245,24 @@ func (u *update) applyTask(k *Task, run *dataflow.Run) (submit bool, err error) 
 		u.stop(k.Message)
 	}
 	return false, nil
+}
+
+// feed takes the deltas and the cursors of a Feed task.
+func (u *update) feed(k *Task) (err error) {
+	s := &u.status
+	if u.deltas, err = u.withoutDeleted(k.deltas); err != nil {
+		return err
+	}
+	if !s.Filled(u.generation.Generation) {
+		s.Scanned += int64(len(u.deltas))
+	}
+	for i := range min(len(k.Cursors), len(s.Cursors)) {
+		if in := &u.generation.inputs[i]; !in.Scans() || in.Replays(&s.Cursors[i]) {
+			s.Cursors[i] = k.Cursors[i]
+		}
+	}
+	s.FedAt = k.Position
+	return nil
 }
 
 // stop discards the operator state. The table keeps its rows until another generation replaces them.

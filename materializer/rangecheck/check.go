@@ -42,7 +42,7 @@ func Expect(t *catalog.Table, p log.PartitionID, end log.Offset, ranges []Range)
 // IndexOf resolves Range.Index. ok is false unless t has all entries of that index.
 func IndexOf(t *catalog.Table, id uint32) (ix *catalog.Index, ok bool) {
 	if id == 0 {
-		return nil, t.Kind != catalog.Stream
+		return nil, t.Kind != catalog.Stream && !t.Evicts
 	}
 	if k := t.KeyByID(id); k != nil {
 		return &catalog.Index{ID: id}, k.Guard == nil

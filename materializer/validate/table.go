@@ -63,7 +63,7 @@ func Table(t *catalog.Table) error {
 	if err := cmp.Or(checkIndexes(t), checkKeys(t)); err != nil {
 		return err
 	}
-	return checkOptions(t)
+	return cmp.Or(checkEviction(t), checkOptions(t))
 }
 
 func invalid(format string, args ...any) *problem.Error {

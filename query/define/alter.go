@@ -340,5 +340,8 @@ func (a *alteration) setOptions(action parse.Alteration) error {
 	}
 	option.KeepEvents(changed)
 	*a.Options() = changed.Options
+	if changed.Evicts {
+		a.AllowEviction()
+	}
 	return nil
 }

@@ -108,6 +108,7 @@ func (o *options) table(t catalog.TableOptions) {
 	} else {
 		o.size("retention_bytes", size.Bytes(t.Bytes))
 	}
+	o.duration("local_retention", time.Duration(t.LocalRetention))
 	if t.History == limit.Unlimited {
 		o.text("history", "unlimited")
 	} else {

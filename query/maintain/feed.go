@@ -72,12 +72,15 @@ func (f *feeder) run(ctx context.Context) error {
 			}
 		}
 	}
+	if err := f.replay(ctx); err != nil {
+		return err
+	}
 	return f.send(ctx, false)
 }
 
 // targets returns the offsets up to which each source is fed, and whether there is anything to send.
 func (f *feeder) targets() (ends [][]log.Offset, due bool, err error) {
-	ends, due = make([][]log.Offset, len(f.inputs)), f.status.Feeding
+	ends, due = make([][]log.Offset, len(f.inputs)), f.status.Feeding || f.replays()
 	for i, in := range f.inputs {
 		c := &f.cursors[i]
 		if f.delayed = f.delayed || in.Table == nil; in.Table == nil || in.Scans() || in.Direct && c.Done {

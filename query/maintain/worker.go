@@ -158,7 +158,7 @@ func (r *round) needsWork() (bool, error) {
 		return busy, err
 	}
 	for i, in := range r.inputs {
-		if in.Scans() && !s.Cursors[i].Done {
+		if c := &s.Cursors[i]; in.Scans() && !in.Replays(c) && !c.Done {
 			return true, nil
 		}
 	}

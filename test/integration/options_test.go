@@ -51,6 +51,12 @@ func TestTableOptions(t *testing.T) {
 		"iceberg": func() { // test/compat/lake reads the metadata with other engines
 			s.want(s.statement(`CREATE TABLE x (id BIGINT PRIMARY KEY) WITH (iceberg = true)`), "that have the option storage")
 		},
+		"local_retention": func() {
+			s.want(s.statement(`CREATE TABLE x (id INT PRIMARY KEY) WITH (local_retention = '1h')`), "is for event tables")
+			s.sql(`CREATE TABLE cold (stream INT, version BIGINT, PRIMARY KEY (stream, version)) WITH (type = 'events', local_retention = '1ms');
+				INSERT INTO cold (stream) VALUES (1), (1)`)
+			s.evict("cold", 2)
+		},
 		"private_history": func() {
 			s.sql(`CREATE TABLE moderated (id INT PRIMARY KEY) WITH (private_history = true); GRANT SELECT ON moderated TO public`)
 			s.want(s.statement(executeAs("ann", `FROM CHANGES(moderated)`)), "permission denied for the history")

@@ -34,6 +34,11 @@ func Feature(t log.TableID, n uint32) storage.PartitionName {
 	return storage.PartitionName("v/" + strconv.FormatUint(uint64(t), 10) + "/" + strconv.FormatUint(uint64(n), 10))
 }
 
+// Evicted returns the name of the storage partition for the offsets of a table's evicted events.
+func Evicted(t log.TableID) storage.PartitionName {
+	return storage.PartitionName("e/" + strconv.FormatUint(uint64(t), 10))
+}
+
 // IsGeneration reports whether a partition holds the operator state of a view or a queue.
 func IsGeneration(name storage.PartitionName) bool {
 	return strings.HasPrefix(string(name), "v/") && !strings.HasSuffix(string(name), "/0")

@@ -49,6 +49,9 @@ func (s *Tables) Set(def *catalog.Table, o parse.Option) (err error) {
 			break
 		}
 		def.Options.Age, err = Duration(o)
+	case "local_retention":
+		def.Options.LocalRetention, err = Duration(o)
+		def.Evicts = def.Evicts || def.Options.LocalRetention > 0
 	case "history":
 		def.Options.History, err = history(o)
 	case "private_history":
@@ -75,7 +78,7 @@ func (s *Tables) Set(def *catalog.Table, o parse.Option) (err error) {
 			return problem.New(problem.InvalidDefinition, "option %q of a %s cannot be altered", o.Name, def.Noun()).WithHint("its CREATE statement sets the options of its query")
 		}
 		return problem.New(problem.InvalidDefinition, "unknown table option %q", o.Name).
-			WithHint("the options are type, partitions, partition_by, sharding, storage, iceberg, ttl, history, private_history, retention, retention_bytes, flush_rows and dead_letters")
+			WithHint("the options are type, partitions, partition_by, sharding, storage, iceberg, ttl, history, private_history, retention, retention_bytes, local_retention, flush_rows and dead_letters")
 	}
 	return err
 }
@@ -139,6 +142,9 @@ func (s *Tables) limitTransientHistory(t *catalog.Table) {
 
 // Require fails if a node of the cluster does not support the options of a table.
 func (s *Tables) Require(ctx context.Context, o *catalog.TableOptions) error {
+	if o.LocalRetention != 0 {
+		return s.Writer.Require(ctx, feature.Growth, "the option local_retention")
+	}
 	if o.Iceberg {
 		return s.Writer.Require(ctx, feature.Routines, "the option iceberg")
 	}

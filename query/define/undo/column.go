@@ -142,6 +142,10 @@ var errErased = problem.New(problem.Trimmed, "the values of the column have been
 // formerRows visits, for each current row of a partition, its last version that was written with a schema
 // up to last. It skips the rows that were inserted later.
 func (s *Undoer) formerRows(ctx context.Context, v *materializer.View, t *catalog.Table, p log.Partition, last uint32, visit func(key, raw []byte) error) error {
+	if t.Evicts { // a data file does not tell in which schema an event was written
+		return problem.New(problem.Unsupported, "a column of %s cannot be restored, because the table has had local_retention", t.QualifiedName()).
+			WithHint("restore a backup")
+	}
 	newer := roaring64.New()
 	for r, err := range v.Scan(t, p.ID, storage.Range{}) {
 		if err = cmp.Or(err, ctx.Err()); err != nil {

@@ -28,7 +28,7 @@ CREATE TABLE checked (id INT PRIMARY KEY, s TEXT, at TIMESTAMP, doc JSON, tags T
   CHECK (at::TIMESTAMP(0) = at AND at + INTERVAL '1 day' > '2020-01-01'),
   CHECK (s::VARCHAR(3) <> ''), CHECK (doc->'a'->>'b' IS DISTINCT FROM 'x'), CHECK ('a' = ANY(tags) AND tags[1] <> 'z'), CHECK (starts_with(trim(s), substring(s FROM 1 FOR 1))),
   CHECK (CASE WHEN n > 1.50 THEN coalesce(TRY_CAST(s AS INT), 1) > 0 ELSE n::NUMERIC / 3 < 9 END));
-CREATE TABLE events (cart TEXT, version BIGINT, PRIMARY KEY (cart, version)) WITH (type = 'events', retention = '1h');
+CREATE TABLE events (cart TEXT, version BIGINT, PRIMARY KEY (cart, version)) WITH (type = 'events', retention = '1h', local_retention = '7 days');
 CREATE TABLE notes (id INT PRIMARY KEY, body TEXT) WITH (type = 'user');
 CREATE INDEX ON notes (body);
 CREATE INDEX by_user ON notes (_user);
