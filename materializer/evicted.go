@@ -97,13 +97,17 @@ func (c coldPartition) load(l eventstream.Locator, keys storage.Range) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	for i := range events {
-		cache.Add(eventcache.Place{Partition: c.id, Offset: events[i].Offset}, eventcache.Entry{Stored: storedOf(&events[i])})
-	}
+	c.m.cache(c.id, events)
 	if n = len(events); n < len(offsets) {
 		cache.Add(eventcache.Place{Partition: c.id, Offset: offsets[n]}, eventcache.Entry{Ahead: n})
 	}
 	return storedOf(&events[0]), nil
+}
+
+func (m *Materializer) cache(p log.Partition, events []row.Change) {
+	for i := range events {
+		m.events.Add(eventcache.Place{Partition: p, Offset: events[i].Offset}, eventcache.Entry{Stored: storedOf(&events[i])})
+	}
 }
 
 func storedOf(c *row.Change) []byte { return row.AppendStored(nil, c.Offset, c.Timestamp, c.New) }

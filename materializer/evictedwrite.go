@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/internal/eventcache"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -53,22 +54,41 @@ func (s *step) noteRemoved(t *catalog.Table, m *mutation.Raw) {
 	s.removed[mutation.Address{Partition: m.Partition, Key: string(m.Key)}] = true
 }
 
-// mayNeedEvicted reports whether m needs a row that may be evicted.
-func (w *Writer) mayNeedEvicted(m *mutation.Mutation) bool {
-	if w.locking == nil || !eventstream.NeedsRow(m.Op, m.Miss) {
-		return false
-	}
-	t := w.catalog().TableByID(m.Partition.Table)
-	return t != nil && t.Evicts
-}
-
-func (w *Writer) mayRecall(ms []mutation.Mutation) bool {
+// mayNeedEvicted reports whether one of ms needs a row that may be evicted.
+func (m *Materializer) mayNeedEvicted(ms []mutation.Mutation) bool {
 	for i := range ms {
-		if w.mayNeedEvicted(&ms[i]) {
+		if !eventstream.NeedsRow(ms[i].Op, ms[i].Miss) {
+			continue
+		}
+		if t := m.Catalog().TableByID(ms[i].Partition.Table); t != nil && t.Evicts {
 			return true
 		}
 	}
 	return false
+}
+
+func (w *Writer) mayRecall(ms []mutation.Mutation) bool {
+	return w.locking != nil && w.locking.mayNeedEvicted(ms)
+}
+
+// cacheEvents reads the evicted events that ms need at once, so that a preview does not open the files
+// for each. It ignores errors, which the preview gets again.
+func (m *Materializer) cacheEvents(ms []mutation.Mutation) {
+	files, err := m.Files()
+	if err != nil || !m.mayNeedEvicted(ms) {
+		return
+	}
+	wanted, _ := m.locateEvents(ms)
+	for p, offsets := range wanted {
+		slices.Sort(offsets)
+		offsets = slices.DeleteFunc(slices.Compact(offsets), func(at log.Offset) bool {
+			return m.events.Find(eventcache.Place{Partition: p, Offset: at}).Stored != nil
+		})
+		if len(offsets) > 0 {
+			events, _ := files.EventsAt(context.Background(), p, offsets, eventcache.MaxBatchBytes)
+			m.cache(p, events)
+		}
+	}
 }
 
 // withEvents calls propose, which proposes ms, with the events that they need in the state.
@@ -103,7 +123,7 @@ func (w *Writer) recallEvents(ctx context.Context, ms []mutation.Mutation) error
 	if !w.mayRecall(ms) {
 		return nil
 	}
-	wanted, err := w.locateEvents(ms)
+	wanted, err := w.locking.locateEvents(ms)
 	for p, offsets := range wanted {
 		slices.Sort(offsets)
 		for offsets = slices.Compact(offsets); err == nil && len(offsets) > 0; {
@@ -116,8 +136,8 @@ func (w *Writer) recallEvents(ctx context.Context, ms []mutation.Mutation) error
 }
 
 // locateEvents returns the offsets of the evicted events that ms need.
-func (w *Writer) locateEvents(ms []mutation.Mutation) (map[log.Partition][]log.Offset, error) {
-	v, err := w.locking.View()
+func (m *Materializer) locateEvents(ms []mutation.Mutation) (map[log.Partition][]log.Offset, error) {
+	v, err := m.View()
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +146,7 @@ func (w *Writer) locateEvents(ms []mutation.Mutation) (map[log.Partition][]log.O
 	for i := range ms {
 		m := &ms[i]
 		g, t := v.groupOf(m.Partition), v.catalog.TableByID(m.Partition.Table)
-		if t == nil || !w.mayNeedEvicted(m) || !evicts(g.catalog, t) {
+		if t == nil || !eventstream.NeedsRow(m.Op, m.Miss) || !evicts(g.catalog, t) {
 			continue
 		}
 		offset, found, err := eventstream.Locate(g.snapshot, m.Partition, m.Key)

@@ -135,6 +135,7 @@ func (p *Preview) Try(b *mutation.Batch) (*Preview, error) {
 
 // prepare gives b and its catalog to the step.
 func (p *Preview) prepare(b *mutation.Batch) error {
+	p.state.cacheEvents(b.Mutations)
 	if err := b.CheckExpressions(); err != nil {
 		return err
 	}

@@ -211,7 +211,7 @@ func (q *Request) namespace() string { return cmp.Or(q.Namespace, catalog.Defaul
 // startInFiles converts a start time to an offset, if local_retention has removed that from the log.
 func (r *Registry) startInFiles(ctx context.Context, q *Request, t *catalog.Table) error {
 	age := time.Duration(t.Options.LocalRetention).Microseconds()
-	if age == 0 || t.Partitions > 1 || r.log.Archive == nil || q.offset != nil || *q.Since == Earliest || *q.Since == Latest ||
+	if !t.Evicts || t.Partitions > 1 || r.log.Archive == nil || q.offset != nil || *q.Since == Earliest || *q.Since == Latest ||
 		int64(*q.Since) > clock.Micros(r.options.Clock)-age {
 		return nil
 	}

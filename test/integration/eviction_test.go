@@ -76,13 +76,16 @@ func TestEvictionChangesNoAnswer(t *testing.T) {
 	s.read()
 	events, _ := s.poll(`SELECT n FROM cold WHERE n < 12`, "offset:10")
 	s.want(events, `{"n":10}`)
+	events, _ = s.poll(`SELECT n FROM cold WHERE n < 12`, "2020-01-01T00:00:00Z")
+	s.want(events, `"insert","data":{"row":{"n":0}`)
+	s.want(s.consumeAll("cold", 903), `"n":19,"note":"note 19"`)
 
 	s.same(`DELETE FROM @ WHERE stream = 's1' AND version = 2 RETURNING n`,
 		`DELETE FROM @ WHERE stream = 's1' AND version = 2 RETURNING n`,
 		`DELETE FROM @ WHERE n % 50 = 0`,
 		`BEGIN; DELETE FROM @ WHERE stream = 's2' AND version < 4; DELETE FROM @ WHERE stream = 's2' AND version = 1; COMMIT`,
 		`BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM @ WHERE stream = 's2'; INSERT INTO @ (stream, n) VALUES ('s2', 1); COMMIT`,
-		`ALTER TABLE @ ADD COLUMN added INT DEFAULT 4`, `ALTER TABLE @ DROP COLUMN note`, `ALTER TABLE @ ALTER COLUMN n TYPE BIGINT`,
+		`ALTER TABLE @ ADD COLUMN added INT DEFAULT 4`, `ALTER TABLE @ DROP COLUMN note`, `ALTER TABLE @ ALTER COLUMN added TYPE BIGINT`,
 		`CREATE MATERIALIZED VIEW @_late`+sums, `SELECT * FROM @_late ORDER BY stream`)
 	s.wantAnswer(`SELECT events::INT, least::INT FROM cold_late WHERE stream = 's2'`, `[[292,1]]`)
 	s.read()
