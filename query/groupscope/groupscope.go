@@ -1,7 +1,7 @@
 // Package groupscope determines the Raft groups whose rows a statement may read, so that it need not
 // wait for the others. It runs before the statement is parsed, and treats every identifier as the
 // possible name of a schema and of a relation. It may therefore return too many groups, but never too
-// few. The statements that routines and triggers run have scopes of their own.
+// few. The statements that routines, triggers and EXECUTE run have scopes of their own.
 package groupscope
 
 import (
@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/routinedef"
 )
 
 // State is the part of *materializer.Materializer that this package uses.
@@ -35,7 +36,7 @@ func Catalog() log.GroupSet { return log.CatalogGroup }
 // OfStatement returns the scope of a statement whose unqualified names are in one of the schemas.
 func OfStatement(s State, piece parse.Piece, schemas []string) Scope {
 	switch piece.FirstWord() {
-	case "select", "insert", "update", "delete", "merge", "with", "values", "table", "from", "take", "copy", "explain", "":
+	case "select", "insert", "update", "delete", "merge", "with", "values", "table", "from", "take", "copy", "explain", "call", "prepare", "execute", "":
 		return scope(s, func(w *walk) { w.text(piece.Text(), schemas...) })
 	case "begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release",
 		"set", "reset", "show", "discard", "deallocate", "notify", "unlisten":
@@ -77,7 +78,7 @@ func scope(s State, start func(*walk)) Scope {
 type walk struct {
 	state   State
 	catalog *catalog.Catalog
-	seen    map[any]bool // tables and views
+	seen    map[any]bool // tables, views and calls
 	groups  log.GroupSet
 }
 
@@ -111,11 +112,39 @@ func (w *walk) text(sql string, path ...string) {
 		}
 		for _, schema := range schemas {
 			w.relation(schema, name)
-			if len(w.catalog.Objects().Named(catalog.RoutineObject, schema, name)) > 0 { // it may be inlined
-				w.groups = log.AllGroups
+			for _, o := range w.catalog.Objects().Named(catalog.RoutineObject, schema, name) {
+				w.routine(o, schemas)
 			}
 		}
 	}
+}
+
+// routineCall is a routine with the schemas in which its body may find names.
+type routineCall struct {
+	id      uint32
+	schemas string
+}
+
+// routine adds what the body of a routine may name, because it may be inlined.
+func (w *walk) routine(o *catalog.Object, schemas []string) {
+	call := routineCall{o.ID, strings.Join(schemas, "\x00")}
+	if w.seen[call] {
+		return
+	}
+	w.seen[call] = true
+	d, err := catalog.DefinitionOf[routinedef.Definition](o)
+	if err != nil {
+		w.groups = log.AllGroups
+		return
+	}
+	parts := []string{d.Body}
+	for _, p := range d.Params {
+		parts = append(parts, p.Default)
+	}
+	for _, s := range d.Settings { // search_path names schemas
+		parts = append(parts, s.Value)
+	}
+	w.text(strings.Join(parts, "\n"), append(slices.Clip(schemas), o.Namespace, o.Owner)...)
 }
 
 func lowerASCII(word string) string {

@@ -122,6 +122,10 @@ func TestBlockedGroupDelaysNoOther(t *testing.T) {
 	}
 	exec(root, `CREATE FUNCTION g4.inlined() RETURNS int STABLE LANGUAGE sql AS 'SELECT n FROM g2.t';
 		CREATE FUNCTION g4.dynamic() RETURNS int LANGUAGE plpgsql AS $$ DECLARE x int; BEGIN EXECUTE 'SELECT n FROM g' || '2.t' INTO x; RETURN x; END $$;
+		CREATE FUNCTION g4.pathed() RETURNS int STABLE LANGUAGE sql SET search_path = g2 AS 'SELECT n FROM t';
+		CREATE FUNCTION g4.outermost(n int DEFAULT g4.inlined()) RETURNS int STABLE LANGUAGE sql AS 'SELECT n';
+		CREATE PROCEDURE g4.read(OUT x int) LANGUAGE plpgsql AS $$ BEGIN EXECUTE 'SELECT n FROM g' || '2.t' INTO x; END $$;
+		CREATE FUNCTION g4.add(k int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN INSERT INTO g4.t VALUES (k, 0); RETURN k; END $$;
 		CREATE FUNCTION g6.note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO g6.log VALUES (NEW.id); RETURN NEW; END $$;
 		CREATE TRIGGER note AFTER INSERT ON g6.t FOR EACH ROW EXECUTE FUNCTION g6.note()`)
 	exec(root, `BEGIN; UPDATE g2.t SET n = 0; COMMIT`) // the first lock stores its epoch in all groups
@@ -130,6 +134,7 @@ func TestBlockedGroupDelaysNoOther(t *testing.T) {
 	for _, sql := range []string{
 		`SELECT n FROM g2.t`, `SELECT n FROM "g2".T`, `SELECT n FROM g5.v`, `SELECT g4.inlined()`, `SELECT g4.dynamic()`, `SELECT n FROM U&"g\0032".t`,
 		`SET search_path = g2; SELECT n FROM t`, `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1; SELECT n FROM g2.t`,
+		`SELECT g4.pathed()`, `SELECT g4.outermost()`, `CALL g4.read(NULL)`, `PREPARE p AS SELECT n FROM g2.t; EXECUTE p`,
 		`BEGIN; CREATE TEMP VIEW w AS SELECT n FROM g2.t; SELECT n FROM w`,
 	} {
 		readers[sql] = lagging.connect("root")
@@ -154,6 +159,9 @@ func TestBlockedGroupDelaysNoOther(t *testing.T) {
 		}
 	}
 	lagging.connect("ann")
+	for _, sql := range []string{`SELECT g4.add(7)`, `PREPARE q AS SELECT * FROM g4.t`, `EXECUTE q`, `BEGIN`, `DECLARE c CURSOR FOR SELECT * FROM g4.t`, `FETCH c`, `COMMIT`} {
+		exec(root, sql)
+	}
 
 	// Whatever can read the blocked group must wait for it.
 	writer.sql(`UPDATE g2.allowed SET n = 1`)
