@@ -371,7 +371,11 @@ func (n *native) options() []Option {
 	n.list(func() {
 		name := n.identifier()
 		n.expectSymbol("=")
-		out = append(out, Option{Name: name, Value: n.literal()})
+		sign := ""
+		if n.acceptSymbol("-") {
+			sign = "-"
+		}
+		out = append(out, Option{Name: name, Value: sign + n.literal()})
 	})
 	return out
 }

@@ -27,7 +27,7 @@ const (
 	segmentCount = `SELECT count(*) FROM system.data_files WHERE strategy = 'segment'`
 	localStart   = `SELECT max(start_offset) FROM system.log_starts WHERE partition = 32768`
 	// briefly makes every batch leave the log within seconds.
-	briefly = `"segment.ms" = 1, "local.retention.ms" = 1000`
+	briefly = `"retention.ms" = -1, "segment.ms" = 1, "local.retention.ms" = 1000`
 )
 
 // The time of a record in milliseconds is firstTime plus its number.
