@@ -166,9 +166,6 @@ func (r *Registry) resolveStart(ctx context.Context, q *Request, find func(*cata
 	if err != nil {
 		return err
 	}
-	if err := r.startInFiles(ctx, q, t); err != nil {
-		return err
-	}
 	var at log.Position
 	switch now := clock.Micros(r.options.Clock); {
 	case q.offset != nil:
@@ -207,22 +204,3 @@ func (r *Registry) reach(ctx context.Context, q *Request) error {
 }
 
 func (q *Request) namespace() string { return cmp.Or(q.Namespace, catalog.DefaultNamespace) }
-
-// startInFiles converts a start time to an offset, if local_retention has removed that from the log.
-func (r *Registry) startInFiles(ctx context.Context, q *Request, t *catalog.Table) error {
-	age := time.Duration(t.Options.LocalRetention).Microseconds()
-	if !t.Evicts || t.Partitions > 1 || r.log.Archive == nil || q.offset != nil || *q.Since == Earliest || *q.Since == Latest ||
-		int64(*q.Since) > clock.Micros(r.options.Clock)-age {
-		return nil
-	}
-	end := r.log.Start(log.Partition{Table: t.ID})
-	files, err := r.log.Archive.Table(t.ID)
-	if err != nil {
-		return err
-	}
-	found, _, err := files.AtTime(ctx, 0, end, int64(*q.Since))
-	if found != nil {
-		q.offset = &found.Offset
-	}
-	return err
-}

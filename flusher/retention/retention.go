@@ -38,7 +38,7 @@ type Options struct {
 
 // Enforcer removes flushed changes from the log when they are too old or take too much space. It
 // also removes the data files of streams from their manifests when their TTL has passed. Only
-// TrimBatches and PlanCut are safe for concurrent use.
+// TrimBatches, KeepPositions and PlanCut are safe for concurrent use.
 type Enforcer struct {
 	node    *host.Node
 	options Options
@@ -86,6 +86,9 @@ func (r *Enforcer) Enforce(ctx context.Context, t *catalog.Table) error {
 
 // TrimLog removes the flushed changes of t that exceed its limits from the log.
 func (r *Enforcer) TrimLog(ctx context.Context, t *catalog.Table) error {
+	if t.Evicts {
+		return r.trimEvents(ctx, t)
+	}
 	return r.write(ctx, t, r.moveStarts)
 }
 
@@ -250,16 +253,22 @@ func (r *Enforcer) write(ctx context.Context, t *catalog.Table, plan planner) er
 	return nil
 }
 
+// limitedLogs returns the logs of t with the offsets at which they are to begin.
+func (r *Enforcer) limitedLogs(v *materializer.View, t *catalog.Table) ([]*partitionLog, error) {
+	logs, err := r.logs(v, t)
+	if err == nil {
+		err = r.applyLimits(t, logs, r.limits(t))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return logs, cmp.Or(r.keepOpenSpan(v, t, logs), r.keepDroppedColumns(v, t, logs))
+}
+
 // moveStarts plans where the log of t is to begin.
 func (r *Enforcer) moveStarts(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
-	logs, err := r.logs(v, t)
+	logs, err := r.limitedLogs(v, t)
 	if err != nil {
-		return nil, nil, err
-	}
-	if err := r.applyLimits(t, logs, r.limits(t)); err != nil {
-		return nil, nil, gone(err)
-	}
-	if err := cmp.Or(r.keepOpenSpan(v, t, logs), r.keepDroppedColumns(v, t, logs)); err != nil {
 		return nil, nil, gone(err)
 	}
 	starts := map[log.PartitionID]log.Start{}

@@ -19,7 +19,7 @@ import (
 )
 
 // Span is a row of system.log_positions. It has the Raft indexes of consecutive changes that a purge
-// has taken out of the log, because data files lack them. The first element is where the span begins,
+// or local_retention has taken out of the log, because data files lack them. The first element is where the span begins,
 // and each further one is the end of the changes of one Raft entry. The spans of a partition have no
 // gaps between them.
 type Span []log.Start
