@@ -128,6 +128,9 @@ func (c *fileRepair) giveUp(ctx context.Context, s *salvage) error {
 	if err := c.run.Commit(ctx, c.run.Table, expireSnapshots); err != nil {
 		return err
 	}
+	if err := c.abandonEvents(ctx, s); err != nil {
+		return err
+	}
 	if s.Definition.Kind != catalog.Stream {
 		starts := maps.Clone(s.HistoryStarts)
 		maps.Copy(starts, s.starts)

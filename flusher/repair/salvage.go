@@ -40,6 +40,8 @@ type salvage struct {
 	// The results of findLoss.
 	loss   manifest.Offsets                          // the changes to remove from the history
 	starts map[log.PartitionID]manifest.HistoryStart // of the partitions that lose history
+	// lostEvents has the part of loss that consists of current events, which were evicted.
+	lostEvents manifest.Offsets
 	// replacedBy maps unlogged changes to the changes in the log that have them as their old row.
 	replacedBy map[datafile.Address]log.Offset
 	// timeBefore has the timestamp of the last surviving change before the start of each run.
@@ -51,7 +53,7 @@ type salvage struct {
 func newSalvage(ctx context.Context, n *host.Node, v *materializer.View, t *catalog.Table, states map[string]FileState) (s *salvage, err error) {
 	s = &salvage{
 		view: v, log: n.Log, store: n.Files(ctx), states: states,
-		absent: manifest.Offsets{}, unlogged: manifest.Offsets{}, loss: manifest.Offsets{},
+		absent: manifest.Offsets{}, unlogged: manifest.Offsets{}, loss: manifest.Offsets{}, lostEvents: manifest.Offsets{},
 		starts: map[log.PartitionID]manifest.HistoryStart{}, replacedBy: map[datafile.Address]log.Offset{},
 		timeBefore: map[datafile.Address]int64{}, timeFromState: map[log.PartitionID]int64{},
 	}
@@ -125,7 +127,7 @@ func (s *salvage) findLoss(ctx context.Context) error {
 		}
 		if s.Definition.Kind == catalog.Stream {
 			s.loss[p] = unlogged
-		} else if err := cmp.Or(s.checkNoneEvicted(p), s.findLostHistory(ctx, p)); err != nil {
+		} else if err := s.findLostHistory(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -162,10 +164,18 @@ func (s *salvage) findLostHistory(ctx context.Context, p log.PartitionID) error 
 			needed.Add(uint64(m.Previous))
 		}
 	})
-	if err == nil && (replaced || !unexplained.IsEmpty()) {
-		s.starts[p], s.loss[p] = start, roaring64.AndNot(offsetsIn(superseded, 0, start.Offset), needed)
+	if err != nil {
+		return err
 	}
-	return err
+	events, err := s.findLostEvents(p, superseded)
+	if err != nil || !replaced && unexplained.IsEmpty() && events.IsEmpty() {
+		return err
+	}
+	s.starts[p], s.loss[p] = start, roaring64.Or(roaring64.AndNot(offsetsIn(superseded, 0, start.Offset), needed), events)
+	if !events.IsEmpty() {
+		s.lostEvents[p] = events
+	}
+	return nil
 }
 
 // startAfterUnlogged returns a start of the history that follows all unlogged changes.
@@ -233,6 +243,9 @@ func (s *salvage) describeLoss() string {
 	}
 	for _, start := range s.starts {
 		until = max(until, start.Time)
+	}
+	if n := s.lostEvents.Count(); n > 0 {
+		return fmt.Sprintf("%d events and the history before %s", n, datum.IntOf(datum.TimestampTZ, until))
 	}
 	return fmt.Sprintf("the history before %s (%d past changes, no current rows)", datum.IntOf(datum.TimestampTZ, until), s.loss.Count())
 }

@@ -3,6 +3,7 @@ package eventstream
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"math"
 	"slices"
 
@@ -20,8 +21,9 @@ import (
 
 // These versions mark the Reencode mutations that move an event. No row has them.
 const (
-	evictVersion  = math.MaxInt64 - 4
-	recallVersion = math.MaxInt64 - 5
+	evictVersion   = math.MaxInt64 - 4
+	recallVersion  = math.MaxInt64 - 5
+	abandonVersion = math.MaxInt64 - 6
 )
 
 // Evict returns a mutation that replaces an event in the state by its Locator. It does nothing unless
@@ -37,6 +39,14 @@ func Evict(t *catalog.Table, p log.PartitionID, event []byte) mutation.Mutation 
 func Recall(t *catalog.Table, p log.PartitionID, event, stored []byte) mutation.Mutation {
 	m := Evict(t, p, append(codec.AppendBytes(nil, event), stored...))
 	m.Version = recallVersion
+	return m
+}
+
+// Abandon returns a mutation that removes the Locator of an event whose data file is lost. Views and
+// subscribers do not learn of it.
+func Abandon(t *catalog.Table, p log.PartitionID, event []byte, at log.Offset) mutation.Mutation {
+	m := Evict(t, p, binary.AppendUvarint(codec.AppendBytes(nil, event), uint64(at)))
+	m.Version = abandonVersion
 	return m
 }
 
@@ -99,7 +109,7 @@ func (f *feature) set(p *apply.Partition, key, value []byte) {
 	f.writes = append(f.writes, write{p.Name, key, value})
 }
 
-// move applies Evict or Recall.
+// move applies Evict, Recall or Abandon.
 func (f *feature) move(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	switch {
 	case !t.Evicts || int(m.Partition.ID) >= t.Partitions:
@@ -108,6 +118,8 @@ func (f *feature) move(t *catalog.Table, m *mutation.Raw) (*problem.Error, error
 		return nil, f.evict(t, m)
 	case m.Version == recallVersion:
 		return f.recall(t, m)
+	case m.Version == abandonVersion:
+		return nil, f.abandon(t, m)
 	}
 	return nil, nil
 }
@@ -143,8 +155,22 @@ func (f *feature) recall(t *catalog.Table, m *mutation.Raw) (*problem.Error, err
 	}
 	f.set(rows, event, bytes.Clone(d.Src))
 	f.recalled(m.Partition, event)
-	return nil, f.changeBlock(t, m.Partition.ID, event, func(b block, i int, _ byte) block { return slices.Delete(b, i, i+1) })
+	return nil, f.changeBlock(t, m.Partition.ID, event, withoutSlot)
 }
+
+func (f *feature) abandon(t *catalog.Table, m *mutation.Raw) error {
+	d := codec.Decoder{Src: m.Key}
+	event, at := d.Bytes(), log.Offset(d.Uvarint())
+	if d.Bad || len(event) == 0 {
+		return nil
+	}
+	if offset, found, err := EvictedAt(f.step, t, m.Partition.ID, event); !found || offset != at {
+		return err
+	}
+	return f.changeBlock(t, m.Partition.ID, event, withoutSlot)
+}
+
+func withoutSlot(b block, i int, _ byte) block { return slices.Delete(b, i, i+1) }
 
 // changeBlock replaces the block of an event. change gets the place at which the event is or belongs.
 func (f *feature) changeBlock(t *catalog.Table, p log.PartitionID, event []byte, change func(b block, i int, last byte) block) error {

@@ -43,20 +43,31 @@ func blockOf(p log.PartitionID, event []byte) (key []byte, last byte) {
 	return key[:len(key)-1], key[len(key)-1]
 }
 
-func decodeBlock(raw []byte) (b block, _ error) {
+// eachSlot visits the slots of an encoded block until visit returns false.
+func eachSlot(raw []byte, visit func(slot) bool) error {
 	d := codec.Decoder{Src: raw}
-	for next, offset := byte(0), log.Offset(0); len(d.Src) > 0 && !d.Bad; next++ {
+	for next, offset := byte(0), log.Offset(0); len(d.Src) > 0; next++ {
 		n := d.Uvarint()
 		if n&1 != 0 {
 			next = d.Byte()
 		}
-		offset += log.Offset(n >> 1)
-		b = append(b, slot{next, offset})
+		if d.Bad {
+			return fmt.Errorf("offsets of evicted events: %w", row.ErrDamaged)
+		}
+		if offset += log.Offset(n >> 1); !visit(slot{next, offset}) {
+			break
+		}
 	}
-	if d.Bad {
-		return nil, fmt.Errorf("offsets of evicted events: %w", row.ErrDamaged)
-	}
-	return b, nil
+	return nil
+}
+
+func decodeBlock(raw []byte) (block, error) {
+	b := make(block, 0, min(len(raw), 255)+1)
+	err := eachSlot(raw, func(s slot) bool {
+		b = append(b, s)
+		return true
+	})
+	return b, err
 }
 
 // encode returns nil for an empty block. Within a stream, offsets ascend with versions.
@@ -78,12 +89,14 @@ func (b block) search(last byte) (int, bool) {
 }
 
 // offsetIn looks for an event in an encoded block.
-func offsetIn(raw []byte, last byte) (_ log.Offset, found bool, _ error) {
-	b, err := decodeBlock(raw)
-	if i, ok := b.search(last); ok {
-		return b[i].offset, true, nil
-	}
-	return 0, false, err
+func offsetIn(raw []byte, last byte) (at log.Offset, found bool, _ error) {
+	err := eachSlot(raw, func(s slot) bool {
+		if found = s.last == last; found {
+			at = s.offset
+		}
+		return s.last < last
+	})
+	return at, found, err
 }
 
 // Locate returns the offset of an event if it is evicted. The table must have catalog.Table.Evicts.

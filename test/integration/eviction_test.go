@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -105,4 +107,41 @@ func TestEvictionChangesNoAnswer(t *testing.T) {
 	s.read()
 	s.same(`TRUNCATE @`, `SELECT * FROM @_sums`)
 	s.wantAnswer(`SELECT count(*)::INT FROM cold WHERE stream = 's1'`, `[[0]]`)
+}
+
+func TestPositionsOutliveLocalRetention(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE e (stream INT, version BIGINT, n INT, PRIMARY KEY (stream, version)) WITH (type = 'events', partitions = 2, local_retention = '1ms');
+		INSERT INTO e (stream, n) SELECT range % 4, range FROM range(8)`)
+	_, at := s.poll(`SELECT n FROM e`, "")
+	s.sql(`INSERT INTO e (stream, n) VALUES (1, 100); INSERT INTO e (stream, n) VALUES (2, 101)`)
+	s.evict("e", 10)
+	s.trimLog("e", "10")
+	events, _ := s.poll(`SELECT n FROM e`, at)
+	if got := fmt.Sprint(regexp.MustCompile(`reset|"n":\d+`).FindAllString(events, -1)); got != `["n":100 "n":101]` {
+		t.Errorf("after %s: %s", at, events)
+	}
+	s.wantAnswer(`SELECT count(*)::INT FROM e AS OF POSITION '`+at+`'`, `[[8]]`)
+}
+
+func TestLossOfEvictedEvents(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	s := start(t, c)
+	s.sql(`CREATE TABLE e (stream INT, version BIGINT, n INT, PRIMARY KEY (stream, version)) WITH (type = 'events', local_retention = '1ms')`)
+	for round := 1; round <= 2; round++ {
+		s.sql(`INSERT INTO e (stream, n) SELECT range % 2, range FROM range(6) ORDER BY range`)
+		s.evict("e", 6*round)
+	}
+	s.sql(`DELETE FROM e WHERE stream = 0 AND version = 1`)
+	s.trimLog("e", "13")
+	must(t, os.Remove(filepath.Join(c.Server.Data, s.cell(`SELECT path FROM system.data_files WHERE path LIKE '%.e-%' ORDER BY flush LIMIT 1`))))
+	s.want(s.statement(`SELECT n FROM e WHERE stream = 1`), "REPAIR TABLE")
+	s.want(s.exits(1, "sql", "--url", s.url, "-c", `REPAIR TABLE e`), "give up 5 events")
+	s.sql(`REPAIR TABLE e ACCEPT DATA LOSS; INSERT INTO e (stream, n) VALUES (1, 7)`)
+	s.wantAnswer(`SELECT version::INT, n FROM e WHERE stream = 1 ORDER BY version`, `[[4,1],[5,3],[6,5],[7,7]]`)
+	s.wantAnswer(`SELECT count(*)::INT FROM e`, `[[7]]`)
+	s.exits(0, "verify", "--url", s.url)
+	s.exits(0, "backup", t.TempDir(), "--url", s.url)
 }

@@ -50,7 +50,7 @@ func (s *Tables) Set(def *catalog.Table, o parse.Option) (err error) {
 		}
 		def.Options.Age, err = Duration(o)
 	case "local_retention":
-		def.Options.LocalRetention, err = Duration(o)
+		def.Options.LocalRetention, err = localRetention(o)
 		def.Evicts = def.Evicts || def.Options.LocalRetention > 0
 	case "history":
 		def.Options.History, err = history(o)

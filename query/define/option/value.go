@@ -108,3 +108,11 @@ func history(o parse.Option) (limit.Duration, error) {
 	}
 	return d, err
 }
+
+// localRetention reads the value of the option local_retention, which is 0 for no limit.
+func localRetention(o parse.Option) (limit.Duration, error) {
+	if strings.EqualFold(o.Value, unlimited) {
+		return 0, nil
+	}
+	return Duration(o)
+}
