@@ -51,7 +51,7 @@ func (s *Server) openStore(context.Context) (err error) {
 		return fmt.Errorf("open data files: %w", err)
 	}
 	s.stores.add(s.store.Close)
-	s.archive = archive.New(archive.Options{Log: s.core.log, State: s.core.materializer, Store: s.store, Ensure: s.cluster.Files().Ensure})
+	s.archive = archive.New(archive.Options{Log: s.core.log, State: s.core.materializer, Store: s.store, Ensure: s.cluster.Files().Ensure, Remote: s.store})
 	s.core.materializer.UseFiles(s.archive)
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
@@ -23,13 +24,21 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Options configures an Archive. All fields are required.
+// Options configures an Archive. All fields but Remote are required.
 type Options struct {
 	Log   *log.Log
 	State *materializer.Materializer
 	Store objstore.Store
 	// Ensure fetches files that this node lacks.
 	Ensure func(context.Context, []manifest.File) error
+	Remote Remote
+}
+
+// Remote reads parts of the files in object storage.
+type Remote interface {
+	// PrefersRanges reports whether a file of a table with files of that total size should not be downloaded.
+	PrefersRanges(path string, tableBytes int64) bool
+	OpenRanged(ctx context.Context, f *manifest.File) (objstore.Reader, error)
 }
 
 // Limits of the caches.
@@ -58,12 +67,15 @@ func New(o Options) *Archive {
 	return a
 }
 
-// listing is the part of a manifest that readers need. It is immutable.
+// listing is the part of a manifest that readers need. Only rowBytes changes.
 type listing struct {
 	version int64
 	runs    []manifest.Run
 	flushed map[log.PartitionID]log.Offset
 	removed manifest.Offsets
+	bytes   int64 // of all files
+
+	rowBytes atomic.Int64 // the average in the last read, which sizes the next one
 }
 
 // Table is the history of a table at one moment. It is immutable, and becomes outdated when files are
@@ -132,6 +144,9 @@ func (a *Archive) listing(v *materializer.View, t *catalog.Table) (*listing, err
 		return nil, err
 	}
 	l = &listing{version: version, runs: m.Runs(), flushed: m.Flushed, removed: m.Removed}
+	for i := range m.Files {
+		l.bytes += m.Files[i].Bytes
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.listings.Add(t.ID, l)

@@ -3,10 +3,13 @@ package archive
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"math"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -27,7 +30,9 @@ func (a *Archive) readNewest(id log.TableID, read func(*Table) ([]row.Change, er
 		if err != nil {
 			return nil, err
 		}
-		if t.version == version {
+		if t.version == version && errors.Is(failed, fs.ErrNotExist) && problem.As(failed) == nil {
+			return nil, problem.New(problem.Internal, "a data file of %s is missing", t.definition.QualifiedName()).WithHint(manifest.RepairHint).Because(failed)
+		} else if t.version == version {
 			return nil, failed
 		}
 		if changes, failed = read(t); failed == nil {

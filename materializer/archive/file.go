@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -104,7 +105,7 @@ func (t *Table) readIndex(ctx context.Context, f *manifest.File) (fileIndex, err
 }
 
 func (t *Table) open(ctx context.Context, f *manifest.File) (*datafile.Reader, io.Closer, error) {
-	o, schema := &t.archive.options, t.definition.SchemaAt(f.Schema)
+	schema := t.definition.SchemaAt(f.Schema)
 	if schema == nil {
 		return nil, nil, fmt.Errorf("unknown schema version %d", f.Schema)
 	}
@@ -112,12 +113,7 @@ func (t *Table) open(ctx context.Context, f *manifest.File) (*datafile.Reader, i
 	if err != nil {
 		return nil, nil, err
 	}
-	object, err := o.Store.Open(f.Path)
-	if errors.Is(err, fs.ErrNotExist) {
-		if err = o.Ensure(ctx, []manifest.File{*f}); err == nil {
-			object, err = o.Store.Open(f.Path)
-		}
-	}
+	object, err := t.openObject(ctx, f)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -126,4 +122,18 @@ func (t *Table) open(ctx context.Context, f *manifest.File) (*datafile.Reader, i
 		return nil, nil, errors.Join(err, object.Close())
 	}
 	return reader, object, nil
+}
+
+func (t *Table) openObject(ctx context.Context, f *manifest.File) (objstore.Reader, error) {
+	o := &t.archive.options
+	if o.Remote != nil && o.Remote.PrefersRanges(f.Path, t.bytes) {
+		return o.Remote.OpenRanged(ctx, f)
+	}
+	object, err := o.Store.Open(f.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = o.Ensure(ctx, []manifest.File{*f}); err == nil {
+			object, err = o.Store.Open(f.Path)
+		}
+	}
+	return object, err
 }

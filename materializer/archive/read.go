@@ -38,17 +38,21 @@ func (t *Table) Read(ctx context.Context, p log.PartitionID, from, end log.Offse
 	if from >= t.flushed[p] {
 		return t.readLog(p, from, end, maxBytes)
 	}
-	for n := max(1, maxBytes/changeBytes); ; {
+	for n := max(1, maxBytes/max(changeBytes, int(t.rowBytes.Load()*9/8))); ; {
 		changes := t.kept(p, from, min(end, t.flushed[p]), n)
-		l := lookup{Table: t, partition: p, detail: d, room: maxBytes}
+		room := maxBytes
 		if len(changes) == 1 {
-			l.room = math.MaxInt
+			room = math.MaxInt
 		}
+		l := lookup{Table: t, partition: p, detail: d, room: room}
 		err := l.load(ctx, changes)
 		if err == nil && d == BothRows {
 			err = l.loadOld(ctx, changes)
 		}
 		if err == nil {
+			if d != Timestamps {
+				t.rowBytes.Store(int64((room - l.room) / len(changes)))
+			}
 			return changes, nil
 		} else if !errors.Is(err, errTooLarge) {
 			return nil, err

@@ -92,6 +92,7 @@ func Nullable(s *row.Schema) *row.Schema {
 	for i := range relaxed.Columns {
 		relaxed.Columns[i].NotNull = s.Columns[i].NotNull && s.IsKey(i)
 	}
+	relaxed.Prepare()
 	return &relaxed
 }
 

@@ -22,6 +22,11 @@ const (
 	tailBytes   = 64 << 10 // the first request, which usually covers the footer and the page indexes
 )
 
+// PrefersRanges reports whether a file is remote, and the files of its table would displace each other in the cache.
+func (s *Store) PrefersRanges(path string, tableBytes int64) bool {
+	return tableBytes > s.o.CacheBytes/2 && s.IsRemote(path)
+}
+
 // OpenRanged is like OpenRemote, but does not download the file unless it is small. It sends no request
 // for a large file until that is read.
 func (s *Store) OpenRanged(ctx context.Context, f *manifest.File) (objstore.Reader, error) {
