@@ -284,3 +284,12 @@ func restoreNulls(s *Schema, values []datum.Value, nulls []byte) (ok bool) {
 	}
 	return ok
 }
+
+// IntegerKey returns the value of a key of s that consists of one BIGINT or INTEGER, much faster than DecodeKey.
+func IntegerKey(s *Schema, key []byte) (_ int64, ok bool) {
+	if len(key) != 8 || len(s.Key) != 1 {
+		return 0, false
+	}
+	kind := s.Columns[s.Key[0]].Type.Kind
+	return int64(binary.BigEndian.Uint64(key) ^ signBit), kind == datum.BigInt || kind == datum.Integer
+}

@@ -2,6 +2,7 @@ package row
 
 import (
 	"encoding/binary"
+	"math"
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -64,6 +65,8 @@ func (o *Objects) Append(dst, raw []byte) ([]byte, error) {
 			dst = numeric.AppendInt(dst, int64(binary.LittleEndian.Uint64(raw[m.at:])))
 		case m.kind == datum.Integer:
 			dst = numeric.AppendInt(dst, int64(int32(binary.LittleEndian.Uint32(raw[m.at:]))))
+		case m.kind == datum.Double:
+			dst = datum.AppendJSON(dst, datum.FloatOf(datum.Double, math.Float64frombits(binary.LittleEndian.Uint64(raw[m.at:]))))
 		case m.kind == datum.Text:
 			text := l.bytes(raw, m.at)
 			dst = jsonscan.AppendString(dst, unsafe.String(unsafe.SliceData(text), len(text)))

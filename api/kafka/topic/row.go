@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/jsonscan"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -44,6 +45,9 @@ func (s *RowShape) AppendRow(dst, raw []byte) ([]byte, error) {
 func (s *RowShape) AppendKey(dst, key []byte) ([]byte, error) {
 	if len(key) == 0 {
 		return dst, nil
+	}
+	if n, ok := row.IntegerKey(s.schema, key); ok {
+		return numeric.AppendInt(dst, n), nil
 	}
 	var buffer [2]datum.Value
 	values, err := row.DecodeKeyInto(buffer[:], s.schema, key)
