@@ -17,9 +17,9 @@ const (
 	magic       = "KalamRS1"
 	blockBytes  = 1 << 20 // at which a block ends
 	headerSize  = 28      // of a batch
-	entrySize   = 16      // of a block in the index
+	entrySize   = 24      // of a block in the index
 	trailerSize = 8 + len(magic)
-	tailBytes   = 16 << 10 // the first read, which has the index of up to 1 GiB
+	tailBytes   = 24 << 10 // the first read, which has the index of up to 1 GiB
 )
 
 // ErrDamaged reports that a segment is not as it was written.
@@ -70,7 +70,7 @@ func (w *Writer) endBlock() error {
 	if len(w.block) == 0 {
 		return nil
 	}
-	w.index = order.AppendUint64(w.index, uint64(w.segment.Last))
+	w.index = order.AppendUint64(order.AppendUint64(w.index, uint64(w.segment.Last)), uint64(w.segment.MaxTime))
 	w.index = order.AppendUint32(order.AppendUint32(w.index, uint32(len(w.block))), crc32.Checksum(w.block, castagnoli))
 	err := w.write(w.block)
 	w.block = w.block[:0]
@@ -97,6 +97,7 @@ func (w *Writer) Finish() (manifest.Segment, error) {
 // block locates some batches in a segment.
 type block struct {
 	last     log.Offset // of its last record
+	maxTime  int64      // the Segment.MaxTime of the batches up to its end
 	position int64
 	size     uint32
 	crc      uint32
@@ -128,7 +129,10 @@ func readIndex(r io.ReaderAt, size int64) ([]block, error) {
 	var blocks []block
 	position := int64(0)
 	for ; len(index) >= entrySize; index = index[entrySize:] {
-		b := block{last: log.Offset(order.Uint64(index)), position: position, size: order.Uint32(index[8:]), crc: order.Uint32(index[12:])}
+		b := block{
+			last: log.Offset(order.Uint64(index)), maxTime: int64(order.Uint64(index[8:])),
+			position: position, size: order.Uint32(index[16:]), crc: order.Uint32(index[20:]),
+		}
 		blocks, position = append(blocks, b), position+int64(b.size)
 	}
 	if position+length != size {

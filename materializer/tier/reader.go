@@ -99,7 +99,7 @@ func (r *Reader) Read(ctx context.Context, p log.Partition, from log.Offset) ([]
 }
 
 func (r *Reader) readSegment(ctx context.Context, p log.Partition, f *manifest.File, from log.Offset) ([]log.Record, error) {
-	blocks, err := cached(ctx, r, r.indexes, f.Path, f, func(file io.ReaderAt) ([]block, error) { return readIndex(file, f.Bytes) })
+	blocks, err := r.index(ctx, f)
 	i := sort.Search(len(blocks), func(i int) bool { return blocks[i].last >= from })
 	if i == len(blocks) {
 		return nil, err
@@ -107,6 +107,10 @@ func (r *Reader) readSegment(ctx context.Context, p log.Partition, f *manifest.F
 	b := blocks[i]
 	records, err := cached(ctx, r, r.blocks, blockKey{f.Path, b.position}, f, func(file io.ReaderAt) ([]log.Record, error) { return b.read(file, p) })
 	return records[max(sort.Search(len(records), func(i int) bool { return records[i].Offset > from })-1, 0):], err
+}
+
+func (r *Reader) index(ctx context.Context, f *manifest.File) ([]block, error) {
+	return cached(ctx, r, r.indexes, f.Path, f, func(file io.ReaderAt) ([]block, error) { return readIndex(file, f.Bytes) })
 }
 
 // cached returns a value of a cache, which it reads from f if necessary.
@@ -125,12 +129,17 @@ func cached[K comparable, V any](ctx context.Context, r *Reader, cache *lru.Cach
 }
 
 // SearchFrom returns an offset before which no segment has a record with a timestamp of at least millis.
-func (r *Reader) SearchFrom(p log.Partition, millis int64) (log.Offset, error) {
+func (r *Reader) SearchFrom(ctx context.Context, p log.Partition, millis int64) (log.Offset, error) {
 	segments, err := r.segments(p)
 	for i := range segments {
-		if segments[i].MaxTime >= millis {
-			return segments[i].First, nil
+		if segments[i].MaxTime < millis {
+			continue
 		}
+		blocks, err := r.index(ctx, &segments[i].File)
+		if earlier := sort.Search(len(blocks), func(i int) bool { return blocks[i].maxTime >= millis }); earlier > 0 {
+			return blocks[earlier-1].last + 1, nil
+		}
+		return segments[i].First, err
 	}
 	return manifest.SegmentsEnd(segments), err
 }

@@ -97,6 +97,9 @@ func (s *Script) createTopic(t *catalog.Table) {
 	with := new(options)
 	with.number("partitions", int64(t.Topic.Partitions))
 	for _, name := range slices.Sorted(maps.Keys(t.Topic.Config)) {
+		if name == catalog.RemoteStorage && t.Options.Storage == "" { // it would choose a storage
+			continue
+		}
 		if name != "retention.ms" && name != "retention.bytes" { // the table options have the values in effect
 			*with = append(*with, sqlquote.Ident(name)+" = "+sqlquote.String(t.Topic.Config[name]))
 		}

@@ -38,7 +38,7 @@ func TestS3(t *testing.T) {
 		"damaged-cache": testDamagedCache, "new-node": testNewNode, "kill": testKillOfStalledJob,
 		"outage": testOutage, "move": testMove, "purge": testPurgeOfRemoteTable, "restore": testRestoreOfRemoteTable, "cluster": testSharedCopy,
 		"ranges": testRanges, "tiered-topic": testTieredTopic, "tiered-transactions": testTieredTransactions, "tiered-outage": testTieredOutage,
-		"tiered-restore": testTieredRestoreAndRepair,
+		"tiered-restore": testTieredRestoreAndRepair, "tiered-gap": testTieredGap,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

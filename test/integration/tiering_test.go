@@ -160,6 +160,37 @@ func testTieredTransactions(t *testing.T, r *remoteRig) {
 	s.wantNumbers(0, 30)
 }
 
+// The lost segment has the marker that aborts the transaction before it.
+func testTieredGap(t *testing.T, r *remoteRig) {
+	c := testConfig(t.TempDir())
+	s := r.startTiered(t, &c, briefly)
+	producer := s.kafkaClient(kgo.TransactionalID("tiered"))
+	upload := func(end int) {
+		s.await(`SELECT max((offsets->'32768'->>'last')::BIGINT) + 1 FROM system.data_files WHERE strategy = 'segment'`, strconv.Itoa(end))
+	}
+	commit := func(first int) {
+		must(t, producer.BeginTransaction())
+		s.produceNumbers(producer, first, first+10)
+		must(t, producer.EndTransaction(t.Context(), true))
+	}
+	commit(0)
+	upload(11)
+	must(t, producer.BeginTransaction())
+	must(t, producer.ProduceSync(t.Context(), kgo.StringRecord("aborted")).FirstErr())
+	must(t, producer.EndTransaction(t.Context(), false))
+	upload(13)
+	lost := slices.MaxFunc(r.segments(t), func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) })
+	commit(10)
+	s.produceNumbers(s.kafkaClient(), 20, 30)
+	s.await(localStart, "34")
+	s.stop()
+	must(t, os.RemoveAll(c.Server.Data+"/cache"))
+	must(t, r.Put(t.Context(), lost, "damaged"))
+	s = start(t, c)
+	s.sql(`REPAIR TABLE kafka.cold ACCEPT DATA LOSS`)
+	s.wantNumbers(0, 30)
+}
+
 func testTieredOutage(t *testing.T, r *remoteRig) {
 	c := testConfig(t.TempDir())
 	s := r.startTiered(t, &c, briefly)
@@ -174,9 +205,13 @@ func testTieredOutage(t *testing.T, r *remoteRig) {
 	s.wantNumbers(0, 10) // the rows have left the log, but the batches must stay
 	r.proxy.Set(s3test.None)
 	s.await(localStart, "10")
+	r.proxy.Set(s3test.Stall)
+	s.script("Fetch v12 Topic=cold FetchOffset=0 -> HighWatermark=10")
+	r.proxy.Set(s3test.None)
 	s.wantNumbers(0, 10)
 
 	const alter = `IncrementalAlterConfigs v1 ResourceType=2 ResourceName=cold `
+	s.script(alter + "Name=retention.ms Value=500 -> Error=INVALID_CONFIG")
 	s.script(alter + "Name=remote.storage.enable Value=false -> Error=INVALID_CONFIG\n" + alter + "Name=cleanup.policy Value=compact -> Error=INVALID_CONFIG\n" +
 		alter + "Name=remote.log.delete.on.disable Value=true\n" + alter + "Name=remote.storage.enable Value=false\n" +
 		"ListOffsets v7 Topic=cold Timestamp=-2 -> Offset=10")

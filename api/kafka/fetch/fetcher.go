@@ -3,7 +3,9 @@ package fetch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -28,6 +30,7 @@ type fetcher struct {
 	maxBytes    int
 	ahead       bool // an offset lies beyond the end known here
 	encoder     recordEncoder
+	remoteUntil time.Time       // see readRemote
 	nextCatalog <-chan struct{} // closed when the catalog changes
 }
 
@@ -202,7 +205,7 @@ func (f *fetcher) room(p *fetchPartition) int {
 // request meets it again.
 func (f *fetcher) fail(p *fetchPartition, err error) {
 	p.full = true
-	if p.batch.size() > 0 || p.hasLostPredecessor(f.s.o.Materializer.Catalog()) {
+	if p.batch.size() > 0 || errors.Is(err, errStillReading) || p.hasLostPredecessor(f.s.o.Materializer.Catalog()) {
 		return
 	}
 	if problem.Is(err, problem.Trimmed) || problem.Is(err, problem.OutOfRange) {

@@ -24,7 +24,7 @@ type batches interface {
 // packedBatches are the batches of producers, as they were sent.
 type packedBatches struct {
 	protocol.Buffer
-	next log.Offset
+	first, next log.Offset
 }
 
 func (b *packedBatches) size() int { return len(b.Bytes) }
@@ -38,6 +38,9 @@ func (b *packedBatches) add(base log.Offset, batch []byte, epoch int32) error {
 		return err
 	}
 	at := len(b.Bytes)
+	if at == 0 {
+		b.first = base
+	}
 	if b.Bytes, err = recordbatch.AppendSent(b.Bytes, batch); err != nil {
 		return err
 	}
@@ -78,7 +81,9 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 				return
 			}
 			size := recordbatch.SentSize(records[i].Data)
-			if f.bytes > 0 && size > f.room(p) {
+			// A repair may have given up the marker of an aborted transaction, so no response spans its gap.
+			gap := records[i].Offset > b.next && b.size() > 0 && p.topic.Table.Topic.IsTiered()
+			if gap || f.bytes > 0 && size > f.room(p) {
 				p.full = true
 				return
 			}
@@ -95,11 +100,12 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 // aborted lists the transactions whose records a client that wants committed ones has to skip.
 func (f *fetcher) aborted(p *fetchPartition) ([]kmsg.FetchResponseTopicPartitionAbortedTransaction, error) {
 	all := []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
-	if !p.topic.HoldsBatches() || p.batch == nil || p.batch.size() == 0 {
+	b, ok := p.batch.(*packedBatches)
+	if !ok || b.size() == 0 {
 		return all, nil
 	}
-	at, end := p.topic.Partition(p.request.Partition), p.batch.nextOffset()
-	err := f.s.o.Materializer.Aborted(at, log.Offset(p.request.FetchOffset), func(t kafkastate.EndedTransaction) {
+	at, end := p.topic.Partition(p.request.Partition), b.next
+	err := f.s.o.Materializer.Aborted(at, max(log.Offset(p.request.FetchOffset), b.first), func(t kafkastate.EndedTransaction) {
 		if t.First < end {
 			a := kmsg.NewFetchResponseTopicPartitionAbortedTransaction()
 			a.ProducerID, a.FirstOffset = t.Producer, int64(t.First)

@@ -190,7 +190,14 @@ func (f *fetcher) addFromFiles(p *fetchPartition, b *rowBatches) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	changes, err := files.Read(f.s.ctx, at.ID, b.next, end, detail, f.room(p))
+	ctx, from, room := f.s.ctx, b.next, f.room(p)
+	read := func() ([]row.Change, error) { return files.Read(ctx, at.ID, from, end, detail, room) }
+	var changes []row.Change
+	if p.topic.Table.Options.Storage == "" {
+		changes, err = read()
+	} else {
+		changes, err = readRemote(f, []any{at, from, end, detail}, read)
+	}
 	if err != nil {
 		return false, err
 	}

@@ -23,7 +23,8 @@ func (s *partitionScan) from(f *fetcher, at log.Partition, offset log.Offset) (r
 	}
 	if s.left, err = s.fromLog(f, at, offset); at.ID >= log.FirstBatches && problem.Is(err, problem.Trimmed) {
 		s.scan = nil
-		s.left, err = f.s.o.Remote.Read(f.s.ctx, at, offset)
+		service := f.s
+		s.left, err = readRemote(f, []any{at, offset}, func() ([]log.Record, error) { return service.o.Remote.Read(service.ctx, at, offset) })
 	}
 	return s.left, err
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/singleflight"
+
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/offsets"
 	"kalamlog.dev/kalam/api/kafka/topic"
@@ -76,6 +78,8 @@ type Service struct {
 	o           Options
 	ctx         context.Context
 	wg          sync.WaitGroup // reads ahead
+	remoteReads singleflight.Group
+	remoteBusy  sync.RWMutex // shared by the running remoteReads
 	sessions    *sessionCache
 	shared      sharedBatches
 	shares      fetchShares
@@ -94,6 +98,8 @@ func New(ctx context.Context, o Options) *Service {
 // Close drops all sessions. Call it after the last Disconnect.
 func (s *Service) Close() {
 	s.wg.Wait()
+	s.remoteBusy.Lock()
+	defer s.remoteBusy.Unlock()
 	s.sessions.close()
 }
 

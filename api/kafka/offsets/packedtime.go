@@ -108,7 +108,7 @@ func (s *Service) eachLater(at log.Partition, from log.Offset, least *int64, f f
 // searchFrom returns an offset before which no record has the time or a later one.
 func (s *Service) searchFrom(t *topic.Topic, at log.Partition, millis int64) (log.Offset, error) {
 	local := s.o.Log.Start(at)
-	remote, err := s.o.Remote.SearchFrom(at, millis)
+	remote, err := s.o.Remote.SearchFrom(s.ctx, at, millis)
 	start := max(s.Start(t, at), remote)
 	ahead := topicconfig.Number(t.Table, topicconfig.TimestampAhead)
 	if err != nil || start < local || millis <= ahead || ahead > math.MaxInt64/2 {

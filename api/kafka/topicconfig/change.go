@@ -104,6 +104,11 @@ func Check(t *catalog.TopicChange) error {
 	if t.IsTiered() && t.Compacts() {
 		return errcode.New(errcode.InvalidConfig, catalog.RemoteStorage+" must be false for a compacted topic")
 	}
+	for _, total := range []string{configRetention, configRetentionSize} {
+		if most := t.Number(total, -1); t.IsTiered() && most >= 0 && t.Number("local."+total, 0) > most {
+			return errcode.New(errcode.InvalidConfig, "local."+total+" must not exceed "+total)
+		}
+	}
 	if least, most := t.CompactionLag(); least > most {
 		return errcode.New(errcode.InvalidConfig, catalog.MinCompactionLag+" must not exceed "+catalog.MaxCompactionLag)
 	}
@@ -113,7 +118,7 @@ func Check(t *catalog.TopicChange) error {
 // retentionOf turns Kafka's settings into those of the table.
 func retentionOf(config map[string]string) limit.Retention {
 	r := limit.Retention{Age: limit.Duration(retentionNumber(config, configRetention)), Bytes: limit.Bytes(retentionNumber(config, configRetentionSize))}
-	if r.Age > 0 {
+	if r.Age > 0 && r.Age < limit.Unlimited {
 		r.Age = limit.Duration(min(int64(r.Age), math.MaxInt64/int64(time.Millisecond)) * int64(time.Millisecond))
 	}
 	return r

@@ -1,0 +1,40 @@
+package fetch
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// remoteWait is how long a request waits for object storage in total, unless its own limit is longer.
+const remoteWait = 500 * time.Millisecond
+
+// errStillReading ends a partition's share of a response, without an error for the client.
+var errStillReading = errors.New("the read of object storage has not finished")
+
+// readRemote calls read in the background, so that a slow storage does not delay the other partitions.
+// A later request with the same key joins a read that is still running. The result must not be modified.
+func readRemote[T any](f *fetcher, key any, read func() (T, error)) (none T, _ error) {
+	if f.remoteUntil.IsZero() {
+		f.remoteUntil = time.Now().Add(max(remoteWait, time.Duration(f.q.MaxWaitMillis)*time.Millisecond))
+	}
+	s := f.s
+	result := s.remoteReads.DoChan(fmt.Sprint(key), func() (any, error) {
+		s.remoteBusy.RLock()
+		defer s.remoteBusy.RUnlock()
+		if err := s.ctx.Err(); err != nil {
+			return none, err
+		}
+		return read()
+	})
+	// After the limit, a cached block still arrives in time.
+	timer := time.NewTimer(max(time.Until(f.remoteUntil), time.Millisecond))
+	defer timer.Stop()
+	select {
+	case r := <-result:
+		value, _ := r.Val.(T)
+		return value, r.Err
+	case <-timer.C:
+		return none, errStillReading
+	}
+}
