@@ -27,6 +27,9 @@ type balancer struct {
 // calmLooks is for how many looks nothing may have changed before a group is handed over.
 const calmLooks = 5
 
+// movesPerLook limits the time for which a look delays the next one.
+const movesPerLook = 8
+
 // look takes in how the nodes are, and hands a group over if that is due.
 func (b *balancer) look(ctx context.Context, states map[log.NodeID]State) {
 	var leaders []log.NodeID
@@ -45,9 +48,13 @@ func (b *balancer) look(ctx context.Context, states map[log.NodeID]State) {
 	if b.calm++; b.calm < calmLooks {
 		return
 	}
-	b.calm = 0 // if it comes to nothing, it is tried again as late
-	if group, to := surplus(leaders, live, b.self); to != 0 {
-		b.handOver(ctx, group, to)
+	for range movesPerLook {
+		group, to := surplus(b.leaders, live, b.self)
+		if to == 0 || !b.handOver(ctx, group, to) {
+			b.calm = 0 // a failed attempt is repeated as late
+			return
+		}
+		b.leaders[group-1] = to
 	}
 }
 
@@ -84,22 +91,23 @@ func surplus(leaders, live []log.NodeID, self log.NodeID) (group log.GroupID, to
 	return 0, 0
 }
 
-func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeID) {
+func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeID) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	members, err := b.log.Members(ctx)
 	if err != nil {
-		return
+		return false
 	}
 	m, ok := members.Of(to)
 	if !ok || !m.Voter {
-		return
+		return false
 	}
 	if err := b.log.TransferLeader(ctx, group, m.Replica); err != nil {
 		b.logger.Info("a Raft group was not handed over, trying again later", "group", group, "to", to, "error", err)
-		return
+		return false
 	}
 	b.logger.Info("a Raft group was handed over, to spread the leaders", "group", group, "to", to)
+	return true
 }
 
 // transferLeader makes to the leader of group. Raft ignores such a request from a node that does
