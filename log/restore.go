@@ -64,7 +64,7 @@ func (r *Restoring) Load(id GroupID, stream io.Reader) error {
 		return err
 	}
 	for _, part := range parts {
-		if r.log.GroupOf(part) != id {
+		if r.log.groups().of(part).id != id {
 			return fmt.Errorf("partition %d of table %d does not belong to group %d", part.ID, part.Table, id)
 		}
 		if err := r.Check(part); err != nil {
