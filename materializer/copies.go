@@ -64,10 +64,20 @@ func (m *Materializer) groupOfBatch(b *mutation.Batch) (*groupState, error) {
 	group := m.groupOf(b.Mutations[0].Partition)
 	for i := range b.Mutations {
 		if p := b.Mutations[i].Partition; !group.holds(p) {
-			return nil, m.notAtomic(b.Mutations[0].Partition.Table, p.Table)
+			return nil, m.notAtomic(m.subjectIn(b, b.Mutations[0].Partition), m.subjectIn(b, p))
 		}
 	}
 	return group, nil
+}
+
+// subjectIn returns the table of p, unless that only has the epoch of the locks on a table that b changes.
+func (m *Materializer) subjectIn(b *mutation.Batch, p log.Partition) log.TableID {
+	for i := 0; p.Table == catalog.SystemCluster && i < len(b.Mutations); i++ {
+		if other := b.Mutations[i].Partition; other.Table >= catalog.FirstUserTable && m.groupOf(p).holds(other) {
+			return other.Table
+		}
+	}
+	return p.Table
 }
 
 // prepare returns the group that b belongs to, after making sure that the group has the definitions
@@ -97,8 +107,8 @@ func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, e
 }
 
 // ErrOutsideCatalogGroup refuses a transaction whose definitions and rows are in different groups.
-var ErrOutsideCatalogGroup = problem.New(problem.NotAtomic, "a transaction that changes definitions can write or validate rows only in the Raft group of the catalog").NothingWritten().
-	WithHint("run the definitions outside the transaction")
+var ErrOutsideCatalogGroup = problem.New(problem.NotAtomic, "only in the Raft group of the catalog can rows be written or validated together with a change of definitions").NothingWritten().
+	WithHint("use separate statements outside a transaction; to convert or fill a column, add a new one and update it")
 
 // notAtomic refuses to write to two tables at once that live in different groups.
 func (m *Materializer) notAtomic(a, b log.TableID) error {
@@ -112,7 +122,7 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 		return fmt.Sprintf("the table with id %d", id)
 	}
 	return problem.New(problem.NotAtomic, "%s and %s live in different Raft groups and cannot be written to at once", name(a), name(b)).NothingWritten().
-		WithHint("write to one table at a time, or create the tables in one schema without cluster.spread_tables")
+		WithHint("write to one table at a time, or create the tables in one group; system.table_groups shows their groups")
 }
 
 // copyDefinitions brings the copies up to date after b has changed the catalog, before the client

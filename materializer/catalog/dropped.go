@@ -20,6 +20,8 @@ type Drop struct {
 	WithSchema bool `json:"with_schema,omitempty"` // the statement has also dropped the schema
 	Unchecked  bool `json:"unchecked,omitempty"`   // checks of deferred constraints may have been pending
 
+	SchemaGroup log.GroupID `json:"schema_group,omitempty"` // the GroupOfSchema of a dropped schema
+
 	Objects   []*Object       `json:"objects,omitempty"` // that were attached to it
 	Sequences []*Sequence     `json:"sequences,omitempty"`
 	Referrers []Referrer      `json:"referrers,omitempty"`

@@ -33,6 +33,9 @@ func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, nearCatalog bool) {
 			oldest, def.Group = t.ID, c.GroupOf(log.Partition{Table: t.ID})
 		}
 	}
+	if def.Group == 0 && c.Groups() > 1 {
+		def.Group = groupWithFewestSchemas(c)
+	}
 }
 
 // UseTemporaryID makes CreateTable take the ID from the temporary range if t is a temporary table. It
@@ -62,7 +65,7 @@ func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
 		return nextTemporaryID(c, t, group, now)
 	}
 	if group == 0 && len(c.AddedGroups()) > 0 {
-		group = c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)})%log.GroupID(c.Groups()) + 1
+		group = nextInTurn(c)
 	}
 	if int(group) > c.InitialGroups() {
 		id = max(id, log.FirstPlacedTable)
@@ -83,4 +86,36 @@ func nextTemporaryID(c *catalog.Catalog, t *catalog.Table, group log.GroupID, no
 			return id
 		}
 	}
+}
+
+// nextInTurn returns the group after that of the newest table.
+func nextInTurn(c *catalog.Catalog) log.GroupID {
+	if len(c.AddedGroups()) == 0 {
+		return c.GroupOf(log.Partition{Table: c.LastID() + 1})
+	}
+	return c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)})%log.GroupID(c.Groups()) + 1
+}
+
+// groupWithFewestSchemas returns the group in which the fewest schemas have tables, not counting the
+// default schema and topics. Of several, it returns the next in turn.
+func groupWithFewestSchemas(c *catalog.Catalog) log.GroupID {
+	type placed struct {
+		schema string
+		group  log.GroupID
+	}
+	seen, counts := map[placed]bool{}, make([]int, c.Groups()+1)
+	for _, t := range c.Tables() {
+		p := placed{t.Namespace, c.GroupOf(log.Partition{Table: t.ID})}
+		if t.ID >= catalog.FirstUserTable && t.Topic == nil && t.Namespace != catalog.DefaultNamespace && !identity.IsTemporary(t.Namespace) && !seen[p] {
+			seen[p] = true
+			counts[p.group]++
+		}
+	}
+	best := nextInTurn(c)
+	for g, i := best, 0; i < c.Groups(); g, i = g%log.GroupID(c.Groups())+1, i+1 {
+		if counts[g] < counts[best] {
+			best = g
+		}
+	}
+	return best
 }

@@ -41,7 +41,8 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 	guardable := true
 	for _, k := range a.Table().Keys {
 		built := p.proven && t.ID == p.table && slices.ContainsFunc(p.keys, func(o *catalog.Key) bool { return o.ID == k.ID })
-		if !slices.Contains(a.unbuilt, k.ID) || built || a.isEmpty(t, k) {
+		unwritten := t.IsNew() && !c.SharesGroupWith(t) // its transaction cannot write to another Raft group
+		if !slices.Contains(a.unbuilt, k.ID) || built || unwritten || a.isEmpty(t, k) {
 			continue
 		}
 		if (!k.IsPlain() || !k.IsUnique() && !k.Unproven) && !authorize.For(c, p.Caller).ShowsAllRows(t) && !p.hasNoRows(t) {

@@ -29,7 +29,8 @@ func isExtension(text string, rejected bool) bool {
 	if first.Is("create") || first.Is("alter") || first.Is("drop") {
 		kind := parse.TokenAt(text, first.End)
 		cancels := rejected && first.Is("alter") && kind.Is("materialized") && len(parse.Keywords(text, "cancel")) > 0
-		return slices.ContainsFunc(ownObjects, kind.Is) && !parse.DefinesProfile(text) || cancels || replacing(text, "queue") != nil
+		places := rejected && first.Is("create") && kind.Is("schema") && len(parse.Keywords(text, "with")) > 0
+		return slices.ContainsFunc(ownObjects, kind.Is) && !parse.DefinesProfile(text) || cancels || places || replacing(text, "queue") != nil
 	}
 	return slices.ContainsFunc(ownStatements, first.Is) || rejected && slices.ContainsFunc(extendedStatements, first.Is)
 }

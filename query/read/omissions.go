@@ -1,12 +1,16 @@
 package read
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/result"
 )
 
@@ -15,6 +19,28 @@ func (e *Engine) warnOfOmissions(c *call.Call, p *Plan, out result.Sink) result.
 	for _, t := range p.currentViews() {
 		if e.showsOmissions(c.Caller, t) {
 			out = warned{out, "materialized view " + t.QualifiedName() + " omits rows because of errors; its owner can see them in system.view_errors"}
+		}
+	}
+	return out
+}
+
+// warnOfMissingParts returns out with a warning for each table that p reads at a position of other Raft groups.
+func (e *Engine) warnOfMissingParts(ctx context.Context, c *call.Call, p *Plan, out result.Sink) result.Sink {
+	if len(p.past) == 0 || e.Materializer.Catalog().Groups() == 1 {
+		return out
+	}
+	all, _ := e.moments(ctx, c, p.past) // the query gets the error again
+	for _, past := range all {
+		moments := []*duck.Moment{&past.Moment}
+		if past.Changes != nil {
+			moments = []*duck.Moment{past.Changes.Since, past.Changes.Until}
+		}
+		group := e.Materializer.Catalog().GroupOf(log.Partition{Table: past.Table.ID})
+		if slices.ContainsFunc(moments, func(m *duck.Moment) bool {
+			return m != nil && !m.ByTime && !m.Position.IsZero() && m.Position.Part(group).Index == 0
+		}) {
+			out = warned{out, fmt.Sprintf("the position has no part for Raft group %d, so it precedes all rows of %s; use a time, or the position of a query",
+				group, past.Table.QualifiedName())}
 		}
 	}
 	return out

@@ -163,7 +163,7 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err := e.alignSnapshot(ctx, st.Isolation, p); err != nil {
 		return err
 	}
-	out = e.warnOfOmissions(st.Call, p, out)
+	out = e.warnOfMissingParts(ctx, st.Call, p, e.warnOfOmissions(st.Call, p, out))
 	return explainLag(e.answer(ctx, st, p, changes, out))
 }
 

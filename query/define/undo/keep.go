@@ -77,6 +77,9 @@ func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table, first bool)
 		Grants:   slices.Concat(r.GrantsOn(t.Object()), r.GrantsOn(schema), r.UsageOn(schema)),
 		Policies: r.Policies(t.ID), PolicyInputs: policy.Inputs(c, t), Restricted: restrictedRoles(r, t),
 	}
+	if d.WithSchema {
+		d.SchemaGroup = c.GroupOfSchema(t.Namespace)
+	}
 	for _, q := range c.Sequences() {
 		used := slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool { return column.Sequence() == q.ID })
 		if q.Table == t.ID || (used || first) && q.Table == 0 && q.Namespace == t.Namespace && d.WithSchema {

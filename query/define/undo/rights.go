@@ -93,6 +93,9 @@ func (r *restore) schema(t target) error {
 		return cmp.Or(r.MayCreateIn(r.before, t.namespace), r.checkNewSchema(t))
 	case !r.edit.Catalog.HasNamespace(t.namespace):
 		r.edit.CreateNamespace(t.namespace, r.Now)
+		if t.Dropped.SchemaGroup != 0 {
+			r.edit.PlaceNamespace(t.namespace, t.Dropped.SchemaGroup, r.Now)
+		}
 		if t.Dropped.WithSchema { // otherwise its grants may have been revoked since
 			r.regrant(t, schema, schema)
 		}
