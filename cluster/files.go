@@ -196,13 +196,27 @@ func (f *Files) has(one file) bool {
 
 // fetch gets a file that is not here from one of the targets.
 func (f *Files) fetch(ctx context.Context, one file, from []string) error {
-	_, err, _ := f.fetches.Do(one.Path, func() (any, error) {
+	return f.shareCopy(one.Path, func() error {
 		if f.has(one) {
-			return nil, nil //nolint:nilnil // there is nothing to return
+			return nil
 		}
-		return nil, f.copyFromAny(ctx, one, from)
+		return f.copyFromAny(ctx, one, from)
 	})
-	return err
+}
+
+// shareCopy calls get, unless a concurrent call for the same file succeeds. The failure of that call does
+// not count, because it may have been canceled, or have asked other nodes.
+func (f *Files) shareCopy(path string, get func() error) error {
+	for {
+		own := false
+		_, err, _ := f.fetches.Do(path, func() (any, error) {
+			own = true
+			return nil, get()
+		})
+		if own || err == nil {
+			return err
+		}
+	}
 }
 
 // Replace puts another node's copy in the place of a file that is damaged here.
@@ -218,9 +232,7 @@ func (f *Files) replace(ctx context.Context, damaged file) error {
 	if err != nil {
 		return err
 	}
-	_, err, _ = f.fetches.Do(damaged.Path, func() (any, error) {
-		return nil, f.copyFromAny(ctx, damaged, from)
-	})
+	err = f.shareCopy(damaged.Path, func() error { return f.copyFromAny(ctx, damaged, from) })
 	if err == nil {
 		f.cluster.o.Logger.Warn("a data file was damaged and is replaced by another node's copy", "file", damaged.Path)
 	}
