@@ -48,7 +48,7 @@ func (m *Manager) replace(ctx context.Context, r *job.Run, lost map[string]bool)
 		return err
 	}
 	var gaps []string
-	var missing []manifest.Segment
+	var missing []remnant
 	for _, id := range slices.Sorted(maps.Keys(s.segments)) {
 		start, err := m.node.State.RowsStart(log.Partition{Table: r.Table, ID: id})
 		if err != nil {
@@ -58,8 +58,8 @@ func (m *Manager) replace(ctx context.Context, r *job.Run, lost map[string]bool)
 			if lost[segment.Path] && segment.First >= start.Offset {
 				s.rebuilds = append(s.rebuilds, segment)
 			} else if lost[segment.Path] {
-				missing = append(missing, segment)
-				gaps = append(gaps, fmt.Sprintf("the offsets %d to %d of partition %d", segment.First, segment.Last, id-log.FirstBatches))
+				missing = append(missing, remnant{segment, min(start.Offset, segment.Last+1)})
+				gaps = append(gaps, fmt.Sprintf("the offsets %d to %d of partition %d", segment.First, min(start.Offset-1, segment.Last), id-log.FirstBatches))
 			}
 		}
 	}

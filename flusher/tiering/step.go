@@ -33,11 +33,17 @@ type step struct {
 	uploads  []upload
 	moves    []manifest.Segment
 	rebuilds []manifest.Segment // from the log
-	emptied  []manifest.Segment // are replaced by segments without batches
-	bytes    int64              // to be written, roughly
+	emptied  []remnant
+	bytes    int64 // to be written, roughly
 
 	folder string
 	added  []manifest.Segment
+}
+
+// remnant is a lost segment, which is replaced by one that has only the batches from the offset logged on.
+type remnant struct {
+	manifest.Segment
+	logged log.Offset
 }
 
 // upload is the batches of a partition from the one at from to before end.
@@ -56,7 +62,10 @@ func (s *step) isFull() bool { return s.size() >= stepSegments || s.bytes >= ste
 
 func (s *step) run(ctx context.Context) error {
 	s.folder = s.place.Mark(manifest.Folder(s.table, s.number, uuid.NewString()))
-	replaced := slices.Concat(s.removed, s.moves, s.rebuilds, s.emptied)
+	replaced := slices.Concat(s.removed, s.moves, s.rebuilds)
+	for i := range s.emptied {
+		replaced = append(replaced, s.emptied[i].Segment)
+	}
 	err := s.writeAll(ctx)
 	if err == nil {
 		err = s.options.Commits.Replicate(ctx, filesOf(s.added))
@@ -120,9 +129,9 @@ func (s *step) writeAll(ctx context.Context) (err error) {
 	}
 	for _, old := range s.emptied {
 		err = s.write(store, err, old.Partition, old.First, func(out io.Writer) (manifest.Segment, error) {
-			empty, err := tier.NewWriter(out, old.Partition, old.First).Finish()
-			empty.Last, empty.Created = old.Last, old.Created
-			return empty, err
+			rest, err := s.encode(out, upload{log.Partition{Table: s.table.ID, ID: old.Partition}, old.logged, old.Last + 1})
+			rest.First, rest.Last, rest.Created = old.First, old.Last, old.Created
+			return rest, err
 		})
 	}
 	if err == nil && len(s.moves) > 0 {

@@ -179,7 +179,10 @@ func testTieredGap(t *testing.T, r *remoteRig) {
 	must(t, producer.ProduceSync(t.Context(), kgo.StringRecord("aborted")).FirstErr())
 	must(t, producer.EndTransaction(t.Context(), false))
 	upload(13)
-	lost := slices.MaxFunc(r.segments(t), func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) })
+	lastSegment := func() string {
+		return slices.MaxFunc(r.segments(t), func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) })
+	}
+	lost := lastSegment()
 	commit(10)
 	s.produceNumbers(s.kafkaClient(), 20, 30)
 	s.await(localStart, "34")
@@ -189,6 +192,13 @@ func testTieredGap(t *testing.T, r *remoteRig) {
 	s = start(t, c)
 	s.sql(`REPAIR TABLE kafka.cold ACCEPT DATA LOSS`)
 	s.wantNumbers(0, 30)
+
+	must(t, r.Put(t.Context(), lastSegment(), "damaged"))
+	s.stop()
+	must(t, os.RemoveAll(c.Server.Data+"/cache"))
+	s = start(t, c)
+	s.sql(`REPAIR TABLE kafka.cold ACCEPT DATA LOSS`)
+	s.script("Fetch v12 Topic=cold FetchOffset=33 -> HighWatermark=34\nListOffsets v7 Topic=cold Timestamp=-3")
 }
 
 func testTieredOutage(t *testing.T, r *remoteRig) {

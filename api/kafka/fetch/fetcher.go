@@ -49,6 +49,7 @@ type fetchPartition struct {
 	epoch    int32         // the leader epoch
 	code     errcode.Code
 	full     bool // nothing more fits
+	reading  bool // see errStillReading
 	replaced bool // see failReplaced
 
 	succession *succession // nil unless topic is that of a predecessor
@@ -204,8 +205,8 @@ func (f *fetcher) room(p *fetchPartition) int {
 // fail ends a partition's share. What was gathered before the failure is still delivered: the next
 // request meets it again.
 func (f *fetcher) fail(p *fetchPartition, err error) {
-	p.full = true
-	if p.batch.size() > 0 || errors.Is(err, errStillReading) || p.hasLostPredecessor(f.s.o.Materializer.Catalog()) {
+	p.full, p.reading = true, errors.Is(err, errStillReading)
+	if p.batch.size() > 0 || p.reading || p.hasLostPredecessor(f.s.o.Materializer.Catalog()) {
 		return
 	}
 	if problem.Is(err, problem.Trimmed) || problem.Is(err, problem.OutOfRange) {

@@ -71,6 +71,13 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 			return
 		}
 		records, err := p.scan.from(f, at, b.next)
+		if start := f.s.o.Log.Start(at); err == nil && b.size() == 0 && b.next < start && (len(records) == 0 || records[0].Offset >= end) {
+			// A repair has given up the last batches.
+			next := min(start, end)
+			b.Bytes, b.first, b.next = append(b.Bytes, emptyBatch(int64(next)-1, p.epoch)...), next-1, next
+			f.bytes += b.size()
+			return
+		}
 		if err != nil || len(records) == 0 {
 			f.fail(p, err)
 			return

@@ -133,7 +133,7 @@ func (f *fetcher) nextRequest() (*kmsg.FetchRequest, []partitionScan) {
 		}
 	}
 	for _, p := range f.inTurn() {
-		if len(scans)*largest+largest/2 < f.maxBytes && p.full && p.code == errcode.None && p.succession == nil &&
+		if len(scans)*largest+largest/2 < f.maxBytes && p.full && !p.reading && p.code == errcode.None && p.succession == nil &&
 			!f.s.o.Offsets.InFiles(p.topic, p.request.Partition, p.batch.nextOffset()) {
 			part := p.request
 			part.FetchOffset = int64(p.batch.nextOffset())

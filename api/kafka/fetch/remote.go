@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -8,6 +9,9 @@ import (
 
 // remoteWait is how long a request waits for object storage in total, unless its own limit is longer.
 const remoteWait = 500 * time.Millisecond
+
+// maxRemoteReads limits the reads of a node, which can outlive their requests.
+const maxRemoteReads = 64
 
 // errStillReading ends a partition's share of a response, without an error for the client.
 var errStillReading = errors.New("the read of object storage has not finished")
@@ -20,11 +24,12 @@ func readRemote[T any](f *fetcher, key any, read func() (T, error)) (none T, _ e
 	}
 	s := f.s
 	result := s.remoteReads.DoChan(fmt.Sprint(key), func() (any, error) {
-		s.remoteBusy.RLock()
-		defer s.remoteBusy.RUnlock()
-		if err := s.ctx.Err(); err != nil {
-			return none, err
+		ctx, cancel := context.WithTimeout(s.ctx, remoteWait)
+		defer cancel()
+		if s.remoteSlots.Acquire(ctx, 1) != nil {
+			return none, errStillReading
 		}
+		defer s.remoteSlots.Release(1)
 		return read()
 	})
 	// After the limit, a cached block still arrives in time.

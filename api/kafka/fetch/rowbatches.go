@@ -87,13 +87,18 @@ func (b *rowBatches) skipTo(at log.Offset) {
 // addEmpty appends a batch without records that ends before the next offset. It moves a consumer
 // over a gap at the end of a partition. The previous batch must be sealed.
 func (b *rowBatches) addEmpty(epoch int32) {
+	b.addWhole(emptyBatch(b.base+int64(b.next)-1, epoch), b.next)
+}
+
+// emptyBatch returns a batch without records that covers one offset.
+func emptyBatch(offset int64, epoch int32) []byte {
 	const afterLength, atChecksum, afterChecksum = 12, 17, 21
 	batch := (&kmsg.RecordBatch{
-		FirstOffset: b.base + int64(b.next) - 1, Length: recordbatch.HeaderSize - afterLength, PartitionLeaderEpoch: epoch, Magic: 2,
+		FirstOffset: offset, Length: recordbatch.HeaderSize - afterLength, PartitionLeaderEpoch: epoch, Magic: 2,
 		FirstTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 	}).AppendTo(nil)
 	binary.BigEndian.PutUint32(batch[atChecksum:], crc32.Checksum(batch[afterChecksum:], crc32.MakeTable(crc32.Castagnoli)))
-	b.addWhole(batch, b.next)
+	return batch
 }
 
 // seal completes the current batch.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 
 	"kalamlog.dev/kalam/api/kafka/node"
@@ -79,7 +80,7 @@ type Service struct {
 	ctx         context.Context
 	wg          sync.WaitGroup // reads ahead
 	remoteReads singleflight.Group
-	remoteBusy  sync.RWMutex // shared by the running remoteReads
+	remoteSlots *semaphore.Weighted // one for each running read
 	sessions    *sessionCache
 	shared      sharedBatches
 	shares      fetchShares
@@ -90,6 +91,7 @@ type Service struct {
 // New returns a Service. Its reads of data files are canceled when ctx ends.
 func New(ctx context.Context, o Options) *Service {
 	s := &Service{o: o, ctx: ctx, sessions: newFetchSessions(o.Clock, o.SessionBytes)}
+	s.remoteSlots = semaphore.NewWeighted(maxRemoteReads)
 	s.nextCatalog.Store(new(make(chan struct{})))
 	o.Materializer.OnCatalogChange(func(*catalog.Catalog) { close(*s.nextCatalog.Swap(new(make(chan struct{})))) })
 	return s
@@ -98,8 +100,8 @@ func New(ctx context.Context, o Options) *Service {
 // Close drops all sessions. Call it after the last Disconnect.
 func (s *Service) Close() {
 	s.wg.Wait()
-	s.remoteBusy.Lock()
-	defer s.remoteBusy.Unlock()
+	_ = s.remoteSlots.Acquire(context.WithoutCancel(s.ctx), maxRemoteReads) // fails only with its context
+	s.remoteSlots.Release(maxRemoteReads)
 	s.sessions.close()
 }
 

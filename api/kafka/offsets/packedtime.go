@@ -131,6 +131,10 @@ func (s *Service) eachBatch(at log.Partition, from log.Offset, f func(base log.O
 			from = start
 			continue
 		}
+		if start := s.o.Log.Start(at); err == nil && len(records) == 0 && from < start { // a repair has given up the rest
+			from = start
+			continue
+		}
 		if err != nil || len(records) == 0 {
 			return cmp.Or(err, errNoBatch)
 		}
