@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -42,7 +43,7 @@ func (s *rowSource) replayCursor() log.Position {
 // log, or at a position of a replay.
 func (s *rowSource) openReplay(ctx context.Context) error {
 	q := s.request
-	resumes := s.from.Tag() > tag.Void && s.from.Tag() != s.query.Tag && s.log.Lost(s.from) == nil
+	resumes := s.from.Tag() > tag.Void && !slices.Contains(s.query.Tags(), s.from.Tag()) && s.log.Lost(s.from) == nil
 	if s.log.Archive == nil || s.query.Table.ID < catalog.FirstUserTable || !resumes && !q.isFromEarliest() && !q.isFromFiles() {
 		return nil
 	}

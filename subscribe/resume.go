@@ -3,11 +3,11 @@ package subscribe
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/tag"
@@ -30,7 +30,7 @@ const historyWithheld = "rows have been replaced or deleted, and reading them ne
 // Positions can be constructed, so such a caller resumes only if all missed changes are inserts, and
 // otherwise gets a reset. This must not depend on the query: a reset would then reveal that a
 // deleted row matches its condition.
-func (r *Registry) authorizeStart(q *Request, caller identity.Caller, t *catalog.Table) (readsHistory bool, err error) {
+func (r *Registry) authorizeStart(ctx context.Context, q *Request, caller identity.Caller, t *catalog.Table) (readsHistory bool, err error) {
 	if q.From == nil || q.Since != nil && *q.Since == Latest && q.offset == nil {
 		return false, nil
 	}
@@ -38,12 +38,11 @@ func (r *Registry) authorizeStart(q *Request, caller identity.Caller, t *catalog
 	if denied == nil || q.Since != nil {
 		return denied == nil, denied
 	}
-	onlyInserts := true
-	unreadable := r.log.EachChange(t, *q.From, func(c row.Change) bool {
-		onlyInserts = c.Op == row.Inserted
-		return onlyInserts
-	}) != nil
-	if unreadable || !onlyInserts {
+	onlyInserts, err := r.log.HasOnlyInserts(ctx, t, *q.From)
+	if err != nil && !problem.Is(err, problem.Trimmed) && t.Evicts { // its storage may be unavailable
+		return false, err
+	}
+	if !onlyInserts {
 		q.From, q.withheld = new(r.log.Position().WithTag(tag.Void)), true
 	}
 	return false, nil

@@ -86,7 +86,7 @@ func (s *tableQuery) open(ctx context.Context, caller identity.Caller, statement
 		return err
 	}
 	r.includeOpenCommit(s.request, t.ID)
-	readsHistory, err := r.authorizeStart(s.request, caller, t)
+	readsHistory, err := r.authorizeStart(ctx, s.request, caller, t)
 	if err != nil {
 		return err
 	}

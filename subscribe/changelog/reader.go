@@ -127,19 +127,37 @@ func (r *Reader) Close() {
 
 // FirstChange returns the first kept change of t after a position, or nil.
 func (l *Log) FirstChange(ctx context.Context, t *catalog.Table, from log.Position) (*row.Change, error) {
+	found, err := l.find(ctx, t, from, func(r *log.Record) bool { return r.Data != nil })
+	if found == nil {
+		return nil, err
+	}
+	c, err := row.DecodeChange(*found)
+	return &c, err
+}
+
+// HasOnlyInserts reports whether all changes of t after a position are known to be inserts.
+func (l *Log) HasOnlyInserts(ctx context.Context, t *catalog.Table, from log.Position) (bool, error) {
+	other, err := l.find(ctx, t, from, func(r *log.Record) bool {
+		var c row.Change
+		return c.Decode(r) != nil || c.Op != row.Inserted // a purged change has no data
+	})
+	return other == nil && err == nil, err
+}
+
+// find returns the first wanted record of t after a position, from the log or the archive, or nil.
+func (l *Log) find(ctx context.Context, t *catalog.Table, from log.Position, wanted func(*log.Record) bool) (*log.Record, error) {
 	reader, err := l.Changes(t, from)
 	if err != nil {
 		return nil, err
 	}
 	defer reader.Close()
 	for end := log.PositionOf(l.Position().Part(reader.group)); !reader.Position().Covers(end); {
-		if err := reader.Poll(ctx, ReadBytes); err != nil {
+		if err := reader.poll(ctx, ReadBytes); err != nil {
 			return nil, err
 		}
-		for _, record := range reader.Pending {
-			if record.Data != nil {
-				c, err := row.DecodeChange(record)
-				return &c, err
+		for i := range reader.Pending {
+			if wanted(&reader.Pending[i]) {
+				return &reader.Pending[i], nil
 			}
 		}
 		if ctx.Err() != nil {
