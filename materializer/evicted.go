@@ -68,7 +68,7 @@ func (c coldPartition) value(key []byte) ([]byte, error) {
 // The number of events that one read takes from the files grows while a scan continues. Events that are
 // adjacent in key order are scattered over the files, so large reads decode each page less often.
 const (
-	firstAhead  = 256
+	firstAhead  = 2
 	aheadGrowth = 8
 	maxAhead    = 1 << 17
 )
@@ -164,16 +164,16 @@ func (c coldPartition) complete(e eventEntry, keys storage.Range) (_ storage.Ent
 	return e.Entry, err
 }
 
-// run is storage.ReadRun for all events. It ends before an evicted event that follows a local one, so a
-// reader that needs only local events never waits for a file.
+// run is storage.ReadRun for all events. Only its first event is read from a file, so a reader that needs
+// only local events never waits for one, and one that needs few events reads few pages.
 func (c coldPartition) run(t *catalog.Table, keys storage.Range, n int) (run storage.Run, _ error) {
-	local := false
+	begun := false
 	for e, err := range c.entries(t, keys) {
-		if err == nil && local && e.Value == nil {
+		if err == nil && begun && e.Value == nil && c.m.events.Find(eventcache.Place{Partition: c.id, Offset: e.offset}).Stored == nil {
 			run.More = true
 			break
 		}
-		if local, n = e.Value != nil, n-1; err == nil {
+		if begun, n = true, n-1; err == nil {
 			e.Entry, err = c.complete(e, keys)
 		}
 		if err != nil || !run.Add(e.Entry, n) {

@@ -141,7 +141,7 @@ type copyPath struct {
 // table. The views of a stream are excluded, because they keep purged rows until they are rebuilt.
 func (l *lineage) traces() map[log.TableID][]copyPath {
 	t := l.catalog.TableByID(l.of)
-	if t.Kind == catalog.Stream {
+	if leavesRowsInViews(t) {
 		return nil
 	}
 	var columns []int

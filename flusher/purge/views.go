@@ -127,9 +127,12 @@ func whyStored(g *catalog.Generation) string {
 	return "its query stores rows of a stream"
 }
 
+// leavesRowsInViews reports whether rows can have left t without a deletion.
+func leavesRowsInViews(t *catalog.Table) bool { return t.Kind == catalog.Stream || t.LostEvents }
+
 // missesRemovals reports whether g can miss deletions when rows of t are purged.
 func missesRemovals(g *catalog.Generation, t *catalog.Table) bool {
-	return g.Refresh > 0 || g.Lateness > 0 || t.Kind == catalog.Stream && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return s.Table == t.ID })
+	return g.Refresh > 0 || g.Lateness > 0 || leavesRowsInViews(t) && slices.ContainsFunc(g.Sources, func(s catalog.Source) bool { return s.Table == t.ID })
 }
 
 // outlastsSource reports whether g may include rows that the ttl of another view has removed there.

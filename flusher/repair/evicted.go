@@ -6,8 +6,12 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
+	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -37,6 +41,9 @@ func (s *salvage) findLostEvents(p log.PartitionID, superseded *roaring64.Bitmap
 
 // abandonEvents removes the locators of the lost events from the state.
 func (c *fileRepair) abandonEvents(ctx context.Context, s *salvage) error {
+	if err := c.noteLostEvents(ctx, s); err != nil {
+		return err
+	}
 	const batchRows, batchBytes = 4096, 1 << 20
 	var all []mutation.Mutation
 	size := 0
@@ -62,4 +69,20 @@ func (c *fileRepair) abandonEvents(ctx context.Context, s *salvage) error {
 		}
 	}
 	return send()
+}
+
+// noteLostEvents makes later purges rebuild the views of the table.
+func (c *fileRepair) noteLostEvents(ctx context.Context, s *salvage) error {
+	all, err := host.ReadTable(c.node, c.run.Table, func(v *materializer.View, t *catalog.Table) ([]mutation.Mutation, error) {
+		if len(s.lostEvents) == 0 || t.LostEvents {
+			return nil, nil
+		}
+		a := ddl.Alter(t)
+		a.NoteLostEvents()
+		return ddl.Edit(v.Catalog()).ReplaceTable(a.Table(), c.node.Now()).Result()
+	})
+	if len(all) > 0 && err == nil {
+		_, err = c.node.WriteAsRoot(ctx, all...)
+	}
+	return err
 }

@@ -111,18 +111,32 @@ func TestEvictionChangesNoAnswer(t *testing.T) {
 
 func TestPositionsOutliveLocalRetention(t *testing.T) {
 	t.Parallel()
-	s := start(t, testConfig(t.TempDir()))
-	s.sql(`CREATE TABLE e (stream INT, version BIGINT, n INT, PRIMARY KEY (stream, version)) WITH (type = 'events', partitions = 2, local_retention = '1ms');
+	c := testConfig(t.TempDir())
+	s := start(t, c)
+	s.sql(`CREATE TABLE e (stream INT, version BIGINT, n INT, PRIMARY KEY (stream, version))
+		WITH (type = 'events', partitions = 2, local_retention = '1ms', private_history = true);
+		CREATE USER ann PASSWORD 'secret'; GRANT SELECT, SUBSCRIBE ON e TO ann;
 		INSERT INTO e (stream, n) SELECT range % 4, range FROM range(8)`)
 	_, at := s.poll(`SELECT n FROM e`, "")
 	s.sql(`INSERT INTO e (stream, n) VALUES (1, 100); INSERT INTO e (stream, n) VALUES (2, 101)`)
 	s.evict("e", 10)
 	s.trimLog("e", "10")
-	events, _ := s.poll(`SELECT n FROM e`, at)
-	if got := fmt.Sprint(regexp.MustCompile(`reset|"n":\d+`).FindAllString(events, -1)); got != `["n":100 "n":101]` {
-		t.Errorf("after %s: %s", at, events)
+	resume := func(s served) {
+		t.Helper()
+		events, _ := s.poll(`SELECT n FROM e`, at)
+		if got := fmt.Sprint(regexp.MustCompile(`reset|"n":\d+`).FindAllString(events, -1)); got != `["n":100 "n":101]` {
+			t.Errorf("after %s: %s", at, events)
+		}
 	}
+	resume(*s)
+	resume(served{t: t, url: strings.Replace(s.url, "//", "//ann:secret@", 1)})
 	s.wantAnswer(`SELECT count(*)::INT FROM e AS OF POSITION '`+at+`'`, `[[8]]`)
+
+	backup := t.TempDir()
+	s.exits(0, "backup", backup, "--url", s.url)
+	c.Server.Data = t.TempDir()
+	s.exits(0, "restore", backup, "--data", c.Server.Data)
+	resume(*start(t, c))
 }
 
 func TestLossOfEvictedEvents(t *testing.T) {
@@ -134,7 +148,7 @@ func TestLossOfEvictedEvents(t *testing.T) {
 		s.sql(`INSERT INTO e (stream, n) SELECT range % 2, range FROM range(6) ORDER BY range`)
 		s.evict("e", 6*round)
 	}
-	s.sql(`DELETE FROM e WHERE stream = 0 AND version = 1`)
+	s.sql(`DELETE FROM e WHERE stream = 0 AND version = 1; CREATE MATERIALIZED VIEW copies AS SELECT stream, version FROM e`)
 	s.trimLog("e", "13")
 	must(t, os.Remove(filepath.Join(c.Server.Data, s.cell(`SELECT path FROM system.data_files WHERE path LIKE '%.e-%' ORDER BY flush LIMIT 1`))))
 	s.want(s.statement(`SELECT n FROM e WHERE stream = 1`), "REPAIR TABLE")
@@ -142,6 +156,8 @@ func TestLossOfEvictedEvents(t *testing.T) {
 	s.sql(`REPAIR TABLE e ACCEPT DATA LOSS; INSERT INTO e (stream, n) VALUES (1, 7)`)
 	s.wantAnswer(`SELECT version::INT, n FROM e WHERE stream = 1 ORDER BY version`, `[[4,1],[5,3],[6,5],[7,7]]`)
 	s.wantAnswer(`SELECT count(*)::INT FROM e`, `[[7]]`)
+	s.purge(`PURGE FROM e WHERE stream = 0`)
+	s.wantAnswer(`SELECT count(*)::INT FROM copies WHERE stream = 0`, `[[0]]`)
 	s.exits(0, "verify", "--url", s.url)
 	s.exits(0, "backup", t.TempDir(), "--url", s.url)
 }
