@@ -11,7 +11,7 @@ import (
 
 // CheckErasable returns an error if the storage backend does not support EraseStore.
 func (m *Materializer) CheckErasable() error {
-	_, err := m.groupState.eraser()
+	_, err := m.eraser()
 	return err
 }
 

@@ -60,7 +60,7 @@ func (m *Manager) Run(life context.Context, recovered <-chan struct{}, interval 
 	case <-life.Done():
 	}
 	for clock.Sleep(life, interval) {
-		for m.round(life) && life.Err() == nil { //nolint:revive // each round takes one step for each topic
+		for m.round(life) && life.Err() == nil { // each round takes one step for each topic
 		}
 	}
 }

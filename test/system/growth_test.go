@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -21,7 +22,7 @@ const tableGroups = `SELECT namespace, group_id FROM system.table_groups WHERE "
 func (c *clusterRig) addGroups(node, last int) {
 	c.t.Helper()
 	c.eventually("the groups are added", func() bool {
-		out, err := c.command(node, "add-group", fmt.Sprint(last))
+		out, err := c.command(node, "add-group", strconv.Itoa(last))
 		if err != nil && !strings.Contains(out, "in time") && !strings.Contains(out, "may have been added") && !strings.Contains(out, "same time") {
 			c.t.Fatal(out)
 		}

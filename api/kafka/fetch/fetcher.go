@@ -30,8 +30,9 @@ type fetcher struct {
 	maxBytes    int
 	ahead       bool // an offset lies beyond the end known here
 	encoder     recordEncoder
-	remoteUntil time.Time       // see readRemote
-	nextCatalog <-chan struct{} // closed when the catalog changes
+	remoteLimit <-chan time.Time // see readRemote
+	remoteLate  bool             // it has expired
+	nextCatalog <-chan struct{}  // closed when the catalog changes
 }
 
 // fetchPartition is one partition's share.

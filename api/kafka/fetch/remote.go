@@ -19,8 +19,8 @@ var errStillReading = errors.New("the read of object storage has not finished")
 // readRemote calls read in the background, so that a slow storage does not delay the other partitions.
 // A later request with the same key joins a read that is still running. The result must not be modified.
 func readRemote[T any](f *fetcher, key any, read func() (T, error)) (none T, _ error) {
-	if f.remoteUntil.IsZero() {
-		f.remoteUntil = time.Now().Add(max(remoteWait, time.Duration(f.q.MaxWaitMillis)*time.Millisecond))
+	if f.remoteLimit == nil {
+		f.remoteLimit = time.After(max(remoteWait, time.Duration(f.q.MaxWaitMillis)*time.Millisecond))
 	}
 	s := f.s
 	result := s.remoteReads.DoChan(fmt.Sprint(key), func() (any, error) {
@@ -32,14 +32,15 @@ func readRemote[T any](f *fetcher, key any, read func() (T, error)) (none T, _ e
 		defer s.remoteSlots.Release(1)
 		return read()
 	})
-	// After the limit, a cached block still arrives in time.
-	timer := time.NewTimer(max(time.Until(f.remoteUntil), time.Millisecond))
-	defer timer.Stop()
+	if f.remoteLate {
+		f.remoteLimit = time.After(time.Millisecond) // enough for a cached block
+	}
 	select {
 	case r := <-result:
 		value, _ := r.Val.(T)
 		return value, r.Err
-	case <-timer.C:
+	case <-f.remoteLimit:
+		f.remoteLate = true
 		return none, errStillReading
 	}
 }
