@@ -79,7 +79,7 @@ func TestEvictionChangesNoAnswer(t *testing.T) {
 	events, _ := s.poll(`SELECT n FROM cold WHERE n < 12`, "offset:10")
 	s.want(events, `{"n":10}`)
 	events, _ = s.poll(`SELECT n FROM cold WHERE n < 12`, "2020-01-01T00:00:00Z")
-	s.want(events, `"insert","data":{"row":{"n":0}`)
+	s.want(events, `{"row":{"n":0},"transition":"insert"`)
 	s.want(s.consumeAll("cold", 903), `"n":19,"note":"note 19"`)
 
 	s.same(`DELETE FROM @ WHERE stream = 's1' AND version = 2 RETURNING n`,

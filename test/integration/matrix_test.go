@@ -309,7 +309,7 @@ func forEverybody() []string {
 		"system.materialized_views", "system.view_errors", "system.dependencies", "system.table_activity", "system.history_starts",
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",
-		"system.comments", "system.running_statements", "system.statement_statistics", "information_schema.sequences",
+		"system.comments", "system.table_groups", "system.running_statements", "system.statement_statistics", "information_schema.sequences",
 		"information_schema.table_constraints", "information_schema.key_column_usage", "information_schema.schemata",
 		"information_schema.tables", "information_schema.views", "information_schema.columns", "information_schema.column_privileges",
 	}
@@ -326,7 +326,7 @@ func forWatchers() []string {
 }
 
 func (m *matrix) testSystemTables() {
-	private := []string{"credentials", "dropped_tables", "stored_objects", "stored_runs", "call_results", "notifications"}
+	private := []string{"credentials", "dropped_tables", "stored_objects", "stored_runs", "call_results", "notifications", "added_groups"}
 	tables := inSource(m.t, "query/describe", `Namespace: "(\w+)", Name: "(\w+)"`)
 	for _, name := range inSource(m.t, "materializer/catalog", `systemTable\(System\w+, "(\w+)"`) {
 		if !slices.Contains(private, name) && name != "definitions" { // nobody can name them, one group has no definitions

@@ -155,6 +155,8 @@ func testTieredTransactions(t *testing.T, r *remoteRig) {
 	}
 	for next := 10; next < 30; next += 10 { // retention must pass the transactions twice
 		s.produceNumbers(s.kafkaClient(), next, next+10)
+		s.await(`SELECT count(*) FROM kafka.cold`, strconv.Itoa(next+10))
+		s.sql(`FLUSH TABLE kafka.cold`)
 		s.await(localStart, strconv.Itoa(2*aborted+next+11))
 	}
 	s.wantNumbers(0, 30)
@@ -185,6 +187,8 @@ func testTieredGap(t *testing.T, r *remoteRig) {
 	lost := lastSegment()
 	commit(10)
 	s.produceNumbers(s.kafkaClient(), 20, 30)
+	s.await(`SELECT count(*) FROM kafka.cold`, "30") // the marker is written after the commit returns
+	s.sql(`FLUSH TABLE kafka.cold`)
 	s.await(localStart, "34")
 	s.stop()
 	must(t, os.RemoveAll(c.Server.Data+"/cache"))

@@ -126,12 +126,12 @@ func TestGroupsAreAddedToAnOldDirectory(t *testing.T) {
 	k.start()
 	k.mustKalam("cluster", "add-group", "4", "--url", k.server.URL)
 	k.sql(`CREATE SCHEMA a WITH (group = 4); CREATE TABLE a.t (id INT PRIMARY KEY); INSERT INTO a.t VALUES (1)`)
-	for _, schema := range []string{"b", "c"} { // they take the groups in turn
+	for _, schema := range []string{"b", "c"} { // they take the groups that have no schema
 		k.sql(fmt.Sprintf(`CREATE SCHEMA %s; CREATE TABLE %[1]s.t (id INT PRIMARY KEY); INSERT INTO %[1]s.t VALUES (1)`, schema))
 	}
 	k.server.Kill()
 	k.start()
-	shows(t, k.server, map[string]string{items: before, tableGroups: `[["a",4],["b",1],["c",2]]`, `SELECT count(*) FROM a.t, b.t, c.t`: "[[1]]"})
+	shows(t, k.server, map[string]string{items: before, tableGroups: `[["a",4],["b",2],["c",3]]`, `SELECT count(*) FROM a.t, b.t, c.t`: "[[1]]"})
 	k.halt()
 	k.verify()
 }
