@@ -36,6 +36,7 @@ var firstTime = time.Now().Add(-time.Hour).UnixMilli()
 func (r *remoteRig) startTiered(t *testing.T, c *config.Config, options string) *served {
 	c.Storage.SegmentBytes, c.S3.CacheBytes = 1<<20, 1<<20
 	s := start(t, *c)
+	s.script("CreateTopics v7 Topic=cold NumPartitions=1 ReplicationFactor=1 Name=remote.storage.enable Value=true -> Error=INVALID_CONFIG")
 	s.sql(s3test.CreateStorage("lake", r.proxy.Endpoint, r.folder))
 	s.sql(`CREATE TOPIC cold WITH (partitions = 1, "remote.storage.enable" = true, ` + options + `)`)
 	return s

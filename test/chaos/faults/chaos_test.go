@@ -23,7 +23,7 @@ func TestFaultsAreChosen(t *testing.T) {
 		}
 		return strings.Join(all, " ")
 	}
-	if all := names(Options{Nodes: 3}); all != strings.ReplaceAll(strings.Join(Names(), " "), " lying-disks", "") {
+	if all := names(Options{Nodes: 3, Groups: 3}); all != strings.ReplaceAll(strings.Join(Names(), " "), " lying-disks", "") {
 		t.Errorf("all faults: %s", all)
 	}
 	one := names(Options{Nodes: 1})
