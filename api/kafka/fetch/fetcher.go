@@ -30,8 +30,8 @@ type fetcher struct {
 	maxBytes    int
 	ahead       bool // an offset lies beyond the end known here
 	encoder     recordEncoder
-	remoteLimit <-chan time.Time // see readRemote
-	remoteLate  bool             // it has expired
+	remoteLimit <-chan time.Time // ends the wait for object storage
+	remoteLate  bool             // remoteLimit has expired once
 	nextCatalog <-chan struct{}  // closed when the catalog changes
 }
 
@@ -50,7 +50,7 @@ type fetchPartition struct {
 	epoch    int32         // the leader epoch
 	code     errcode.Code
 	full     bool // nothing more fits
-	reading  bool // see errStillReading
+	reading  bool // its read of object storage is unfinished
 	replaced bool // see failReplaced
 
 	succession *succession // nil unless topic is that of a predecessor

@@ -24,7 +24,7 @@ type batches interface {
 // packedBatches are the batches of producers, as they were sent.
 type packedBatches struct {
 	protocol.Buffer
-	first, next log.Offset
+	first, next log.Offset // first is the base of the first batch, which a gap can put after the requested offset
 }
 
 func (b *packedBatches) size() int { return len(b.Bytes) }
@@ -71,9 +71,9 @@ func (f *fetcher) fillPacked(p *fetchPartition, b *packedBatches) {
 			return
 		}
 		records, err := p.scan.from(f, at, b.next)
-		if start := f.s.o.Log.Start(at); err == nil && b.size() == 0 && b.next < start && (len(records) == 0 || records[0].Offset >= end) {
+		if err == nil && b.size() == 0 && (len(records) == 0 || records[0].Offset >= end) && b.next < f.s.o.Log.Start(at) {
 			// A repair has given up the last batches.
-			next := min(start, end)
+			next := min(f.s.o.Log.Start(at), end)
 			b.Bytes, b.first, b.next = append(b.Bytes, emptyBatch(int64(next)-1, p.epoch)...), next-1, next
 			f.bytes += b.size()
 			return
