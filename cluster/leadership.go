@@ -30,7 +30,7 @@ const calmLooks = 5
 // movesPerLook limits the time for which a look delays the next one.
 const movesPerLook = 8
 
-// look takes in how the nodes are, and hands a group over if that is due.
+// look takes in how the nodes are, and hands groups over if that is due.
 func (b *balancer) look(ctx context.Context, states map[log.NodeID]State) {
 	var leaders []log.NodeID
 	for _, l := range b.log.Leaders() {

@@ -87,7 +87,7 @@ type Table struct {
 	history    map[log.PartitionID]manifest.HistoryStart
 	position   log.Position
 	expired    []log.Offset
-	purged     []log.Offset // where a purge has last cut the log
+	purged     []log.Offset // where a purge or local_retention has last cut the log
 }
 
 // Table returns the current history of a table. The error is problem.Trimmed if it was dropped.

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// The functions of this file locate changes that a purge has taken out of the log. They fail with
-// problem.Trimmed for those that retention has removed from it.
+// The functions of this file locate changes that a purge or local_retention has taken out of the log. They fail with
+// problem.Trimmed for those that were removed from it without their positions.
 
 // EndsAt returns the offsets at which the partitions of t ended at a position.
 func (a *Archive) EndsAt(t *catalog.Table, at log.Position) ([]log.Offset, error) {

@@ -15,7 +15,7 @@ import (
 // the rows. Events are consumed one by one, so starting over would repeat them.
 func SkipsPurged(t *catalog.Table) bool { return t.Kind == catalog.Events || t.Kind == catalog.Stream }
 
-// Tail stands in for a log.Tail over the changes that a purge has taken out of the log. It returns them
+// Tail stands in for a log.Tail over the changes in system.log_positions. It returns them
 // in the same order and with the same indexes, and ends where the log is complete. The record of a
 // purged change has no data. Unless SkipsPurged holds, it fails with problem.Trimmed before a change
 // that may replace a purged row which the reader has. It is not safe for concurrent use.

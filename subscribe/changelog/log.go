@@ -1,5 +1,5 @@
 // Package changelog reads the changes of one table, and converts between its positions, offsets and
-// times. A purge moves all changes of a table to data files, so the archive stands in for the log
+// times. A purge and local_retention move changes to data files, so the archive stands in for the log
 // where the log no longer has a position.
 package changelog
 
