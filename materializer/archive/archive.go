@@ -87,7 +87,7 @@ type Table struct {
 	history    map[log.PartitionID]manifest.HistoryStart
 	position   log.Position
 	expired    []log.Offset
-	purged     []log.Offset // where a purge or local_retention has last cut the log
+	cut        []log.Offset // where a purge or local_retention has last cut the log
 }
 
 // Table returns the current history of a table. The error is problem.Trimmed if it was dropped.
@@ -115,11 +115,11 @@ func (a *Archive) table(id log.TableID, find func(*catalog.Catalog, log.TableID)
 		if err != nil {
 			return nil, err
 		}
-		purged, err := manifest.SpansEnd(v, log.Partition{Table: id, ID: p})
+		cut, err := manifest.SpansEnd(v, log.Partition{Table: id, ID: p})
 		if err != nil {
 			return nil, err
 		}
-		t.expired, t.purged = append(t.expired, max(start.Expired, t.definition.FirstOffset)), append(t.purged, purged)
+		t.expired, t.cut = append(t.expired, max(start.Expired, t.definition.FirstOffset)), append(t.cut, cut)
 	}
 	if t.history, err = manifest.HistoryStarts(v, id); err != nil {
 		return nil, err
@@ -164,4 +164,4 @@ func (t *Table) removedCount(p log.PartitionID) int64 {
 
 // skipsPurged is false until a purge has stored positions. Before that, nodes of earlier releases may
 // have to compute the same bookmarks.
-func (t *Table) skipsPurged() bool { return SkipsPurged(t.definition) && slices.Max(t.purged) > 0 }
+func (t *Table) skipsPurged() bool { return SkipsPurged(t.definition) && slices.Max(t.cut) > 0 }

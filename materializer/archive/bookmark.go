@@ -20,7 +20,7 @@ func (b *Bookmark) add(p *replayPartition) {
 	removed := p.ahead
 	if p.skips {
 		removed = 0
-	} else if p.next < p.purged {
+	} else if p.next < p.cut {
 		removed = p.removed
 	}
 	for _, n := range [...]uint64{uint64(p.next), uint64(removed), uint64(max(p.next, p.complete))} {

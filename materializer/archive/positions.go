@@ -62,9 +62,9 @@ func (a *Archive) PositionAtTime(ctx context.Context, id log.TableID, micros int
 	if err != nil {
 		return at, err
 	}
-	for i, purged := range t.purged {
+	for i, cut := range t.cut {
 		p := log.Partition{Table: id, ID: log.PartitionID(i)}
-		if max(purged, t.definition.FirstOffset) < a.options.Log.Start(p) { // avoids reading files in vain
+		if max(cut, t.definition.FirstOffset) < a.options.Log.Start(p) { // avoids reading files in vain
 			return at, errRemoved()
 		}
 		_, before, err := t.AtTime(ctx, p.ID, a.options.Log.End(p), micros)

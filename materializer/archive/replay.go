@@ -29,8 +29,8 @@ type replayPartition struct {
 	ahead     int64        // number of removed offsets after next
 	complete  log.Offset   // start of the complete history
 
-	// A change before purged may have lost its old row, so any removal affects a reader there.
-	purged  log.Offset
+	// A change before cut may have lost its old row, so any removal affects a reader there.
+	cut     log.Offset
 	removed int64 // number of all removed offsets
 	skips   bool  // purges do not affect the reader; see SkipsPurged
 }
@@ -61,7 +61,7 @@ func (r *Replay) moveTo(offsets []log.Offset) {
 		id, p := log.PartitionID(i), &r.partitions[i]
 		p.next = t.nextKept(id, max(at, t.expired[id]))
 		p.ahead = t.removed.CountIn(id, manifest.Range{First: p.next, Last: max(p.next, t.flushed[id])})
-		p.purged, p.removed, p.skips = t.purged[id], t.removedCount(id), t.skipsPurged()
+		p.cut, p.removed, p.skips = t.cut[id], t.removedCount(id), t.skipsPurged()
 		if t.removed[id] != nil {
 			p.complete = t.history[id].Offset
 		}
@@ -108,7 +108,7 @@ func (r *Replay) Done() bool {
 // overtakes the caller, it can Extend the replay and continue there.
 func (r *Replay) SkipTo(id log.PartitionID, next log.Offset) {
 	p := &r.partitions[id]
-	p.next, p.ahead, p.purged = next, 0, 0
+	p.next, p.ahead, p.cut = next, 0, 0
 }
 
 // Fill reads changes for Next. It also detects removals, so call it after every pause. It can be called
@@ -185,7 +185,7 @@ func (p *replayPartition) insertFirstVersions(changes []row.Change) error {
 	for i := range changes {
 		switch c := &changes[i]; {
 		case c.Op == row.Inserted || c.Old != nil:
-		case c.Op == row.Updated && c.Offset < max(p.complete, p.purged):
+		case c.Op == row.Updated && c.Offset < max(p.complete, p.cut):
 			c.Op = row.Inserted
 		default: // a removal is in progress, and the reader may have the old row
 			return errRemoved()
