@@ -34,7 +34,7 @@ var shapes = []shape{
 	{"cyclic", "count(*) FROM %s GROUP BY cyclic", "RLE_DICTIONARY", func(i, _ int64) datum.Value { return datum.TextOf(fmt.Sprint("user-", i%5000)) }},
 	{"author", "count(*) FROM %s GROUP BY author", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.TextOf(fmt.Sprint("someone-", x%5000, "@example.org")) }},
 	{"body", "sum(strlen(body)) FROM %s", "PLAIN", func(_, x int64) datum.Value { return datum.TextOf(fmt.Sprint("message number ", x)) }},
-	{"tenant", "count(*) FROM %s GROUP BY tenant", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.UUIDOf([16]byte{0: byte(x), 15: byte(x % 3)}) }},
+	{"tenant", "count(*) FROM %s GROUP BY tenant", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.UUIDOf([16]byte{0: byte(x) >> 1, 15: byte(x % 3)}) }},
 	{"price", "sum(price) FROM %s", "RLE_DICTIONARY", func(_, x int64) datum.Value { return datum.FloatOf(datum.Double, float64(x%2000)/100) }},
 }
 
@@ -89,6 +89,21 @@ func TestEncodingsSuitTheData(t *testing.T) {
 }
 
 // The special values are in the middle of a row group. The column "spills" stops repeating before them.
+func TestRandomUUIDsHaveNoBounds(t *testing.T) {
+	t.Parallel()
+	file := shapesFile(t, []shape{
+		{name: "random", value: func(i, _ int64) datum.Value { return datum.UUIDOf([16]byte{0: byte(i)}) }},
+		{name: "ordered", value: func(i, _ int64) datum.Value { return datum.UUIDOf([16]byte{0: 1, 1: byte(i)}) }},
+	}, 200)
+	var bounded string
+	var found int
+	err := openDuckDB(t).QueryRow(`SELECT string_agg(path_in_schema), (SELECT count(*) FROM `+file+` WHERE random > '7fffffff-0000-0000-0000-000000000000')
+		FROM parquet_metadata(`+file+`) WHERE path_in_schema IN ('random', 'ordered') AND coalesce(stats_max_value, stats_min_value) IS NOT NULL`).Scan(&bounded, &found)
+	if err != nil || bounded != "ordered" || found != 72 {
+		t.Errorf("the columns with bounds are %q, and %d rows were found: %v", bounded, found, err)
+	}
+}
+
 func TestFloatDictionariesKeepNaNAndNegativeZero(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()

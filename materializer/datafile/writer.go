@@ -32,7 +32,8 @@ const (
 // Writer writes one file. It is not safe for concurrent use.
 type Writer struct {
 	options   WriterOptions
-	file      io.Writer
+	layout    *Layout
+	file      footerHolder
 	sample    *Batch // the rows so far; nil once the encodings are chosen
 	out       *parquet.GenericWriter[any]
 	columns   []*parquet.ColumnWriter
@@ -45,7 +46,7 @@ type Writer struct {
 // NewWriter returns a Writer that writes to out. The file is complete after Close.
 func NewWriter(l *Layout, out io.Writer, o WriterOptions) *Writer {
 	o.setDefaults()
-	return &Writer{options: o, file: out, sample: l.NewBatch()}
+	return &Writer{options: o, layout: l, file: footerHolder{Writer: out}, sample: l.NewBatch()}
 }
 
 // endSample chooses the encodings and encodes the sample, unless that has been done.
@@ -54,7 +55,7 @@ func (w *Writer) endSample() error {
 	if sample == nil {
 		return nil
 	}
-	w.out = parquet.NewGenericWriter[any](w.file, sample.layout.schema(sample),
+	w.out = parquet.NewGenericWriter[any](&w.file, sample.layout.schema(sample),
 		parquet.CreatedBy("kalam", "1", ""),
 		parquet.Compression(&quickSnappy{}),
 		parquet.PageBufferSize(o.PageBytes),
@@ -155,10 +156,15 @@ func (w *Writer) EndRowGroup() error {
 
 // Close completes the file. It does not close the io.Writer that NewWriter was given.
 func (w *Writer) Close() error {
-	if err := w.endSample(); err != nil {
+	if err := w.EndRowGroup(); err != nil {
 		return err
 	}
-	if err := w.out.Close(); err != nil {
+	w.file.hold()
+	err := w.out.Close()
+	if err == nil {
+		err = w.file.release(withoutHighUUIDs(w.layout, w.out.File().Metadata()))
+	}
+	if err != nil {
 		return fmt.Errorf("write footer: %w", err)
 	}
 	return nil
