@@ -106,7 +106,7 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 	case !missesRemovals(g, t):
 		return nil
 	case d.IsQueue() && s.State+s.Errors > 0:
-		return errKeepsRows(d, whyStored(g))
+		return errKeepsRows(d, whyStored(g, t))
 	case d.IsQueue():
 		return nil
 	case authorize.CheckReplaceable(v.Catalog(), d) != nil:
@@ -120,15 +120,18 @@ func checkDerived(v *materializer.View, d, t *catalog.Table) error {
 }
 
 // whyStored tells why purged rows would stay in the state of a queue.
-func whyStored(g *catalog.Generation) string {
+func whyStored(g *catalog.Generation, t *catalog.Table) string {
 	if g.Lateness > 0 {
 		return "its lateness makes it ignore the deletion of old rows, and a queue cannot be rebuilt"
+	}
+	if t.Losses > 0 {
+		return "its query may store events that a repair has given up"
 	}
 	return "its query stores rows of a stream"
 }
 
 // leavesRowsInViews reports whether rows can have left t without a deletion.
-func leavesRowsInViews(t *catalog.Table) bool { return t.Kind == catalog.Stream || t.LostEvents }
+func leavesRowsInViews(t *catalog.Table) bool { return t.Kind == catalog.Stream || t.Losses > 0 }
 
 // missesRemovals reports whether g can miss deletions when rows of t are purged.
 func missesRemovals(g *catalog.Generation, t *catalog.Table) bool {

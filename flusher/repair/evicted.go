@@ -41,9 +41,6 @@ func (s *salvage) findLostEvents(p log.PartitionID, superseded *roaring64.Bitmap
 
 // abandonEvents removes the locators of the lost events from the state.
 func (c *fileRepair) abandonEvents(ctx context.Context, s *salvage) error {
-	if err := c.noteLostEvents(ctx, s); err != nil {
-		return err
-	}
 	const batchRows, batchBytes = 4096, 1 << 20
 	var all []mutation.Mutation
 	size := 0
@@ -68,17 +65,20 @@ func (c *fileRepair) abandonEvents(ctx context.Context, s *salvage) error {
 			}
 		}
 	}
-	return send()
+	if err := send(); err != nil {
+		return err
+	}
+	return c.countLoss(ctx, s)
 }
 
-// noteLostEvents makes later purges rebuild the views of the table.
-func (c *fileRepair) noteLostEvents(ctx context.Context, s *salvage) error {
+// countLoss resets the live queries of the table, and makes later purges rebuild its views.
+func (c *fileRepair) countLoss(ctx context.Context, s *salvage) error {
 	all, err := host.ReadTable(c.node, c.run.Table, func(v *materializer.View, t *catalog.Table) ([]mutation.Mutation, error) {
-		if len(s.lostEvents) == 0 || t.LostEvents {
+		if len(s.lostEvents) == 0 {
 			return nil, nil
 		}
 		a := ddl.Alter(t)
-		a.NoteLostEvents()
+		a.CountLoss()
 		return ddl.Edit(v.Catalog()).ReplaceTable(a.Table(), c.node.Now()).Result()
 	})
 	if len(all) > 0 && err == nil {

@@ -63,8 +63,9 @@ type Table struct {
 
 	// Evicts is set with Options.LocalRetention and never cleared: the state may lack some events.
 	Evicts bool `json:"evicts,omitempty"`
-	// LostEvents is set when a repair gives up evicted events, which views may still have.
-	LostEvents bool `json:"lost_events,omitempty"`
+	// Losses counts the repairs that have given up evicted events. No change records their removal, so
+	// views and live results may still have them.
+	Losses uint32 `json:"losses,omitempty"`
 
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
 	// ForceRowSecurity subjects the owners of the table to its policies.

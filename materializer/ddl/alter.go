@@ -53,8 +53,8 @@ func (a *Alteration) Options() *catalog.TableOptions { return &a.table.Options }
 // AllowEviction sets catalog.Table.Evicts.
 func (a *Alteration) AllowEviction() { a.table.Evicts = true }
 
-// NoteLostEvents sets catalog.Table.LostEvents.
-func (a *Alteration) NoteLostEvents() { a.table.LostEvents = true }
+// CountLoss increments catalog.Table.Losses.
+func (a *Alteration) CountLoss() { a.table.Losses++ }
 
 // SetRowSecurity sets whether the table's row policies apply.
 func (a *Alteration) SetRowSecurity(s catalog.RowSecurity) { a.table.RowSecurity = s }

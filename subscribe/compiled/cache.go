@@ -92,6 +92,7 @@ type queryKey struct {
 	caller  string // results of the caller functions in the query, encoded
 	table   log.TableID
 	version uint32 // schema version of the table
+	losses  uint32 // see catalog.Table
 
 	coalesce bool // events carry the data needed to merge them
 }
@@ -119,7 +120,9 @@ func (s *Statement) Compile(t *catalog.Table, v Visibility, caller Caller) (*Que
 	}
 	// A slow subscriber to a result receives only the latest version anyway.
 	coalesce := s.Coalesce && !s.HasResult()
-	key := queryKey{sql: s.sql, params: ParamsKey(s.Params), owner: v.Owner, policy: v.Text, table: t.ID, version: t.Schema().Version, coalesce: coalesce}
+	key := queryKey{
+		sql: s.sql, params: ParamsKey(s.Params), owner: v.Owner, policy: v.Text, table: t.ID, version: t.Schema().Version, losses: t.Losses, coalesce: coalesce,
+	}
 	bind := func() (*parse.Relational, error) { return s.bind(t.Fields(), caller) }
 	if s.text.usesCaller {
 		bound, err := bind()

@@ -42,6 +42,9 @@ func (q *Query) Tagged(p log.Position) log.Position { return p.WithTag(q.Tag) }
 func (b boundQuery) fingerprint(t *catalog.Table, schema *row.Schema) Fingerprint {
 	h := &hasher{text: make([]byte, 0, 512), schema: schema}
 	h.add(t.ID, t.Created, b.Owner, len(b.Items))
+	if t.Losses > 0 {
+		h.add(t.Losses)
+	}
 	h.addNode(policy.Portable(b.Policy))
 	h.addNode(b.Where)
 	for _, item := range b.Items {

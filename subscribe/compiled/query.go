@@ -251,13 +251,16 @@ type versions struct {
 	all map[uint32]*Query
 }
 
-// ErrAltered reports that a column that a query reads was dropped, renamed or converted. The rows
-// that its subscribers have no longer correspond to any query on the new columns.
+// ErrAltered reports that a column that a query reads was dropped, renamed or converted, or that a repair
+// has given up rows. No changes lead from the rows that its subscribers have to the current ones.
 var ErrAltered = problem.New(problem.Serialization, "the table was altered").WithHint("subscribe again")
 
 // Recompile returns q compiled for the schema version of t, a newer definition of its table, or
 // ErrAltered.
 func (q *Query) Recompile(t *catalog.Table) (*Query, error) {
+	if t.Losses > q.Table.Losses {
+		return nil, ErrAltered
+	}
 	version := t.Schema().Version
 	if version == q.Table.Schema().Version {
 		return q, nil

@@ -150,12 +150,18 @@ func TestLossOfEvictedEvents(t *testing.T) {
 	}
 	s.sql(`DELETE FROM e WHERE stream = 0 AND version = 1; CREATE MATERIALIZED VIEW copies AS SELECT stream, version FROM e`)
 	s.trimLog("e", "13")
+	const total = `SELECT count(*) AS total FROM e WHERE stream = 0`
+	_, before := s.poll(total, "") // its result stays cached
 	must(t, os.Remove(filepath.Join(c.Server.Data, s.cell(`SELECT path FROM system.data_files WHERE path LIKE '%.e-%' ORDER BY flush LIMIT 1`))))
 	s.want(s.statement(`SELECT n FROM e WHERE stream = 1`), "REPAIR TABLE")
 	s.want(s.exits(1, "sql", "--url", s.url, "-c", `REPAIR TABLE e`), "give up 5 events")
 	s.sql(`REPAIR TABLE e ACCEPT DATA LOSS; INSERT INTO e (stream, n) VALUES (1, 7)`)
 	s.wantAnswer(`SELECT version::INT, n FROM e WHERE stream = 1 ORDER BY version`, `[[4,1],[5,3],[6,5],[7,7]]`)
 	s.wantAnswer(`SELECT count(*)::INT FROM e`, `[[7]]`)
+	for _, from := range []string{"", before} {
+		events, _ := s.poll(total, from)
+		s.want(events, `{"total":3}`)
+	}
 	s.purge(`PURGE FROM e WHERE stream = 0`)
 	s.wantAnswer(`SELECT count(*)::INT FROM copies WHERE stream = 0`, `[[0]]`)
 	s.exits(0, "verify", "--url", s.url)
