@@ -215,7 +215,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 		pass, err = w.awaitLocks(ctx, batches...)
 		defer pass.Done(ctx)
 	}
-	fenced := w.needsAccessFences(batches[0])
+	fenced := slices.ContainsFunc(batches, w.needsAccessFences)
 	if err == nil && fenced {
 		err = w.fenceBefore(ctx, group)
 	}

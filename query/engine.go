@@ -209,6 +209,7 @@ type Engine struct {
 	stopSchedules func()
 	stopViews     func()
 	sequences     *sequence.Service
+	connectors    Connectors
 	draining      atomic.Bool
 	closing       sync.Once
 	closed        error

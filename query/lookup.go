@@ -48,6 +48,9 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 		return nil, nil, nil, err
 	}
 	c, t, may, err := e.tableFor(ctx, caller, a, namespace, table)
+	if err == nil {
+		err = c.CheckUnfed(t)
+	}
 	if err != nil {
 		return nil, nil, nil, err
 	}

@@ -183,6 +183,8 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 		sum, err = e.definitions.AlterStorage(ctx, st, once, x)
 	case parse.DropStorage:
 		sum, err = e.definitions.DropStorage(ctx, st, once, x)
+	case parse.Connector:
+		sum, err = e.defineConnector(ctx, st, x)
 	case parse.CheckStorage:
 		t, err = e.admin.CheckStorage(ctx, st, x)
 	case parse.CreateTopic:

@@ -167,7 +167,8 @@ func (st *statement) standsAlone() bool {
 	case "CREATE INDEX", "DROP INDEX":
 		return findOuter(st.sql, "concurrently").Is("concurrently")
 	}
-	return st.controlsBlock()
+	_, noun, _ := strings.Cut(strings.ToLower(st.tag), " ")
+	return st.controlsBlock() || slices.Contains(parse.ConnectorNouns, noun)
 }
 
 // controlsBlock reports whether st begins or ends a transaction or a savepoint.

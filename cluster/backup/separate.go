@@ -14,7 +14,7 @@ import (
 )
 
 // separate gives the new cluster its own signing key, so that the original accepts none of its
-// tokens. A copy also loses the original's tokens and storages.
+// tokens. A copy also loses the original's tokens and storages, and the secrets of its connectors.
 func (r *restore) separate(ctx context.Context, l *log.Restoring) (log.Position, error) {
 	now, build := clock.Micros(clock.System{}), r.separateReplacement
 	if r.target.Copy {
@@ -43,6 +43,9 @@ func (r *restore) separateCopy(now int64) ([][]mutation.Mutation, error) {
 	e := ddl.Edit(c).Add(r.state.RotateSigningKey(min(now, r.backup.Created), true))
 	for _, t := range c.Rights().Tokens() {
 		e.DropToken(t.ID)
+	}
+	for _, o := range c.Objects().All() {
+		e.RemoveSecrets(o)
 	}
 	revoked, err := e.Result()
 	if err != nil {

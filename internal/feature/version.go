@@ -22,6 +22,7 @@ const (
 	Recovery                     // transactions of any size, serializable commits, and dropped objects that can be restored
 	Routines                     // functions, triggers, schedules, domains, notifications, text search, and work that follows each group's leader
 	Growth                       // added Raft groups, remote segments of topics, and events that leave the state
+	Connectors                   // subscriptions, mirrors and webhooks
 	next
 )
 

@@ -15,10 +15,11 @@ type ObjectSet struct {
 	byID    cow.IntMap[uint32, *Object]
 	byName  cow.Map[string, *Object]           // by Object.key
 	byTable cow.IntMap[log.TableID, []*Object] // sorted by name
+	feeders cow.IntMap[log.TableID, *Object]
 }
 
 func (all *ObjectSet) clone() ObjectSet {
-	return ObjectSet{all.byID.Clone(), all.byName.Clone(), all.byTable.Clone()}
+	return ObjectSet{all.byID.Clone(), all.byName.Clone(), all.byTable.Clone(), all.feeders.Clone()}
 }
 
 // key is unique in a catalog.
@@ -43,6 +44,9 @@ func (b Builder) PutObject(o *Object) {
 	o.decoded = &decodedDefinition{of: o}
 	b.c.objects.byID.Set(o.ID, o)
 	b.c.objects.byName.Set(o.key(), o)
+	for i := 0; o.Feeds() && i < len(o.Uses); i++ {
+		b.c.objects.feeders.Set(o.Uses[i].Table, o)
+	}
 	if o.Table != 0 {
 		attached := append(slices.Clone(b.c.Objects().On(o.Table)), o)
 		slices.SortFunc(attached, func(x, y *Object) int { return cmp.Compare(x.key(), y.key()) })
@@ -58,6 +62,9 @@ func (b Builder) RemoveObject(id uint32) {
 		return
 	}
 	all.byName.Delete(o.key())
+	for i := 0; o.Feeds() && i < len(o.Uses); i++ {
+		all.feeders.Delete(o.Uses[i].Table)
+	}
 	if attached, _ := all.byTable.Delete(o.Table); len(attached) > 1 {
 		all.byTable.Set(o.Table, slices.DeleteFunc(slices.Clone(attached), func(other *Object) bool { return other == o }))
 	}

@@ -110,6 +110,8 @@ const (
 	SystemCallResults log.TableID = 53
 	// SystemAddedGroups holds the Raft groups that the cluster was not created with; see AddedGroup.
 	SystemAddedGroups log.TableID = 55
+	// SystemProgress holds the positions and the status of connectors; see package query/connectordef.
+	SystemProgress log.TableID = 56
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -131,7 +133,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 func isPerGroup(t log.TableID) bool {
 	switch t {
 	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
-		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults:
+		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults, SystemProgress:
 		return true
 	}
 	return false
@@ -237,6 +239,8 @@ func systemDefinitions() []*Table {
 		systemTable(SystemObjects, "stored_objects", 1, col("id", bigint), col("definition", jsn)),
 		systemTable(SystemAddedGroups, "added_groups", 1, col("id", integer), col("definition", jsn)),
 		systemTable(SystemRuns, "stored_runs", 2, col("job", bigint), col("number", bigint), col("run", jsn)),
+		systemTable(SystemProgress, "stored_progress", 3, col("table_id", bigint), col("connector", bigint), col("item", text), col("turn", bigint),
+			col("value", text)),
 		systemTable(SystemCallResults, "call_results", 1, col("partition", integer), col("result", blob)),
 		systemTable(SystemNotifications, "notifications", 1, col("partition", integer), col("follows", datum.Type{Kind: datum.List, Elem: &bigint}),
 			col("process", bigint), col("messages", blob)),
@@ -246,7 +250,7 @@ func systemDefinitions() []*Table {
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool {
 	switch t {
-	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications, SystemAddedGroups:
+	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications, SystemAddedGroups, SystemProgress:
 		return true
 	}
 	return false

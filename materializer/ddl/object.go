@@ -70,6 +70,10 @@ func (e *Editor) DropObject(o *catalog.Object, cascade bool) *Editor {
 func (e *Editor) DropUsers(u catalog.Use, cascade bool) *Editor {
 	users := Users(e.Catalog, u)
 	for _, o := range users {
+		if o.Feeds() { // its source would keep the slot, and the other tables would stop following
+			_, name, _ := e.Catalog.Used(u)
+			return e.check(problem.New(problem.DependentObjects, "%s writes to %s", o, name).WithHint("drop the %s first", o.Kind))
+		}
 		attached := u == catalog.Use{Table: o.Table} || u == catalog.Use{View: o.Namespace + "." + o.View}
 		if !cascade && !attached {
 			_, name, _ := e.Catalog.Used(u)
@@ -95,7 +99,15 @@ func Users(c *catalog.Catalog, u catalog.Use) []*catalog.Object {
 // removeObjects removes objects, which one statement may reach in several ways.
 func (e *Editor) removeObjects(all ...*catalog.Object) *Editor {
 	for _, o := range all {
-		e.remove(catalog.SystemObjects, objectKey(o)).ifExists()
+		e.remove(catalog.SystemObjects, objectKey(o)).ifExists().RemoveSecrets(o)
+	}
+	return e
+}
+
+// RemoveSecrets removes the secret options of o, if it is a connector.
+func (e *Editor) RemoveSecrets(o *catalog.Object) *Editor {
+	if o.IsConnector() {
+		e.removeCredentials(o.SecretsName(), catalog.ConnectorSecrets)
 	}
 	return e
 }

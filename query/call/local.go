@@ -29,6 +29,8 @@ type Local struct {
 	ProcessID uint32
 	// TriggerDepth is the number of trigger functions that are running.
 	TriggerDepth int
+	// Feeds marks the transaction of a connector, which may write the tables that follow it.
+	Feeds bool
 
 	// Session is the *session.Session. Without one, it and the following fields are zero.
 	Session      any

@@ -134,7 +134,7 @@ var (
 )
 
 // configureStorage applies options to def. Errors never quote a value, which may be a misplaced key.
-func (s *statement) configureStorage(def *catalog.Storage, options []parse.StorageOption) error {
+func (s *statement) configureStorage(def *catalog.Storage, options []parse.SecretOption) error {
 	location := def.String()
 	fields := map[string]*string{
 		"url": &location, "endpoint": &def.Endpoint, "region": &def.Region, "url_style": &def.URLStyle,

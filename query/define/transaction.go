@@ -16,7 +16,9 @@ func (s *statement) place(c *catalog.Catalog, def *catalog.Table) {
 	if s.Writer.Has(feature.Safeguards) {
 		ddl.UseTemporaryID(def)
 	}
-	if s.engine.PlaceBySchema {
+	if s.Local != nil && s.Local.Feeds { // with the position of its subscription
+		def.Group = 1
+	} else if s.engine.PlaceBySchema {
 		ddl.PlaceWithSchema(c, def, s.Transaction() != nil)
 	}
 }

@@ -48,7 +48,7 @@ func (s *System) fromState(read stateReader) func(*catalog.Catalog, identity.Cal
 
 func objects(c *catalog.Catalog, _ *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
 	for _, o := range c.Objects().All() {
-		if o.Kind == catalog.ScheduleObject || o.Kind == catalog.SchemaObject || o.Kind == catalog.EnumObject || !authorize.For(c, caller).ListsObject(o) {
+		if o.IsConnector() || o.Kind == catalog.ScheduleObject || o.Kind == catalog.SchemaObject || o.Kind == catalog.EnumObject || !authorize.For(c, caller).ListsObject(o) {
 			continue
 		}
 		script, kind := dump.Script{Catalog: c}, string(o.Kind)

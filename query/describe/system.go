@@ -15,7 +15,8 @@ import (
 // watch over the server.
 func (s *System) Tables() []*duck.Computed {
 	text, integers, number, truth, instant := datum.Text, datum.Integer, datum.BigInt, datum.Bool, datum.TimestampTZ
-	return append(slices.Concat(s.storedTables(), s.derivedTables(), s.flowTables(), s.lockTables(), s.statementTables(), s.objectTables(), sequenceTables(), constraintTables()),
+	return append(slices.Concat(s.storedTables(), s.derivedTables(), s.flowTables(), s.lockTables(), s.statementTables(), s.objectTables(), s.connectorTables(),
+		sequenceTables(), constraintTables()),
 		&duck.Computed{Namespace: "system", Name: "columns", Rows: systemColumns, Shows: aboutTable(0, 1), Columns: fields(
 			"namespace", text, "table", text, "name", text, "position", integers, "type", text, "not_null", truth, "default", text,
 			"key_position", integers, "hidden", truth)},

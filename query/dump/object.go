@@ -34,6 +34,9 @@ func (s *Script) define(o *catalog.Object) (name string, _ error) {
 	case catalog.ScheduleObject:
 		return "", s.schedule(o)
 
+	case catalog.SubscriptionObject, catalog.MirrorObject, catalog.WebhookObject:
+		s.warnf("%s is omitted, because its definition has secrets", o)
+
 	case catalog.SettingsObject:
 		s.profile(o.Name)
 	}

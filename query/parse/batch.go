@@ -229,7 +229,7 @@ func unclosed(t Token, statement tokens) *problem.Error {
 		what, hint = "comment", ""
 	}
 	shown := near(t.Text)
-	if slices.ContainsFunc(statement, func(t Token) bool { return t.Is("password") || t.Is("storage") }) {
+	if slices.ContainsFunc(statement, func(t Token) bool { return t.Is("password") || t.Is("storage") || isConnectorNoun(t) }) {
 		shown = t.Text[:1] // the rest may be a password
 	}
 	return problem.New(problem.SyntaxError, "unterminated %s at or near %q", what, shown).WithHint("%s", hint)

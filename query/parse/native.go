@@ -23,10 +23,10 @@ func (ts tokens) isNative() bool {
 	case "execute", "set", "reset", "prepare", "deallocate":
 		return true
 	case "create":
-		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isSchemaWithOptions() ||
+		return rest.peek().Is("storage") || isConnectorNoun(rest.peek()) || rest.isAboutRights() || rest.isView() || rest.isTableAs() || rest.isSchemaWithOptions() ||
 			rest.isDerived(word) || rest.isAboutKafka(word)
 	case "alter", "drop":
-		return rest.peek().Is("storage") || rest.isAboutRights() || rest.isDerived(word) || rest.isAboutKafka(word)
+		return rest.peek().Is("storage") || isConnectorNoun(rest.peek()) || rest.isAboutRights() || rest.isDerived(word) || rest.isAboutKafka(word)
 	default:
 		return ts.controlWord() != ""
 	}
@@ -159,6 +159,8 @@ func (n *native) definition(word string) Statement {
 		return n.createSchema()
 	case n.accept("storage"):
 		return n.storage(word)
+	case isConnectorNoun(n.tok):
+		return n.connector(word)
 	case n.accept("consumer"):
 		return n.resetOffsets()
 	case n.accept("policy"):

@@ -76,6 +76,8 @@ func (n *native) secretHint() string {
 	switch {
 	case n.tokens[1].Is("storage"):
 		return "write CREATE STORAGE name WITH (option = 'value', ...), or ALTER STORAGE name SET (option = 'value', ...)"
+	case isConnectorNoun(n.tokens[1]):
+		return connectorHints[n.tokens[1].Name()]
 	case before.Is("password"):
 		return "a password is a text in single quotes"
 	case n.tok.Kind == TokenParam:

@@ -2,6 +2,7 @@ package parse
 
 import (
 	"iter"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -27,6 +28,25 @@ func (Secret) String() string { return "***" }
 // GoString is for %#v.
 func (Secret) GoString() string { return "***" }
 
+// SecretOption is an option whose value may be secret. That is empty for RESET.
+type SecretOption struct {
+	Name  string
+	Value Secret
+}
+
+// secretOptions reads (name = value, ...), or (name, ...) if value is nil.
+func (n *native) secretOptions(value func() Secret) (all []SecretOption) {
+	n.list(func() {
+		o := SecretOption{Name: n.identifier(), Value: secretOf("")}
+		if value != nil {
+			n.expectSymbol("=")
+			o.Value = value()
+		}
+		all = append(all, o)
+	})
+	return all
+}
+
 // HasSecret reports whether the text of a statement has a password. Such a text is not kept.
 func HasSecret(s Statement) bool {
 	switch x := s.(type) {
@@ -34,7 +54,7 @@ func HasSecret(s Statement) bool {
 		return x.Options.Password != nil
 	case AlterRole:
 		return x.Options.Password != nil
-	case CreateStorage, AlterStorage:
+	case CreateStorage, AlterStorage, Connector:
 		return true
 	case ExecuteAs:
 		return true // one of its statements may have one
@@ -43,6 +63,8 @@ func HasSecret(s Statement) bool {
 	}
 	return false
 }
+
+var definesConnector = regexp.MustCompile(`(?i)\b(create|alter)\s+(` + strings.Join(ConnectorNouns, "|") + `)\b`)
 
 // WithoutPasswords returns a text without the passwords that it has, these as they are written in
 // it, and the numbers of the parameters that are passwords.
@@ -55,18 +77,19 @@ func WithoutPasswords(sql string) (text string, passwords []string, params []int
 func replacePasswords(sql string, all iter.Seq[Token], with string) (text string, passwords []string, params []int) {
 	var b strings.Builder
 	var last, beforeLast Token
-	storage := false // the text defines a storage
+	storage, connector := false, false // what the text defines
 	kept := 0
 	for t := range all {
 		storage = storage || t.Is("storage") && (last.Is("create") || last.Is("alter"))
-		secret := last.Is("password") || storage && last.IsSymbol("=") && isStorageKey(beforeLast)
+		connector = connector && !t.IsSymbol(";") || isConnectorNoun(t) && (last.Is("create") || last.Is("alter"))
+		secret := connector || last.Is("password") || storage && last.IsSymbol("=") && isStorageKey(beforeLast)
 		if t.Kind == TokenString && (last.Is("do") || last.Is("plpgsql")) { // a body can set a password in many ways
-			secret = strings.Contains(strings.ToLower(t.Text), "password")
+			secret = strings.Contains(strings.ToLower(t.Text), "password") || definesConnector.MatchString(t.Text)
 		}
 		if secret && t.Kind == TokenParam {
 			n, _ := strconv.Atoi(t.Text[1:])
 			params = append(params, n)
-		} else if secret && t.Kind == TokenString {
+		} else if secret && t.Kind == TokenString || connector && last.IsSymbol("=") && (t.Kind == TokenWord || t.Kind == TokenQuoted || t.Kind == TokenNumber) {
 			b.WriteString(sql[kept:t.Start] + with)
 			passwords = append(passwords, t.Text)
 			kept = t.End

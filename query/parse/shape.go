@@ -152,7 +152,7 @@ func (s *shaper) note(i int) {
 	case i <= 2 && s.isWord(i, "savepoint") && !s.isWord(0, "select"): // drivers generate unique names
 		s.cut = i + 1
 	case s.isWord(i, "create"), s.isWord(i, "alter"): // a secret may be quoted incorrectly
-		if slices.ContainsFunc([]string{"user", "role", "storage"}, func(w string) bool { return s.isWord(i+1, w) }) {
+		if slices.ContainsFunc(append([]string{"user", "role", "storage"}, ConnectorNouns...), func(w string) bool { return s.isWord(i+1, w) }) {
 			s.cut = i + 2
 		}
 	}

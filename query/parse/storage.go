@@ -1,18 +1,18 @@
 package parse
 
-import "kalamlog.dev/kalam/internal/sql/datum"
+import "cmp"
 
 // CreateStorage is CREATE STORAGE [IF NOT EXISTS] Name WITH (name = 'value', ...).
 type CreateStorage struct {
 	Name        string
 	IfNotExists bool
-	Options     []StorageOption
+	Options     []SecretOption
 }
 
 // AlterStorage is ALTER STORAGE Name SET (name = 'value', ...) or RESET (name, ...).
 type AlterStorage struct {
 	Name    string
-	Options []StorageOption
+	Options []SecretOption
 }
 
 // DropStorage is DROP STORAGE [IF EXISTS] Name [FORCE].
@@ -24,12 +24,6 @@ type DropStorage struct {
 
 // CheckStorage is STORAGE CHECK Name.
 type CheckStorage struct{ Name string }
-
-// StorageOption is an option of a storage. Its value is empty for RESET.
-type StorageOption struct {
-	Name  string
-	Value Secret
-}
 
 func (CreateStorage) statement() {}
 func (AlterStorage) statement()  {}
@@ -45,31 +39,21 @@ func (n *native) storage(word string) Statement {
 	if word == "create" {
 		c := CreateStorage{IfNotExists: n.ifNotExists(), Name: n.identifier()}
 		n.expect("with")
-		c.Options = n.storageOptions(true)
+		c.Options = n.secretOptions(n.storageValue)
 		return n.finish(c)
 	}
-	a, set := AlterStorage{Name: n.identifier()}, n.accept("set")
-	if !set {
+	a := AlterStorage{Name: n.identifier()}
+	if n.accept("set") {
+		a.Options = n.secretOptions(n.storageValue)
+	} else {
 		n.expect("reset")
+		a.Options = n.secretOptions(nil)
 	}
-	a.Options = n.storageOptions(set)
 	return n.finish(a)
 }
 
-// storageOptions reads (name = 'value', ...), or (name, ...). A value may be a parameter.
-func (n *native) storageOptions(values bool) (all []StorageOption) {
-	n.list(func() {
-		o := StorageOption{Name: n.identifier(), Value: Secret{value: datum.TextOf("")}}
-		if values {
-			n.expectSymbol("=")
-			if value := n.password(); value != nil {
-				o.Value = *value
-			}
-		}
-		all = append(all, o)
-	})
-	return all
-}
+// storageValue reads a text or a parameter.
+func (n *native) storageValue() Secret { return *cmp.Or(n.password(), new(Secret)) }
 
 // isStorageKey reports whether t names an option of a storage whose value is secret.
 func isStorageKey(t Token) bool {

@@ -12,7 +12,7 @@ import (
 // which an error of PostgreSQL's grammar could quote.
 var (
 	ownStatements = strings.Fields("flush compact repair storage kill clear describe desc take decode purge undrop subscribe show set reset")
-	ownObjects    = strings.Fields("user role token storage topic consumer queue")
+	ownObjects    = append(strings.Fields("user role token storage topic consumer queue"), parse.ConnectorNouns...)
 	ownExplained  = strings.Fields("purge materialized queue")
 	// These have additional forms in Kalam.
 	extendedStatements = strings.Fields("grant revoke execute")

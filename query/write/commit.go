@@ -43,7 +43,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	changes := x.tx.changes
 	p, err := changes.Preview()
 	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
-	if err != nil || unchanged && x.notifications.Size() == 0 {
+	if err != nil || unchanged && x.notifications.Size() == 0 && x.attached == nil {
 		return receipt, err
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
@@ -70,7 +70,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	if err != nil {
 		return receipt, err
 	}
-	b.Mutations = append(b.Mutations, kept...)
+	b.Mutations = slices.Concat(b.Mutations, x.attached, kept)
 	receipt, err = write(ctx, b)
 	if once.Note(receipt); err == nil {
 		x.engine.Statements.WithLabelValues("write").Inc()

@@ -176,6 +176,9 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *authorize.ColumnRights, error) {
 	catalog, needs := s.Catalog(s.Materializer), privilege.Needs(st)
 	t, may, err := s.Writable(catalog, name, needs)
+	if err == nil && (s.Local == nil || !s.Local.Feeds) {
+		err = catalog.CheckUnfed(t)
+	}
 	if err == nil && s.Isolation != nil {
 		err = isolation.CheckDefinition(s.Isolation.Catalog, catalog, t)
 	}

@@ -49,6 +49,7 @@ type Interactive struct {
 	Refreshes []Refresh // in the order of their statements
 
 	notifications notify.Pending
+	attached      []mutation.Mutation // see Attach
 
 	engine  *Engine
 	tx      *Transaction

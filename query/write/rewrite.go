@@ -53,6 +53,10 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 // Stream adds any number of mutations of locked tables as one statement, and returns their number. They
 // are evaluated after produce has passed all of them to emit. Stream checks no privileges.
 func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutation.Mutation) error) error) (int64, error) {
+	return x.stream(ctx, constraint.End{Modes: x.modes}, produce)
+}
+
+func (x *Interactive) stream(ctx context.Context, end constraint.End, produce func(emit func(mutation.Mutation) error) error) (int64, error) {
 	all, bytes := x.NewSpool(), 0
 	defer all.Close()
 	err := produce(func(m mutation.Mutation) error {
@@ -67,16 +71,16 @@ func (x *Interactive) Stream(ctx context.Context, produce func(emit func(mutatio
 	if err != nil || all.rows == 0 {
 		return 0, err
 	}
-	if fits, err := x.inMemory(ctx, int(all.rows), bytes, func() error { return x.writeInMemory(ctx, all) }); fits || err != nil {
+	if fits, err := x.inMemory(ctx, int(all.rows), bytes, func() error { return x.writeInMemory(ctx, all, end) }); fits || err != nil {
 		return all.rows, err
 	}
 	if err := x.spill(ctx); err != nil {
 		return 0, err
 	}
-	return all.rows, x.inChunks(ctx, all, constraint.End{Modes: x.modes}, func() {}, func(c *chunk) error { return x.writeChunk(ctx, c, c.mutations) })
+	return all.rows, x.inChunks(ctx, all, end, func() {}, func(c *chunk) error { return x.writeChunk(ctx, c, c.mutations) })
 }
 
-func (x *Interactive) writeInMemory(ctx context.Context, from *Spool) error {
+func (x *Interactive) writeInMemory(ctx context.Context, from *Spool, end constraint.End) error {
 	if from.rows > maxInteractiveRows {
 		return errOversized
 	}
@@ -85,7 +89,7 @@ func (x *Interactive) writeInMemory(ctx context.Context, from *Spool) error {
 		all = append(all, m)
 		return nil
 	})
-	all = append(all, constraint.End{Modes: x.modes}.Mutation(from.table))
+	all = append(all, end.Mutation(from.table))
 	for ; err == nil; err = x.Lock(ctx, x.missing...) {
 		if err := x.tx.changes.Evaluate(all); !errors.Is(err, errUnlocked) {
 			return cmp.Or(err, x.count(all...))

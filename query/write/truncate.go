@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -132,10 +131,7 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 func (x *Interactive) empty(ctx context.Context, tables []*catalog.Table) (int64, error) {
 	return x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(tables); i++ {
-			err = x.Scan(ctx, tables[i], func(m mutation.Mutation, _ *row.Row) error {
-				m.Op = mutation.Remove
-				return emit(m)
-			})
+			err = x.Removals(ctx, tables[i], emit)
 		}
 		return err
 	})

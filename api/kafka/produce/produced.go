@@ -71,7 +71,7 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 
 // append returns the offset of the first record, -1 if it is not known.
 func (p *produced) append(ctx context.Context) (int64, error) {
-	switch {
+	switch fed := p.s.o.Materializer.Catalog().CheckUnfed(p.topic.Table); {
 	case p.q.Version < recordBatchVersion:
 		return 0, errcode.New(errcode.UnsupportedVersion, "records of the old formats are not taken")
 	case p.q.Acks < -1 || p.q.Acks > 1:
@@ -80,6 +80,8 @@ func (p *produced) append(ctx context.Context) (int64, error) {
 		return 0, errcode.New(errcode.UnknownTopicOrPartition, "")
 	case p.topic.Changes:
 		return 0, errcode.New(errcode.PolicyViolation, "topics of changes are read-only: write to "+p.topic.Table.QualifiedName())
+	case fed != nil:
+		return 0, errcode.New(errcode.PolicyViolation, problem.As(fed).Message)
 	case !p.topic.HoldsBatches():
 		return p.appendRows(ctx)
 	}

@@ -76,6 +76,8 @@ func (s *Undoer) lock(ctx context.Context, name parse.TableName) (*catalog.Table
 		return nil, err
 	case validate.Keyable(t) != nil:
 		return nil, problem.New(problem.Unsupported, "only the columns and rows of shared and user tables can be restored").At(name.Position)
+	case x.Catalog().CheckUnfed(t) != nil:
+		return nil, x.Catalog().CheckUnfed(t)
 	case !s.ownsAllRows(x.Catalog(), t):
 		return nil, problem.New(problem.Forbidden, "%s may have rows that %s cannot see", t.QualifiedName(), s.Caller.Describe()).
 			WithHint("ask an administrator")

@@ -1,0 +1,38 @@
+package query
+
+import (
+	"context"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// Connectors runs the statements about subscriptions, mirrors and webhooks, and returns their warnings.
+// It is in a higher layer than the engine.
+type Connectors func(context.Context, call.Statement, parse.Connector) (warnings []string, _ error)
+
+// SetConnectors must precede the first request.
+func (e *Engine) SetConnectors(c Connectors) { e.connectors = c }
+
+func (e *Engine) defineConnector(ctx context.Context, st call.Statement, x parse.Connector) (sum Summary, err error) {
+	switch {
+	case !st.Caller.Admin:
+		err = problem.New(problem.Forbidden, "only administrators define %ss", x.Kind).WithHint("%s is none", st.Caller.Describe())
+	case e.connectors == nil:
+		err = problem.New(problem.Unsupported, "this server has no connectors")
+	default:
+		sum.Warnings, err = e.connectors(ctx, st, x)
+	}
+	return sum, err
+}
+
+// BeginFeed starts a transaction of a connector.
+func (e *Engine) BeginFeed(ctx context.Context) (*feed.Transaction, error) {
+	c := e.newCall(ctx, identity.Root, &Request{Namespace: catalog.DefaultNamespace}, nil, e.Clock.Now())
+	c.Progress = new(call.Progress)
+	return feed.Begin(ctx, e.sqlSessions, c)
+}

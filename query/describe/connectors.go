@@ -1,0 +1,62 @@
+package describe
+
+import (
+	"encoding/json"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/duck"
+)
+
+// connectorTables returns the system tables about connectors, which have rows only for administrators.
+func (s *System) connectorTables() []*duck.Computed {
+	text, number := datum.Text, datum.BigInt
+	return []*duck.Computed{
+		{Namespace: "system", Name: "connectors", Live: true, Private: true, RowsFor: s.fromState(connectors), Columns: fields(
+			"kind", text, "name", text, "address", text, "state", text, "detail", text, "error", text, "hint", text,
+			"lag", number, "lag_seconds", datum.Double, "changes", number, "node", number, "slot", text, "options", datum.JSON)},
+		{Namespace: "system", Name: "connector_tables", Live: true, Private: true, RowsFor: s.fromState(connectedTables), Columns: fields(
+			"kind", text, "connector", text, "namespace", text, "name", text)},
+	}
+}
+
+func connectors(_ *catalog.Catalog, v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
+	all, err := connectordef.All(v)
+	if err != nil || !caller.Admin {
+		return nil, err
+	}
+	for _, c := range all {
+		s, err := c.Status(v)
+		if err != nil {
+			return nil, err
+		}
+		var lag, seconds, node datum.Value
+		if s.State == connectordef.Running {
+			lag, seconds = bigint(s.Lag), datum.FloatOf(datum.Double, s.LagSeconds)
+		}
+		if s.Node != 0 {
+			node = bigint(int64(s.Node))
+		}
+		options, _ := json.Marshal(c.Options) // a map of texts
+		rows = append(rows, append(textsOf(string(c.Kind), c.Name, c.Address, string(s.State)),
+			nonEmpty(s.Detail), nonEmpty(s.Error), nonEmpty(s.Hint), lag, seconds, bigint(s.Changes), node, nonEmpty(c.Slot), datum.JSONOf(string(options))))
+	}
+	return rows, nil
+}
+
+func connectedTables(_ *catalog.Catalog, v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
+	all, err := connectordef.All(v)
+	if err != nil || !caller.Admin {
+		return nil, err
+	}
+	for _, c := range all {
+		for _, u := range c.Uses {
+			namespace, name, _ := v.Catalog().Used(u)
+			rows = append(rows, textsOf(string(c.Kind), c.Name, namespace, name))
+		}
+	}
+	return rows, nil
+}
