@@ -89,6 +89,8 @@ type Server struct {
 	httpPort    *sharedListener // wraps and replaces listeners.http
 	stores      closers         // closers of the components that hold data, in opening order
 
+	stopConnectors func() // it may be called again
+
 	doors  sync.WaitGroup // goroutines that accept connections
 	failed chan error     // errors from these goroutines
 	stop   context.CancelFunc
@@ -170,7 +172,8 @@ func (s *Server) open(ctx context.Context) (err error) {
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
 		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openStore, s.openBackups, s.openArchiver, s.openSchemas, s.openEngine,
-		s.openLake, s.openFlusher, s.startUploader, s.openSubscriptions, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres, s.closeStoreFirst,
+		s.openLake, s.openFlusher, s.startUploader, s.openSubscriptions, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres,
+		s.startConnectors, s.closeStoreFirst,
 	)
 	if err != nil {
 		return err
@@ -290,6 +293,7 @@ var errRemoved = fmt.Errorf("%w; keep its data directory until the other nodes h
 // requests in progress.
 func (s *Server) stopServing() {
 	s.http.Drain()
+	s.stopConnectors()
 	s.engine.Drain()
 	ctx, cancel := context.WithTimeout(context.Background(), s.config.Server.ShutdownTimeout)
 	defer cancel()

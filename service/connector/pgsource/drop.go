@@ -1,0 +1,131 @@
+package pgsource
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/service/connector"
+)
+
+// catchUpPatience is how long DROP waits for the changes that the source had at its start.
+const catchUpPatience = time.Minute
+
+// Drop implements connector.Kind.
+func (Kind) Drop(ctx context.Context, c *connector.Change) error {
+	s, err := parseSettings(c.Connector)
+	var from *source
+	if err == nil && !c.Copied { // a copy leaves the source to the original
+		from, err = s.connect(ctx, false)
+	}
+	if from != nil {
+		defer from.close(ctx)
+		err = awaitSource(ctx, c, from)
+	}
+	if err != nil && !c.Statement.Force {
+		return connector.Stopf("%s", messageOf(err)).WithHint("DROP SUBSCRIPTION ... FORCE drops it nevertheless")
+	}
+	if err := c.Pause(ctx); err != nil {
+		return err
+	}
+	var last map[[2]string]int64
+	if from != nil {
+		if last, err = from.sequences(ctx); err == nil {
+			err = from.dropSlot(ctx, c.Slot)
+		}
+	}
+	if err != nil && !c.Statement.Force {
+		return err
+	} else if err != nil {
+		c.Warnf("the source keeps its WAL until you run SELECT pg_drop_replication_slot('%s') there: %s", c.Slot, messageOf(err))
+	}
+	return setSequences(ctx, c, last)
+}
+
+// awaitSource waits until a running subscription has all that the source has committed, which ends a move.
+func awaitSource(ctx context.Context, c *connector.Change, from *source) error {
+	end, err := from.end(ctx)
+	for began := c.Clock.Now(); err == nil; err = ctx.Err() {
+		var at stored
+		var status connectordef.Status
+		if err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status)); err != nil || at.LSN >= end {
+			return err
+		}
+		if c.Statement.Force || !c.Enabled || status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped {
+			c.Warnf("the tables may lack the latest changes of the source")
+			return nil
+		}
+		if clock.Elapsed(began, c.Clock.Now(), catchUpPatience) {
+			return fmt.Errorf("%s has not caught up with its source within a minute", c.Object)
+		}
+		clock.Sleep(ctx, 20*time.Millisecond)
+	}
+	return err
+}
+
+// sequences returns the last values of the sequences that the role may read, by their names in Kalam.
+func (s *source) sequences(ctx context.Context) (map[[2]string]int64, error) {
+	rows, err := s.query(ctx, "SELECT schemaname, sequencename, last_value FROM pg_sequences WHERE last_value IS NOT NULL")
+	last := map[[2]string]int64{}
+	for _, r := range rows {
+		last[[2]string{s.namespace(r[0]), r[1]}], _ = strconv.ParseInt(r[2], 10, 64) // a bigint
+	}
+	return last, err
+}
+
+// setSequences moves sequences past their values in the source, and past those in the tables. It never moves
+// one back.
+func setSequences(ctx context.Context, c *connector.Change, last map[[2]string]int64) error {
+	x, err := c.Transaction(ctx)
+	if err != nil {
+		return err
+	}
+	all := x.Catalog()
+	for _, q := range all.Sequences() {
+		extreme, bound := "max", "greatest"
+		if q.Counter.Increment < 0 {
+			extreme, bound = "min", "least"
+		}
+		var values []string
+		if n, ok := last[[2]string{q.Namespace, q.Name}]; ok {
+			values = append(values, strconv.FormatInt(n, 10))
+		}
+		for _, t := range slices.DeleteFunc(all.TablesUsing(q), func(t *catalog.Table) bool { return !follows(all, t, c) }) {
+			if err := c.Materializer.AwaitLarge(ctx, t.ID); err != nil {
+				return err
+			}
+			for _, column := range t.Schema().Columns {
+				if column.Sequence() != q.ID || !column.Type.Kind.IsInteger() {
+					continue
+				}
+				row, err := x.QueryRow(ctx, "SELECT "+extreme+"("+sqlquote.Ident(column.Name)+") FROM "+nameOf(t))
+				if err != nil {
+					return err
+				} else if !row[0].IsNull() {
+					values = append(values, row[0].String())
+				}
+			}
+		}
+		if values == nil {
+			continue
+		}
+		name := sqlquote.String(sqlquote.Qualified(q.Namespace, q.Name))
+		if err := x.Try(ctx, fmt.Sprintf("SELECT setval(%s, %s(nextval(%[1]s), %[3]s))", name, bound, strings.Join(values, ", "))); err != nil {
+			c.Warnf("sequence %s is not set: %s", q.QualifiedName(), messageOf(err))
+		}
+	}
+	return nil
+}
+
+func follows(in *catalog.Catalog, t *catalog.Table, c *connector.Change) bool {
+	o := in.Objects().Feeder(t.ID)
+	return o != nil && o.ID == c.ID
+}

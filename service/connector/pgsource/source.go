@@ -1,0 +1,180 @@
+package pgsource
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/service/connector"
+)
+
+const (
+	connectTimeout = 15 * time.Second
+	queryTimeout   = time.Minute
+)
+
+// sessionSettings fix the text of values, and keep the settings of a role from ending or filtering a copy.
+var sessionSettings = map[string]string{
+	"client_encoding": "UTF8", "DateStyle": "ISO", "IntervalStyle": "postgres", "TimeZone": "UTC", "extra_float_digits": "3", "bytea_output": "hex",
+	"standard_conforming_strings": "on", "search_path": "", "row_security": "off", "jit": "off",
+	"statement_timeout": "0", "lock_timeout": "0", "idle_in_transaction_session_timeout": "0",
+}
+
+// settings are the parsed options of a subscription.
+type settings struct {
+	config       *pgconn.Config
+	publications []string
+	schema       string     // that stands for public
+	textColumns  [][]string // the names have two or three parts
+}
+
+func parseSettings(c *connector.Connector) (s *settings, err error) {
+	s = &settings{schema: cmp.Or(c.Option("schema"), catalog.DefaultNamespace)}
+	if s.config, err = pgconn.ParseConfig(c.Option("connection")); err != nil { // the error quotes the text
+		return nil, connector.InvalidOption("connection", "a connection string of PostgreSQL whose files are readable").
+			WithHint("write 'postgresql://user:password@host/database', with %%-escapes in the password, or 'host=... user=... password=...'")
+	}
+	s.config.ConnectTimeout = cmp.Or(s.config.ConnectTimeout, connectTimeout)
+	maps.DeleteFunc(s.config.RuntimeParams, func(name, _ string) bool { return name != "options" && name != "application_name" })
+	maps.Copy(s.config.RuntimeParams, sessionSettings)
+	s.config.RuntimeParams["application_name"] = cmp.Or(s.config.RuntimeParams["application_name"], "kalam "+c.Name)
+	names, ok := parse.SplitNames(c.Option("publication"))
+	for _, name := range names {
+		s.publications, ok = append(s.publications, name[0]), ok && len(name) == 1
+	}
+	if !ok {
+		return nil, connector.InvalidOption("publication", "a list of names")
+	}
+	if list := c.Option("text_columns"); list != "" {
+		s.textColumns, ok = parse.SplitNames(list)
+		if !ok || slices.ContainsFunc(s.textColumns, func(name []string) bool { return len(name) != 2 && len(name) != 3 }) {
+			return nil, connector.InvalidOption("text_columns", "a list such as 'orders.total, shop.items.price'")
+		}
+	}
+	return s, nil
+}
+
+func (s *settings) address() string {
+	return net.JoinHostPort(s.config.Host, strconv.Itoa(int(s.config.Port))) + "/" + cmp.Or(s.config.Database, s.config.User)
+}
+
+// namespace returns the schema in Kalam for one of the source.
+func (s *settings) namespace(schema string) string {
+	if schema == "public" {
+		return s.schema
+	}
+	return schema
+}
+
+// source is a connection to the publisher. Its queries are safe for concurrent use.
+type source struct {
+	*settings
+	mu   sync.Mutex
+	conn *pgconn.PgConn
+}
+
+// connect opens a connection. One for replication can also run queries, but takes a WAL sender.
+func (s *settings) connect(ctx context.Context, replication bool) (*source, error) {
+	config := s.config.Copy()
+	if replication {
+		config.RuntimeParams["replication"] = "database"
+	}
+	conn, err := pgconn.ConnectConfig(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	return &source{settings: s, conn: conn}, nil
+}
+
+func (s *source) close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_ = s.conn.Close(ctx) // the socket is closed in any case
+}
+
+// query returns the rows of the last of some statements. NULL is the empty text.
+func (s *source) query(ctx context.Context, format string, args ...any) (rows [][]string, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	results, err := s.conn.Exec(ctx, fmt.Sprintf(format, args...)).ReadAll()
+	if err != nil {
+		return nil, fmt.Errorf("query the source: %w", err)
+	}
+	for _, raw := range results[len(results)-1].Rows {
+		row := make([]string, len(raw))
+		for i := range raw {
+			row[i] = string(raw[i])
+		}
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+// end returns the position up to which the source can send changes.
+func (s *source) end(ctx context.Context) (pglogrepl.LSN, error) {
+	rows, err := s.query(ctx, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END")
+	if err != nil {
+		return 0, err
+	}
+	return pglogrepl.ParseLSN(rows[0][0])
+}
+
+// check returns an error unless the source is set up for a new subscription.
+func (s *source) check(ctx context.Context) error {
+	rows, err := s.query(ctx, `SELECT current_setting('server_version_num')::int >= 130000, current_setting('wal_level') = 'logical',
+		current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots) >= 2`)
+	switch {
+	case err != nil:
+		return err
+	case rows[0][0] != "t":
+		return connector.Stopf("the source must be PostgreSQL 13 or later")
+	case rows[0][1] != "t":
+		return connector.Stopf("the source does not have wal_level = logical").WithHint("run ALTER SYSTEM SET wal_level = logical there, and restart it")
+	case rows[0][2] != "t":
+		return connector.Stopf("the source has fewer than two free replication slots").WithHint("drop unused slots, or raise max_replication_slots")
+	}
+	sender, err := s.connect(ctx, true)
+	if hasState(err, insufficientPrivilege) {
+		return connector.Stopf("%v", err).WithHint("run ALTER ROLE %s REPLICATION on the source", sqlquote.IfNeeded(s.config.User))
+	} else if err == nil {
+		sender.close(ctx)
+	}
+	return err
+}
+
+// The SQLSTATEs of the source that have a meaning here.
+const (
+	insufficientPrivilege = "42501"
+	undefinedObject       = "42704"
+	objectInUse           = "55006"
+)
+
+func hasState(err error, state string) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == state
+}
+
+// joined applies quote to some texts, and separates them with commas.
+func joined(texts []string, quote func(string) string) string {
+	quoted := make([]string, len(texts))
+	for i, text := range texts {
+		quoted[i] = quote(text)
+	}
+	return strings.Join(quoted, ", ")
+}

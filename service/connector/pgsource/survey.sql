@@ -1,0 +1,65 @@
+-- Describes the published relations and all members of their partition trees, as one JSON object each.
+-- The argument is a list of publication names.
+WITH RECURSIVE published AS (
+  SELECT c.oid, p.oid AS publication, to_jsonb(t) AS entry, -- before PostgreSQL 15, the view lacks two columns
+         concat_ws(' ', p.oid, p.pubinsert, p.pubupdate, p.pubdelete, p.pubtruncate, p.pubviaroot, (
+           SELECT string_agg(r.oid::text, ' ' ORDER BY r.oid) FROM pg_publication_rel r
+           WHERE r.prpubid = p.oid AND r.prrelid IN (SELECT c.oid UNION ALL SELECT relid FROM pg_partition_ancestors(c.oid)))) AS basis
+  FROM pg_publication_tables t
+  JOIN pg_publication p ON p.pubname = t.pubname
+  JOIN pg_namespace n ON n.nspname = t.schemaname
+  JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
+  WHERE t.pubname IN (%s)
+), members AS (
+  SELECT oid, array_agg(basis) AS basis, (array_agg(entry->'attnames'))[1] AS names,
+         CASE WHEN every(entry->>'rowfilter' IS NOT NULL) THEN string_agg('(' || (entry->>'rowfilter') || ')', ' OR ') END AS filter
+  FROM published GROUP BY oid
+), relations AS (
+  SELECT oid FROM members
+  UNION SELECT relid FROM (SELECT DISTINCT pg_partition_root(oid) AS root FROM members) roots, pg_partition_tree(root)
+), domains AS (
+  SELECT oid, typbasetype AS base, typtypmod AS modifier FROM pg_type WHERE typtype = 'd'
+  UNION ALL SELECT d.oid, t.typbasetype, t.typtypmod FROM domains d JOIN pg_type t ON t.oid = d.base AND t.typtype = 'd'
+), bases AS (
+  SELECT d.* FROM domains d JOIN pg_type t ON t.oid = d.base AND t.typtype <> 'd'
+)
+SELECT json_build_object(
+  'oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'partitioned', c.relkind = 'p',
+  'ancestors', ARRAY(SELECT relid::oid::int8 FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid),
+  'root', pg_partition_root(c.oid)::oid::int8, 'bound', pg_get_partition_constraintdef(c.oid),
+  'attached', (SELECT i.xmin::text FROM pg_inherits i WHERE i.inhrelid = c.oid AND c.relispartition),
+  'basis', m.basis, 'names', m.names, 'filter', m.filter,
+  'identity', c.relreplident, 'file', c.relfilenode::int8, 'last_number', c.relnatts, 'estimate', greatest(c.reltuples, 0),
+  'key', (
+    SELECT ARRAY(
+      SELECT a.attname FROM unnest(i.indkey) WITH ORDINALITY k(number, place)
+      JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.number WHERE k.place <= i.indnkeyatts ORDER BY k.place)
+    FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid AND i.indimmediate
+      AND CASE WHEN c.relreplident = 'i' THEN i.indisreplident ELSE i.indisprimary END),
+  'columns', ARRAY(
+    SELECT json_build_object(
+      'name', a.attname, 'number', a.attnum, 'version', a.xmin::text, 'type', a.atttypid::int8, 'modifier', a.atttypmod,
+      'base', t.oid::int8, 'base_modifier', coalesce(b.modifier, a.atttypmod), 'is_array', t.typcategory = 'A' AND t.typlen < 0,
+      'dimensions', a.attndims,
+      'labels', (SELECT json_object_agg(e.oid, e.enumlabel) FROM pg_enum e WHERE e.enumtypid IN (t.oid, t.typelem)),
+      'not_null', a.attnotnull, 'generated', a.attgenerated <> '', 'default', pg_get_expr(d.adbin, d.adrelid),
+      'missing', CASE WHEN a.atthasmissing THEN (a.attmissingval::text::text[])[1] END,
+      'sequence', (
+        SELECT json_build_object('schema', qn.nspname, 'name', q.relname, 'increment', s.seqincrement, 'owned', u.owned)
+        FROM (
+          SELECT objid AS oid, true AS owned FROM pg_depend
+          WHERE refclassid = 'pg_class'::regclass AND refobjid = c.oid AND refobjsubid = a.attnum AND classid = 'pg_class'::regclass
+          UNION ALL SELECT refobjid, false FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_class'::regclass
+        ) u
+        JOIN pg_sequence s ON s.seqrelid = u.oid JOIN pg_class q ON q.oid = u.oid JOIN pg_namespace qn ON qn.oid = q.relnamespace
+        ORDER BY u.owned DESC LIMIT 1))
+    FROM pg_attribute a
+    LEFT JOIN bases b ON b.oid = a.atttypid
+    JOIN pg_type t ON t.oid = coalesce(b.base, a.atttypid)
+    LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+    WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum))
+FROM relations r
+JOIN pg_class c ON c.oid = r.oid
+JOIN pg_namespace n ON n.oid = c.relnamespace
+LEFT JOIN members m ON m.oid = c.oid
+ORDER BY c.oid

@@ -1,0 +1,182 @@
+package connector
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/connectordef"
+)
+
+// The pause between attempts doubles from firstPause to longestPause.
+const (
+	firstPause     = 100 * time.Millisecond
+	longestPause   = 10 * time.Second
+	reportInterval = time.Second
+)
+
+// Worker runs one definition of a connector. Its methods are safe for concurrent use, except for Advance.
+type Worker struct {
+	*Node
+	*Connector
+	Logger *slog.Logger
+
+	metrics *metrics
+	cancel  context.CancelFunc
+	ended   atomic.Bool
+	turn    int64 // that the position has after the writes so far
+
+	mu     sync.Mutex
+	status connectordef.Status
+}
+
+// Report lets f change the status.
+func (w *Worker) Report(f func(*connectordef.Status)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f(&w.status)
+}
+
+// Enter reports a state in which the connector works, and clears the last error.
+func (w *Worker) Enter(state connectordef.State) {
+	w.Report(func(s *connectordef.Status) { s.State, s.Detail, s.Error, s.Hint = state, "", "", "" })
+}
+
+// Count adds to the rows, records or jobs that the connector has transferred.
+func (w *Worker) Count(changes int) {
+	w.Report(func(s *connectordef.Status) { s.Changes += int64(changes) })
+	w.metrics.changes.WithLabelValues(string(w.Kind), w.Name).Add(float64(changes))
+}
+
+// NoteError records an error, which need not end the run.
+func (w *Worker) NoteError(err error) {
+	message, hint := err.Error(), ""
+	if p := problem.As(err); p != nil {
+		message, hint = p.Message, p.Hint
+	}
+	message = fmt.Sprintf("%.2000s", message)
+	w.metrics.errors.WithLabelValues(string(w.Kind), w.Name).Inc()
+	w.Report(func(s *connectordef.Status) {
+		if s.Error != message {
+			w.Logger.Warn("a connector has failed", "error", message, "final", IsFinal(err))
+		}
+		s.Error, s.Hint = message, hint
+	})
+}
+
+// Advance returns the mutation that stores a new position. It must be in the same batch as the changes
+// before that position. It rejects the batch unless that of the previous call was applied, and no other
+// run has begun. After any failed write, Run must therefore return.
+func (w *Worker) Advance(position any) (mutation.Mutation, error) {
+	w.turn++
+	return w.PositionItem().Advance(w.Materializer.Catalog(), w.turn-1, position)
+}
+
+// claim ends the turn of all earlier runs, and returns the new one. This node has then applied their writes.
+func (n *Node) claim(ctx context.Context, position connectordef.Item) (int64, error) {
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	turn := int64(binary.LittleEndian.Uint64(random[:]) >> 2)
+	all, err := position.Claim(n.Materializer.Catalog(), turn)
+	if err != nil {
+		return 0, err
+	}
+	receipt, err := n.Writer.Write(ctx, &mutation.Batch{Mutations: all})
+	if err != nil {
+		return 0, err
+	}
+	return turn, n.Log.Wait(ctx, receipt.Position)
+}
+
+// run returns when ctx ends, or when another statement has replaced the definition.
+func (w *Worker) run(ctx context.Context, kind Kind) {
+	if !w.restoreStatus(ctx) {
+		return
+	}
+	var reporting sync.WaitGroup
+	defer w.metrics.forget(&w.Connector.Connector)
+	defer reporting.Wait()
+	defer w.cancel()
+	stopped := w.status.State == connectordef.Stopped
+	reporting.Go(func() {
+		for w.publish(ctx); clock.Sleep(ctx, reportInterval); {
+			w.publish(ctx)
+		}
+	})
+	for pause := firstPause; !stopped; pause = min(2*pause, longestPause) {
+		began := w.Clock.Now()
+		err := w.attempt(ctx, kind)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		w.NoteError(err)
+		stopped = IsFinal(err)
+		w.Report(func(s *connectordef.Status) {
+			if s.State == connectordef.Running && clock.Elapsed(began, w.Clock.Now(), time.Second) {
+				pause = firstPause
+			}
+			if s.State, s.Detail = connectordef.Retrying, ""; stopped {
+				s.State = connectordef.Stopped
+			}
+		})
+		clock.Sleep(ctx, pause)
+	}
+	<-ctx.Done()
+}
+
+// restoreStatus continues with the stored status, so that a stopped connector stays so after a failover.
+func (w *Worker) restoreStatus(ctx context.Context) (ok bool) {
+	if w.Log.CatchUpWith(ctx, log.CatalogGroup) != nil || w.Read(w.StatusItem(), &w.status) != nil {
+		return false
+	}
+	if w.status.Epoch != w.Epoch || w.status.State != connectordef.Stopped {
+		w.status = connectordef.Status{Epoch: w.Epoch, State: connectordef.Starting, Changes: w.status.Changes}
+	}
+	w.status.Node = uint64(w.Log.Node())
+	return true
+}
+
+// attempt claims the position before it checks the definition. A statement does these in the other order,
+// so either this run finds the new definition, or it loses its turn.
+func (w *Worker) attempt(ctx context.Context, kind Kind) (err error) {
+	defer Recover(&err)
+	if w.turn, err = w.claim(ctx, w.PositionItem()); err != nil {
+		return err
+	}
+	c, err := w.find(ctx, w.Kind, w.Name)
+	if err != nil || c == nil || c.ID != w.ID || c.Epoch != w.Epoch {
+		return err
+	}
+	w.secrets = c.secrets
+	return kind.Run(ctx, w)
+}
+
+// Recover converts a panic to an error, because malformed input from another system must not end the
+// server. It must be deferred.
+func Recover(err *error) {
+	if value := recover(); value != nil {
+		*err = fmt.Errorf("internal error: %v", value)
+	}
+}
+
+// publish stores the status if it has changed, and updates the metrics.
+func (w *Worker) publish(ctx context.Context) {
+	var now, stored connectordef.Status
+	w.Report(func(s *connectordef.Status) { now = *s })
+	w.metrics.observe(&w.Connector.Connector, &now)
+	if w.Read(w.StatusItem(), &stored) != nil || stored == now {
+		return
+	}
+	if m, err := w.StatusItem().Put(w.Materializer.Catalog(), now); err == nil {
+		_, _ = w.Writer.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}}) // the next call repeats it
+	}
+}
