@@ -72,6 +72,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.view }} has stopped or cannot be refreshed: system.materialized_views says why"
+      - alert: KalamConnectorFails
+        expr: min by (job, kind, name) (kalam_connector_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} fails: system.connectors says why"
       - alert: KalamForgetsKeys
         expr: increase(kalam_materializer_idempotency_dropped_total{cause="count"}[1h]) > 0
         labels: {severity: warning}

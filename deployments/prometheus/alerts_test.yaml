@@ -142,6 +142,18 @@ tests:
           - exp_labels: {severity: warning, job: kalam, view: app.stopped}
             exp_annotations: {summary: "app.stopped has stopped or cannot be refreshed: system.materialized_views says why"}
 
+  - name: connectors
+    interval: 1m
+    input_series:
+      - {series: 'kalam_connector_up{job="kalam", instance="a", kind="subscription", name="shop"}', values: "0x10"}
+      - {series: 'kalam_connector_up{job="kalam", instance="a", kind="webhook", name="mail"}', values: "1x8 0 0"}
+    alert_rule_test:
+      - alertname: KalamConnectorFails
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, kind: subscription, name: shop}
+            exp_annotations: {summary: "The subscription shop fails: system.connectors says why"}
+
   - name: certificates
     interval: 1m
     input_series:

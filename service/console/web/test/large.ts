@@ -40,3 +40,12 @@ scenario('the data flow shows the backlog of a queue', {}, async (tab) => {
   await tab.go('/graph');
   await tab.see('33 due, 1 parked', tab.page.getByTitle('default.backlog'));
 });
+
+scenario('the data flow shows a webhook after its queue', {}, async (tab) => {
+  await sql(`CREATE TABLE letters (id INT PRIMARY KEY);
+    CREATE QUEUE outbox AS SELECT id FROM letters;
+    CREATE WEBHOOK courier ON outbox WITH (url = 'http://127.0.0.1:1', secret = '${'A'.repeat(32)}', enabled = false)`);
+  await tab.go('/graph');
+  await tab.see('paused', tab.page.getByTitle('courier'));
+  await tab.see('reads default.outbox', tab.page.getByTitle('courier'));
+});

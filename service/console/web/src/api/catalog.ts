@@ -96,3 +96,25 @@ export function useAttempts(queue: Name): UseQueryResult<{ attempts: number }[]>
     { every: 60_000 },
   );
 }
+
+/** A row of system.connectors, with the full names of its tables. */
+export interface Connector {
+  kind: 'subscription' | 'mirror' | 'webhook';
+  name: string;
+  address: string;
+  state: string;
+  detail: string | null;
+  error: string | null;
+  hint: string | null;
+  lag: bigint | null;
+  lag_seconds: number | null;
+  changes: bigint;
+  tables: string[] | null;
+}
+
+export function useConnectors(): UseQueryResult<Connector[]> {
+  return useRows<Connector>(
+    `SELECT c.*, (SELECT list(t.namespace || '.' || t.name ORDER BY t.namespace, t.name) FROM system.connector_tables t
+      WHERE t.kind = c.kind AND t.connector = c.name) AS tables FROM system.connectors c ORDER BY c.kind, c.name`,
+  );
+}

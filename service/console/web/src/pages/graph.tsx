@@ -1,11 +1,13 @@
 import { Graph, layout } from '@dagrejs/dagre';
-import { UsersRound, Workflow, ZoomIn, ZoomOut } from 'lucide-react';
+import { Cable, UsersRound, Workflow, ZoomIn, ZoomOut } from 'lucide-react';
 import { type ReactNode, useMemo, useState } from 'react';
 import {
+  type Connector,
   type Kind,
   type Relation,
   totalLag,
   useAttempts,
+  useConnectors,
   useConsumption,
   useRelations,
   useViewStates,
@@ -22,8 +24,9 @@ import { Badge, Empty, Loaded, Loading } from '../ui/status';
 interface Node {
   id: string;
   title: string;
-  kind: Kind | 'consumer group';
+  kind: Kind | 'consumer group' | Connector['kind'];
   link: string;
+  note?: string;
   busy?: boolean;
   facts: string;
   status?: ReactNode;
@@ -35,6 +38,7 @@ type Point = { x: number; y: number };
 const size = { width: 224, height: 84 };
 const margin = 28;
 const maxNodes = 300;
+const nodeIcons = { ...icons, 'consumer group': UsersRound, subscription: Cable, mirror: Cable, webhook: Cable };
 
 /** Arranges connected nodes from left to right, and the others in rows below them. */
 function arrange(
@@ -95,10 +99,29 @@ function Backlog({ queue }: { queue: Relation }): ReactNode {
   );
 }
 
+function connectorNode({ kind, name, address, state, detail, error, hint, lag, lag_seconds, changes }: Connector): Node {
+  const behind = kind === 'subscription' ? duration(lag_seconds ?? 0) : compact(Number(lag ?? 0));
+  return {
+    id: `.${kind}.${name}`,
+    title: name,
+    kind,
+    link: href('sql', { sql: 'SELECT * FROM system.connectors' }),
+    note: [name, address, detail, error, hint].filter(Boolean).join('\n'),
+    facts: plural(Number(changes), 'change'),
+    status:
+      state === 'running' ? (
+        <span className={`badge ${error ? 'bad' : 'good'}`}>{error ? 'failing' : `lag ${behind}`}</span>
+      ) : (
+        <Badge>{state}</Badge>
+      ),
+  };
+}
+
 function useFlow(relations: Relation[]): { nodes: Node[]; edges: Edge[]; loading: boolean } {
   const activity = useActivity();
   const states = new Map(useViewStates().data?.map((state) => [fullName(state), state]));
   const { data: offsets = [], isFetched: hasGroups } = useConsumption();
+  const { data: connectors = [], isFetched: hasConnectors } = useConnectors();
   const { data: sources = [], isFetched } = useRows<{ source: string; target: string }>(
     "SELECT source_namespace || '.' || source_name AS source, namespace || '.' || name AS target FROM system.dependencies ORDER BY ALL",
   );
@@ -140,7 +163,13 @@ function useFlow(relations: Relation[]): { nodes: Node[]; edges: Edge[]; loading
     });
     for (const source of new Set(rows.map((row) => `${row.namespace}.${row.table}`))) edges.push([source, id]);
   }
-  return { nodes, edges, loading: !isFetched || !hasGroups };
+  for (const connector of connectors) {
+    const node = connectorNode(connector);
+    nodes.push(node);
+    for (const table of connector.tables ?? [])
+      edges.push(connector.kind === 'webhook' ? [table, node.id] : [node.id, table]);
+  }
+  return { nodes, edges, loading: !isFetched || !hasGroups || !hasConnectors };
 }
 
 function Flow({ relations, search, zoom }: { relations: Relation[]; search: string; zoom: number }): ReactNode {
@@ -184,8 +213,8 @@ function Flow({ relations, search, zoom }: { relations: Relation[]; search: stri
               />
             ))}
           </svg>
-          {[...nodes.values()].map(({ id, title, kind, link, facts, status }) => {
-            const Icon = kind === 'consumer group' ? UsersRound : icons[kind];
+          {[...nodes.values()].map(({ id, title, kind, link, note, facts, status }) => {
+            const Icon = nodeIcons[kind];
             const sources = edges.flatMap(([source, target]) => (target === id ? [source] : []));
             return (
               <a
@@ -193,7 +222,7 @@ function Flow({ relations, search, zoom }: { relations: Relation[]; search: stri
                 className="card node"
                 data-kind={kind}
                 href={link}
-                title={title}
+                title={note ?? title}
                 style={{ ...size, left: places.get(id)?.x, top: places.get(id)?.y }}
               >
                 <span className="emblem">
