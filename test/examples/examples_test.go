@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/test/fixture"
 	"kalamlog.dev/kalam/test/manual/page"
 )
@@ -55,6 +56,16 @@ func TestTutorial(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(t, []string{"BLOCKS=" + string(blocks)}, "node", "tutorial.test.js")
+}
+
+func TestFollowPostgreSQL(t *testing.T) {
+	source := pgtest.StartPublisher(t)
+	prepare(t)
+	blocks, err := json.Marshal(page.RunBy(t, root, "docs/guides/follow-postgresql.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, []string{"BLOCKS=" + string(blocks), "SOURCE=" + source.URL()}, "node", "follow.test.js")
 }
 
 func TestExamplesPassLinters(t *testing.T) {

@@ -162,6 +162,7 @@ func statements() map[string]need {
 		"AlterRole":      {access: identity.Admin, sql: `ALTER ROLE other BYPASSRLS`},
 		"AlterStorage":   {access: identity.Admin, sql: `ALTER STORAGE none RESET (region)`, gives: "not_found"},
 		"CheckStorage":   {access: identity.Admin, sql: `STORAGE CHECK none`, gives: "not_found"},
+		"Connector":      {access: identity.Admin, sql: `DROP WEBHOOK IF EXISTS none`},
 		"CreateStorage":  {access: identity.Admin, sql: `CREATE STORAGE made WITH (url = '')`, gives: "invalid_definition"},
 		"DropStorage":    {access: identity.Admin, sql: `DROP STORAGE IF EXISTS none`},
 		"AlterTable":     {access: identity.Own, sql: `ALTER TABLE app.t ADD COLUMN more INT`},
@@ -305,7 +306,7 @@ func (m *matrix) testUnknown() {
 // those who watch over the server.
 func forEverybody() []string {
 	return []string{
-		"system.constraints", "system.types", "system.objects", "system.schedules", "system.schedule_runs",
+		"system.constraints", "system.types", "system.objects", "system.schedules", "system.schedule_runs", "system.connectors", "system.connector_tables",
 		"system.materialized_views", "system.view_errors", "system.dependencies", "system.table_activity", "system.history_starts",
 		"system.namespaces", "system.tables", "system.views", "system.jobs", "system.live_queries", "system.roles", "system.role_members",
 		"system.grants", "system.tokens", "system.acls", "system.columns", "system.indexes", "system.sessions", "system.subscriptions", "system.users",

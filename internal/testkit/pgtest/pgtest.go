@@ -47,16 +47,41 @@ func Start(t testing.TB) *Server {
 	return start(t, false)
 }
 
+// StartPublisher starts a server for logical replication.
+func StartPublisher(t testing.TB) *Server {
+	t.Helper()
+	return start(t, false, "wal_level=logical")
+}
+
+// Crash ends all processes of the server at once, and starts it again.
+func (s *Server) Crash(t testing.TB) {
+	t.Helper()
+	s.stop()
+	if err := s.start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Program returns the path of one of PostgreSQL's programs, such as pgbench.
+func Program(t testing.TB, name string) string {
+	t.Helper()
+	dir, err := programs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(dir, name)
+}
+
 // StartDurable starts a server for benchmarks, which syncs its log and is reached over TCP.
 func StartDurable(t testing.TB) *Server {
 	t.Helper()
 	return start(t, true)
 }
 
-func start(t testing.TB, durable bool) *Server {
+func start(t testing.TB, durable bool, settings ...string) *Server {
 	t.Helper()
 	suite.Needs(t, "PostgreSQL")
-	s, err := Launch(t.Context(), durable)
+	s, err := Launch(t.Context(), durable, settings...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,8 +90,8 @@ func start(t testing.TB, durable bool) *Server {
 }
 
 // Launch starts a server outside a test. The caller must stop it.
-func Launch(ctx context.Context, durable bool) (s *Server, err error) {
-	s = &Server{stop: func() {}}
+func Launch(ctx context.Context, durable bool, settings ...string) (s *Server, err error) {
+	s = &Server{stop: func() {}, settings: settings}
 	if durable {
 		if s.port, err = freePort(ctx); err != nil {
 			return nil, err
