@@ -14,7 +14,7 @@ func (s *Server) startConnectors(context.Context) error {
 	node := &connector.Node{
 		Log: s.core.log, Materializer: s.core.materializer, Writer: s.core.writer, Engine: s.engine, Clock: s.clock, Logger: s.logger.With("part", "connector"),
 	}
-	service := connector.New(node, map[catalog.ObjectKind]connector.Kind{
+	service := connector.New(node, map[catalog.ObjectKind]connector.Kind{ //nolint:exhaustive // the other objects are not connectors
 		catalog.SubscriptionObject: pgsource.Kind{}, catalog.MirrorObject: mirror.Kind{}, catalog.WebhookObject: webhook.Kind{},
 	}, s.metrics)
 	s.engine.SetConnectors(service.Execute)

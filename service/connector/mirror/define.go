@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -97,11 +98,12 @@ func createTopic(ctx context.Context, c *connector.Change, s *source, partitions
 	if err != nil {
 		c.Warnf("the topic gets the default retention, because the settings of its source cannot be read: %v", err)
 	}
-	sql := fmt.Sprintf("CREATE TOPIC %s WITH (partitions = %d", sqlquote.Ident(c.Name), partitions)
+	options := []string{fmt.Sprintf("partitions = %d", partitions)}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		sql += ", " + sqlquote.Ident(name) + " = " + sqlquote.String(settings[name])
+		options = append(options, sqlquote.Ident(name)+" = "+sqlquote.String(settings[name]))
 	}
-	err = c.Engine.Run(identity.NewContext(ctx, c.Call.Caller), query.Request{SQL: sql + ")"}, new(result.Buffer))
+	sql := fmt.Sprintf("CREATE TOPIC %s WITH (%s)", sqlquote.Ident(c.Name), strings.Join(options, ", "))
+	err = c.Engine.Run(identity.NewContext(ctx, c.Call.Caller), query.Request{SQL: sql}, new(result.Buffer))
 	if p := problem.As(err); p != nil {
 		return problem.New(p.Code, "%s", p.Message).WithHint("%s", p.Hint) // without its position
 	}

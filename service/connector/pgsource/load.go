@@ -118,7 +118,7 @@ func (s *snapshot) read(ctx context.Context, v *converter, emit emitter, progres
 	const reportEvery = 10_000
 	ctx, cancel := context.WithCancel(ctx)
 	results := s.conn.Exec(ctx, v.table.selection())
-	defer results.Close()
+	defer func() { _ = results.Close() }()
 	defer cancel() // so that Close does not read the remaining rows
 	t := make(tuple, len(v.columns))
 	for results.NextResult() {
