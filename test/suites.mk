@@ -97,3 +97,8 @@ DURATION ?= 2h
 .PHONY: soak
 soak: build ## run a steady load on NODES servers for DURATION=2h, and check that their resources level off
 	$(GO) run ./test/soak -binary $(BIN) -nodes $(NODES) -duration $(DURATION)
+
+.PHONY: soak-chat
+soak-chat: DURATION = 1h
+soak-chat: build ## run the chat example with 10,000,000 messages and 1,000 users, through a migration and a rolling restart
+	$(GO) run ./test/soak -binary $(BIN) -nodes $(NODES) -duration $(DURATION) -chat examples/chat/schema.sql $(FLAGS)

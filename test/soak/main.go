@@ -1,6 +1,7 @@
-// Command kalam-soak runs servers under a steady load on a bounded set of keys, and checks that
-// their memory, goroutine and file descriptor usage levels off. It prints the samples and a
-// verdict, and exits with status 1 if usage keeps growing or a request fails.
+// Command kalam-soak runs servers under a steady load, and checks that their memory, goroutine and
+// file descriptor usage levels off. The load either changes a bounded set of keys, or is the chat
+// example at a real size. It prints the samples and a verdict, and exits with status 1 if usage
+// keeps growing or a request fails.
 package main
 
 import (
@@ -11,16 +12,12 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"kalamlog.dev/kalam/internal/testkit/port"
-	"kalamlog.dev/kalam/test/process"
+	"kalamlog.dev/kalam/test/soak/chat"
 )
 
 // samples is the number of samples taken from each node, regardless of the duration.
@@ -28,17 +25,24 @@ const samples = 120
 
 type options struct {
 	binary   string
+	dir      string
 	nodes    int
 	duration time.Duration
 	rate     int
+	chat     chat.Options // unused if its Schema is empty
 }
 
 func main() {
 	var o options
 	flag.StringVar(&o.binary, "binary", "bin/kalam", "the kalam binary to run")
+	flag.StringVar(&o.dir, "dir", "", "an empty `directory` in which the servers' data and logs remain; empty: a temporary one")
 	flag.IntVar(&o.nodes, "nodes", 1, "number of servers")
 	flag.DurationVar(&o.duration, "duration", 2*time.Hour, "length of the run; caches need about an hour to fill")
-	flag.IntVar(&o.rate, "rate", 100, "writes a second")
+	flag.IntVar(&o.rate, "rate", 100, "writes a second, without -chat")
+	flag.StringVar(&o.chat.Schema, "chat", "", "run the chat example, whose schema is in this `file`")
+	flag.IntVar(&o.chat.Messages, "messages", 10_000_000, "number of messages in the chat at the start")
+	flag.IntVar(&o.chat.Users, "users", 1000, "number of users who have the chat open")
+	flag.DurationVar(&o.chat.Pause, "pause", time.Minute, "mean time between two messages of a user")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	series, err := run(ctx, o, os.Stdout)
@@ -57,62 +61,45 @@ func run(ctx context.Context, o options, out io.Writer) (series [][]sample, err 
 	if o.nodes < 1 || o.rate < 1 || o.duration < time.Second {
 		return nil, errors.New("-nodes, -rate and -duration must be positive")
 	}
-	dir, err := os.MkdirTemp("", "kalam-soak-")
-	if err != nil {
+	if o.dir == "" {
+		if o.dir, err = os.MkdirTemp("", "kalam-soak-"); err != nil {
+			return nil, err
+		}
+		defer os.RemoveAll(o.dir)
+	}
+	var c cluster
+	defer c.stop()
+	if err := c.start(ctx, o); err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir)
-	servers, stop, err := startServers(ctx, o, dir)
-	defer stop()
-	if err != nil {
-		return nil, err
+	observe := func(ctx context.Context) (err error) {
+		series, err = watch(ctx, &c, o.duration, out)
+		return err
 	}
-	if _, err := servers[0].SQL(ctx, schema); err != nil {
-		return nil, fmt.Errorf("create the table: %w", err)
+	if o.chat.Schema == "" {
+		err = runKeys(ctx, &c, o.rate, observe)
+		return series, err
+	}
+	o.chat.Duration, o.chat.Out, o.chat.Restart, o.chat.Observe = o.duration, out, c.restart, observe
+	for _, s := range c.servers {
+		o.chat.URLs, o.chat.Brokers = append(o.chat.URLs, s.URL), append(o.chat.Brokers, s.Kafka)
+	}
+	err = chat.Run(ctx, o.chat)
+	return series, err
+}
+
+// runKeys changes a bounded set of keys until observe returns.
+func runKeys(ctx context.Context, c *cluster, rate int, observe func(context.Context) error) error {
+	if _, err := c.servers[0].SQL(ctx, schema); err != nil {
+		return fmt.Errorf("create the table: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	clients, ctx := errgroup.WithContext(ctx)
-	for _, s := range servers {
-		clients.Go(func() error { return runLoad(ctx, s, max(1, o.rate/o.nodes)) })
+	for _, s := range c.servers {
+		clients.Go(func() error { return runLoad(ctx, s, max(1, rate/len(c.servers))) })
 	}
-	series, err = watch(ctx, servers, o.duration, out)
+	err := observe(ctx)
 	cancel()
-	return series, errors.Join(clients.Wait(), err)
-}
-
-// startServers starts the nodes concurrently. The caller must call stop even after an error.
-func startServers(ctx context.Context, o options, dir string) (_ []*process.Server, stop func(), _ error) {
-	servers, releases := make([]*process.Server, o.nodes), []func(){}
-	stop = func() {
-		for _, s := range servers {
-			if s != nil {
-				s.Kill()
-			}
-		}
-		for _, release := range releases {
-			release()
-		}
-	}
-	var peers []string
-	for i := 0; i < o.nodes && o.nodes > 1; i++ {
-		address, release, err := port.Reserve()
-		if err != nil {
-			return nil, stop, err
-		}
-		peers, releases = append(peers, fmt.Sprintf("%d=%s", i+1, address)), append(releases, release)
-	}
-	starting, ctx := errgroup.WithContext(ctx)
-	for i := range servers {
-		id := strconv.Itoa(i + 1)
-		starting.Go(func() (err error) {
-			// The default retention of idempotency keys and changes exceeds the length of a run.
-			servers[i], err = process.Start(ctx, process.Options{Binary: o.binary, Data: filepath.Join(dir, id), Env: []string{
-				"KALAM_CLUSTER_NODE_ID=" + id, "KALAM_CLUSTER_PEERS=" + strings.Join(peers, ","),
-				"KALAM_LIMITS_IDEMPOTENCY_AGE=10m", "KALAM_RETENTION_AGE=15m",
-			}})
-			return err
-		})
-	}
-	return servers, stop, starting.Wait()
+	return errors.Join(clients.Wait(), err)
 }

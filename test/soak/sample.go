@@ -38,13 +38,13 @@ const maxGrowth = 0.1
 type sample [len(measures)]float64
 
 // watch samples the servers for the given time and prints the values.
-func watch(ctx context.Context, servers []*process.Server, d time.Duration, out io.Writer) ([][]sample, error) {
+func watch(ctx context.Context, c *cluster, d time.Duration, out io.Writer) ([][]sample, error) {
 	fmt.Fprint(out, "minute\tnode")
 	for _, m := range measures {
 		fmt.Fprint(out, "\t", m.name)
 	}
 	fmt.Fprintln(out)
-	series := make([][]sample, len(servers))
+	series := make([][]sample, len(c.options))
 	tick := time.NewTicker(d / samples)
 	defer tick.Stop()
 	for start := time.Now(); time.Since(start) < d; {
@@ -53,10 +53,10 @@ func watch(ctx context.Context, servers []*process.Server, d time.Duration, out 
 			return nil, ctx.Err()
 		case <-tick.C:
 		}
-		for i, s := range servers {
-			values, err := sampleOf(ctx, s)
+		for i := range series {
+			values, err := c.sample(ctx, i)
 			if err != nil {
-				return nil, fmt.Errorf("sample node %d: %w\n%s", i+1, err, s.Output())
+				return nil, err
 			}
 			series[i] = append(series[i], values)
 			fmt.Fprintf(out, "%.1f\t%d", time.Since(start).Minutes(), i+1)

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"kalamlog.dev/kalam/test/soak/chat"
 )
 
 func TestVerdict(t *testing.T) {
@@ -49,5 +51,18 @@ func TestShortRun(t *testing.T) {
 		if v <= 0 {
 			t.Errorf("%s is %v", measures[i].name, v)
 		}
+	}
+}
+
+// TestShortChat migrates the schema and restarts three nodes while the users write. chat.Run checks the results.
+func TestShortChat(t *testing.T) {
+	binary := os.Getenv("KALAM_BINARY")
+	if binary == "" {
+		t.Skip(`"make test-all" builds the server`)
+	}
+	o := options{binary: binary, nodes: 3, duration: 3 * time.Second, rate: 1}
+	o.chat = chat.Options{Schema: "../../examples/chat/schema.sql", Messages: 2000, Users: 20, Pause: time.Second}
+	if _, err := run(t.Context(), o, io.Discard); err != nil {
+		t.Fatal(err)
 	}
 }
