@@ -11,10 +11,10 @@ import (
 
 	"kalamlog.dev/kalam/flusher/history"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/verify"
 )
 
 // flushedRig has a table with two flushes and a tail.
@@ -40,7 +40,7 @@ func TestVerifyOverHistory(t *testing.T) {
 	for _, trimmed := range []log.Offset{0, 30, min(ends[0], ends[1])} {
 		r.trim(trimmed)
 		v := r.view()
-		rows, diffs, err := materializer.Verify(t.Context(), v, history.New(v, r.ledger, r.store()), io.Discard)
+		rows, diffs, err := verify.Tables(t.Context(), v, history.New(v, r.ledger, r.store()), io.Discard)
 		if err != nil {
 			t.Fatalf("log from %d: %v", trimmed, err)
 		}

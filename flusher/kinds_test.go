@@ -16,12 +16,12 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/verify"
 )
 
 // shards gives "shard: rows" of a manifest's files.
@@ -204,7 +204,7 @@ func TestRowsOfOldSchemaVersionsAreWrittenInTheNewest(t *testing.T) {
 	// The state holds bob's row in version 1, its file in version 2: only the files are left to
 	// tell.
 	r.trim(1 << 40)
-	rows, diffs, err := materializer.Verify(t.Context(), r.view(), history.New(r.view(), r.ledger, r.store()), nil)
+	rows, diffs, err := verify.Tables(t.Context(), r.view(), history.New(r.view(), r.ledger, r.store()), nil)
 	if err != nil || len(diffs) > 0 || rows == 0 {
 		t.Errorf("verify without the log: %d rows, %+v, %v", rows, diffs, err)
 	}

@@ -23,12 +23,12 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
+	"kalamlog.dev/kalam/materializer/verify"
 )
 
 // retentionRig has a clock and a Flusher whose scheduler is driven by hand.
@@ -76,7 +76,7 @@ func (r *retentionRig) starts(t *catalog.Table) (starts []log.Offset) {
 
 func (r *retentionRig) verify() {
 	r.t.Helper()
-	rows, diffs, err := materializer.Verify(r.t.Context(), r.view(), history.New(r.view(), r.ledger, r.store()), io.Discard)
+	rows, diffs, err := verify.Tables(r.t.Context(), r.view(), history.New(r.view(), r.ledger, r.store()), io.Discard)
 	if err != nil || len(diffs) > 0 || rows == 0 {
 		r.t.Fatalf("verify: %d rows, %+v, %v", rows, diffs, err)
 	}

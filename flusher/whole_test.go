@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
+	"kalamlog.dev/kalam/materializer/verify"
 )
 
 // node is a real log, materializer and Flusher in a folder.
@@ -121,7 +122,7 @@ func TestWholeWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	if _, diffs, err := materializer.Verify(t.Context(), v, history.New(v, n.log, n.flusher.options.Store), nil); err != nil || len(diffs) > 0 {
+	if _, diffs, err := verify.Tables(t.Context(), v, history.New(v, n.log, n.flusher.options.Store), nil); err != nil || len(diffs) > 0 {
 		t.Errorf("verify: %v, %v", diffs, err)
 	}
 	want, got := n.currentRows(v, table), duckDBRows(t, dir)

@@ -18,9 +18,9 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/verify"
 )
 
 // viewShapes are queries with the columns k, v and s. Each @ is another such relation.
@@ -169,7 +169,7 @@ func (s *stack) verifyAll() string {
 	defer v.Close()
 	files := objstore.NewDir(vfs.Default, s.dir)
 	var progress strings.Builder
-	_, diffs, err := materializer.Verify(context.Background(), v, history.New(v, s.log, files), &progress)
+	_, diffs, err := verify.Tables(context.Background(), v, history.New(v, s.log, files), &progress)
 	if s.must(err); len(diffs) > 0 {
 		s.Fatalf("verify: %+v", diffs)
 	}

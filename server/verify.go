@@ -20,10 +20,10 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/tier"
+	"kalamlog.dev/kalam/materializer/verify"
 )
 
 // missingFileHint explains a missing data file, for example on a follower that was killed just
@@ -34,7 +34,7 @@ const missingFileHint = "a member of a cluster fetches missing data files from t
 type Verified struct {
 	Rows        int64
 	Position    log.Position
-	Differences []materializer.Difference
+	Differences []verify.Difference
 }
 
 // Verify opens the data directory of a stopped server, recomputes the state from the log, and
@@ -64,7 +64,7 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	defer func() { err = errors.Join(err, store.Close(), os.RemoveAll(scratchCache(c))) }()
 	changes := history.New(view, core.log, store)
 	v.Position = view.Position()
-	v.Rows, v.Differences, err = materializer.Verify(ctx, view, changes, progress)
+	v.Rows, v.Differences, err = verify.Tables(ctx, view, changes, progress)
 	if err == nil {
 		err = tier.Verify(ctx, view, store)
 	}

@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// History reads all changes of a table: it implements materializer.History over the Parquet files
+// History reads all changes of a table: it implements verify.History over the Parquet files
 // that a view's manifests name and the log.
 //
 // Where both have a change, it yields the log's, after comparing the two: so reading a History also
@@ -50,7 +50,7 @@ func (h *History) Changes(ctx context.Context, t *catalog.Table, p log.Partition
 	}
 }
 
-// Removed implements materializer.History.
+// Removed implements verify.History.
 func (h *History) Removed(t *catalog.Table, p log.PartitionID) (func(log.Offset) bool, error) {
 	removed, err := manifest.ReadRemoved(h.view, t.ID)
 	return func(at log.Offset) bool { return removed.Contains(p, at) }, err

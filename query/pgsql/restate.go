@@ -48,34 +48,11 @@ type restater struct {
 // maxRestateWork bounds the bytes that are translated for the guesses of one definition.
 const maxRestateWork = 256 << 10
 
-func succeeds(f func()) (ok bool) {
-	defer func() { ok = recover() == nil }()
-	f()
-	return true
-}
-
-func require(condition bool) {
-	if !condition {
-		panic(failure{})
-	}
-}
-
 // begin returns the tree of a query, and starts its analysis.
 func (r *restater) begin(text string) *pg.Node {
 	r.a, r.found = newAnalyzer(text, r.Options), map[*pg.Node]*pg.Node{}
 	r.a.defines = true
 	return queryTree(text)
-}
-
-func queryTree(text string) *pg.Node {
-	require(parse.CheckDepth(text) == nil)
-	tree, err := Parse(text)
-	require(err == nil && tree.GetSelectStmt() != nil && !readsHistory(tree))
-	return tree
-}
-
-func firstItem(query *pg.Node) *pg.Node {
-	return query.GetSelectStmt().TargetList[0].GetResTarget().Val
 }
 
 // withNullsLast makes Kalam's order of NULL explicit.

@@ -195,19 +195,3 @@ func setFields(m protoreflect.Message) (all []protoreflect.FieldDescriptor) {
 	slices.SortFunc(all, func(a, b protoreflect.FieldDescriptor) int { return a.Index() - b.Index() })
 	return all
 }
-
-// visit calls f for each part of a tree that has the type T.
-func visit[T proto.Message](tree proto.Message, f func(T)) {
-	if part, ok := tree.(T); ok {
-		f(part)
-	}
-	for field, v := range tree.ProtoReflect().Range {
-		if field.Message() != nil && field.IsList() {
-			for i := range v.List().Len() {
-				visit(v.List().Get(i).Message().Interface(), f)
-			}
-		} else if field.Message() != nil {
-			visit(v.Message().Interface(), f)
-		}
-	}
-}

@@ -1,10 +1,11 @@
-package materializer
+package verify
 
 import (
 	"context"
 	"errors"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/recompute"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -14,12 +15,12 @@ import (
 
 // viewVerifier provides the rows from which a view is recomputed.
 type viewVerifier struct {
-	v *View
+	v *materializer.View
 	h History
 }
 
 // verifyView returns a note for the progress line, and a difference if there is one.
-func verifyView(ctx context.Context, v *View, h History, t *catalog.Table) (note string, diffs []Difference, err error) {
+func verifyView(ctx context.Context, v *materializer.View, h History, t *catalog.Table) (note string, diffs []Difference, err error) {
 	difference, err := viewVerifier{v, h}.compare(ctx, t)
 	if why, ok := errors.AsType[recompute.SkippedError](err); ok {
 		return ", not recomputed because " + string(why), nil, nil
@@ -38,12 +39,12 @@ func (r viewVerifier) compare(ctx context.Context, t *catalog.Table) (string, er
 	if report.Condition != "current" {
 		return "", recompute.SkippedError("it is " + report.Condition)
 	}
-	for i, in := range matview.Inputs(r.v.catalog, t, report.Generation) {
+	for i, in := range matview.Inputs(r.v.Catalog(), t, report.Generation) {
 		if err := r.checkFed(in, report.Cursors[i]); err != nil {
 			return "", err
 		}
 	}
-	return recompute.Compare(ctx, r.v.catalog, t, &report.Status, r.each)
+	return recompute.Compare(ctx, r.v.Catalog(), t, &report.Status, r.each)
 }
 
 // checkFed detects a source whose Raft group is behind that of the view on this node.

@@ -1,9 +1,8 @@
-package materializer
+package verify
 
 import (
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -88,7 +87,7 @@ func (w *verifier) dueEntries(ix *catalog.IndexPlan) (entryTotal, error) {
 
 func (w *verifier) storedEntries(ix *catalog.IndexPlan) (entryTotal, error) {
 	var s entrySum
-	for e, err := range w.v.groupOf(log.Partition{Table: w.t.ID, ID: w.p}).scan(w.t, ix.Partitions[w.p], storage.Range{}) {
+	for e, err := range w.v.StoredEntries(w.t, w.p, ix.Partitions[w.p]) {
 		if err == nil {
 			err = w.ctx.Err()
 		}

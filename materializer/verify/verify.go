@@ -1,9 +1,10 @@
-package materializer
+// Package verify checks the state of a node: its rows against their history, and its indexes, constraints
+// and materialized views against the rows.
+package verify
 
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -13,10 +14,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // History reads all changes of a partition that have not expired, up to before until, in order: the
@@ -27,7 +28,7 @@ type History interface {
 	Removed(t *catalog.Table, p log.PartitionID) (func(log.Offset) bool, error)
 }
 
-// Difference is one thing that Verify found to differ.
+// Difference is one thing that Tables found to differ.
 type Difference struct {
 	Table     string
 	Partition log.PartitionID
@@ -35,42 +36,15 @@ type Difference struct {
 	Why       string
 }
 
-// maxDifferences bounds what Verify reports of one partition.
+// maxDifferences bounds what Tables reports of one partition.
 const maxDifferences = 100
 
-// CheckStore reads everything that the state stores hold, also what no row needs any more. Damage
-// is storage.ErrDamaged.
-func (m *Materializer) CheckStore(ctx context.Context) error {
-	var errs []error
-	for _, g := range m.groups() {
-		errs = append(errs, g.checkStore(ctx))
-	}
-	return errors.Join(errs...)
-}
-
-func (m *groupState) checkStore(ctx context.Context) error {
-	m.mu.RLock()
-	backend := m.backend
-	m.mu.RUnlock()
-	if backend == nil {
-		return storage.ErrClosed
-	}
-	c, ok := backend.(storage.Checker)
-	if !ok {
-		return nil
-	}
-	if err := c.Check(ctx); err != nil {
-		return fmt.Errorf("check state store: %w", err)
-	}
-	return nil
-}
-
-// Verify folds h again from the beginning and compares the result with the view, table by table. It
+// Tables folds h again from the beginning and compares the result with the view, table by table. It
 // reports each difference (up to 100 a partition) and how many rows it checked, and writes a line
 // for each table to progress, unless that is nil. err reports what prevented the comparison.
 //
-// It needs no memory for rows, only a bit per change: DESIGN.md says how.
-func Verify(ctx context.Context, v *View, h History, progress io.Writer) (rows int64, diffs []Difference, err error) {
+// It needs no memory for rows, only a bit per change: ../DESIGN.md says how.
+func Tables(ctx context.Context, v *materializer.View, h History, progress io.Writer) (rows int64, diffs []Difference, err error) {
 	v = v.Physical()
 	for _, t := range v.Catalog().StoredTables() {
 		before := rows
@@ -105,7 +79,7 @@ func Verify(ctx context.Context, v *View, h History, progress io.Writer) (rows i
 // verifier compares one partition.
 type verifier struct {
 	ctx   context.Context
-	v     *View
+	v     *materializer.View
 	h     History
 	t     *catalog.Table
 	p     log.PartitionID
@@ -390,7 +364,7 @@ func (w *verifier) foldBuckets(end log.Offset, wrong map[int]bool) (map[string]r
 	return last, nil
 }
 
-func (w *verifier) compare(row KeyedRow, last row.Change, ok bool) {
+func (w *verifier) compare(row materializer.KeyedRow, last row.Change, ok bool) {
 	switch {
 	case !ok:
 		w.differ(row.Key, "the row should not exist")

@@ -1,4 +1,4 @@
-package materializer
+package verify
 
 import (
 	"bytes"
@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/apply"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/internal/rowop"
@@ -39,10 +39,6 @@ type keyVerifier struct {
 	due, held entrySum
 }
 
-func (w *keyVerifier) entries(t *catalog.Table, k *catalog.Key) *apply.Ordered {
-	return apply.NewOrdered(w.v.groupOf(log.Partition{Table: t.ID}).snapshot, statekey.Key(t.ID, k.ID))
-}
-
 func (w *keyVerifier) compareEntries() error {
 	for p := range log.PartitionID(w.t.Partitions) {
 		for r, err := range w.v.Scan(w.t, p, storage.Range{}) {
@@ -54,7 +50,7 @@ func (w *keyVerifier) compareEntries() error {
 			}
 		}
 	}
-	for e, err := range w.v.groupOf(log.Partition{Table: w.t.ID}).scan(w.t, statekey.Key(w.t.ID, w.key.ID), storage.Range{}) {
+	for e, err := range w.v.StoredEntries(w.t, 0, statekey.Key(w.t.ID, w.key.ID)) {
 		if err != nil {
 			return err
 		}
@@ -66,7 +62,7 @@ func (w *keyVerifier) compareEntries() error {
 	return nil
 }
 
-func (w *keyVerifier) checkRow(p log.PartitionID, r *KeyedRow) error {
+func (w *keyVerifier) checkRow(p log.PartitionID, r *materializer.KeyedRow) error {
 	v, err := w.t.ValueOf(w.key, &r.Row, w.applier.KeyPart)
 	if err != nil || v.Prefix == nil {
 		return err
@@ -85,7 +81,7 @@ func (w *keyVerifier) satisfies(v catalog.KeyValue, own storage.Entry) (bool, er
 		return true, nil
 	}
 	if w.key.IsUnique() {
-		entries := w.entries(w.t, w.key)
+		entries := w.v.KeyEntries(w.t, w.key)
 		found := entries.Scan(v.Prefix, storage.After(v.Prefix), 2)
 		return !slices.ContainsFunc(found, func(e storage.Entry) bool { return !bytes.Equal(e.Value, own.Value) }), entries.Err()
 	}
@@ -93,7 +89,7 @@ func (w *keyVerifier) satisfies(v catalog.KeyValue, own storage.Entry) (bool, er
 	if w.key.Unproven || to.Key == nil {
 		return w.key.Unproven, nil
 	}
-	entries := w.entries(to.Table, to.Key)
+	entries := w.v.KeyEntries(to.Table, to.Key)
 	at, ok := constraint.Parent(to, v, entries.Get)
 	if !ok {
 		return false, entries.Err()

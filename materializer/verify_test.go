@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"strings"
 	"testing"
@@ -17,6 +18,24 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
+
+// These stand for the declarations of the package verify; see verifyhook_test.go.
+type (
+	History interface {
+		Changes(context.Context, *catalog.Table, log.PartitionID, log.Offset) iter.Seq2[row.Change, error]
+		Removed(*catalog.Table, log.PartitionID) (func(log.Offset) bool, error)
+	}
+	Difference struct {
+		Table     string
+		Partition log.PartitionID
+		Key       []byte
+		Why       string
+	}
+)
+
+var Verify func(context.Context, *View, History, io.Writer) (int64, []Difference, error)
+
+const maxDifferences = 100
 
 // historyFunc is a History.
 type historyFunc func(t *catalog.Table, p log.PartitionID, until log.Offset) iter.Seq2[row.Change, error]

@@ -1,0 +1,47 @@
+package pgsql
+
+import (
+	pg "github.com/pganalyze/pg_query_go/v6"
+	"google.golang.org/protobuf/proto"
+
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// visit calls f for each part of a tree that has the type T.
+func visit[T proto.Message](tree proto.Message, f func(T)) {
+	if part, ok := tree.(T); ok {
+		f(part)
+	}
+	for field, v := range tree.ProtoReflect().Range {
+		if field.Message() != nil && field.IsList() {
+			for i := range v.List().Len() {
+				visit(v.List().Get(i).Message().Interface(), f)
+			}
+		} else if field.Message() != nil {
+			visit(v.Message().Interface(), f)
+		}
+	}
+}
+
+func firstItem(query *pg.Node) *pg.Node {
+	return query.GetSelectStmt().TargetList[0].GetResTarget().Val
+}
+
+func queryTree(text string) *pg.Node {
+	require(parse.CheckDepth(text) == nil)
+	tree, err := Parse(text)
+	require(err == nil && tree.GetSelectStmt() != nil && !readsHistory(tree))
+	return tree
+}
+
+func require(condition bool) {
+	if !condition {
+		panic(failure{})
+	}
+}
+
+func succeeds(f func()) (ok bool) {
+	defer func() { ok = recover() == nil }()
+	f()
+	return true
+}
