@@ -170,7 +170,7 @@ func TestRowFormatsThatAreRefused(t *testing.T) {
 		{"?epoch=min", "", "{}", problem.BadRequest, "s, ms, us or ns"},
 		{"?path.=a", "", "{}", problem.BadRequest, `unknown query parameter "path."`},
 		{"?http.name=authorization", "", "{}", problem.BadRequest, "is a secret"},
-		{"?atomic=true&rejects=orders", "", "{}", problem.BadRequest, "say one of them"},
+		{"?atomic=true&rejects=orders", "", "{}", problem.BadRequest, "cannot be combined"},
 		{"?into=doc", "", `{"a":tru}`, problem.BadJSON, "row 1: it is not valid JSON"},
 	} {
 		reply := s.refused(c.code, ordersPath+c.query, c.body, "Content-Type", c.contentType)

@@ -43,7 +43,7 @@ func features() []feature {
 	}
 }
 
-// unsupportedAPIVersions answers a version that is not spoken: in the form of version 0, with the
+// unsupportedAPIVersions answers a version that is not supported: in the form of version 0, with the
 // versions of ApiVersions itself, so that the client can ask again.
 func unsupportedAPIVersions(k *apiKey) kmsg.Response {
 	r := kmsg.NewPtrApiVersionsResponse()

@@ -312,7 +312,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 	r = reply{key: q.Key, correlation: q.Correlation}
 	k := c.s.keys.key(q.Key)
 	if k == nil {
-		return r, protocol.Malformed("API key %d is not spoken", q.Key)
+		return r, protocol.Malformed("API key %d is not supported", q.Key)
 	}
 	c.s.metrics.requests.WithLabelValues(k.name).Inc()
 	if !k.speaks(q.Version) {
@@ -320,7 +320,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 			r.response = unsupportedAPIVersions(k)
 			return r, nil
 		}
-		return r, protocol.Malformed("%s version %d is not spoken, versions %d to %d are", k.name, q.Version, k.min, k.max)
+		return r, protocol.Malformed("%s version %d is not supported; use a version from %d to %d", k.name, q.Version, k.min, k.max)
 	}
 	id, body, err := protocol.SplitClientID(q.rest, k.flexible(q.Version))
 	if err != nil {

@@ -94,5 +94,5 @@ func (r *registry) add(name string, minVersion, maxVersion int16, access identit
 	r.keys, r.byCode[k.code] = append(r.keys, k), k
 }
 
-// key returns the API key with the code, nil if it is not spoken.
+// key returns the API key with the code, nil if it is not supported.
 func (r *registry) key(code int16) *apiKey { return r.byCode[code] }

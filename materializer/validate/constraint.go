@@ -187,11 +187,11 @@ func StillReferenced(by catalog.TableKey) *problem.Error {
 func Keyable(t *catalog.Table) error {
 	if t.Kind == catalog.Events {
 		return problem.New(problem.Unsupported, "the event table %s cannot take part in a foreign key", t.QualifiedName()).
-			WithHint("only tables of the types shared and user can")
+			WithHint("use a table of the type shared or user")
 	}
 	if t.Kind != catalog.Shared && t.Kind != catalog.User || t.Derived != nil || t.Topic != nil || t.Namespace == catalog.SystemNamespace {
 		return problem.New(problem.Unsupported, "%s cannot take part in a unique constraint or a foreign key", t.QualifiedName()).
-			WithHint("tables of the types shared and user can, and event tables can have unique constraints")
+			WithHint("use a table of the type shared or user; event tables can have only unique constraints")
 	}
 	return nil
 }

@@ -176,7 +176,7 @@ func (t ddlTranslator) constraintAlteration(a Alteration, c *pg.AlterTableCmd) (
 		}
 	default:
 		return a, problem.New(problem.Unsupported, "this ALTER TABLE is not supported").At(1).
-			WithHint("ADD, DROP and RENAME of COLUMN and CONSTRAINT, ALTER COLUMN with TYPE, DEFAULT and NOT NULL, SET (option = value) and RENAME TO are")
+			WithHint("ALTER TABLE supports ADD, DROP and RENAME of COLUMN and CONSTRAINT, ALTER COLUMN with TYPE, DEFAULT and NOT NULL, SET (option = value) and RENAME TO")
 	}
 	return a, nil
 }

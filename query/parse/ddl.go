@@ -58,7 +58,7 @@ func (t ddlTranslator) drop(s *pg.DropStmt) (Statement, error) {
 		return dropIndex(s)
 	default:
 		return nil, problem.New(problem.Unsupported, "this DROP is not supported").At(1).
-			WithHint("DROP TABLE, DROP VIEW, DROP INDEX and DROP SCHEMA are")
+			WithHint("the manual lists the supported DROP statements")
 	}
 }
 
@@ -195,7 +195,7 @@ func (t ddlTranslator) columnConstraint(c *CreateTable, col *ColumnDef, k *pg.Co
 const generatedHint = "write name type GENERATED ALWAYS AS (expression) STORED"
 
 func (t ddlTranslator) refuseConstraint(k *pg.Constraint) error {
-	return t.unsupported(k.Location, "this constraint is not supported").WithHint("PRIMARY KEY, UNIQUE, FOREIGN KEY, NOT NULL, CHECK and DEFAULT are")
+	return t.unsupported(k.Location, "this constraint is not supported").WithHint("the supported constraints are PRIMARY KEY, UNIQUE, FOREIGN KEY, NOT NULL, CHECK and DEFAULT")
 }
 
 // option translates name = value in a WITH clause.
@@ -338,7 +338,7 @@ func (t ddlTranslator) comment(s *pg.CommentStmt) (_ Statement, err error) {
 	switch c.Noun {
 	case "":
 		return nil, problem.New(problem.Unsupported, "this kind of object cannot have a comment").At(1).
-			WithHint("tables, columns, constraints, indexes, views and sequences can")
+			WithHint("COMMENT supports tables, columns, constraints, indexes, views and sequences")
 	case "column", "constraint", "policy":
 		c.Part, path = path[len(path)-1], path[:len(path)-1]
 	}

@@ -184,7 +184,7 @@ func (in *Loader) fits(c *chunk, raw []byte) bool {
 }
 
 func notAtomic() *problem.Error {
-	return problem.New(problem.NotAtomic, "the body is too large to be written all or nothing: at most %d rows and %d MiB are", AtomicRows, atomicBytes>>20).
+	return problem.New(problem.NotAtomic, "the body is too large to be written all or nothing: the limits are %d rows and %d MiB", AtomicRows, atomicBytes>>20).
 		WithHint("send less, or leave out atomic=true: the body is then written in several steps")
 }
 

@@ -136,7 +136,7 @@ func (s *Handler) Open(ctx context.Context, body []byte) (Subscription, error) {
 		return nil, err
 	}
 	if r.Poll != nil {
-		return nil, problem.New(problem.BadRequest, "poll is for plain HTTP: here events come as they are")
+		return nil, problem.New(problem.BadRequest, "poll applies only to plain HTTP: this connection delivers events at once")
 	}
 	return s.openLive(ctx, ctx, r, "")
 }

@@ -105,7 +105,7 @@ func (s *Handler) newLoader(c echo.Context) (in *ingest.Loader, done func(), err
 		return nil, nil, err
 	}
 	if atomic && rejects != nil {
-		return nil, nil, problem.New(problem.BadRequest, "atomic writes all rows or none, and rejects leaves some out: say one of them")
+		return nil, nil, problem.New(problem.BadRequest, "atomic and rejects cannot be combined: atomic writes all rows or none")
 	}
 	key, scope, err := s.rowsKey(&caller, r.Header.Get("Idempotency-Key"))
 	if err != nil {

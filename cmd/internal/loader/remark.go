@@ -52,7 +52,7 @@ func (f *field) spellNumbers(given bool, remarks remarks) error {
 			remarks.add(f, "", "stays TEXT, because versions such as 1.1 and 1.10 would be the same number; --type changes that")
 			return nil
 		case f.decimal == "":
-			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a number; --decimal point or --decimal comma does")
+			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a number; use --decimal point or --decimal comma")
 			return nil
 		}
 		if f.typ = s.typeWith(f.decimal); f.typ.Kind == datum.Text {
@@ -101,7 +101,7 @@ func (f *field) spellDates(given bool, remarks remarks) error {
 			remarks.add(f, s.example, "stays TEXT, because the year has two digits; --dates dmy, mdy or ymd reads it as one from 1970 to 2069")
 			return nil
 		case f.dates == "" || s.versions && !given:
-			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a date; --dates dmy, --dates mdy or --dates ymd does")
+			remarks.add(f, s.example, "stays TEXT, because the file does not show how to read it as a date; use --dates dmy, --dates mdy or --dates ymd")
 			return nil
 		}
 		if f.typ = s.typeWith(f.dates); f.typ.Kind == datum.Text {

@@ -217,7 +217,7 @@ func (s *source) scan(ctx context.Context, before notes) (*survey, error) {
 	}
 	for _, m := range partitionFolder.FindAllStringSubmatch(filepath.ToSlash(s.name), -1) {
 		if !slices.Contains(r.names(), m[1]) {
-			found.notes.add("the folder %s may stand for a column, which is not loaded: only the file's own columns are", strings.TrimSuffix(m[0], "/"))
+			found.notes.add("the folder %s may stand for a column, which is not loaded because it is not in the file", strings.TrimSuffix(m[0], "/"))
 		}
 	}
 	if len(found.columns) == 0 && found.fault == nil {

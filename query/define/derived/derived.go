@@ -206,5 +206,5 @@ func (s *Definer) mayRefreshAs(owner string) error {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "%s cannot define a refresh that runs as %q", s.Caller.Describe(), owner).
-		WithHint("an administrator can")
+		WithHint("ask an administrator")
 }

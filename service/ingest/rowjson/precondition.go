@@ -80,7 +80,7 @@ func (p Precondition) check(mode Mode) error {
 			WithHint("use mode=upsert or mode=patch")
 	}
 	if p.Absent && (mode == Patch || mode == Delete) {
-		return problem.New(problem.BadRequest, "the row is asked not to exist, mode %s is for one that does", mode)
+		return problem.New(problem.BadRequest, "the precondition requires a new row, but mode %s requires an existing one", mode)
 	}
 	return nil
 }
