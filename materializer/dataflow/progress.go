@@ -176,12 +176,15 @@ func (p *Progress) Append(dst []byte) []byte {
 	return dst
 }
 
+// Reset returns the zero Progress, with the memory of p for Decode. p must not be used afterwards.
+func (p *Progress) Reset() Progress { return Progress{slots: zeroed(p.slots, len(p.slots))[:0]} }
+
 // Decode reads the output of Append.
 func (p *Progress) Decode(d *codec.Decoder) {
 	readNumbers(d, p.numbers())
 	p.extended, p.phase = p.phase >= extendedPhase, p.phase%extendedPhase
 	p.cursor = d.Bytes()
-	p.slots = make([]slot, d.Count(3))
+	p.slots = zeroed(p.slots, d.Count(3))
 	for i := range p.slots {
 		p.slots[i] = slot{head: d.Varint(), tail: d.Varint(), due: d.Varint()}
 		if s := &p.slots[i]; p.extended {

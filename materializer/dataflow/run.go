@@ -84,15 +84,30 @@ func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Ru
 	if len(progress.slots) == 0 {
 		progress.slots, progress.extended = make([]slot, len(p.operators)+1), p.Version > flowplan.FirstVersion
 	}
-	return &Run{
+	r, ok := releasedRuns.Get().(*Run)
+	if !ok {
+		r = new(Run)
+	}
+	*r = Run{
 		Progress: progress, program: p, store: store, sink: sink, staged: map[string]*stagedKey{},
-		queues: make([]queue, len(progress.slots)), sorters: make([]*[2]sorter, len(progress.slots)),
+		queues: zeroed(r.queues, len(progress.slots)), sorters: zeroed(r.sorters, len(progress.slots)),
 		values: slab.Of[datum.Value]{Pool: &valueChunks},
 	}
+	return r
 }
 
-// Release may follow Work. It lets other Runs reuse the values that the Sink has received.
-func (r *Run) Release() { r.values.Release() }
+// releasedRuns holds Runs for reuse, because each write starts one for each of its views.
+var releasedRuns sync.Pool
+
+// Release may follow Work. It lets other Runs reuse r, and the values that the Sink has received.
+func (r *Run) Release() {
+	r.values.Release()
+	*r = Run{queues: zeroed(r.queues, len(r.queues)), sorters: zeroed(r.sorters, len(r.sorters))}
+	releasedRuns.Put(r)
+}
+
+// zeroed is like make([]T, n), but reuses the array of list.
+func zeroed[T any](list []T, n int) []T { return append(list[:0], make([]T, n)...) }
 
 // Submit appends a transaction to the inbox. It retains the deltas until Work returns.
 func (r *Run) Submit(t Transaction) {

@@ -26,6 +26,8 @@ type feature struct {
 	catalog *catalog.Catalog // for which views were prepared
 	views   map[log.TableID]*view
 
+	update update // reused by maintain
+
 	// Of the current batch:
 	task    *Task
 	changes map[log.TableID][]row.Change
@@ -184,9 +186,11 @@ func (f *feature) forgetChanges() {
 
 // maintain updates all generations of v.
 func (f *feature) maintain(v *view, out log.Appender) error {
-	waits := false
+	waits, u := false, &f.update
+	defer u.reset()
 	for _, g := range v.generations {
-		u := update{feature: f, view: v, generation: g, store: f.step.Ordered(g.state)}
+		u.reset()
+		u.feature, u.view, u.generation, u.store = f, v, g, f.step.Ordered(g.state)
 		if err := u.run(out); err != nil {
 			return err
 		}

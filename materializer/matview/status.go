@@ -87,9 +87,15 @@ var statusKey = []byte{'s'}
 
 // ReadStatus returns the status in the state of a generation.
 func ReadStatus(store *apply.Ordered) (s Status, _ error) {
+	err := s.read(store)
+	return s, err
+}
+
+// read fills a zero Status.
+func (s *Status) read(store *apply.Ordered) error {
 	raw := store.Get(statusKey)
 	if raw == nil {
-		return s, store.Err()
+		return store.Err()
 	}
 	d := codec.Decoder{Src: raw}
 	s.Decode(&d)
@@ -100,9 +106,9 @@ func ReadStatus(store *apply.Ordered) (s Status, _ error) {
 	s.Feeding, s.Role, s.Followed, s.Stopped = bits&1 != 0, Role(bits>>1&3), bits&8 != 0, d.Byte() != 0
 	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
 	if d.Bad {
-		return s, fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
+		return fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
 	}
-	return s, nil
+	return nil
 }
 
 func (s *Status) write(store *apply.Ordered) {

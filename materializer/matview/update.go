@@ -38,12 +38,15 @@ type update struct {
 	trails     bool // a new horizon needs a transaction
 }
 
+// reset makes u zero, but keeps its memory.
+func (u *update) reset() { *u = update{status: Status{Progress: u.status.Reset()}} }
+
 func (u *update) run(out log.Appender) (err error) {
 	s, task := &u.status, u.feature.task
 	if task != nil && (task.table != u.view.ID || task.Generation != u.generation.Number) {
 		task = nil
 	}
-	if *s, err = ReadStatus(u.store); err != nil || s.Stopped || s.Role == Retired || !s.Started && task == nil {
+	if err = s.read(u.store); err != nil || s.Stopped || s.Role == Retired || !s.Started && task == nil {
 		return err
 	}
 	if !s.Started {

@@ -32,7 +32,7 @@ func (s *Of[T]) Make(n int) []T {
 func (s *Of[T]) Clone(part []T) []T { return append(s.Make(len(part))[:0], part...) }
 
 func (s *Of[T]) newChunk(n int) []T {
-	if s.Pool == nil || n != maxChunk || len(s.taken) == maxRecycled {
+	if s.Pool == nil || n > maxChunk || len(s.taken) == maxRecycled {
 		return make([]T, n)
 	}
 	chunk, ok := s.Pool.Get().(*[maxChunk]T)
@@ -46,7 +46,11 @@ func (s *Of[T]) newChunk(n int) []T {
 // Release invalidates all parts, and resets s to the zero value.
 func (s *Of[T]) Release() {
 	for _, chunk := range s.taken {
-		clear(chunk[:])
+		if &chunk[0] == &s.chunk[0] { // often only a few elements are used
+			clear(chunk[:s.used])
+		} else {
+			clear(chunk[:])
+		}
 		s.Pool.Put(chunk)
 	}
 	*s = Of[T]{}
