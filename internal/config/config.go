@@ -195,7 +195,7 @@ type Limits struct {
 	SpillRows          int           `koanf:"transaction_spill_rows" doc:"Number of rows above which a transaction locks its tables and moves to disk. A low value is useful for tests. 0: only if it does not fit into one log entry or into memory."`
 	IdleTransaction    time.Duration `koanf:"idle_transaction" doc:"Time without a request after which an open transaction is rolled back and loses its locks. 0: no limit."`
 	ExpressionSteps    int           `koanf:"expression_steps" doc:"Number of evaluation steps that the expressions of one write may use in addition to a per-row allowance. A step takes about a nanosecond. The total for a write is limited to 32 times this value."`
-	Memory             size.Bytes    `koanf:"memory" doc:"Target for the server's total memory use. A value below 4GiB lowers the defaults of query_memory, subscribers and storage.undo_bytes. 0: the container's memory limit, or the machine's memory."`
+	Memory             size.Bytes    `koanf:"memory" doc:"Target for the server's total memory use. It determines the default of storage.cache and the memory of transactions. A value below 4GiB also lowers the defaults of query_memory, subscribers and storage.undo_bytes. 0: the container's memory limit, or the machine's memory."`
 	QueryMemory        size.Bytes    `koanf:"query_memory" doc:"Maximum DuckDB memory for all queries combined."`
 	QuerySpill         size.Bytes    `koanf:"query_spill" doc:"Maximum disk space for query data that does not fit in query_memory. It applies separately to the rows of cursors. 0: limited only by min_free."`
 	QueryThreads       int           `koanf:"query_threads" doc:"Number of DuckDB threads. 0: one per core."`

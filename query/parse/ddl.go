@@ -338,7 +338,7 @@ func (t ddlTranslator) comment(s *pg.CommentStmt) (_ Statement, err error) {
 	switch c.Noun {
 	case "":
 		return nil, problem.New(problem.Unsupported, "this kind of object cannot have a comment").At(1).
-			WithHint("COMMENT supports tables, columns, constraints, indexes, views and sequences")
+			WithHint("the manual lists the objects that COMMENT supports")
 	case "column", "constraint", "policy":
 		c.Part, path = path[len(path)-1], path[:len(path)-1]
 	}

@@ -126,7 +126,7 @@ func volatileFunctions() []function {
 			}, column: "now"},
 		},
 		{
-			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random, time-ordered ID, although the last two aliases are not time-ordered in a query", gives: "UUID",
+			call: "uuid_v7()", aliases: "uuidv7 gen_random_uuid uuid", about: "a random, time-ordered ID; in a query, `gen_random_uuid` and `uuid` return IDs without an order", gives: "UUID",
 			volatile: &volatile{kind: funckind.Random, value: func(s Environment) (datum.Value, error) { return s.IDs.UUIDv7() }, column: "uuid_v7", fills: []datum.Kind{datum.UUID, datum.Text}},
 		},
 		{
