@@ -24,7 +24,8 @@ type Status struct {
 	Error  string `json:"error,omitempty"`
 	Hint   string `json:"hint,omitempty"`
 
-	Lag        int64   `json:"lag"` // in bytes of WAL, records or jobs
+	Measured   bool    `json:"measured"` // this run has set the lag
+	Lag        int64   `json:"lag"`      // in bytes of WAL, records or jobs
 	LagSeconds float64 `json:"lag_seconds"`
 	Changes    int64   `json:"changes"` // rows, records or jobs so far
 }

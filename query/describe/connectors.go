@@ -34,7 +34,7 @@ func connectors(_ *catalog.Catalog, v *materializer.View, caller identity.Caller
 			return nil, err
 		}
 		var lag, seconds, node datum.Value
-		if s.State == connectordef.Running {
+		if s.State == connectordef.Running && s.Measured {
 			lag, seconds = bigint(s.Lag), datum.FloatOf(datum.Double, s.LagSeconds)
 		}
 		if s.Node != 0 {

@@ -18,6 +18,9 @@ import (
 	"kalamlog.dev/kalam/query/connectordef"
 )
 
+// MaxRowBytes limits a row or a record, which must fit into one write to the log.
+const MaxRowBytes = 15 << 20
+
 // Node has the parts of the server that connectors use. All fields are required.
 type Node struct {
 	Log          *log.Log

@@ -26,6 +26,28 @@ func Stopf(format string, args ...any) *problem.Error {
 	return problem.New(problem.WrongState, format, args...)
 }
 
+// hinted is an error of another system with its remedy.
+type hinted struct {
+	error
+	hint string
+}
+
+func (h *hinted) Unwrap() error { return h.error }
+
+// WithHint adds a remedy to an error that is retried.
+func WithHint(err error, hint string) error { return &hinted{err, hint} }
+
+// Describe returns the message and the remedy of an error.
+func Describe(err error) (message, hint string) {
+	if p := problem.As(err); p != nil {
+		return p.Message, p.Hint
+	}
+	if h, ok := errors.AsType[*hinted](err); ok {
+		hint = h.hint
+	}
+	return err.Error(), hint
+}
+
 // Explain adds a subject to an error, and gives a final one a remedy. It returns nil for nil.
 func Explain(err error, subject, remedy string) error {
 	if !IsFinal(err) {

@@ -30,6 +30,11 @@ func (m *metrics) observe(c *connectordef.Connector, s *connectordef.Status) {
 		up = 1
 	}
 	m.up.WithLabelValues(string(c.Kind), c.Name).Set(up)
+	if !s.Measured {
+		m.lag.DeleteLabelValues(string(c.Kind), c.Name)
+		m.lagSeconds.DeleteLabelValues(string(c.Kind), c.Name)
+		return
+	}
 	m.lag.WithLabelValues(string(c.Kind), c.Name).Set(float64(s.Lag))
 	m.lagSeconds.WithLabelValues(string(c.Kind), c.Name).Set(s.LagSeconds)
 }

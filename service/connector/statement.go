@@ -61,7 +61,8 @@ func (s *Service) Execute(ctx context.Context, st call.Statement, x parse.Connec
 		err = c.define(ctx, s.kinds[kind])
 	}
 	if err != nil && ctx.Err() == nil && problem.As(err) == nil { // it comes from the other system
-		err = problem.New(problem.WrongState, "%v", err).WithState("08006")
+		message, hint := Describe(err)
+		err = problem.New(problem.WrongState, "%s", message).WithHint("%s", hint).WithState("08006")
 	}
 	return c.warnings, err
 }

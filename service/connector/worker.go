@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -59,10 +58,7 @@ func (w *Worker) Count(changes int) {
 
 // NoteError records an error, which need not end the run.
 func (w *Worker) NoteError(err error) {
-	message, hint := err.Error(), ""
-	if p := problem.As(err); p != nil {
-		message, hint = p.Message, p.Hint
-	}
+	message, hint := Describe(err)
 	message = fmt.Sprintf("%.2000s", message)
 	w.metrics.errors.WithLabelValues(string(w.Kind), w.Name).Inc()
 	w.Report(func(s *connectordef.Status) {
@@ -124,7 +120,7 @@ func (w *Worker) run(ctx context.Context, kind Kind) {
 			if s.State == connectordef.Running && clock.Elapsed(began, w.Clock.Now(), time.Second) {
 				pause = firstPause
 			}
-			if s.State, s.Detail = connectordef.Retrying, ""; stopped {
+			if s.State, s.Detail, s.Measured = connectordef.Retrying, "", false; stopped {
 				s.State = connectordef.Stopped
 			}
 		})

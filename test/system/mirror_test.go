@@ -69,11 +69,11 @@ func request(t *testing.T, c *kgo.Client, q kmsg.Request) {
 	}
 }
 
-func createEvents(t *testing.T, c *kgo.Client, partitions int32) {
+func createEvents(t *testing.T, c *kgo.Client, partitions int32, settings ...kmsg.CreateTopicsRequestTopicConfig) {
 	t.Helper()
 	q := kmsg.NewPtrCreateTopicsRequest()
 	q.Topics = []kmsg.CreateTopicsRequestTopic{{
-		Topic: "events", NumPartitions: partitions, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: new("-1")}},
+		Topic: "events", NumPartitions: partitions, ReplicationFactor: 1, Configs: append(settings, kmsg.CreateTopicsRequestTopicConfig{Name: "retention.ms", Value: new("-1")}),
 	}}
 	request(t, c, q)
 }
@@ -204,6 +204,61 @@ func TestMirrorStopsAtAGap(t *testing.T) {
 	k.sql(`DROP MIRROR events; INSERT INTO kafka.events (value) VALUES ('own')`)
 }
 
+func TestMirrorWaitsForTransactionsAndStopsAtLateHoles(t *testing.T) {
+	t.Parallel()
+	address, _ := startBroker(t)
+	source := brokerClient(t, address, kgo.DefaultProduceTopic("events"), kgo.TransactionalID("producer"))
+	createEvents(t, source, 1, kmsg.CreateTopicsRequestTopicConfig{Name: "cleanup.policy", Value: new("compact")},
+		kmsg.CreateTopicsRequestTopicConfig{Name: "delete.retention.ms", Value: new("1")})
+	begin := func(key string) {
+		must(t, source.BeginTransaction())
+		must(t, source.ProduceSync(t.Context(), kgo.KeyStringRecord(key, "")).FirstErr())
+	}
+	k := newKillRig(t)
+	k.start()
+	defer k.server.Kill()
+	begin("a")
+	k.sql(`CREATE MIRROR events WITH (brokers = '` + address + `')`)
+	k.awaitText(`SELECT lag::INT, detail FROM system.connectors`, `1 "waiting for an open transaction`)
+	must(t, source.EndTransaction(t.Context(), kgo.TryCommit))
+	const keys = `SELECT string_agg(decode(key), ' ' ORDER BY _offset) FROM kafka.events`
+	k.awaitText(keys, `"a"`)
+	begin("aborted") // its offset is missing, like that of a removed tombstone
+	k.awaitText(`SELECT lag_seconds > 6 FROM system.connectors`, `true`)
+	must(t, source.EndTransaction(t.Context(), kgo.TryAbort))
+	begin("b")
+	must(t, source.EndTransaction(t.Context(), kgo.TryCommit))
+	k.awaitText(connectorStatus, "may have removed tombstones at offset 2")
+	k.sql(`ALTER MIRROR events SKIP`)
+	k.awaitText(keys, `"a b"`)
+}
+
+func TestMirrorNoticesARestoredSource(t *testing.T) {
+	t.Parallel()
+	source, k, dir := newKillRig(t), newKillRig(t), t.TempDir()
+	source.start()
+	defer func() { source.server.Kill() }()
+	k.start()
+	defer k.server.Kill()
+	source.sql(`CREATE TOPIC events WITH (partitions = 1); INSERT INTO kafka.events (value) VALUES ('a')`)
+	source.halt()
+	must(t, os.CopyFS(dir+"/data", os.DirFS(source.options.Data)))
+	source.start()
+	source.sql(`INSERT INTO kafka.events (value) VALUES ('lost')`)
+	k.sql(`CREATE MIRROR events WITH (brokers = '` + source.server.Kafka + `')`)
+	const values = `SELECT string_agg(decode(value), ' ' ORDER BY _offset) FROM kafka.events`
+	k.awaitText(values, `"a lost"`)
+	k.sql(`ALTER MIRROR events DISABLE`)
+	source.halt()
+	source.options.Data = dir + "/data"
+	source.start()
+	source.sql(`INSERT INTO kafka.events (value) VALUES ('b'), ('c')`)
+	k.sql(`ALTER MIRROR events ENABLE`)
+	k.awaitText(connectorStatus, "has lost the record at offset 1 of partition 0")
+	k.sql(`ALTER MIRROR events SKIP`)
+	k.awaitText(values, `"a lost b c"`)
+}
+
 func TestMirrorSignsIn(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -222,7 +277,7 @@ func TestMirrorSignsIn(t *testing.T) {
 	ca, err := os.ReadFile(dir + "/ca.pem")
 	must(t, err)
 	create := func(name, mechanism, password, trusted string) string {
-		return fmt.Sprintf(`CREATE MIRROR %s WITH (brokers = '%s', topic = 'events', tls = true, ca = '%s', sasl_mechanism = '%s', user = reader, password = '%s')`,
+		return fmt.Sprintf(`CREATE MIRROR %s WITH (brokers = '%s', topic = 'events', ca = '%s', sasl_mechanism = '%s', user = reader, password = '%s')`,
 			name, source.options.Kafka, trusted, mechanism, password)
 	}
 	k.refuses(create("m", "PLAIN", "of the reader", ""), "certificate")

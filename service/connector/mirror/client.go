@@ -53,7 +53,7 @@ func connect(c *connector.Connector) (*source, error) {
 // tlsOf returns nil for a connection without TLS.
 func tlsOf(c *connector.Connector) (*tls.Config, error) {
 	ca, certificate, key := c.Option("ca"), c.Option("certificate"), c.Option("key")
-	enabled, err := option.Boolean(parse.Option{Value: cmp.Or(c.Option("tls"), strconv.FormatBool(ca+certificate+key != ""))})
+	enabled, err := option.Boolean(parse.Option{Value: cmp.Or(c.Option("tls"), strconv.FormatBool(ca+certificate+key+c.Option("sasl_mechanism") != ""))})
 	if err != nil {
 		return nil, connector.InvalidOption("tls", "true or false")
 	} else if !enabled {
@@ -82,7 +82,7 @@ func mechanismOf(c *connector.Connector) (sasl.Mechanism, error) {
 	case name+user+password == "":
 		return nil, nil
 	case user == "" || password == "":
-		return nil, connector.InvalidOption("sasl_mechanism", "set together with user and password")
+		return nil, connector.InvalidOption("sasl_mechanism", "set together with user and password").WithHint("after kalam restore --copy, set the password again")
 	case name == "PLAIN":
 		return plain.Auth{User: user, Pass: password}.AsMechanism(), nil
 	case name == "SCRAM-SHA-256":

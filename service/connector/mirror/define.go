@@ -96,7 +96,7 @@ func checkTopic(c *connector.Change, t *catalog.Table) error {
 func createTopic(ctx context.Context, c *connector.Change, s *source, partitions int) error {
 	settings, err := s.settings(ctx)
 	if err != nil {
-		c.Warnf("the topic gets the default retention, because the settings of its source cannot be read: %v", err)
+		c.Warnf("the topic gets the default retention and cleanup policy, because the settings of its source cannot be read: %v", err)
 	}
 	options := []string{fmt.Sprintf("partitions = %d", partitions)}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {

@@ -24,22 +24,16 @@ const (
 	batchBytes     = 512 << 10 // of a record batch, unless one record is larger
 	writeBytes     = 4 << 20
 	recordOverhead = 24
-	skipHint       = "run ALTER MIRROR ... SKIP to continue with the records that the source has"
 )
-
-// position is the stored position of a mirror.
-type position struct {
-	Topic   string  `json:"topic"`   // see extent.id
-	Offsets []int64 `json:"offsets"` // of the next record in each partition of the source
-	Skipped uint64  `json:"skipped"` // the epoch of the last SKIP that has had its effect
-}
 
 // copier is one run of a mirror.
 type copier struct {
 	*connector.Worker
-	source *source
-	topic  *catalog.Table
-	at     position // after pending
+	source        *source
+	topic         *catalog.Table
+	at            position // after pending
+	storedCurrent int64    // see position.Current
+	tombstoneLife *int64   // in milliseconds; nil unless the source is known to be compacted
 
 	consumed int       // the number of partitions that the client reads
 	caughtUp time.Time // when the source last had no more than was copied by the following survey
@@ -74,6 +68,9 @@ func (c *copier) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.consumed == 0 {
+		c.tombstoneLife = c.source.tombstoneLife(ctx)
+	}
 	if err := c.growTopic(ctx, len(e.starts)); err != nil {
 		return err
 	}
@@ -82,14 +79,13 @@ func (c *copier) survey(ctx context.Context) error {
 	}
 	added := map[int32]kgo.Offset{}
 	for ; c.consumed < len(c.at.Offsets); c.consumed++ {
-		added[int32(c.consumed)] = kgo.NewOffset().At(c.at.Offsets[c.consumed])
+		added[int32(c.consumed)] = c.startOf(int32(c.consumed), &e)
 	}
 	if len(added) > 0 {
 		c.source.AddConsumePartitions(map[string]map[int32]kgo.Offset{c.source.topic: added})
 	}
 	c.Enter(connectordef.Running)
-	c.reportLag(e.ends)
-	return nil
+	return c.reportLag(ctx, &e)
 }
 
 func (c *copier) growTopic(ctx context.Context, partitions int) error {
@@ -109,53 +105,29 @@ func (c *copier) growTopic(ctx context.Context, partitions int) error {
 	return nil
 }
 
-// align gives the position an offset for each partition, and checks that the source has those offsets.
-func (c *copier) align(ctx context.Context, e *extent) error {
-	before, skips := fmt.Sprint(c.at), c.Restarts[0] > c.at.Skipped
-	switch {
-	case c.at.Topic == "":
-		c.at.Offsets = slices.Clone(c.Starts)
-	case c.at.Topic != e.id && skips:
-		c.at.Offsets = nil
-	case c.at.Topic != e.id:
-		return connector.Stopf("the source topic was deleted and created again, or is in another cluster").WithHint(skipHint)
-	}
-	c.at.Topic, c.at.Skipped = e.id, c.Restarts[0]
-	for p, start := range e.starts {
-		switch {
-		case p == len(c.at.Offsets):
-			c.at.Offsets = append(c.at.Offsets, start)
-		case skips:
-			c.at.Offsets[p] = max(start, min(c.at.Offsets[p], e.ends[p]))
-		case p >= c.consumed && c.at.Offsets[p] < start: // later, the client may already have the records
-			return c.errGap(int32(p))
-		}
-	}
-	if fmt.Sprint(c.at) == before {
-		return nil
-	}
-	return c.write(ctx)
-}
-
-func (c *copier) errGap(partition int32) error {
-	return connector.Stopf("the source no longer has offset %d of partition %d", c.at.Offsets[partition], partition).WithHint(skipHint)
-}
-
-func (c *copier) reportLag(ends []int64) {
+func (c *copier) reportLag(ctx context.Context, e *extent) error {
 	behind := func(ends []int64) (n int64) {
 		for p, end := range ends {
 			n += max(0, end-c.at.Offsets[p])
 		}
 		return n
 	}
-	now, lag := c.Clock.Now(), behind(ends)
-	if lag == 0 || c.ends != nil && behind(c.ends) == 0 {
+	now, lag := c.Clock.Now(), behind(e.marks)
+	current := lag == 0 || c.ends != nil && behind(c.ends) == 0
+	if current {
 		c.caughtUp = now
 	}
-	c.ends, c.surveyed = ends, now
+	c.ends, c.surveyed = e.marks, now
 	c.Report(func(s *connectordef.Status) {
-		s.Lag, s.LagSeconds = lag, clock.Between(c.caughtUp, now).Round(time.Second).Seconds()
+		s.Measured, s.Lag, s.LagSeconds = true, lag, clock.Between(c.caughtUp, now).Round(time.Second).Seconds()
+		if !current && behind(e.ends) == 0 {
+			s.Detail = "waiting for an open transaction of the source"
+		}
 	})
+	if !current {
+		return nil
+	}
+	return c.noteCurrent(ctx, now)
 }
 
 // poll copies the records that arrive before the next survey is due.
@@ -164,17 +136,29 @@ func (c *copier) poll(ctx context.Context) (err error) {
 	defer cancel()
 	fetches := c.source.PollFetches(waiting)
 	for _, failure := range fetches.Errors() {
-		_, truncated := errors.AsType[*kgo.ErrDataLoss](failure.Err)
+		loss, truncated := errors.AsType[*kgo.ErrDataLoss](failure.Err)
 		switch {
 		case errors.Is(failure.Err, waiting.Err()):
-		case truncated || errors.Is(failure.Err, kerr.OffsetOutOfRange):
+		case truncated:
+			return c.stopAtLoss(ctx, loss.Partition, loss.ResetTo)
+		case errors.Is(failure.Err, kerr.OffsetOutOfRange):
 			return c.errGap(failure.Partition)
 		default:
-			return fmt.Errorf("read the source topic: %w", failure.Err)
+			return explain(fmt.Errorf("read the source topic: %w", failure.Err))
 		}
 	}
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		for records := p.Records; len(records) > 0 && err == nil; {
+		records := p.Records
+		if err == nil && len(records) > 0 && records[0].Offset < c.at.Offsets[p.Partition] { // see startOf
+			if markOf(records[0]).Sum != c.at.Last[p.Partition].Sum {
+				err = c.stopAtLoss(ctx, p.Partition, records[0].Offset)
+			}
+			records = records[1:]
+		}
+		for len(records) > 0 && err == nil {
+			if err = c.checkRecord(ctx, records[0]); err != nil {
+				return
+			}
 			if records = c.addBatch(p.Partition, records); c.bytes > writeBytes {
 				err = c.write(ctx)
 			}
@@ -186,23 +170,57 @@ func (c *copier) poll(ctx context.Context) (err error) {
 	return c.write(ctx)
 }
 
+// checkRecord prepares for the first record of a batch, or returns the error that stops the mirror before it.
+func (c *copier) checkRecord(ctx context.Context, r *kgo.Record) error {
+	if err := c.checkHole(r.Partition, r.Offset); err != nil {
+		return c.stopBefore(ctx, r.Partition, r.Offset, err)
+	}
+	switch size := sizeOf(r); {
+	case size > connector.MaxRowBytes:
+		return c.stopBefore(ctx, r.Partition, r.Offset+1, connector.Stopf("the record at offset %d of partition %d has %d bytes, and the limit is %d MiB",
+			r.Offset, r.Partition, size, connector.MaxRowBytes>>20).WithHint("run ALTER MIRROR ... SKIP to omit it"))
+	case size > batchBytes && c.pending != nil:
+		return c.write(ctx)
+	}
+	return nil
+}
+
+func sizeOf(r *kgo.Record) int {
+	size := len(r.Key) + len(r.Value) + recordOverhead
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value) + 2
+	}
+	return size
+}
+
+// millisOf returns the timestamp of a record. The client has multiplied it by 2^6 * 15625, which overflows after
+// the year 2262, as for a producer that sends microseconds. The modular inverse restores 58 bits.
+func millisOf(r *kgo.Record) int64 {
+	const inverseOf15625 = 0x790fb65668c26139
+	return int64(uint64(r.Timestamp.UnixNano())*inverseOf15625) >> 6
+}
+
 // addBatch adds the first records of a partition to the pending write, and returns the others.
 func (c *copier) addBatch(partition int32, records []*kgo.Record) []*kgo.Record {
 	var batch []recordbatch.Record
 	compressed, bytes := records[0].Attrs.CompressionType() != 0, 0
-	for ; len(records) > 0 && bytes < batchBytes; records = records[1:] {
+	var last *kgo.Record
+	for ; len(records) > 0; records = records[1:] {
 		r := records[0]
-		if c.at.Offsets[partition] = r.Offset + 1; r.Attrs.IsControl() {
+		size := sizeOf(r)
+		if last != nil && (bytes+size > batchBytes || c.checkHole(partition, r.Offset) != nil) {
+			break
+		}
+		if c.at.Offsets[partition], last = r.Offset+1, r; r.Attrs.IsControl() {
 			continue
 		}
-		own := recordbatch.Record{Timestamp: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value}
-		bytes += len(r.Key) + len(r.Value) + recordOverhead
+		own := recordbatch.Record{Timestamp: millisOf(r), Key: r.Key, Value: r.Value}
 		for _, h := range r.Headers {
-			own.Headers, bytes = append(own.Headers, recordbatch.RecordHeader(h)), bytes+len(h.Key)+len(h.Value)+2
+			own.Headers = append(own.Headers, recordbatch.RecordHeader(h))
 		}
-		batch = append(batch, own)
+		batch, bytes = append(batch, own), bytes+size
 	}
-	if batch != nil {
+	if c.at.Last[partition] = markOf(last); batch != nil {
 		m := kafkarecord.PublishBatch(c.topic, partition, recordbatch.New(batch))
 		if compressed {
 			m.Records = recordbatch.Store(m.Records)
@@ -222,6 +240,6 @@ func (c *copier) write(ctx context.Context) error {
 		return err
 	}
 	c.Count(c.records)
-	c.pending, c.bytes, c.records = nil, 0, 0
+	c.pending, c.bytes, c.records, c.storedCurrent = nil, 0, 0, c.at.Current
 	return nil
 }

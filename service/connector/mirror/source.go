@@ -3,12 +3,20 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kalamlog.dev/kalam/service/connector"
 )
 
 const requestTimeout = 15 * time.Second
@@ -23,6 +31,7 @@ type source struct {
 type extent struct {
 	id           string  // of the topic; zeros if the cluster has none
 	starts, ends []int64 // an end is the last stable offset
+	marks        []int64 // the high watermarks, which follow the records of open transactions
 }
 
 func (s *source) describe(ctx context.Context) (e extent, _ error) {
@@ -37,24 +46,47 @@ func (s *source) describe(ctx context.Context) (e extent, _ error) {
 	if err == nil {
 		e.id = fmt.Sprintf("%x", r.Topics[0].TopicID)
 		const earliest, latest = -2, -1
-		if e.starts, err = s.offsets(ctx, len(r.Topics[0].Partitions), earliest); err == nil {
-			e.ends, err = s.offsets(ctx, len(e.starts), latest)
+		if e.starts, err = s.offsets(ctx, len(r.Topics[0].Partitions), earliest, readCommitted); err == nil {
+			e.ends, err = s.offsets(ctx, len(e.starts), latest, readCommitted)
+		}
+		if err == nil {
+			e.marks, err = s.offsets(ctx, len(e.starts), latest, readUncommitted)
 		}
 	}
 	if err != nil {
-		return e, fmt.Errorf("describe the source topic %s: %w", s.topic, err)
+		return e, explain(fmt.Errorf("describe the source topic %s: %w", s.topic, err))
 	}
 	return e, nil
 }
 
-func (s *source) offsets(ctx context.Context, partitions int, at int64) ([]int64, error) {
+// explain adds the remedy to an error of the source.
+func explain(err error) error {
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism):
+		return connector.WithHint(err, "check the options sasl_mechanism, user and password")
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return connector.WithHint(err, "the user needs READ on the source topic")
+	case plain, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
+		return connector.WithHint(err, "check whether the source expects TLS and SASL; SASL without TLS needs tls = false")
+	}
+	return err
+}
+
+// The isolation levels.
+const (
+	readUncommitted = iota
+	readCommitted
+)
+
+func (s *source) offsets(ctx context.Context, partitions int, at int64, isolation int8) ([]int64, error) {
 	q, t := kmsg.NewPtrListOffsetsRequest(), kmsg.ListOffsetsRequestTopic{Topic: s.topic}
 	for i := range int32(partitions) {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.Timestamp = i, at
 		t.Partitions = append(t.Partitions, p)
 	}
-	q.IsolationLevel, q.Topics = 1, []kmsg.ListOffsetsRequestTopic{t}
+	q.IsolationLevel, q.Topics = isolation, []kmsg.ListOffsetsRequestTopic{t}
 	r, err := q.RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
@@ -88,4 +120,15 @@ func (s *source) settings(ctx context.Context) (map[string]string, error) {
 		}
 	}
 	return settings, kerr.ErrorForCode(r.Resources[0].ErrorCode)
+}
+
+// tombstoneLife returns for how many milliseconds the source keeps tombstones, or nil if it is not known to
+// remove them.
+func (s *source) tombstoneLife(ctx context.Context) *int64 {
+	settings, _ := s.settings(ctx) // the user need not be allowed to read them
+	life, err := strconv.ParseInt(settings["delete.retention.ms"], 10, 64)
+	if err != nil || !strings.Contains(settings["cleanup.policy"], "compact") {
+		return nil
+	}
+	return &life
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -129,7 +130,7 @@ func (r *refusal) Error() string {
 func (e *endpoint) send(ctx context.Context, id string, body []byte, now time.Time) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(body))
 	if err != nil {
-		return withoutURL(err)
+		return withoutSecrets(err)
 	}
 	signatures := make([]string, len(e.signers))
 	for i, signer := range e.signers {
@@ -147,29 +148,41 @@ func (e *endpoint) send(ctx context.Context, id string, body []byte, now time.Ti
 	}
 	reply, err := e.client.Do(r)
 	if err != nil {
-		return withoutURL(err)
+		return withoutSecrets(err)
 	}
 	defer reply.Body.Close()
-	_, _ = io.CopyN(io.Discard, reply.Body, maxReplyBytes) // the status has decided
+	if reply.StatusCode != http.StatusSwitchingProtocols { // whose body no timeout ends
+		_, _ = io.CopyN(io.Discard, reply.Body, maxReplyBytes) // the status has decided
+	}
 	if reply.StatusCode/100 == 2 {
 		return nil
 	}
 	return &refusal{reply.StatusCode, retryAfter(reply.Header.Get("Retry-After"), now)}
 }
 
-func withoutURL(err error) error {
-	u, ok := errors.AsType[*url.Error](err)
-	switch {
-	case !ok:
-		return err
-	case u.Timeout():
+// withoutSecrets returns the cause of a failed request. Other errors of net/http quote the URL, or a malformed
+// reply, which can repeat the request.
+func withoutSecrets(err error) error {
+	if u, ok := errors.AsType[*url.Error](err); ok && u.Timeout() {
 		return errors.New("the receiver did not answer in time")
 	}
-	return u.Err
+	if cause, ok := errors.AsType[*net.OpError](err); ok {
+		return cause
+	}
+	if cause, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return cause
+	}
+	switch {
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return http.ErrSchemeMismatch
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the receiver closed the connection without an answer")
+	}
+	return errors.New("the receiver did not send a valid HTTP reply")
 }
 
 func retryAfter(header string, now time.Time) time.Duration {
-	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
+	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
 		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 	}
 	if at, err := http.ParseTime(header); err == nil {

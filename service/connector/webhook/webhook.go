@@ -3,6 +3,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -65,6 +66,7 @@ func (Kind) Define(_ context.Context, c *connector.Change) error {
 		}
 	}
 	c.AddUse(use)
+	c.Options["type"] = cmp.Or(c.Option("type"), t.Name) // so that renaming the queue changes no message
 	return nil
 }
 
@@ -127,14 +129,14 @@ func (d *deliverer) dispatch(ctx context.Context, tasks *errgroup.Group) error {
 
 // watchLag counts the jobs that are not parked, whenever the queue has changed.
 func (d *deliverer) watchLag(ctx context.Context) error {
-	for counted := log.Offset(0); ; {
+	for counted := ^log.Offset(0); ; {
 		t, err := d.queue()
 		if err != nil {
 			return err
 		}
 		end, began := d.Log.End(log.Partition{Table: t.ID}), d.Clock.Now()
 		count := result.Rows(func(row []datum.Value) error {
-			d.Report(func(s *connectordef.Status) { s.Lag = row[0].Int() })
+			d.Report(func(s *connectordef.Status) { s.Measured, s.Lag = true, row[0].Int() })
 			return nil
 		})
 		const sql = "SELECT count(*) FROM {queue} WHERE _attempts < $1 OR _due > now()"

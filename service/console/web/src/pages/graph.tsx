@@ -110,7 +110,7 @@ function connectorNode({ kind, name, address, state, detail, error, hint, lag, l
     facts: plural(Number(changes), 'change'),
     status:
       state === 'running' ? (
-        <span className={`badge ${error ? 'bad' : 'good'}`}>{error ? 'failing' : `lag ${behind}`}</span>
+        <span className={`badge ${error ? 'bad' : 'good'}`}>{error ? 'failing' : lag === null ? state : `lag ${behind}`}</span>
       ) : (
         <Badge>{state}</Badge>
       ),
