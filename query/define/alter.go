@@ -34,10 +34,34 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 		return s.renameRelation(ctx, st)
 	}
 	c := s.Catalog(s.Materializer)
-	if t, err := s.OwnTable(c, st.Table); err == nil && validate.Keyable(t) == nil {
+	t, err := s.OwnTable(c, st.Table)
+	if err == nil && (s.Local == nil || !s.Local.Feeds) && changesColumns(t, st.Actions) && c.CheckUnfed(t) != nil {
+		return result.Summary{}, problem.New(problem.WrongState, "%s follows %s, which defines its columns and key", t.QualifiedName(), c.Objects().Feeder(t.ID)).
+			WithHint("alter the table in the source; you can add and drop generated columns")
+	}
+	if err == nil && validate.Keyable(t) == nil {
 		return s.alterKeyed(ctx, c, t, st)
 	}
 	return s.applyActions(ctx, c, st)
+}
+
+// changesColumns reports whether actions change the primary key of t, or a column that is not generated.
+func changesColumns(t *catalog.Table, actions []parse.Alteration) bool {
+	return slices.ContainsFunc(actions, func(a parse.Alteration) bool {
+		place, exists := t.Schema().Column(a.Name)
+		switch a.Kind {
+		case parse.AddColumn:
+			return a.Column.Generated == nil
+		case parse.DropColumn, parse.RenameColumn, parse.SetType:
+			return exists && t.Schema().Columns[place].Generated == nil
+		case parse.AddKey:
+			return slices.ContainsFunc(a.Keys, func(k parse.Key) bool { return k.Primary })
+		case parse.DropConstraint:
+			return a.Name == t.PrimaryKeyName()
+		default:
+			return a.Kind == parse.DropExpression
+		}
+	})
 }
 
 // applyActions chooses how the actions are applied.

@@ -172,6 +172,11 @@ func TestSubscriptionFollows(t *testing.T) {
 			change: `ALTER TABLE t ADD PRIMARY KEY (id); UPDATE t SET n = 5 WHERE id = 1`},
 		{name: "renamed label", copies: true, schema: `CREATE TYPE size AS ENUM ('s'); CREATE TABLE t (id int PRIMARY KEY, s size); INSERT INTO t VALUES (1, 's')`,
 			change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`},
+		{name: "exchanged names", schema: `CREATE TABLE t (id int PRIMARY KEY, a int, b int); INSERT INTO t VALUES (1, 1, 2)`,
+			change: `ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b; INSERT INTO t VALUES (2, 3, 4)`},
+		{name: "added label", schema: sizes, change: `ALTER TYPE size ADD VALUE 'm'; COMMIT; BEGIN; INSERT INTO t VALUES (2, 'm', '{s,m}')`},
+		{name: "added field", copies: true, schema: `CREATE TYPE pair AS (a int); CREATE TABLE t (id int PRIMARY KEY, p pair, v int2vector); INSERT INTO t VALUES (1, '(1)', '1 2')`,
+			change: `ALTER TYPE pair ADD ATTRIBUTE b int`},
 		{name: "replaced table", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,
 			change: `DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (2, 2)`},
 		{name: "partitions", schema: partitioned, change: `CREATE TABLE t3 (n int, id int NOT NULL); ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30);
@@ -194,6 +199,8 @@ func TestSubscriptionFollows(t *testing.T) {
 		})
 	}
 }
+
+const sizes = `CREATE TYPE size AS ENUM ('s'); CREATE TABLE t (id int PRIMARY KEY, s size, list size[]); INSERT INTO t VALUES (1, 's', '{s}')`
 
 const partitioned = `CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY RANGE (id); CREATE TABLE t1 PARTITION OF t FOR VALUES FROM (0) TO (10);
 	CREATE TABLE t2 PARTITION OF t FOR VALUES FROM (10) TO (20); INSERT INTO t VALUES (1, 1), (2, 2), (11, 11)`

@@ -62,6 +62,24 @@ func (s *Server) Crash(t testing.TB) {
 	}
 }
 
+// Snapshot copies the files of the server, which it stops for that time. restore returns the server to them.
+func (s *Server) Snapshot(t testing.TB) (restore func()) {
+	t.Helper()
+	offline := func(script string) {
+		s.stop()
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
+		cmd.Dir = s.dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		if err := s.start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	offline("cp -a data snapshot")
+	return func() { offline("rm -r data && mv snapshot data") }
+}
+
 // Program returns the path of one of PostgreSQL's programs, such as pgbench.
 func Program(t testing.TB, name string) string {
 	t.Helper()

@@ -39,6 +39,8 @@ type applier struct {
 	reached       pglogrepl.LSN // all commits before it have been read
 	applied       atomic.Uint64 // the same for those that are applied; it passes the stored position while the tables are idle
 	inTransaction bool
+	begun         *pglogrepl.BeginMessage
+	described     uint32    // the relation of the last message, if that has described one
 	stored        time.Time // when the position was last written
 
 	x       *feed.Transaction // nil while the transaction fits into a batch
@@ -93,11 +95,11 @@ func (a *applier) step(ctx context.Context) error {
 	case nil:
 		return a.keepalive(received.sent)
 	case *pglogrepl.BeginMessage:
-		if a.inTransaction = true; a.until != 0 && m.FinalLSN >= a.until {
+		if a.inTransaction, a.begun = true, m; a.until != 0 && m.FinalLSN >= a.until {
 			a.inTransaction, a.reached = false, a.until
 		}
 	case *pglogrepl.RelationMessage:
-		a.senders[m.RelationID] = &sender{RelationMessage: m}
+		a.senders[m.RelationID], a.described = &sender{RelationMessage: m}, m.RelationID
 	case *pglogrepl.InsertMessage:
 		return a.change(ctx, m.RelationID, rowChange{after: m.Tuple})
 	case *pglogrepl.UpdateMessage:
@@ -107,7 +109,7 @@ func (a *applier) step(ctx context.Context) error {
 	case *pglogrepl.TruncateMessage:
 		return a.truncate(ctx, m.RelationIDs)
 	case *pglogrepl.CommitMessage:
-		a.inTransaction, a.reached = false, m.TransactionEndLSN
+		a.inTransaction, a.reached, a.described = false, m.TransactionEndLSN, 0
 		return a.commit(ctx)
 	}
 	return nil

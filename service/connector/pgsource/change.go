@@ -39,10 +39,22 @@ func tupleOf(data *pglogrepl.TupleData) tuple {
 }
 
 func (a *applier) change(ctx context.Context, oid uint32, c rowChange) error {
-	for {
+	s := a.senders[oid]
+	if a.described != 0 && a.described != oid { // a partition is described after the table that stands for it
+		s.partition, s.resolved = a.described, false
+	}
+	a.last, a.described = commitOf(a.begun), 0
+	for surveyed := false; ; {
 		v, err := a.converterOf(ctx, oid)
 		if v == nil || err != nil {
 			return err
+		}
+		if v.lacksLabel(c.after) {
+			if surveyed {
+				return a.needsCopy(v.table, "a new label of an enum was renamed")
+			}
+			s.resolved, s.doubted, surveyed = false, true, true
+			continue
 		}
 		all, err := a.convert(ctx, v, c)
 		if p := problem.As(err); p != nil && p.Code == problem.NotNull && p.Column != "" { // the source has dropped the constraint
@@ -85,6 +97,8 @@ func (a *applier) convert(ctx context.Context, v *converter, c rowChange) (all [
 	switch keyless := v.table.Key == nil; {
 	case keyless && (c.updates || after == nil) && !c.whole:
 		return nil, a.needsCopy(v.table, "it has received a key")
+	case !complete && !c.updates:
+		return nil, a.needsCopy(v.table, "a row has entered its row filter without its large values")
 	case keyless && before != nil:
 		removal, err = a.removeEqual(ctx, v, before)
 	case before != nil:
@@ -162,28 +176,33 @@ func (a *applier) removeEqual(ctx context.Context, v *converter, values tuple) (
 
 // truncate empties the tables all of whose relations are listed. The others are copied.
 func (a *applier) truncate(ctx context.Context, oids []uint32) error {
-	var emptied []*table
+	a.last, a.described = commitOf(a.begun), 0
+	var emptied []uint32
 	for _, oid := range oids {
 		v, err := a.converterOf(ctx, oid)
 		switch {
 		case err != nil:
 			return err
-		case v == nil || slices.Contains(emptied, v.table):
+		case v == nil || slices.Contains(emptied, v.table.OID):
 		case slices.ContainsFunc(v.table.Senders, func(other uint32) bool { return !slices.Contains(oids, other) }):
 			return a.needsCopy(v.table, "a partition was truncated")
 		default:
-			emptied = append(emptied, v.table)
+			emptied = append(emptied, v.table.OID)
 		}
 	}
 	if emptied == nil {
 		return nil
 	}
-	if err := a.evaluate(ctx); err != nil {
-		return err
+	for _, oid := range emptied {
+		next := *a.tables[oid]
+		next.Truncated = fmt.Sprint(a.begun.Xid)
+		if err := a.replace(ctx, a.tables[oid], &next); err != nil {
+			return err
+		}
 	}
 	return explainRefusal(a.x.Replicate(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(emptied); i++ {
-			err = a.x.Removals(ctx, a.x.Catalog().TableByID(emptied[i].Local), emit)
+			err = a.x.Removals(ctx, a.x.Catalog().TableByID(a.tables[emptied[i]].Local), emit)
 		}
 		return err
 	}))

@@ -2,19 +2,16 @@ package pgsource
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
 
-	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/connectordef"
 	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/service/connector"
 )
 
 // snapshot is an open transaction of the source that has exactly the commits before a position.
@@ -34,7 +31,7 @@ func (f *follower) synchronize(ctx context.Context) error {
 		return err
 	}
 	defer s.close(ctx)
-	if err := f.adjustTables(ctx, s.tables); err != nil {
+	if err := f.regroup(ctx, s.tables); err != nil {
 		return err
 	}
 	f.findStale(s.tables)
@@ -56,6 +53,7 @@ func (f *follower) synchronize(ctx context.Context) error {
 		return err
 	}
 	defer f.reportProgress(ctx, x, rows)()
+	f.last = commit{LSN: s.position}
 	if err := f.commitAt(ctx, x, s.position); err != nil {
 		return err
 	}
@@ -89,6 +87,7 @@ func (f *follower) openSnapshot(ctx context.Context) (_ *snapshot, err error) {
 		s.close(ctx)
 		return nil, err
 	}
+	_ = s.tables.omitUnreadable(f.tables) // the monitor reports it
 	return s, nil
 }
 
@@ -109,7 +108,9 @@ func (s *snapshot) hold(ctx context.Context, copied map[uint32]string) error {
 	var leaves []string
 	for oid := range copied {
 		t := s.tables[oid]
-		if _, err := s.query(ctx, "%s LIMIT 0", t.selection()); err != nil {
+		if _, err := s.query(ctx, "%s LIMIT 0", t.selection()); hasState(err, insufficientPrivilege) {
+			return connector.WithHint(fmt.Errorf("table %s: %w", t, err), readHint)
+		} else if err != nil {
 			return fmt.Errorf("table %s: %w", t, err)
 		}
 		for leaf := range t.Files {
@@ -122,59 +123,6 @@ func (s *snapshot) hold(ctx context.Context, copied map[uint32]string) error {
 		return fmt.Errorf("table %s was rewritten at the start of the copy", changed[0][0])
 	}
 	return err
-}
-
-// adjustTables creates the tables that the publications have gained, and releases those that they have lost.
-// It has a transaction of its own, so that other definitions need not wait for the copy.
-func (f *follower) adjustTables(ctx context.Context, next tables) error {
-	x, err := f.Engine.BeginFeed(ctx)
-	if err != nil {
-		return err
-	}
-	defer x.Close(ctx)
-	all := tables{}
-	for oid, t := range f.tables {
-		if next[oid] != nil && x.Catalog().TableByID(t.Local) != nil {
-			all[oid] = t
-			continue
-		}
-		m, _ := itemOf(f.Connector, oid).Remove(x.Catalog()) // the key was stored
-		x.Attach(m)
-	}
-	kept := len(all)
-	for _, t := range next.sorted() {
-		if all[t.OID] != nil {
-			continue
-		}
-		added := *t
-		if err := f.definer(x).provide(ctx, &added); err != nil {
-			return err
-		}
-		if err := all.add(&added); err != nil {
-			return err
-		}
-	}
-	if kept == len(all) && kept == len(f.tables) {
-		return nil
-	}
-	if err := x.Edit(ctx, func(d *ddl.Editor) error { return f.setUses(d, usesOf(all)) }); err != nil {
-		return err
-	}
-	if err := f.commitAt(ctx, x, pglogrepl.LSN(f.position.Load())); err != nil {
-		return err
-	}
-	f.tables = all
-	return nil
-}
-
-func (f *follower) setUses(d *ddl.Editor, uses []catalog.Use) error {
-	stored := d.Catalog.Objects().ByID(f.ID)
-	if stored == nil {
-		return errors.New("the subscription was dropped")
-	}
-	o := *stored
-	o.Uses = slices.Clone(uses)
-	return d.PutObject(o, nil, 0).Err()
 }
 
 // catchUp adds the changes before the snapshot to x, except for those of the stale tables.

@@ -3,6 +3,7 @@
 package pgsource
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -80,8 +81,7 @@ func (s *settings) inspect(ctx context.Context, isNew bool) (tables, error) {
 	}
 	for _, t := range all.sorted() {
 		if _, err := source.query(ctx, "%s LIMIT 0", t.selection()); hasState(err, insufficientPrivilege) {
-			return nil, connector.Stopf("cannot read table %s: %v", t, errors.Unwrap(err)).
-				WithHint("the role needs USAGE on its schema, SELECT on it, and BYPASSRLS if it has row security")
+			return nil, connector.Stopf("cannot read table %s: %v", t, errors.Unwrap(err)).WithHint(readHint)
 		} else if err != nil {
 			return nil, err
 		}
@@ -106,16 +106,13 @@ func create(ctx context.Context, c *connector.Change, s *settings) error {
 	if err != nil {
 		return err
 	}
-	d, all := &definer{settings: s, x: x, owner: c.Connector, warnf: c.Warnf}, tables{}
+	d, all := &definer{settings: s, x: x, owner: c.Connector, attended: true, warnf: c.Warnf}, tables{}
 	for _, t := range published.sorted() {
 		if err := d.provide(ctx, t); err != nil {
 			return err
 		}
-		if err := all.add(t); err != nil {
+		if err := cmp.Or(all.add(t), d.save(t)); err != nil {
 			return err
-		}
-		if t.Key == nil && t.root.Identity != "f" {
-			c.Warnf("%s has no replica identity, so the source rejects its updates and deletions; give it a primary key or REPLICA IDENTITY FULL", t)
 		}
 	}
 	if c.Uses = usesOf(all); len(all) == 0 {

@@ -50,25 +50,43 @@ func (Kind) Drop(ctx context.Context, c *connector.Change) error {
 	return setSequences(ctx, c, last)
 }
 
-// awaitSource waits until a running subscription has all that the source has committed, which ends a move.
+// awaitSource waits until the subscription has all that the source has committed, which ends a move. That
+// includes the copies that its next survey will cause.
 func awaitSource(ctx context.Context, c *connector.Change, from *source) error {
-	end, err := from.end(ctx)
-	for began := c.Clock.Now(); err == nil; err = ctx.Err() {
+	var goal survey
+	for began := c.Clock.Now(); clock.Sleep(ctx, 50*time.Millisecond); {
 		var at stored
 		var status connectordef.Status
-		if err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status)); err != nil || at.LSN >= end {
-			return err
+		err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status))
+		all, left, unloaded := loadTables(c.Materializer, c.Connector)
+		if err = cmp.Or(err, unloaded); err == nil && (goal.tables == nil || at.LSN >= goal.before && !goal.isMet(c, all, left)) {
+			if goal.tables, err = from.survey(ctx, all); err == nil {
+				goal.before, err = from.settledEnd(ctx)
+			}
+			clock.Sleep(ctx, lagInterval/2)
 		}
-		if c.Statement.Force || !c.Enabled || status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped {
+		switch {
+		case err != nil, at.LSN >= goal.before && at.Epoch >= c.Restarts[0] && goal.isMet(c, all, left):
+			return err
+		case c.Statement.Force:
 			c.Warnf("the tables may lack the latest changes of the source")
 			return nil
+		case !c.Enabled || status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped:
+			return fmt.Errorf("%s does not run, so its tables may lack the latest changes of the source", c.Object)
+		case clock.Elapsed(began, c.Clock.Now(), catchUpPatience):
+			return fmt.Errorf("%s has not caught up with its source within a minute; see system.connectors", c.Object)
 		}
-		if clock.Elapsed(began, c.Clock.Now(), catchUpPatience) {
-			return fmt.Errorf("%s has not caught up with its source within a minute", c.Object)
-		}
-		clock.Sleep(ctx, 20*time.Millisecond)
 	}
-	return err
+	return ctx.Err()
+}
+
+// isMet reports whether the stored tables are those of the survey, and need no copy.
+func (s *survey) isMet(c *connector.Change, all tables, left []*table) bool {
+	return !all.regroups(s.tables, left) && !slices.ContainsFunc(all.sorted(), func(t *table) bool {
+		next := s.tables[t.OID]
+		next.state = t.state
+		return t.whyCopy(next) != "" || !t.equals(next) || t.Copied < c.Restarts[t.Local]
+	})
 }
 
 // sequences returns the last values of the sequences that the role may read, by their names in Kalam.

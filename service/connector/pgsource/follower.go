@@ -28,10 +28,13 @@ type follower struct {
 	*settings
 	source *source // for queries
 
-	position atomic.Uint64 // the stored one: Kalam has exactly the commits before it
-	tables   tables
-	stale    map[uint32]string // the tables that need a copy, with the reasons
-	serial   uint64            // see converter.hiddenKey
+	position  atomic.Uint64 // the stored one: Kalam has exactly the commits before it
+	last      commit        // before the position that will be stored next
+	continues bool          // checkHistory has succeeded
+	tables    tables
+	left      []*table          // the released ones, which a table of their name can take again
+	stale     map[uint32]string // the tables that need a copy, with the reasons
+	serial    uint64            // see converter.hiddenKey
 }
 
 // Run implements connector.Kind.
@@ -67,6 +70,7 @@ func (Kind) Run(ctx context.Context, w *connector.Worker) (err error) {
 type stored struct {
 	LSN   pglogrepl.LSN `json:"lsn"`
 	Epoch uint64        `json:"epoch"` // of the definition that has stored it
+	Last  commit        `json:"last"`
 }
 
 // load reads the stored state, and finds the tables that a statement has asked to copy.
@@ -79,7 +83,8 @@ func (f *follower) load() (err error) {
 		at.LSN = 0
 	}
 	f.position.Store(uint64(at.LSN))
-	f.tables, err = loadTables(f.Materializer, f.Connector)
+	f.last = at.Last
+	f.tables, f.left, err = loadTables(f.Materializer, f.Connector)
 	for oid, t := range f.tables {
 		differs := func(c column) bool { return c.AsText != f.wantsText(t, c.Name) }
 		if at.LSN == 0 || t.Copied < f.Restarts[t.Local] || t.column(differs) != nil {
@@ -90,7 +95,7 @@ func (f *follower) load() (err error) {
 }
 
 func (f *follower) advance(to pglogrepl.LSN) (mutation.Mutation, error) {
-	return f.Advance(stored{to, f.Epoch})
+	return f.Advance(stored{to, f.Epoch, f.last})
 }
 
 // grow gives a column more decimal places. No transaction may be open, because it would hold the table.
@@ -100,28 +105,6 @@ func (f *follower) grow(ctx context.Context, e *growthError) error {
 		return e.final
 	}
 	return err
-}
-
-// checkSlot takes over the slot, and checks that it has all commits after the position.
-func (f *follower) checkSlot(ctx context.Context) error {
-	slot, err := f.source.takeSlot(ctx, f.Slot)
-	if err != nil {
-		return err
-	}
-	end, err := f.source.end(ctx)
-	switch at := pglogrepl.LSN(f.position.Load()); {
-	case err != nil:
-		return err
-	case !slot.exists:
-		return connector.Stopf("the source no longer has the replication slot %s, as after its failover or upgrade", f.Slot).WithHint(copyHint)
-	case slot.lost:
-		return connector.Stopf("the source has removed WAL that the subscription needs; see its setting max_slot_wal_keep_size").WithHint(copyHint)
-	case slot.confirmed > at: // the source would skip the difference without a word
-		return connector.Stopf("the slot has passed the position %s of the subscription, as after a restore of Kalam", at).WithHint(copyHint)
-	case end < at:
-		return connector.Stopf("the source ends before the position %s of the subscription, as after its restore", at).WithHint(copyHint)
-	}
-	return nil
 }
 
 // follow applies changes until an error occurs.

@@ -40,6 +40,7 @@ func (f *follower) copyTables(ctx context.Context, x *feed.Transaction, s *snaps
 			}
 		}
 		d := f.definer(x)
+		t.state = old.state
 		if err := d.alter(ctx, old, t, emptied[t]); err != nil {
 			return 0, err
 		}

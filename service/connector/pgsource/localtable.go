@@ -1,18 +1,14 @@
 package pgsource
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/feed"
 	"kalamlog.dev/kalam/service/connector"
 )
@@ -22,88 +18,17 @@ const definitionHint = "remove the obstacle and run ALTER SUBSCRIPTION ... ENABL
 // definer gives the tables in Kalam the definitions that they have in the source.
 type definer struct {
 	*settings
-	x     *feed.Transaction
-	owner *connector.Connector
-	warnf func(format string, args ...any)
+	x        *feed.Transaction
+	owner    *connector.Connector
+	attended bool // an administrator sees the warnings
+	warnf    func(format string, args ...any)
 }
 
 // save stores the description of a table with the commit.
 func (d *definer) save(t *table) error {
-	m, err := itemOf(d.owner, t.OID).Put(d.x.Catalog(), t)
+	m, err := itemOf(d.owner, t).Put(d.x.Catalog(), t)
 	d.x.Attach(m)
 	return err
-}
-
-// provide creates the table for t, or takes over an empty one of its name. It sets t.Local.
-func (d *definer) provide(ctx context.Context, t *table) (err error) {
-	namespace := d.namespace(t.Schema)
-	if existing := d.x.Catalog().TableNamed(namespace, t.Name); existing != nil {
-		t.Local, err = existing.ID, d.checkExisting(ctx, existing, t)
-	} else if err = d.create(ctx, namespace, t); err == nil {
-		t.Local = d.x.Catalog().TableNamed(namespace, t.Name).ID
-	}
-	if err == nil {
-		err = d.addColumns(ctx, nil, t)
-	}
-	if err != nil {
-		return connector.Explain(err, "cannot follow table "+t.String(), cmp.Or(hintOf(err), definitionHint))
-	}
-	return d.save(t)
-}
-
-func hintOf(err error) string { return cmp.Or(problem.As(err), new(problem.Error)).Hint }
-
-func (d *definer) create(ctx context.Context, namespace string, t *table) error {
-	var parts []string
-	for _, c := range t.Columns {
-		if c.Generated {
-			continue
-		}
-		if parts = append(parts, sqlquote.Ident(c.Name)+" "+c.Local); c.NotNull {
-			parts[len(parts)-1] += " NOT NULL"
-		}
-	}
-	if t.Key != nil {
-		parts = append(parts, "PRIMARY KEY ("+joined(t.keyNames(), sqlquote.Ident)+")")
-	}
-	if err := d.provideSchema(ctx, namespace); err != nil {
-		return err
-	}
-	name := sqlquote.Qualified(namespace, t.Name)
-	if err := d.x.Exec(ctx, "CREATE TABLE "+name+" ("+strings.Join(parts, ", ")+")"); err != nil {
-		return err
-	}
-	for i := range t.Columns {
-		d.copyDefault(ctx, name, t, &t.Columns[i])
-	}
-	return nil
-}
-
-func (d *definer) provideSchema(ctx context.Context, namespace string) error {
-	if d.x.Catalog().HasNamespace(namespace) {
-		return nil
-	}
-	return d.x.Exec(ctx, "CREATE SCHEMA "+sqlquote.Ident(namespace))
-}
-
-func (d *definer) checkExisting(ctx context.Context, local *catalog.Table, t *table) error {
-	c := d.x.Catalog()
-	refuse := func(why string) *problem.Error {
-		return connector.Stopf("%s exists, and %s", local.QualifiedName(), why).WithHint("drop or rename it, or choose another schema with the option schema")
-	}
-	switch feeder := c.Objects().Feeder(local.ID); {
-	case feeder != nil && feeder.ID != d.owner.ID:
-		return refuse("follows " + feeder.String())
-	case local.Kind != catalog.Shared || local.Derived != nil:
-		return refuse("is not an ordinary table")
-	case c.GroupOf(log.Partition{Table: local.ID}) != 1:
-		return refuse("is not in the first Raft group")
-	case !hasKey(local, t):
-		return refuse("does not have the source's replica identity (" + strings.Join(t.keyNames(), ", ") + ") as its primary key")
-	case feeder != nil: // the source has replaced the table
-		return nil
-	}
-	return d.x.Removals(ctx, local, func(mutation.Mutation) error { return refuse("has rows") })
 }
 
 // hasKey reports whether a table stores its rows by the key of t.
@@ -140,7 +65,7 @@ func (d *definer) has(t *table, name string) bool {
 // alter changes the table of old to the columns of next, which takes its place. If emptied is set, the
 // table has no rows, and can get any types and another key.
 func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) error {
-	next.Local, next.Copied = old.Local, old.Copied
+	next.Local = old.Local
 	name, err := d.nameOf(next)
 	if err != nil {
 		return err
@@ -187,7 +112,7 @@ func (d *definer) columnActions(old, next *table, emptied bool) []string {
 		switch {
 		case !d.has(next, was.Name):
 			continue
-		case c == nil || was.Generated != c.Generated:
+		case c == nil || was.Generated != c.Generated || c.Generated && was.Formula != c.Formula:
 			drops = slices.Insert(drops, 0, "DROP COLUMN "+name) // generated columns usually follow their inputs
 			continue
 		case c.Name != was.Name && old.columnNamed(c.Name) != nil: // columns may exchange their names
@@ -227,11 +152,13 @@ func (d *definer) addColumns(ctx context.Context, old, t *table) error {
 			if was != nil && (was.Default != c.Default || was.Local != c.Local) {
 				d.copyDefault(ctx, name, t, c)
 			}
-		case c.Generated && was == nil:
+		case c.Generated && was != nil && was.Formula == c.Formula && was.Generated: // it was omitted
+		case c.Collated:
+			d.warnf("the generated column %s of %s is omitted: it depends on a collation", c.Name, t)
+		case c.Generated:
 			if err := d.x.Try(ctx, add+" GENERATED ALWAYS AS ("+c.Default+") STORED"); err != nil {
 				d.warnf("the generated column %s of %s is omitted: %s", c.Name, t, messageOf(err))
 			}
-		case c.Generated:
 		case c.Missing != nil:
 			if err = d.x.Exec(ctx, add+" DEFAULT "+sqlquote.String(*c.Missing)); err == nil {
 				err = d.x.Exec(ctx, "ALTER TABLE "+name+" ALTER COLUMN "+sqlquote.Ident(c.Name)+" DROP DEFAULT")
@@ -292,8 +219,6 @@ func (d *definer) hasDefault(t *table, c *column) bool {
 }
 
 func messageOf(err error) string {
-	if p := problem.As(err); p != nil {
-		return p.Message
-	}
-	return err.Error()
+	message, _ := connector.Describe(err)
+	return message
 }

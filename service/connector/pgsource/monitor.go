@@ -1,6 +1,7 @@
 package pgsource
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -22,14 +23,16 @@ const (
 
 // survey is what the publications had at some time before a position.
 type survey struct {
-	tables  tables
-	before  pglogrepl.LSN
-	basedOn *tables // the followed tables when it began
+	tables   tables
+	before   pglogrepl.LSN
+	basedOn  tables // the followed tables when it began
+	regroups bool   // tables must be provided or released, and a snapshot can be had at once
 }
 
 // monitor measures the lag, and looks for the changes of the source that its WAL does not announce.
 type monitor struct {
-	survey atomic.Pointer[survey] // the applier clears it when it has reached the position
+	survey  atomic.Pointer[survey] // the applier clears it when it has reached the position
+	awaited uint64                 // a regrouping waits for the transactions of the source before this one
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -79,8 +82,7 @@ func (m *monitor) run(ctx context.Context, a *applier) (err error) {
 	for pause := time.Duration(0); ; {
 		var s *survey
 		if began := a.Clock.Now(); m.survey.Load() == nil && clock.Elapsed(surveyed, began, pause) {
-			s = &survey{basedOn: a.known.Load()}
-			if s.tables, err = a.source.survey(lasting, *s.basedOn); err != nil {
+			if s, err = m.look(lasting, a); err != nil {
 				return err
 			}
 			surveyed = a.Clock.Now()
@@ -104,13 +106,36 @@ func (m *monitor) run(ctx context.Context, a *applier) (err error) {
 	}
 }
 
+// look surveys the source. The followed tables continue while a new one cannot be copied yet.
+func (m *monitor) look(ctx context.Context, a *applier) (s *survey, err error) {
+	s = &survey{basedOn: *a.known.Load()}
+	if s.tables, err = a.source.survey(ctx, s.basedOn); err != nil {
+		return nil, err
+	}
+	if unreadable := s.tables.omitUnreadable(s.basedOn); unreadable != nil {
+		a.NoteError(unreadable)
+	} else {
+		a.Enter(connectordef.Running)
+	}
+	if !s.basedOn.regroups(s.tables, a.left) {
+		m.awaited = 0
+		return s, nil
+	}
+	oldest, next, err := a.source.transactions(ctx)
+	m.awaited = cmp.Or(m.awaited, next)
+	if s.regroups = oldest >= m.awaited; !s.regroups {
+		a.reportf("the publications have other tables, which wait for the open transactions of the source")
+	}
+	return s, err
+}
+
 // reportLag compares the applied position with earlier ends of the source, and returns those that it has
 // not reached. It needs no agreement of the clocks.
 func (a *applier) reportLag(ahead []sample) []sample {
 	applied := pglogrepl.LSN(a.applied.Load())
 	ahead = slices.DeleteFunc(ahead, func(s sample) bool { return s.end <= applied })
 	a.Report(func(s *connectordef.Status) {
-		if s.Lag, s.LagSeconds = 0, 0; len(ahead) > 0 {
+		if s.Measured, s.Lag, s.LagSeconds = true, 0, 0; len(ahead) > 0 {
 			s.Lag, s.LagSeconds = int64(ahead[len(ahead)-1].end-applied), clock.Between(ahead[0].at, a.Clock.Now()).Round(lagInterval/5).Seconds()
 		}
 	})

@@ -1,10 +1,15 @@
 package pgsource
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -35,6 +40,7 @@ type converter struct {
 	columns []*column // of the tuples; nil for one that Kalam computes
 	places  []int     // of the same in the schema of local
 	types   []pgvalue.Type
+	labels  map[int]map[string]bool // by the index of a column with an enum
 	drafter *drafting.Drafter
 	values  []datum.Value
 	set     []bool
@@ -49,10 +55,17 @@ func (f *follower) newConverter(c *catalog.Catalog, t *table, names []string) (*
 	}
 	s := local.Schema()
 	v := &converter{table: t, local: local, values: make([]datum.Value, len(s.Columns)), set: make([]bool, len(s.Columns)), serial: &f.serial}
+	v.labels = map[int]map[string]bool{}
 	v.drafter = drafting.NewDrafter(local, identity.Root, clock.Micros(f.Clock), f.Engine.IDs)
 	v.drafter.Tentative = 0
-	for _, name := range names {
+	for i, name := range names {
 		column := t.columnNamed(name)
+		for _, label := range column.Labels {
+			if v.labels[i] == nil {
+				v.labels[i] = map[string]bool{}
+			}
+			v.labels[i][label] = true
+		}
 		place, ok := s.Column(name)
 		if !ok && !column.Generated {
 			return nil, connector.Stopf("%s no longer has the column %q", local.QualifiedName(), name).
@@ -65,6 +78,24 @@ func (f *follower) newConverter(c *catalog.Catalog, t *table, names []string) (*
 		v.types = append(v.types, pgvalue.Of(s.Columns[place].Type.WithoutDomain()))
 	}
 	return v, nil
+}
+
+// lacksLabel reports whether a row has a label of an enum that the description of its table lacks.
+func (v *converter) lacksLabel(row *pglogrepl.TupleData) bool {
+	for i, known := range v.labels {
+		if row == nil || row.Columns[i].Data == nil || known[string(row.Columns[i].Data)] {
+			continue
+		}
+		text := string(row.Columns[i].Data)
+		list, err := pgvalue.ParseText(text, pgvalue.Builtin(pgvalue.Text).Array(), time.UTC)
+		if err != nil && !strings.Contains(text, "{") { // otherwise an array with other bounds or dimensions
+			return true
+		}
+		if err == nil && slices.ContainsFunc(list.List(), func(e datum.Value) bool { return e.Kind() == datum.Text && !known[e.Str()] }) {
+			return true
+		}
+	}
+	return false
 }
 
 // load parses the fields of a tuple, or only those of the key.
@@ -88,7 +119,14 @@ func (v *converter) load(t tuple, onlyKey bool) (err error) {
 // put returns the mutation that stores the loaded row.
 func (v *converter) put() (mutation.Mutation, error) {
 	m, _, err := v.drafter.Put(mutation.Upsert, v.values, v.set)
-	return m, v.explain(err)
+	return m, v.explain(cmp.Or(err, checkSize(m)))
+}
+
+func checkSize(m mutation.Mutation) error {
+	if m.Size() <= connector.MaxRowBytes {
+		return nil
+	}
+	return problem.New(problem.BodyTooLarge, "it has %d bytes, and the limit is %d MiB", m.Size(), connector.MaxRowBytes>>20)
 }
 
 // insert returns the mutation that stores a tuple without unchanged fields.
@@ -127,7 +165,7 @@ func (v *converter) patch() (mutation.Mutation, error) {
 		}
 		m.Set, err = append(m.Set, mutation.Assignment{Column: i, Expr: expr.Literal{Value: value}}), v.explain(err)
 	}
-	return m, err
+	return m, cmp.Or(err, v.explain(checkSize(m)))
 }
 
 // hashBytes is the part of a hidden key that depends on the values.
@@ -183,6 +221,9 @@ func (v *converter) explain(err error) error {
 	remedy := fmt.Sprintf("correct the row in the source, and run ALTER SUBSCRIPTION ... COPY TABLE %s", v.local.QualifiedName())
 	if p.Column != "" && p.Code != problem.NotNull {
 		remedy += fmt.Sprintf("; or keep the column as text with ALTER SUBSCRIPTION ... SET (text_columns = '%s.%s')", v.table, p.Column)
+	}
+	if p.Code == problem.BodyTooLarge {
+		remedy += "; or omit the large column from the publication, and run ALTER SUBSCRIPTION ... COPY"
 	}
 	final := problem.As(connector.Explain(err, "cannot store a row of "+v.table.String(), remedy)).On(problem.Object{Column: p.Column})
 	if _, grows := rescale.TypeFor(err); grows {

@@ -13,6 +13,8 @@ import (
 // those changes, whereas a survey has the present ones.
 type sender struct {
 	*pglogrepl.RelationMessage
+	partition uint32 // that has had the next change, if it is sent under its root
+	doubted   bool   // the next resolution needs a survey
 	resolved  bool
 	converter *converter // nil if its changes are ignored
 }
@@ -31,7 +33,7 @@ func (a *applier) converterOf(ctx context.Context, oid uint32) (*converter, erro
 		return v, nil
 	}
 	t, err := a.resolve(ctx, s)
-	if s.resolved, s.converter = true, nil; t == nil || err != nil {
+	if s.resolved, s.doubted, s.converter = true, false, nil; t == nil || err != nil {
 		return nil, err
 	}
 	var names []string
@@ -48,7 +50,7 @@ func (a *applier) resolve(ctx context.Context, s *sender) (*table, error) {
 	t := a.tables.receiving(s.RelationID)
 	if ignored(t) {
 		return nil, nil
-	} else if t != nil && s.fits(t) {
+	} else if t != nil && !s.doubted && s.fits(t) {
 		return t, nil
 	}
 	all, err := a.surveyed(ctx)
@@ -61,18 +63,22 @@ func (a *applier) resolve(ctx context.Context, s *sender) (*table, error) {
 	}
 	then := s.describe(t, now)
 	if then == nil {
-		return nil, a.needsCopy(t, "its columns or its key have changed")
+		return nil, a.needsCopy(t, "its columns, key or partitions have changed")
 	} else if why := t.whyCopy(then); why != "" {
 		return nil, a.needsCopy(t, why)
 	}
-	// The source may have rewritten the table for a later change, which must still be noticed.
+	// A file may have been replaced for a later change of a column, which must still be noticed.
 	then.Files = maps.Clone(now.Files)
 	maps.Copy(then.Files, t.Files)
 	return then, a.replace(ctx, t, then)
 }
 
-// fits reports whether s has exactly the columns of t, and identifies its rows by at least its key.
+// fits reports whether s has exactly the columns of t, identifies its rows by at least its key, and stands
+// for one of its partitions.
 func (s *sender) fits(t *table) bool {
+	if s.partition != 0 && t.Files[s.partition] == 0 || !s.hasOrderOf(t) {
+		return false
+	}
 	identifies := slices.ContainsFunc(s.Columns, func(c *pglogrepl.RelationMessageColumn) bool { return c.Flags != 0 })
 	matched := 0
 	for _, c := range t.Columns {
@@ -90,11 +96,26 @@ func (s *sender) fits(t *table) bool {
 	return matched == len(s.Columns)
 }
 
+// hasOrderOf reports whether the columns of s are in the order of t, so that none have exchanged their names.
+// Only a survey has the order of a partition that differs from its root.
+func (s *sender) hasOrderOf(t *table) bool {
+	number := map[string]int{}
+	for _, c := range t.Columns {
+		number[c.Name] = c.Number
+	}
+	if i := slices.IndexFunc(t.published, func(r *relation) bool { return r.OID == s.RelationID }); i >= 0 {
+		for _, c := range t.published[i].Columns {
+			number[c.Name] = c.Number
+		}
+	}
+	return slices.IsSortedFunc(s.Columns, func(a, b *pglogrepl.RelationMessageColumn) int { return number[a.Name] - number[b.Name] })
+}
+
 // describe returns the table as it was at the changes of s, which lie between old and now. It returns nil
 // if that is uncertain.
 func (s *sender) describe(old, now *table) *table {
 	then := *now
-	then.LastNumber, then.Columns = old.LastNumber, nil
+	then.state, then.LastNumber, then.Columns = old.state, old.LastNumber, nil
 	for _, c := range now.Columns {
 		was := old.columnNumbered(c.Number)
 		sent := slices.ContainsFunc(s.Columns, func(sent *pglogrepl.RelationMessageColumn) bool { return sent.Name == c.Name })
@@ -131,18 +152,18 @@ func (a *applier) reconcile(ctx context.Context, latest *atomic.Pointer[survey])
 	if s == nil || a.inTransaction || a.reached < s.before {
 		return nil
 	}
-	if latest.Store(nil); s.basedOn != a.known.Load() { // the tables may be newer than it
-		return nil
-	}
-	if !slices.Equal(slices.Sorted(maps.Keys(s.tables)), slices.Sorted(maps.Keys(a.tables))) {
+	if latest.Store(nil); s.regroups {
 		return errCopy
 	}
 	for _, next := range s.tables.sorted() {
 		old := a.tables[next.OID]
+		if old == nil || old != s.basedOn[next.OID] { // it may be newer than the survey
+			continue
+		}
 		if why := old.whyCopy(next); why != "" {
 			return a.needsCopy(old, why)
 		}
-		if next.Local, next.Copied = old.Local, old.Copied; next.equals(old) {
+		if next.state = old.state; next.equals(old) {
 			continue
 		}
 		if err := a.replace(ctx, old, next); err != nil {

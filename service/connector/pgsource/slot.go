@@ -26,6 +26,7 @@ func newSlotName(subscription string) string {
 // slot is the state of a replication slot.
 type slot struct {
 	exists, lost bool
+	elsewhere    bool // it belongs to another database
 	confirmed    pglogrepl.LSN
 }
 
@@ -34,14 +35,14 @@ func (s *source) takeSlot(ctx context.Context, name string) (slot, error) {
 	const attempts, pause = 200, 25 * time.Millisecond
 	for i := range attempts {
 		// A sender whose connection has just been closed needs no signal.
-		rows, err := s.query(ctx, `SELECT active, wal_status = 'lost', confirmed_flush_lsn, CASE WHEN %t THEN pg_terminate_backend(active_pid) END
-			FROM pg_replication_slots WHERE slot_name = %s`, i%20 == 19, sqlquote.String(name))
+		rows, err := s.query(ctx, `SELECT active, wal_status = 'lost', confirmed_flush_lsn, database <> current_database(),
+			CASE WHEN %t THEN pg_terminate_backend(active_pid) END FROM pg_replication_slots WHERE slot_name = %s`, i%20 == 19, sqlquote.String(name))
 		if err != nil || len(rows) == 0 {
 			return slot{}, err
 		}
 		if rows[0][0] != "t" {
 			confirmed, err := pglogrepl.ParseLSN(rows[0][2])
-			return slot{exists: true, lost: rows[0][1] == "t", confirmed: confirmed}, err
+			return slot{exists: true, lost: rows[0][1] == "t", elsewhere: rows[0][3] == "t", confirmed: confirmed}, err
 		}
 		clock.Sleep(ctx, pause)
 	}

@@ -44,7 +44,7 @@ type settings struct {
 
 func parseSettings(c *connector.Connector) (s *settings, err error) {
 	s = &settings{schema: cmp.Or(c.Option("schema"), catalog.DefaultNamespace)}
-	if s.config, err = pgconn.ParseConfig(c.Option("connection")); err != nil { // the error quotes the text
+	if s.config, err = pgconn.ParseConfig(c.Option("connection")); err != nil || splitsPassword(c.Option("connection"), s.config) { // the error quotes the text
 		return nil, connector.InvalidOption("connection", "a connection string of PostgreSQL whose files are readable").
 			WithHint("write 'postgresql://user:password@host/database', with %%-escapes in the password, or 'host=... user=... password=...'")
 	}
@@ -66,6 +66,13 @@ func parseSettings(c *connector.Connector) (s *settings, err error) {
 		}
 	}
 	return s, nil
+}
+
+// splitsPassword reports whether a part of the password in a URL has become its host or its database, which
+// messages show.
+func splitsPassword(text string, c *pgconn.Config) bool {
+	inHost := func(other *pgconn.FallbackConfig) bool { return strings.Contains(other.Host, "@") }
+	return strings.Contains(text, "://") && (strings.Contains(c.Host+c.Database, "@") || slices.ContainsFunc(c.Fallbacks, inHost))
 }
 
 func (s *settings) address() string {
@@ -93,11 +100,27 @@ func (s *settings) connect(ctx context.Context, replication bool) (*source, erro
 	if replication {
 		config.RuntimeParams["replication"] = "database"
 	}
+	var watched *watchedConn
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := s.config.DialFunc(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		watched = &watchedConn{Conn: conn, config: s.config}
+		return watched, nil
+	}
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, err
 	}
+	watched.start(conn.PID())
 	return &source{settings: s, conn: conn}, nil
+}
+
+// release returns the major version of the source.
+func (s *source) release() (major int) {
+	_, _ = fmt.Sscanf(s.conn.ParameterStatus("server_version"), "%d", &major) // a server always reports it
+	return major
 }
 
 func (s *source) close(ctx context.Context) {
@@ -133,6 +156,25 @@ func (s *source) end(ctx context.Context) (pglogrepl.LSN, error) {
 		return 0, err
 	}
 	return pglogrepl.ParseLSN(rows[0][0])
+}
+
+// settledEnd is like end, but first lets the source flush its asynchronous commits.
+func (s *source) settledEnd(ctx context.Context) (pglogrepl.LSN, error) {
+	_, err := s.query(ctx, `SELECT pg_sleep(3 * extract(epoch FROM current_setting('wal_writer_delay')::interval))
+		WHERE CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() < pg_current_wal_insert_lsn() END`)
+	if err != nil {
+		return 0, err
+	}
+	return s.end(ctx)
+}
+
+// transactions returns the ID of the oldest open transaction, and the first one after those that have ended.
+func (s *source) transactions(ctx context.Context) (oldest, next uint64, _ error) {
+	rows, err := s.query(ctx, "SELECT pg_current_snapshot()")
+	if err == nil {
+		_, err = fmt.Sscanf(rows[0][0], "%d:%d", &oldest, &next)
+	}
+	return oldest, next, err
 }
 
 // check returns an error unless the source is set up for a new subscription.

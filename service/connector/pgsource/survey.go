@@ -25,10 +25,14 @@ type relation struct {
 	Ancestors    []uint32
 	Bound        string // the condition of a partition
 	Attached     string // the transaction that has made it a partition
+	Membership   string // changes when it or an ancestor is attached, or enters a published schema
+	Version      string // the transaction that has last altered it
+	Readable     bool
 
-	Basis  []string // nil unless it is published
-	Names  []string // of the published columns; nil: all
-	Filter string
+	Basis    []string // nil unless it is published
+	Complete bool     // a publication has all kinds of its changes
+	Names    []string // of the published columns; nil: all
+	Filter   string
 
 	Identity   string
 	File       uint32
@@ -54,7 +58,11 @@ func (s *source) survey(ctx context.Context, old tables) (tables, error) {
 		return nil, connector.Stopf("publication %q does not exist in the source database", missing[0][0]).
 			WithHint("run CREATE PUBLICATION %s FOR ALL TABLES there", sqlquote.IfNeeded(missing[0][0]))
 	}
-	rows, err := s.query(ctx, surveySQL, names)
+	schemas := "pg_publication_namespace"
+	if s.release() < 15 {
+		schemas = "(SELECT 0::oid AS oid, 0::oid AS pnpubid, 0::oid AS pnnspid)"
+	}
+	rows, err := s.query(ctx, surveySQL, names, schemas)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +82,7 @@ func (s *source) survey(ctx context.Context, old tables) (tables, error) {
 }
 
 // group makes one table of each partition tree, unless its partitions have different keys.
-func (s *settings) group(relations []*relation) tables {
+func (s *source) group(relations []*relation) tables {
 	all, trees := tables{}, map[uint32][]*relation{}
 	for _, r := range relations {
 		trees[cmp.Or(r.Root, r.OID)] = append(trees[cmp.Or(r.Root, r.OID)], r)
@@ -97,13 +105,14 @@ func (s *settings) group(relations []*relation) tables {
 }
 
 // newTable describes the table that has the definition of root, and the rows of some published relations.
-func (s *settings) newTable(root *relation, published, tree []*relation) *table {
-	t := &table{OID: root.OID, Schema: root.Schema, Name: root.Name, LastNumber: root.LastNumber, Files: map[uint32]uint32{}, root: root, published: published}
+func (s *source) newTable(root *relation, published, tree []*relation) *table {
+	t := &table{OID: root.OID, Schema: root.Schema, Name: root.Name, LastNumber: root.LastNumber, root: root, published: published}
+	t.Files, t.Memberships = map[uint32]uint32{}, map[uint32]string{}
 	for _, p := range published {
 		t.Basis, t.Senders = append(t.Basis, p.Basis...), append(t.Senders, p.OID)
 		for _, r := range tree {
 			if !r.Partitioned && (r == p || slices.Contains(r.Ancestors, p.OID)) {
-				t.Files[r.OID], t.leaves = r.File, append(t.leaves, r)
+				t.Files[r.OID], t.Memberships[r.OID], t.leaves = r.File, r.Membership, append(t.leaves, r)
 			}
 		}
 	}
@@ -113,6 +122,9 @@ func (s *settings) newTable(root *relation, published, tree []*relation) *table 
 	for _, c := range root.Columns {
 		if names != nil && !slices.Contains(names, c.Name) && !c.Generated {
 			continue
+		}
+		if c.Generated && slices.Contains(names, c.Name) && s.release() >= 18 { // the source sends its values
+			c.Generated, c.Default, c.Collated = false, "", false
 		}
 		c.AsText = s.wantsText(t, c.Name)
 		c.Local = localType(c.Base, c.BaseModifier, c.IsArray, c.AsText || c.Dimensions > 1, slices.Contains(root.Key, c.Name))
@@ -163,6 +175,20 @@ func (s *source) findAttachedRows(ctx context.Context, old, t *table) error {
 		t.gainedRows = len(rows) > 0
 	}
 	return nil
+}
+
+const readHint = "the role needs USAGE on its schema, SELECT on it, and BYPASSRLS if it has row security"
+
+// omitUnreadable removes the new tables that cannot be copied, so that the others continue. It returns an
+// error about one of them.
+func (all tables) omitUnreadable(old tables) (err error) {
+	for _, t := range all.sorted() {
+		if old[t.OID] == nil && !t.root.Readable {
+			delete(all, t.OID)
+			err = connector.WithHint(fmt.Errorf("cannot read the new table %s", t), readHint)
+		}
+	}
+	return err
 }
 
 // selection returns the query for the published rows of t.

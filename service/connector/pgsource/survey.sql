@@ -1,17 +1,21 @@
 -- Describes the published relations and all members of their partition trees, as one JSON object each.
--- The argument is a list of publication names.
+-- The arguments are a list of publication names, and pg_publication_namespace or its substitute.
+-- The OID and the xmin of a catalog row reveal a change even if it has been reversed.
 WITH RECURSIVE published AS (
   SELECT c.oid, p.oid AS publication, to_jsonb(t) AS entry, -- before PostgreSQL 15, the view lacks two columns
-         concat_ws(' ', p.oid, p.pubinsert, p.pubupdate, p.pubdelete, p.pubtruncate, p.pubviaroot, (
-           SELECT string_agg(r.oid::text, ' ' ORDER BY r.oid) FROM pg_publication_rel r
-           WHERE r.prpubid = p.oid AND r.prrelid IN (SELECT c.oid UNION ALL SELECT relid FROM pg_partition_ancestors(c.oid)))) AS basis
+         p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate AS complete,
+         concat_ws(' ', p.oid, p.xmin,
+           (SELECT string_agg(r.oid::text, ' ' ORDER BY r.oid) FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = ANY(l.line)),
+           (SELECT string_agg(s.oid::text, ' ' ORDER BY s.oid) FROM %[2]s s
+            WHERE s.pnpubid = p.oid AND s.pnnspid IN (SELECT relnamespace FROM pg_class WHERE oid = ANY(l.line)))) AS basis
   FROM pg_publication_tables t
   JOIN pg_publication p ON p.pubname = t.pubname
   JOIN pg_namespace n ON n.nspname = t.schemaname
   JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
-  WHERE t.pubname IN (%s)
+  CROSS JOIN LATERAL (SELECT c.oid || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid)) AS line) l
+  WHERE t.pubname IN (%[1]s)
 ), members AS (
-  SELECT oid, array_agg(basis) AS basis, (array_agg(entry->'attnames'))[1] AS names,
+  SELECT oid, array_agg(basis) AS basis, bool_or(complete) AS complete, (array_agg(entry->'attnames'))[1] AS names,
          CASE WHEN every(entry->>'rowfilter' IS NOT NULL) THEN string_agg('(' || (entry->>'rowfilter') || ')', ' OR ') END AS filter
   FROM published GROUP BY oid
 ), relations AS (
@@ -28,7 +32,13 @@ SELECT json_build_object(
   'ancestors', ARRAY(SELECT relid::oid::int8 FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid),
   'root', pg_partition_root(c.oid)::oid::int8, 'bound', pg_get_partition_constraintdef(c.oid),
   'attached', (SELECT i.xmin::text FROM pg_inherits i WHERE i.inhrelid = c.oid AND c.relispartition),
-  'basis', m.basis, 'names', m.names, 'filter', m.filter,
+  'membership', concat_ws(' ',
+    (SELECT string_agg(i.xmin::text, ' ' ORDER BY i.inhrelid) FROM pg_inherits i WHERE i.inhrelid = ANY(l.line) AND c.relispartition),
+    (SELECT string_agg(d.xmin::text, ' ' ORDER BY d.objid) FROM pg_depend d
+     WHERE d.classid = 'pg_class'::regclass AND d.objid = ANY(l.line) AND d.refclassid = 'pg_namespace'::regclass
+       AND d.refobjid IN (SELECT s.pnnspid FROM %[2]s s JOIN pg_publication p ON p.oid = s.pnpubid WHERE p.pubname IN (%[1]s)))),
+  'basis', m.basis, 'complete', m.complete, 'names', m.names, 'filter', m.filter, 'version', c.xmin::text,
+  'readable', has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid),
   'identity', c.relreplident, 'file', c.relfilenode::int8, 'last_number', c.relnatts, 'estimate', greatest(c.reltuples, 0),
   'key', (
     SELECT ARRAY(
@@ -39,9 +49,14 @@ SELECT json_build_object(
   'columns', ARRAY(
     SELECT json_build_object(
       'name', a.attname, 'number', a.attnum, 'version', a.xmin::text, 'type', a.atttypid::int8, 'modifier', a.atttypmod,
-      'base', t.oid::int8, 'base_modifier', coalesce(b.modifier, a.atttypmod), 'is_array', t.typcategory = 'A' AND t.typlen < 0,
+      'base', t.oid::int8, 'base_modifier', coalesce(b.modifier, a.atttypmod), 'is_array', t.typcategory = 'A' AND t.typstorage <> 'p',
       'dimensions', a.attndims,
       'labels', (SELECT json_object_agg(e.oid, e.enumlabel) FROM pg_enum e WHERE e.enumtypid IN (t.oid, t.typelem)),
+      'fields', (
+        SELECT string_agg(f.attnum::text, ' ' ORDER BY f.attnum) FROM pg_type o JOIN pg_attribute f ON f.attrelid = o.typrelid
+        WHERE o.oid IN (t.oid, t.typelem) AND f.attnum > 0 AND NOT f.attisdropped),
+      'formula', CASE WHEN a.attgenerated <> '' THEN d.oid::int8 END,
+      'collated', a.attgenerated <> '' AND d.adbin::text ~ ':(varcollid|collOid) (?!0 |100 |950 )',
       'not_null', a.attnotnull, 'generated', a.attgenerated <> '', 'default', pg_get_expr(d.adbin, d.adrelid),
       'missing', CASE WHEN a.atthasmissing THEN (a.attmissingval::text::text[])[1] END,
       'sequence', (
@@ -61,5 +76,6 @@ SELECT json_build_object(
 FROM relations r
 JOIN pg_class c ON c.oid = r.oid
 JOIN pg_namespace n ON n.oid = c.relnamespace
+CROSS JOIN LATERAL (SELECT c.oid || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid)) AS line) l
 LEFT JOIN members m ON m.oid = c.oid
 ORDER BY c.oid

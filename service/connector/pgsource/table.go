@@ -4,14 +4,9 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/query/connectordef"
-	"kalamlog.dev/kalam/service/connector"
 )
 
 // table describes a table of the source. A stored one is its state at the position of the subscription.
@@ -23,17 +18,26 @@ type table struct {
 	LastNumber int      `json:"last_number"` // of all columns that it has had
 	Key        []int    `json:"key"`         // numbers of columns; nil if the table in Kalam has a hidden key
 	// Basis changes when the publications may have omitted or added changes.
-	Basis   []string          `json:"basis"`
-	Senders []uint32          `json:"senders"` // the relations under which changes arrive
-	Files   map[uint32]uint32 `json:"files"`   // the file of each partition, which a rewrite replaces
+	Basis       []string          `json:"basis"`
+	Senders     []uint32          `json:"senders"`     // the relations under which changes arrive
+	Files       map[uint32]uint32 `json:"files"`       // the file of each partition, which a rewrite replaces
+	Memberships map[uint32]string `json:"memberships"` // of each partition; see relation
 
-	Local  log.TableID `json:"local"`
-	Copied uint64      `json:"copied"` // the epoch of the subscription at the last copy, or 0 before the first
+	state
 
 	// Only a survey has these.
 	root              *relation
 	published, leaves []*relation
 	gainedRows        bool
+}
+
+// state is the part of a table that no survey provides.
+type state struct {
+	Local     log.TableID `json:"local"`
+	Origin    string      `json:"origin"`              // the name in the source for which Local was provided
+	Copied    uint64      `json:"copied"`              // the epoch of the subscription at the last copy, or 0 before the first
+	Truncated string      `json:"truncated,omitempty"` // the transaction of the last TRUNCATE
+	Left      string      `json:"left,omitempty"`      // see fingerprint; only for a table that is no longer followed
 }
 
 // column describes a column of a table.
@@ -46,7 +50,10 @@ type column struct {
 	Local    string `json:"local"` // see localType
 	AsText   bool   `json:"as_text,omitempty"`
 
-	Labels    map[string]string `json:"labels,omitempty"` // of an enum, by OID
+	Labels    map[string]string `json:"labels,omitempty"`   // of an enum, by OID
+	Fields    string            `json:"fields,omitempty"`   // the numbers of those of a composite type
+	Formula   uint32            `json:"formula,omitempty"`  // changes with the expression of a generated column
+	Collated  bool              `json:"collated,omitempty"` // that expression uses a collation
 	NotNull   bool              `json:"not_null,omitempty"`
 	Generated bool              `json:"generated,omitempty"` // by Default; the source does not send it
 	Default   string            `json:"default,omitempty"`
@@ -109,16 +116,22 @@ func (t *table) equals(other *table) bool {
 // whyCopy returns why a table that has the rows of t needs a copy to get those of next, or "" if the
 // changes that the source sends and ALTER TABLE suffice.
 func (t *table) whyCopy(next *table) string {
-	rewritten := false
-	for oid, file := range t.Files {
-		if next.Files[oid] == 0 {
-			return "a partition was removed"
+	kept, rewritten, explained := 0, false, true
+	for _, leaf := range next.leaves {
+		if t.Files[leaf.OID] != 0 && t.Memberships[leaf.OID] == leaf.Membership {
+			kept++
 		}
-		rewritten = rewritten || next.Files[oid] != file
+		if file := t.Files[leaf.OID]; file != 0 && file != leaf.File {
+			rewritten, explained = true, explained && leaf.Version == t.Truncated
+		}
 	}
 	switch {
 	case t.Copied == 0:
 		return "it is new"
+	case kept < len(t.Files):
+		return "it or a partition has left its publication"
+	case !explained: // it may have been unlogged in between
+		return "it was rewritten"
 	case next.gainedRows:
 		return "a partition with rows was attached"
 	case !slices.Equal(t.Basis, next.Basis):
@@ -141,73 +154,10 @@ func (t *table) lacksValuesOf(c *column, rewritten bool) bool {
 		return false
 	case old == nil: // a column that replaces one of the same name may have received the values of that
 		return rewritten || c.Number <= t.LastNumber || t.columnNamed(c.Name) != nil
-	case old.Generated, old.AsText != c.AsText, rewritten && old.Version != c.Version:
+	case old.Generated, old.AsText != c.AsText, old.Fields != c.Fields, rewritten && old.Version != c.Version:
 		return true
 	case old.Local != c.Local && old.Type == c.Type && old.Modifier == c.Modifier:
 		return true
 	}
 	return slices.ContainsFunc(slices.Collect(maps.Keys(old.Labels)), func(oid string) bool { return old.Labels[oid] != c.Labels[oid] })
-}
-
-// tables has the tables of a subscription by OID.
-type tables map[uint32]*table
-
-// sorted returns the tables in the order of their creation.
-func (all tables) sorted() (list []*table) {
-	for _, oid := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, all[oid])
-	}
-	return list
-}
-
-// add adds a table, unless another one is followed by the same table in Kalam.
-func (all tables) add(t *table) error {
-	for _, other := range all {
-		if other.Local == t.Local {
-			return connector.Stopf("cannot follow table %s, because %s is followed under its name", t, other).
-				WithHint("rename the table in Kalam, and run ALTER SUBSCRIPTION ... ENABLE")
-		}
-	}
-	all[t.OID] = t
-	return nil
-}
-
-// receiving returns the table that gets the changes of a relation, or nil.
-func (all tables) receiving(oid uint32) *table {
-	if t := all[oid]; t != nil {
-		return t
-	}
-	for _, t := range all {
-		if slices.Contains(t.Senders, oid) {
-			return t
-		}
-	}
-	return nil
-}
-
-const tablePrefix = "table/"
-
-func itemOf(c *connector.Connector, oid uint32) connectordef.Item {
-	return connectordef.Item{Connector: c.ID, Name: tablePrefix + strconv.FormatUint(uint64(oid), 10)}
-}
-
-// loadTables returns the stored tables of a subscription.
-func loadTables(m *materializer.Materializer, c *connector.Connector) (tables, error) {
-	v, err := m.View()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	all := tables{}
-	for item, err := range connectordef.Items(v) {
-		if err == nil && item.Connector == c.ID && strings.HasPrefix(item.Name, tablePrefix) {
-			t := new(table)
-			err = item.Read(v, t)
-			all[t.OID] = t
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
 }
