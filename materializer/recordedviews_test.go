@@ -138,7 +138,7 @@ func TestVerifyFindsAWrongView(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer v.Close()
-		_, diffs, err := verifyView(t.Context(), v, r.ledger, view)
+		_, diffs, err := Verify(t.Context(), v, r.ledger, nil)
 		return fmt.Sprint(diffs, err)
 	}
 	if got := differences(); got != "[] <nil>" {
