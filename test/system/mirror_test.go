@@ -193,6 +193,7 @@ func TestMirrorStopsAtAGap(t *testing.T) {
 		t.Error("a producer has written to the mirror")
 	}
 	k.sql(`ALTER MIRROR events DISABLE`)
+	k.refuses(`ALTER MIRROR events SKIP`, "has not stopped")
 	send("lost", "b")
 	remove := kmsg.NewPtrDeleteRecordsRequest()
 	remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "events", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}}}
@@ -254,9 +255,36 @@ func TestMirrorNoticesARestoredSource(t *testing.T) {
 	source.start()
 	source.sql(`INSERT INTO kafka.events (value) VALUES ('b'), ('c')`)
 	k.sql(`ALTER MIRROR events ENABLE`)
-	k.awaitText(connectorStatus, "has lost the record at offset 1 of partition 0")
+	k.awaitText(connectorStatus, "has lost or replaced offset 1 of partition 0")
 	k.sql(`ALTER MIRROR events SKIP`)
 	k.awaitText(values, `"a lost b c"`)
+}
+
+func TestMirrorSkipsOnlyWhatItHasReported(t *testing.T) {
+	t.Parallel()
+	address, _ := startBroker(t)
+	source := brokerClient(t, address, kgo.DefaultProduceTopic("events"))
+	createEvents(t, source, 2)
+	lose := func(partition int32) {
+		must(t, source.ProduceSync(t.Context(), &kgo.Record{Partition: partition}).FirstErr())
+		remove := kmsg.NewPtrDeleteRecordsRequest()
+		remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "events", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: partition, Offset: -1}}}}
+		request(t, source, remove)
+	}
+	k := newKillRig(t)
+	k.start()
+	defer k.server.Kill()
+	must(t, source.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{Partition: 1}).FirstErr())
+	k.sql(`CREATE MIRROR events WITH (brokers = '` + address + `')`)
+	k.awaitText(`SELECT count(*)::INT FROM kafka.events`, `[[2]]`)
+	k.sql(`ALTER MIRROR events DISABLE`)
+	lose(0)
+	k.sql(`ALTER MIRROR events ENABLE`)
+	k.awaitText(connectorStatus, `"the source no longer has offset 1 of partition 0"`)
+	lose(0)
+	lose(1)
+	k.sql(`ALTER MIRROR events SKIP`)
+	k.awaitText(connectorStatus, `"the source no longer has offset 1 of partition 1"`)
 }
 
 func TestMirrorSignsIn(t *testing.T) {

@@ -127,64 +127,102 @@ func TestSubscriptionFollows(t *testing.T) {
 		name, schema, change string
 		copies               bool
 	}{
-		{name: "types", schema: `CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN d1 AS numeric(5,2); CREATE DOMAIN d2 AS d1; CREATE TYPE pair AS (a int, b text);
+		{
+			name: "types", schema: `CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN d1 AS numeric(5,2); CREATE DOMAIN d2 AS d1; CREATE TYPE pair AS (a int, b text);
 			CREATE TABLE t (id int PRIMARY KEY, b bool, f float8, r real, n numeric(20,4), v varchar(5), c char(3), by bytea, d date, ts timestamp(3), tz timestamptz,
 				tm time, ttz timetz, iv interval, u uuid, j json, jb jsonb, ip inet, rg tstzrange, bits varbit, a int[], ta text[], m mood, ma mood[], dom d2,
 				pr pair, pt point, x xml, mo money, o oid, mr int4multirange, grid int[][], tv tsvector, neg numeric(3,-2), boxes box[]);
 			INSERT INTO t VALUES (1, true, 0.1, 'NaN', -1234567890123456.0001, 'äö', 'a', '\x00ff', '0044-03-15 BC', 'infinity', '1900-01-01 00:00+05', '24:00',
 				'12:00+02', '-1 year 2 days 03:00:00.5', gen_random_uuid(), '{"a":  1}', '{"b": [1.50, null]}', '10.0.0.1/8', '[2020-01-01,)', '101', '{1,NULL}',
 				'{"a,b","","NULL",NULL}', 'glad', '{sad}', 1.5, '(1,"a b")', '(1,2)', '<a/>', 12.5, 4000000000, '{[1,2)}', '{{1,2},{3,4}}', 'a:1 b', 1200, '{(1,1),(0,0);(2,2),(1,1)}')`,
-			change: `CREATE TEMP TABLE same AS TABLE t; UPDATE same SET id = 2; INSERT INTO t TABLE same; INSERT INTO t (id, v, by) VALUES (3, '', '')`},
-		{name: "plain numeric", schema: `CREATE TABLE t (id int PRIMARY KEY, n numeric); INSERT INTO t VALUES (1, 0.123456789012345)`,
-			change: `INSERT INTO t VALUES (2, 1.5), (3, 1 / 3.0)`},
-		{name: "unchanged large values", schema: `CREATE TABLE t (id int PRIMARY KEY, n int, big text, doc jsonb);
+			change: `CREATE TEMP TABLE same AS TABLE t; UPDATE same SET id = 2; INSERT INTO t TABLE same; INSERT INTO t (id, v, by) VALUES (3, '', '')`,
+		},
+		{
+			name: "plain numeric", schema: `CREATE TABLE t (id int PRIMARY KEY, n numeric); INSERT INTO t VALUES (1, 0.123456789012345)`,
+			change: `INSERT INTO t VALUES (2, 1.5), (3, 1 / 3.0)`,
+		},
+		{
+			name: "unchanged large values", schema: `CREATE TABLE t (id int PRIMARY KEY, n int, big text, doc jsonb);
 			INSERT INTO t SELECT i, 0, ` + largeText + `, to_jsonb(` + largeText + `) FROM generate_series(1, 3) i`,
 			change: `UPDATE t SET n = NULL WHERE id = 1; UPDATE t SET id = 5 WHERE id = 2;
-				INSERT INTO t VALUES (7, 0, 'x' || ` + largeText + `); UPDATE t SET n = 1 WHERE id = 7; UPDATE t SET id = 8 WHERE id = 7`},
-		{name: "keys", schema: `CREATE TABLE t (a text, b interval, n int, PRIMARY KEY (b, a)); INSERT INTO t VALUES ('x', '1 day', 1), ('y', '1 day', 2)`,
-			change: `UPDATE t SET a = 'z' WHERE n = 1; UPDATE t SET a = 'x' WHERE n = 2; DELETE FROM t WHERE n = 1; INSERT INTO t VALUES ('z', '1 day', 3)`},
+				INSERT INTO t VALUES (7, 0, 'x' || ` + largeText + `); UPDATE t SET n = 1 WHERE id = 7; UPDATE t SET id = 8 WHERE id = 7`,
+		},
+		{
+			name: "keys", schema: `CREATE TABLE t (a text, b interval, n int, PRIMARY KEY (b, a)); INSERT INTO t VALUES ('x', '1 day', 1), ('y', '1 day', 2)`,
+			change: `UPDATE t SET a = 'z' WHERE n = 1; UPDATE t SET a = 'x' WHERE n = 2; DELETE FROM t WHERE n = 1; INSERT INTO t VALUES ('z', '1 day', 3)`,
+		},
 		{name: "identity index", schema: `CREATE TABLE t (id int PRIMARY KEY, code text NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY USING INDEX t_code_key;
 			INSERT INTO t VALUES (1, 'a'), (2, 'b')`, change: `UPDATE t SET id = 3 WHERE id = 1; DELETE FROM t WHERE id = 2`},
-		{name: "no key", schema: `CREATE TABLE t (a int, big text, j json); ALTER TABLE t REPLICA IDENTITY FULL;
+		{
+			name: "no key", schema: `CREATE TABLE t (a int, big text, j json); ALTER TABLE t REPLICA IDENTITY FULL;
 			INSERT INTO t SELECT i / 3, ` + largeText + ` FROM generate_series(0, 8) i`,
-			change: `DELETE FROM t WHERE ctid = '(0,1)'; UPDATE t SET a = NULL WHERE a = 1; INSERT INTO t VALUES (9), (9); UPDATE t SET j = '1' WHERE a = 9; DELETE FROM t WHERE a = 2`},
-		{name: "deferrable key", schema: `CREATE TABLE t (id int PRIMARY KEY DEFERRABLE, n int); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 1), (2, 2)`,
-			change: `UPDATE t SET id = id + 1`},
-		{name: "truncate", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)`,
-			change: `INSERT INTO t VALUES (3); TRUNCATE t; INSERT INTO t VALUES (2), (4)`},
-		{name: "large transaction", schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 6000), 0`,
-			change: `INSERT INTO t SELECT generate_series(6001, 22000), 1; UPDATE t SET n = n + 1 WHERE id % 3 = 0; DELETE FROM t WHERE id % 5 = 0`},
-		{name: "columns", schema: `CREATE TABLE t (id int PRIMARY KEY, a int NOT NULL, b varchar(2), gone int, twice int GENERATED ALWAYS AS (id * 2) STORED);
+			change: `DELETE FROM t WHERE ctid = '(0,1)'; UPDATE t SET a = NULL WHERE a = 1; INSERT INTO t VALUES (9), (9); UPDATE t SET j = '1' WHERE a = 9; DELETE FROM t WHERE a = 2`,
+		},
+		{
+			name: "deferrable key", schema: `CREATE TABLE t (id int PRIMARY KEY DEFERRABLE, n int); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 1), (2, 2)`,
+			change: `UPDATE t SET id = id + 1`,
+		},
+		{
+			name: "truncate", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)`,
+			change: `INSERT INTO t VALUES (3); TRUNCATE t; INSERT INTO t VALUES (2), (4)`,
+		},
+		{
+			name: "large transaction", schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 6000), 0`,
+			change: `INSERT INTO t SELECT generate_series(6001, 22000), 1; UPDATE t SET n = n + 1 WHERE id % 3 = 0; DELETE FROM t WHERE id % 5 = 0`,
+		},
+		{
+			name: "columns", schema: `CREATE TABLE t (id int PRIMARY KEY, a int NOT NULL, b varchar(2), gone int, twice int GENERATED ALWAYS AS (id * 2) STORED);
 			INSERT INTO t VALUES (1, 1, 'b', 1)`,
 			change: `ALTER TABLE t ADD c text DEFAULT 'it''s', ADD d int[] DEFAULT '{1,2}', ALTER a DROP NOT NULL, DROP gone, ALTER b TYPE varchar(9);
 				ALTER TABLE t ALTER c SET DEFAULT 'later'; ALTER TABLE t RENAME b TO bb; INSERT INTO t (id, bb) VALUES (2, 'longer');
-				ALTER TABLE t ADD e timestamptz DEFAULT now(); INSERT INTO t (id, e) VALUES (3, NULL)`},
+				ALTER TABLE t ADD e timestamptz DEFAULT now(); INSERT INTO t (id, e) VALUES (3, NULL)`,
+		},
 		{name: "a column without changes", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`, change: `ALTER TABLE t ADD n int DEFAULT 7`},
-		{name: "volatile default", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)`,
-			change: `ALTER TABLE t ADD u uuid DEFAULT gen_random_uuid(); INSERT INTO t VALUES (3); DELETE FROM t WHERE id = 1`},
-		{name: "rewritten column", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
-			change: `ALTER TABLE t ALTER n TYPE int USING n * 100`},
-		{name: "wider key", copies: true, schema: `CREATE TABLE t (id serial PRIMARY KEY); INSERT INTO t VALUES (1)`,
-			change: `ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (5000000000)`},
-		{name: "replaced column", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
-			change: `ALTER TABLE t DROP n, ADD n int; INSERT INTO t VALUES (2, 2)`},
-		{name: "added key", copies: true, schema: `CREATE TABLE t (id int, n int); INSERT INTO t VALUES (1, 1), (2, 2)`,
-			change: `ALTER TABLE t ADD PRIMARY KEY (id); UPDATE t SET n = 5 WHERE id = 1`},
-		{name: "renamed label", copies: true, schema: `CREATE TYPE size AS ENUM ('s'); CREATE TABLE t (id int PRIMARY KEY, s size); INSERT INTO t VALUES (1, 's')`,
-			change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`},
-		{name: "exchanged names", schema: `CREATE TABLE t (id int PRIMARY KEY, a int, b int); INSERT INTO t VALUES (1, 1, 2)`,
-			change: `ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b; INSERT INTO t VALUES (2, 3, 4)`},
+		{
+			name: "volatile default", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)`,
+			change: `ALTER TABLE t ADD u uuid DEFAULT gen_random_uuid(); INSERT INTO t VALUES (3); DELETE FROM t WHERE id = 1`,
+		},
+		{
+			name: "rewritten column", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
+			change: `ALTER TABLE t ALTER n TYPE int USING n * 100`,
+		},
+		{
+			name: "wider key", copies: true, schema: `CREATE TABLE t (id serial PRIMARY KEY); INSERT INTO t VALUES (1)`,
+			change: `ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (5000000000)`,
+		},
+		{
+			name: "replaced column", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
+			change: `ALTER TABLE t DROP n, ADD n int; INSERT INTO t VALUES (2, 2)`,
+		},
+		{
+			name: "added key", copies: true, schema: `CREATE TABLE t (id int, n int); INSERT INTO t VALUES (1, 1), (2, 2)`,
+			change: `ALTER TABLE t ADD PRIMARY KEY (id); UPDATE t SET n = 5 WHERE id = 1`,
+		},
+		{
+			name: "renamed label", copies: true, schema: `CREATE TYPE size AS ENUM ('s'); CREATE TABLE t (id int PRIMARY KEY, s size); INSERT INTO t VALUES (1, 's')`,
+			change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`,
+		},
+		{
+			name: "exchanged names", schema: `CREATE TABLE t (id int PRIMARY KEY, a int, b int); INSERT INTO t VALUES (1, 1, 2)`,
+			change: `ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b; INSERT INTO t VALUES (2, 3, 4)`,
+		},
 		{name: "added label", schema: sizes, change: `ALTER TYPE size ADD VALUE 'm'; COMMIT; BEGIN; INSERT INTO t VALUES (2, 'm', '{s,m}')`},
-		{name: "added field", copies: true, schema: `CREATE TYPE pair AS (a int); CREATE TABLE t (id int PRIMARY KEY, p pair, v int2vector); INSERT INTO t VALUES (1, '(1)', '1 2')`,
-			change: `ALTER TYPE pair ADD ATTRIBUTE b int`},
-		{name: "replaced table", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,
-			change: `DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (2, 2)`},
+		{
+			name: "added field", copies: true, schema: `CREATE TYPE pair AS (a int); CREATE TABLE t (id int PRIMARY KEY, p pair, v int2vector); INSERT INTO t VALUES (1, '(1)', '1 2')`,
+			change: `ALTER TYPE pair ADD ATTRIBUTE b int`,
+		},
+		{
+			name: "replaced table", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,
+			change: `DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (2, 2)`,
+		},
 		{name: "partitions", schema: partitioned, change: `CREATE TABLE t3 (n int, id int NOT NULL); ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30);
 			COMMIT; BEGIN; INSERT INTO t VALUES (25, 25); UPDATE t SET id = 12 WHERE id = 1; ALTER TABLE t ADD c int DEFAULT 4; UPDATE t SET n = 0 WHERE id = 11`},
 		{name: "truncated partition", copies: true, schema: partitioned, change: `TRUNCATE t1`},
 		{name: "dropped partition", copies: true, schema: partitioned, change: `DROP TABLE t1`},
-		{name: "attached rows", copies: true, schema: partitioned + `; CREATE UNLOGGED TABLE t3 (id int NOT NULL, n int); INSERT INTO t3 VALUES (21, 21)`,
-			change: `ALTER TABLE t3 SET LOGGED; ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30)`},
+		{
+			name: "attached rows", copies: true, schema: partitioned + `; CREATE UNLOGGED TABLE t3 (id int NOT NULL, n int); INSERT INTO t3 VALUES (21, 21)`,
+			change: `ALTER TABLE t3 SET LOGGED; ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30)`,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

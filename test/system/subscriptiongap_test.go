@@ -19,16 +19,24 @@ func TestSubscriptionFindsUnseenChanges(t *testing.T) {
 	t.Parallel()
 	const plain = `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2)`
 	for _, c := range []struct{ name, schema, publication, changes string }{
-		{"detached partition", partitioned, "FOR TABLE t",
-			`ALTER TABLE t DETACH PARTITION t1; DELETE FROM t1 WHERE id = 1; ALTER TABLE t ATTACH PARTITION t1 FOR VALUES FROM (0) TO (10)`},
-		{"brief partition", partitioned, "FOR TABLE t WITH (publish_via_partition_root)",
-			`CREATE TABLE t3 PARTITION OF t FOR VALUES FROM (20) TO (30); INSERT INTO t VALUES (21, 21); DROP TABLE t3`},
+		{
+			"detached partition", partitioned, "FOR TABLE t",
+			`ALTER TABLE t DETACH PARTITION t1; DELETE FROM t1 WHERE id = 1; ALTER TABLE t ATTACH PARTITION t1 FOR VALUES FROM (0) TO (10)`,
+		},
+		{
+			"brief partition", partitioned, "FOR TABLE t WITH (publish_via_partition_root)",
+			`CREATE TABLE t3 PARTITION OF t FOR VALUES FROM (20) TO (30); INSERT INTO t VALUES (21, 21); DROP TABLE t3`,
+		},
 		{"truncated partition", partitioned, "FOR TABLE t WITH (publish_via_partition_root)", `TRUNCATE t1`},
 		{"unlogged load", plain, "FOR ALL TABLES", `TRUNCATE t; ALTER TABLE t SET UNLOGGED; INSERT INTO t VALUES (3, 3); ALTER TABLE t SET LOGGED`},
-		{"other schema", plain + `; CREATE SCHEMA away`, "FOR TABLES IN SCHEMA public",
-			`ALTER TABLE t SET SCHEMA away; DELETE FROM away.t WHERE id = 1; ALTER TABLE away.t SET SCHEMA public`},
-		{"option publish", plain, "FOR ALL TABLES",
-			`ALTER PUBLICATION p SET (publish = 'insert'); DELETE FROM t WHERE id = 1; ALTER PUBLICATION p SET (publish = 'insert, update, delete, truncate')`},
+		{
+			"other schema", plain + `; CREATE SCHEMA away`, "FOR TABLES IN SCHEMA public",
+			`ALTER TABLE t SET SCHEMA away; DELETE FROM away.t WHERE id = 1; ALTER TABLE away.t SET SCHEMA public`,
+		},
+		{
+			"option publish", plain, "FOR ALL TABLES",
+			`ALTER PUBLICATION p SET (publish = 'insert'); DELETE FROM t WHERE id = 1; ALTER PUBLICATION p SET (publish = 'insert, update, delete, truncate')`,
+		},
 		{"brief label", sizes, "FOR ALL TABLES", `ALTER TYPE size ADD VALUE 'x'; INSERT INTO t VALUES (2, 's', '{x}'); ALTER TYPE size RENAME VALUE 'x' TO 'm'`},
 		{"exchanged tables", plain, "FOR ALL TABLES", `CREATE TABLE fresh (extra text, id bigint PRIMARY KEY); INSERT INTO fresh VALUES ('x', 5000000000); ` +
 			`ALTER TABLE t RENAME TO old; ALTER TABLE fresh RENAME TO t; INSERT INTO old VALUES (7, 7)`},

@@ -51,10 +51,12 @@ func newReceiver(t *testing.T) *receiver {
 			<-q.Context().Done()
 		case reply == "once" && first:
 			http.Error(w, "private body", http.StatusServiceUnavailable)
-		case reply == "echo", reply == "upgrade":
+		case reply == "echo", reply == "upgrade", reply == "surplus":
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			t.Cleanup(func() { conn.Close() })
-			fmt.Fprint(conn, map[string]string{"echo": "POST " + q.URL.Path, "upgrade": "HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: x"}[reply], "\r\n\r\n")
+			fmt.Fprint(conn, map[string]string{
+				"echo": "POST " + q.URL.Path, "upgrade": "HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: x", "surplus": "HTTP/1.1 204 No Content\r\n\r\n" + q.URL.Path,
+			}[reply], "\r\n\r\n")
 		case reply == "gone" && first:
 			w.WriteHeader(http.StatusGone)
 		}
@@ -92,7 +94,7 @@ func TestWebhook(t *testing.T) {
 		t.Errorf("%d, %d and %d attempts", ok, once, redirect)
 	}
 
-	k.sql(`DELETE FROM jobs; INSERT INTO t VALUES ('echo'), ('upgrade')`)
+	k.sql(`DELETE FROM jobs; INSERT INTO t VALUES ('echo'), ('upgrade'), ('surplus')`)
 	k.awaitText(`SELECT _attempts, _due <= now(), _error FROM jobs ORDER BY reply`,
 		`[[3 true "the receiver did not send a valid HTTP reply"] [3 true "the receiver answered 101 Switching Protocols"]]`)
 	k.sql(`DELETE FROM jobs; INSERT INTO t VALUES ('gone')`)

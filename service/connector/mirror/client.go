@@ -56,6 +56,8 @@ func tlsOf(c *connector.Connector) (*tls.Config, error) {
 	enabled, err := option.Boolean(parse.Option{Value: cmp.Or(c.Option("tls"), strconv.FormatBool(ca+certificate+key+c.Option("sasl_mechanism") != ""))})
 	if err != nil {
 		return nil, connector.InvalidOption("tls", "true or false")
+	} else if !enabled && ca+certificate+key != "" {
+		return nil, connector.InvalidOption("tls", "true if ca, certificate or key is set")
 	} else if !enabled {
 		return nil, nil
 	}

@@ -3,6 +3,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,8 +26,16 @@ type Kind struct{}
 // Options implements connector.Kind.
 func (Kind) Options() []connector.Option {
 	return []connector.Option{
-		{Name: "brokers", Required: true}, {Name: "topic"}, {Name: "start"}, {Name: "tls"}, {Name: "ca"}, {Name: "certificate"}, {Name: "key", Secret: true},
-		{Name: "sasl_mechanism"}, {Name: "user"}, {Name: "password", Secret: true},
+		{Name: "brokers", Required: true},
+		{Name: "topic"},
+		{Name: "start"},
+		{Name: "tls"},
+		{Name: "ca"},
+		{Name: "certificate"},
+		{Name: "key", Secret: true},
+		{Name: "sasl_mechanism"},
+		{Name: "user"},
+		{Name: "password", Secret: true},
 	}
 }
 
@@ -42,6 +51,12 @@ func (Kind) Define(ctx context.Context, c *connector.Change) error {
 	defer s.Close()
 	c.Address = c.Option("brokers") + "/" + s.topic
 	if c.Statement.Action == parse.RestartConnector {
+		var at position
+		if err := cmp.Or(c.Log.NewCatchUp().Wait(ctx), c.Read(c.PositionItem(), &at)); err != nil {
+			return err
+		} else if at.Resume == nil && !at.Replaced {
+			return problem.New(problem.WrongState, "%s has not stopped at anything that could be skipped", c.Object)
+		}
 		c.Restarts[0] = c.Epoch
 	}
 	switch {

@@ -1,10 +1,13 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,9 +23,23 @@ type position struct {
 	Offsets []int64        `json:"offsets"`        // of the next record in each partition of the source
 	Last    map[int32]mark `json:"last,omitempty"` // the record before each offset, unless it was skipped
 	// Current is when the mirror last had all records, in milliseconds.
-	Current int64           `json:"current,omitempty"`
-	Skipped uint64          `json:"skipped"`          // the epoch of the last SKIP that has had its effect
-	Resume  map[int32]int64 `json:"resume,omitempty"` // the offsets at which a SKIP continues
+	Current int64 `json:"current,omitempty"`
+	// TombstoneLife is the least time for which the source has kept tombstones since then, in milliseconds. It
+	// is nil unless the source is known to be compacted.
+	TombstoneLife *int64 `json:"tombstone_life,omitempty"`
+
+	Skipped uint64 `json:"skipped"` // the epoch of the last SKIP that has had its effect
+	// The last stop has reported these, and a SKIP accepts nothing else.
+	Resume   map[int32]int64 `json:"resume,omitempty"`   // where partitions continue, or atStart
+	Holed    bool            `json:"holed,omitempty"`    // tombstones may be missing
+	Replaced bool            `json:"replaced,omitempty"` // the source is another topic
+}
+
+const atStart = -1
+
+func (p *position) String() string {
+	text, _ := json.Marshal(p) // it has only plain values
+	return string(text)
 }
 
 // mark identifies a record, so that a source that has replaced it is detected.
@@ -48,70 +65,90 @@ func (c *copier) startOf(partition int32, e *extent) kgo.Offset {
 // stopAtLoss stops the mirror, because the source has lost at least the copied records from an offset.
 func (c *copier) stopAtLoss(ctx context.Context, partition int32, offset int64) error {
 	return c.stopBefore(ctx, partition, offset, connector.Stopf(
-		"the source has lost the record at offset %d of partition %d, which the mirror has copied", offset, partition).WithHint(skipHint))
+		"the source has lost or replaced offset %d of partition %d, which the mirror has passed", offset, partition).WithHint(skipHint))
 }
 
 // align gives the position an offset for each partition, and checks that the source has those offsets.
 func (c *copier) align(ctx context.Context, e *extent) error {
-	before, skips := fmt.Sprint(c.at), c.Restarts[0] > c.at.Skipped
-	switch {
-	case c.at.Topic == "":
-		c.at.Offsets = slices.Clone(c.Starts)
-	case c.at.Topic != e.id && skips:
-		c.at = position{}
-	case c.at.Topic != e.id:
-		return connector.Stopf("the source topic was deleted and created again, or is in another cluster").WithHint(skipHint)
+	before := c.at.String()
+	if c.at.Topic == "" {
+		c.at = position{Topic: e.id, Offsets: slices.Clone(c.Starts), Current: c.Clock.Now().UnixMilli()}
+	} else if c.Restarts[0] > c.at.Skipped {
+		c.skip(e)
 	}
-	if skips || c.at.Current == 0 {
-		c.at.Current = c.Clock.Now().UnixMilli()
+	if c.at.Skipped, c.at.Resume, c.at.Holed, c.at.Replaced = c.Restarts[0], nil, false, c.at.Topic != e.id; c.at.Replaced {
+		return cmp.Or[error](c.write(ctx), connector.Stopf("the source topic was deleted and created again, or is in another cluster").WithHint(skipHint))
 	}
-	if c.at.Topic, c.at.Skipped = e.id, c.Restarts[0]; c.at.Last == nil {
+	if c.at.Last == nil {
 		c.at.Last = map[int32]mark{}
 	}
-	for p := range int32(len(e.starts)) {
-		switch {
-		case int(p) == len(c.at.Offsets):
-			c.at.Offsets = append(c.at.Offsets, e.starts[p])
-		case skips:
-			c.skip(p, e)
-		case int(p) >= c.consumed && c.at.Offsets[p] < e.starts[p]: // later, the client may already have the records
-			return c.errGap(p)
+	if life := c.tombstoneLife; life != nil && (c.at.TombstoneLife == nil || *life < *c.at.TombstoneLife) {
+		c.at.TombstoneLife = life
+	}
+	c.at.Offsets = append(c.at.Offsets, e.starts[min(len(c.at.Offsets), len(e.starts)):]...)
+	if c.consumed == 0 { // later, the client may already have the records
+		if err := c.checkStarts(ctx, e); err != nil {
+			return err
 		}
 	}
-	if c.at.Resume = nil; fmt.Sprint(c.at) == before {
+	if c.at.String() == before {
 		return nil
 	}
 	return c.write(ctx)
 }
 
-func (c *copier) skip(partition int32, e *extent) {
-	next, stopped := c.at.Resume[partition]
-	if !stopped {
-		next = c.at.Offsets[partition]
+// skip accepts what the last stop has reported.
+func (c *copier) skip(e *extent) {
+	if c.at.Replaced {
+		c.at = position{Topic: e.id}
 	}
-	if next = max(e.starts[partition], min(next, e.ends[partition])); stopped || next != c.at.Offsets[partition] {
-		c.at.Offsets[partition] = next
-		delete(c.at.Last, partition)
+	if c.at.Current == 0 || c.at.Holed {
+		c.at.Current = c.Clock.Now().UnixMilli()
+	}
+	for p, next := range c.at.Resume {
+		if next == atStart && int(p) < len(e.starts) {
+			next = e.starts[p]
+		}
+		c.at.Offsets[p] = next
+		delete(c.at.Last, p)
 	}
 }
 
-func (c *copier) errGap(partition int32) error {
-	return connector.Stopf("the source no longer has offset %d of partition %d", c.at.Offsets[partition], partition).WithHint(skipHint)
+// checkStarts stops the mirror if the source has removed records that it has not copied.
+func (c *copier) checkStarts(ctx context.Context, e *extent) error {
+	var gaps []string
+	resume := map[int32]int64{}
+	for p, start := range e.starts {
+		if c.at.Offsets[p] < start {
+			resume[int32(p)], gaps = atStart, append(gaps, fmt.Sprintf("offset %d of partition %d", c.at.Offsets[p], p))
+		}
+	}
+	if gaps == nil {
+		return nil
+	}
+	c.at.Resume = resume
+	return cmp.Or[error](c.write(ctx), connector.Stopf("the source no longer has %s", strings.Join(gaps, ", ")).WithHint(skipHint))
+}
+
+// stopOutOfRange returns the error for a partition whose offset the source has refused.
+func (c *copier) stopOutOfRange(ctx context.Context, partition int32) error {
+	e, err := c.source.describe(ctx)
+	if err == nil && e.id == c.at.Topic && int(partition) < len(e.marks) && e.marks[partition] < c.at.Offsets[partition] {
+		return c.stopAtLoss(ctx, partition, e.marks[partition])
+	}
+	return cmp.Or(err, fmt.Errorf("the source has refused offset %d of partition %d", c.at.Offsets[partition], partition)) // the next run finds a gap
 }
 
 // stopBefore writes the pending records and the offset for a SKIP, and returns cause.
 func (c *copier) stopBefore(ctx context.Context, partition int32, next int64, cause error) error {
 	c.at.Resume = map[int32]int64{partition: next}
-	if err := c.write(ctx); err != nil {
-		return err
-	}
-	return cause
+	return cmp.Or(c.write(ctx), cause)
 }
 
 // noteCurrent records that the mirror has all records of the source at a time. For a compacted source, that is
 // stored even without new records.
 func (c *copier) noteCurrent(ctx context.Context, at time.Time) error {
-	c.at.Current = at.UnixMilli()
+	c.at.Current, c.at.TombstoneLife = at.UnixMilli(), c.tombstoneLife
 	if c.tombstoneLife == nil || c.at.Current-c.storedCurrent < min(time.Minute.Milliseconds(), *c.tombstoneLife/2) {
 		return nil
 	}
@@ -122,8 +159,8 @@ func (c *copier) noteCurrent(ctx context.Context, at time.Time) error {
 // The mirror would then keep the keys that they have deleted.
 func (c *copier) checkHole(partition int32, offset int64) error {
 	_, hasRecords := c.at.Last[partition]
-	if offset == c.at.Offsets[partition] || !hasRecords || c.tombstoneLife == nil ||
-		c.Clock.Now().UnixMilli()-c.at.Current <= max(*c.tombstoneLife, 3*surveyInterval.Milliseconds()) {
+	if offset == c.at.Offsets[partition] || !hasRecords || c.at.TombstoneLife == nil ||
+		c.Clock.Now().UnixMilli()-c.at.Current <= max(*c.at.TombstoneLife, 3*surveyInterval.Milliseconds()) {
 		return nil
 	}
 	return connector.Stopf("the source may have removed tombstones at offset %d of partition %d, because the mirror was behind for longer than its delete.retention.ms",

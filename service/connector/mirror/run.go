@@ -33,7 +33,7 @@ type copier struct {
 	topic         *catalog.Table
 	at            position // after pending
 	storedCurrent int64    // see position.Current
-	tombstoneLife *int64   // in milliseconds; nil unless the source is known to be compacted
+	tombstoneLife *int64   // at the start of the run; see position.TombstoneLife
 
 	consumed int       // the number of partitions that the client reads
 	caughtUp time.Time // when the source last had no more than was copied by the following survey
@@ -142,7 +142,7 @@ func (c *copier) poll(ctx context.Context) (err error) {
 		case truncated:
 			return c.stopAtLoss(ctx, loss.Partition, loss.ResetTo)
 		case errors.Is(failure.Err, kerr.OffsetOutOfRange):
-			return c.errGap(failure.Partition)
+			return c.stopOutOfRange(ctx, failure.Partition)
 		default:
 			return explain(fmt.Errorf("read the source topic: %w", failure.Err))
 		}
@@ -173,11 +173,12 @@ func (c *copier) poll(ctx context.Context) (err error) {
 // checkRecord prepares for the first record of a batch, or returns the error that stops the mirror before it.
 func (c *copier) checkRecord(ctx context.Context, r *kgo.Record) error {
 	if err := c.checkHole(r.Partition, r.Offset); err != nil {
+		c.at.Holed = true
 		return c.stopBefore(ctx, r.Partition, r.Offset, err)
 	}
 	switch size := sizeOf(r); {
 	case size > connector.MaxRowBytes:
-		return c.stopBefore(ctx, r.Partition, r.Offset+1, connector.Stopf("the record at offset %d of partition %d has %d bytes, and the limit is %d MiB",
+		return c.stopBefore(ctx, r.Partition, r.Offset+1, connector.Stopf("the record at offset %d of partition %d takes %d bytes with its header, and the limit is %d MiB",
 			r.Offset, r.Partition, size, connector.MaxRowBytes>>20).WithHint("run ALTER MIRROR ... SKIP to omit it"))
 	case size > batchBytes && c.pending != nil:
 		return c.write(ctx)

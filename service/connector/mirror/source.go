@@ -62,12 +62,17 @@ func (s *source) describe(ctx context.Context) (e extent, _ error) {
 // explain adds the remedy to an error of the source.
 func explain(err error) error {
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
-	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism):
+	case untrusted:
+		return connector.WithHint(err, "check the option ca")
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return connector.WithHint(err, "the option topic names the source topic")
+	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return connector.WithHint(err, "check the options sasl_mechanism, user and password")
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return connector.WithHint(err, "the user needs READ on the source topic")
-	case plain, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
+	case plain, strings.Contains(err.Error(), "tls"), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return connector.WithHint(err, "check whether the source expects TLS and SASL; SASL without TLS needs tls = false")
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
@@ -195,7 +196,7 @@ func (a *applier) truncate(ctx context.Context, oids []uint32) error {
 	}
 	for _, oid := range emptied {
 		next := *a.tables[oid]
-		next.Truncated = fmt.Sprint(a.begun.Xid)
+		next.Truncated = strconv.FormatUint(uint64(a.begun.Xid), 10)
 		if err := a.replace(ctx, a.tables[oid], &next); err != nil {
 			return err
 		}

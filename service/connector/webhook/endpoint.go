@@ -99,6 +99,12 @@ func (e *endpoint) setClient(c *connector.Connector) error {
 		return connector.InvalidOption("timeout", "a duration of up to ten minutes")
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: e.concurrency, IdleConnTimeout: time.Minute}
+	transport.OnProxyConnectResponse = func(_ context.Context, _ *url.URL, _ *http.Request, reply *http.Response) error {
+		if reply.StatusCode != http.StatusOK {
+			return &proxyRefusal{reply.StatusCode}
+		}
+		return nil
+	}
 	if ca := c.Option("ca"); ca != "" {
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca)) {
@@ -124,6 +130,13 @@ func (r *refusal) Error() string {
 		text += ", and redirects are not followed"
 	}
 	return text
+}
+
+// proxyRefusal is the reply of a proxy that does not connect to the receiver.
+type proxyRefusal struct{ status int }
+
+func (r *proxyRefusal) Error() string {
+	return fmt.Sprint("the proxy answered ", r.status, " ", http.StatusText(r.status))
 }
 
 // send makes one attempt to deliver a message.
@@ -172,9 +185,13 @@ func withoutSecrets(err error) error {
 	if cause, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return cause
 	}
+	if cause, ok := errors.AsType[*proxyRefusal](err); ok {
+		return cause
+	}
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case errors.Is(err, http.ErrSchemeMismatch):
-		return http.ErrSchemeMismatch
+	case plain, errors.Is(err, http.ErrSchemeMismatch):
+		return errors.New("the receiver does not use TLS")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the receiver closed the connection without an answer")
 	}

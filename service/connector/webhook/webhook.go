@@ -36,8 +36,14 @@ type Kind struct{}
 // Options implements connector.Kind.
 func (Kind) Options() []connector.Option {
 	return []connector.Option{
-		{Name: "url", Required: true, Secret: true}, {Name: "secret", Required: true, Secret: true}, {Name: "authorization", Secret: true},
-		{Name: "type"}, {Name: "timeout"}, {Name: "retry_delays"}, {Name: "concurrency"}, {Name: "ca"},
+		{Name: "url", Required: true, Secret: true},
+		{Name: "secret", Required: true, Secret: true},
+		{Name: "authorization", Secret: true},
+		{Name: "type"},
+		{Name: "timeout"},
+		{Name: "retry_delays"},
+		{Name: "concurrency"},
+		{Name: "ca"},
 	}
 }
 
@@ -80,6 +86,7 @@ func (Kind) Run(ctx context.Context, w *connector.Worker) error {
 		return err
 	}
 	defer e.client.CloseIdleConnections()
+	filterStandardLog()
 	d := &deliverer{Worker: w, endpoint: e}
 	w.Enter(connectordef.Running)
 	tasks, ctx := errgroup.WithContext(ctx)
