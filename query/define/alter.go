@@ -37,7 +37,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	t, err := s.OwnTable(c, st.Table)
 	if err == nil && (s.Local == nil || !s.Local.Feeds) && changesColumns(t, st.Actions) && c.CheckUnfed(t) != nil {
 		return result.Summary{}, problem.New(problem.WrongState, "%s follows %s, which defines its columns and key", t.QualifiedName(), c.Objects().Feeder(t.ID)).
-			WithHint("alter the table in the source; you can add and drop generated columns")
+			WithHint("alter the table in the source, or compute further columns in a view")
 	}
 	if err == nil && validate.Keyable(t) == nil {
 		return s.alterKeyed(ctx, c, t, st)
@@ -45,13 +45,11 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	return s.applyActions(ctx, c, st)
 }
 
-// changesColumns reports whether actions change the primary key of t, or a column that is not generated.
+// changesColumns reports whether actions add a column to t, or change its primary key or a column that is not generated.
 func changesColumns(t *catalog.Table, actions []parse.Alteration) bool {
 	return slices.ContainsFunc(actions, func(a parse.Alteration) bool {
 		place, exists := t.Schema().Column(a.Name)
 		switch a.Kind {
-		case parse.AddColumn:
-			return a.Column.Generated == nil
 		case parse.DropColumn, parse.RenameColumn, parse.SetType:
 			return exists && t.Schema().Columns[place].Generated == nil
 		case parse.AddKey:
@@ -59,7 +57,7 @@ func changesColumns(t *catalog.Table, actions []parse.Alteration) bool {
 		case parse.DropConstraint:
 			return a.Name == t.PrimaryKeyName()
 		default:
-			return a.Kind == parse.DropExpression
+			return a.Kind == parse.AddColumn || a.Kind == parse.DropExpression
 		}
 	})
 }

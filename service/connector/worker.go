@@ -111,7 +111,7 @@ func (w *Worker) run(ctx context.Context, kind Kind) {
 	for pause := firstPause; !stopped; pause = min(2*pause, longestPause) {
 		began := w.Clock.Now()
 		err := w.attempt(ctx, kind)
-		if err == nil || ctx.Err() != nil {
+		if o := w.Materializer.Catalog().Objects().ByID(w.ID); err == nil || ctx.Err() != nil || o == nil || epochOf(o) != w.Epoch {
 			return
 		}
 		w.NoteError(err)

@@ -287,6 +287,8 @@ func TestSubscriptionStopsWithTheRemedy(t *testing.T) {
 	r.awaitEqual("t")
 	r.source.MustExec(`INSERT INTO t VALUES (2, 'NaN')`)
 	r.awaitText(connectorStatus, `SET (text_columns = 'public.t.n')`)
+	r.sql(`ALTER SUBSCRIPTION s COPY`)
+	r.awaitText(connectorStatus, `SET (text_columns = 'public.t.n')`)
 	r.sql(`ALTER SUBSCRIPTION s SET (text_columns = 'public.t.n')`)
 	r.awaitEqual("t")
 

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -27,6 +28,8 @@ func TestSubscriptionFindsUnseenChanges(t *testing.T) {
 			"brief partition", partitioned, "FOR TABLE t WITH (publish_via_partition_root)",
 			`CREATE TABLE t3 PARTITION OF t FOR VALUES FROM (20) TO (30); INSERT INTO t VALUES (21, 21); DROP TABLE t3`,
 		},
+		{"last partition", partitioned, "FOR TABLE t", `DROP TABLE t1; ALTER TABLE t DETACH PARTITION t2`},
+		{"first partition", partitioned + `; DROP TABLE t1, t2`, "FOR ALL TABLES", `CREATE TABLE t1 PARTITION OF t DEFAULT; INSERT INTO t VALUES (1, 1)`},
 		{"truncated partition", partitioned, "FOR TABLE t WITH (publish_via_partition_root)", `TRUNCATE t1`},
 		{"unlogged load", plain, "FOR ALL TABLES", `TRUNCATE t; ALTER TABLE t SET UNLOGGED; INSERT INTO t VALUES (3, 3); ALTER TABLE t SET LOGGED`},
 		{
@@ -135,33 +138,32 @@ func TestSubscriptionLimitsRows(t *testing.T) {
 	r.awaitText(connectorStatus, "cannot store a row of public.t: it has")
 }
 
-// TestSubscriptionNoticesSilence lets a relay discard the data of its connections during a copy.
-func TestSubscriptionNoticesSilence(t *testing.T) {
-	t.Parallel()
-	suite.Long(t)
-	r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY, text text); INSERT INTO t SELECT generate_series(1, 5000), repeat('x', 200); CREATE PUBLICATION p FOR ALL TABLES`)
+// writerFunc is an io.Writer.
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// subscribeThrough subscribes through a relay. For each connection, wrap returns the writers to both sides.
+func (r *subscriptionRig) subscribeThrough(wrap func(client, server io.Writer) (io.Writer, io.Writer)) {
+	r.t.Helper()
 	config, err := pgconn.ParseConfig(r.publisher.URL())
-	must(t, err)
-	relay, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
-	defer relay.Close()
-	var silenced atomic.Bool
+	must(r.t, err)
+	relay, err := new(net.ListenConfig).Listen(r.t.Context(), "tcp", "127.0.0.1:0")
+	must(r.t, err)
+	r.t.Cleanup(func() { relay.Close() })
 	forward := func(client net.Conn) {
 		defer client.Close()
 		network, address := pgconn.NetworkAddress(config.Host, config.Port)
-		server, err := new(net.Dialer).DialContext(t.Context(), network, address)
+		server, err := new(net.Dialer).DialContext(r.t.Context(), network, address)
 		if err != nil {
 			return
 		}
+		toClient, toServer := wrap(client, server)
 		go func() {
-			_, _ = io.Copy(server, client)
+			_, _ = io.Copy(toServer, client)
 			server.Close()
 		}()
-		var to io.Writer = client
-		if _, err := io.CopyN(client, server, 500_000); err == nil && !silenced.Swap(true) {
-			to = io.Discard
-		}
-		_, _ = io.Copy(to, server)
+		_, _ = io.Copy(toClient, server)
 	}
 	go func() {
 		for client, err := relay.Accept(); err == nil; client, err = relay.Accept() {
@@ -169,8 +171,47 @@ func TestSubscriptionNoticesSilence(t *testing.T) {
 		}
 	}()
 	r.sql(`CREATE SUBSCRIPTION s CONNECTION 'postgresql://postgres@` + relay.Addr().String() + `/postgres?sslmode=disable' PUBLICATION p`)
+}
+
+// TestSubscriptionNoticesSilence discards the data of one connection during a copy.
+func TestSubscriptionNoticesSilence(t *testing.T) {
+	t.Parallel()
+	suite.Long(t)
+	r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY, text text); INSERT INTO t SELECT generate_series(1, 5000), repeat('x', 200); CREATE PUBLICATION p FOR ALL TABLES`)
+	var silenced atomic.Bool
+	r.subscribeThrough(func(client, server io.Writer) (io.Writer, io.Writer) {
+		sent := 0
+		return writerFunc(func(p []byte) (int, error) {
+			if sent += len(p); sent > 500_000 && !silenced.Swap(true) {
+				client = io.Discard
+			}
+			return client.Write(p)
+		}), server
+	})
 	r.awaitText(`SELECT count(*)::INT FROM t`, `[[5000]]`)
 	if !strings.Contains(r.server.Output(), "has become silent") {
 		t.Error(r.server.Output())
 	}
+}
+
+// TestSubscriptionCopiesRenamedColumns exchanges two names between the snapshot of a copy and its query.
+func TestSubscriptionCopiesRenamedColumns(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY, a int, b int); INSERT INTO t VALUES (1, 1, 2); CREATE PUBLICATION p FOR ALL TABLES`)
+	var armed atomic.Bool
+	other := r.publisher.Connect(t)
+	r.subscribeThrough(func(client, server io.Writer) (io.Writer, io.Writer) {
+		return client, writerFunc(func(p []byte) (int, error) {
+			if bytes.Contains(p, []byte("LIMIT 0")) && armed.Swap(false) {
+				if _, err := other.Exec(`ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b`); err != nil {
+					t.Error(err)
+				}
+			}
+			return server.Write(p)
+		})
+	})
+	r.awaitEqual("t")
+	armed.Store(true)
+	r.sql(`ALTER SUBSCRIPTION s COPY TABLE t; DROP SUBSCRIPTION s`)
+	shows(t, r.server, map[string]string{`SELECT a, b FROM t`: `[[2,1]]`})
 }

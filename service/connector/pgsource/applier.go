@@ -2,6 +2,7 @@ package pgsource
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -244,6 +245,9 @@ func (a *applier) writeSeries(ctx context.Context) error {
 
 // explainRefusal adds the remedy to the error of changes that the tables have refused.
 func explainRefusal(err error) error {
+	if _, explained := errors.AsType[*rowError](err); explained {
+		return err
+	}
 	remedy := "remove the constraint and run ALTER SUBSCRIPTION ... ENABLE, or correct the source and run ALTER SUBSCRIPTION ... COPY"
 	if problem.Is(err, problem.KeyNotFound) {
 		remedy = copyHint

@@ -2,12 +2,15 @@ package pgsource
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"kalamlog.dev/kalam/query/connectordef"
 	"kalamlog.dev/kalam/query/feed"
@@ -108,7 +111,7 @@ func (s *snapshot) hold(ctx context.Context, copied map[uint32]string) error {
 	var leaves []string
 	for oid := range copied {
 		t := s.tables[oid]
-		if _, err := s.query(ctx, "%s LIMIT 0", t.selection()); hasState(err, insufficientPrivilege) {
+		if err := s.lock(ctx, t); hasState(err, insufficientPrivilege) {
 			return connector.WithHint(fmt.Errorf("table %s: %w", t, err), readHint)
 		} else if err != nil {
 			return fmt.Errorf("table %s: %w", t, err)
@@ -123,6 +126,21 @@ func (s *snapshot) hold(ctx context.Context, copied map[uint32]string) error {
 		return fmt.Errorf("table %s was rewritten at the start of the copy", changed[0][0])
 	}
 	return err
+}
+
+// lock keeps the definition of a table from changing. It fails if its names have been given to other columns
+// since the snapshot, because a query resolves them by the present catalog.
+func (s *snapshot) lock(ctx context.Context, t *table) error {
+	results, moved := s.conn.Exec(ctx, t.selection()+" LIMIT 0"), false
+	if results.NextResult() {
+		moved = slices.ContainsFunc(results.ResultReader().FieldDescriptions(), func(f pgconn.FieldDescription) bool {
+			return f.TableOID != t.OID || int(f.TableAttributeNumber) != t.columnNamed(f.Name).Number
+		})
+	}
+	if err := results.Close(); err != nil || !moved {
+		return err
+	}
+	return errors.New("its names were changed at the start of the copy")
 }
 
 // catchUp adds the changes before the snapshot to x, except for those of the stale tables.

@@ -74,7 +74,7 @@ func awaitSource(ctx context.Context, c *connector.Change, from *source) error {
 		case !c.Enabled || status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped:
 			return fmt.Errorf("%s does not run, so its tables may lack the latest changes of the source", c.Object)
 		case clock.Elapsed(began, c.Clock.Now(), catchUpPatience):
-			return fmt.Errorf("%s has not caught up with its source within a minute; see system.connectors", c.Object)
+			return fmt.Errorf("%s has not caught up with its source within a minute: %s", c.Object, cmp.Or(status.Error, status.Detail, "see system.connectors"))
 		}
 	}
 	return ctx.Err()

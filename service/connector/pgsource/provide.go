@@ -35,6 +35,8 @@ func (d *definer) provide(ctx context.Context, t *table) (err error) {
 		_, hint := connector.Describe(err)
 		if hint == "" && d.attended {
 			hint = "omit the table or column from the publication"
+		} else if hint == existingHint && !d.attended {
+			hint = "drop or rename it, and run ALTER SUBSCRIPTION ... ENABLE"
 		}
 		return connector.Explain(err, "cannot follow table "+t.String(), cmp.Or(hint, definitionHint))
 	}

@@ -203,6 +203,11 @@ func (v *converter) setHiddenKey(key datum.Value) {
 	v.values[place], v.set[place] = key, true
 }
 
+// rowError is the error of a row, with its remedy.
+type rowError struct{ error }
+
+func (e *rowError) Unwrap() error { return e.error }
+
 // growthError reports a value for which a plain numeric column must first get more decimal places.
 type growthError struct {
 	table *catalog.Table
@@ -229,5 +234,5 @@ func (v *converter) explain(err error) error {
 	if _, grows := rescale.TypeFor(err); grows {
 		return &growthError{v.local, p, final}
 	}
-	return final
+	return &rowError{final}
 }

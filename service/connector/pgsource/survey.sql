@@ -1,19 +1,28 @@
 -- Describes the published relations and all members of their partition trees, as one JSON object each.
 -- The arguments are a list of publication names, and pg_publication_namespace or its substitute.
 -- The OID and the xmin of a catalog row reveal a change even if it has been reversed.
-WITH RECURSIVE published AS (
-  SELECT c.oid, p.oid AS publication, to_jsonb(t) AS entry, -- before PostgreSQL 15, the view lacks two columns
+WITH RECURSIVE listed AS (
+  SELECT c.oid, t.pubname, to_jsonb(t) AS entry -- before PostgreSQL 15, the view lacks two columns
+  FROM pg_publication_tables t
+  JOIN pg_namespace n ON n.nspname = t.schemaname
+  JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
+  WHERE t.pubname IN (%[1]s)
+  UNION ALL -- the view omits a partitioned table without partitions
+  SELECT c.oid, p.pubname, '{}' FROM pg_class c, pg_publication p
+  WHERE c.relkind = 'p' AND NOT c.relispartition AND c.relpersistence = 'p' AND p.pubname IN (%[1]s) AND NOT p.pubviaroot
+    AND NOT EXISTS (SELECT FROM pg_partition_tree(c.oid) WHERE isleaf)
+    AND (p.puballtables OR (p.oid, c.oid) IN (SELECT prpubid, prrelid FROM pg_publication_rel)
+      OR (p.oid, c.relnamespace) IN (SELECT s.pnpubid, s.pnnspid FROM %[2]s s))
+), published AS (
+  SELECT c.oid, c.entry,
          p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate AS complete,
          concat_ws(' ', p.oid, p.xmin,
            (SELECT string_agg(r.oid::text, ' ' ORDER BY r.oid) FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = ANY(l.line)),
            (SELECT string_agg(s.oid::text, ' ' ORDER BY s.oid) FROM %[2]s s
             WHERE s.pnpubid = p.oid AND s.pnnspid IN (SELECT relnamespace FROM pg_class WHERE oid = ANY(l.line)))) AS basis
-  FROM pg_publication_tables t
-  JOIN pg_publication p ON p.pubname = t.pubname
-  JOIN pg_namespace n ON n.nspname = t.schemaname
-  JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename
+  FROM listed c
+  JOIN pg_publication p ON p.pubname = c.pubname
   CROSS JOIN LATERAL (SELECT c.oid || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid)) AS line) l
-  WHERE t.pubname IN (%[1]s)
 ), members AS (
   SELECT oid, array_agg(basis) AS basis, bool_or(complete) AS complete, (array_agg(entry->'attnames'))[1] AS names,
          CASE WHEN every(entry->>'rowfilter' IS NOT NULL) THEN string_agg('(' || (entry->>'rowfilter') || ')', ' OR ') END AS filter
@@ -56,8 +65,10 @@ SELECT json_build_object(
         SELECT string_agg(f.attnum::text, ' ' ORDER BY f.attnum) FROM pg_type o JOIN pg_attribute f ON f.attrelid = o.typrelid
         WHERE o.oid IN (t.oid, t.typelem) AND f.attnum > 0 AND NOT f.attisdropped),
       'formula', CASE WHEN a.attgenerated <> '' THEN d.oid::int8 END,
-      'collated', a.attgenerated <> '' AND d.adbin::text ~ ':(varcollid|collOid) (?!0 |100 |950 )',
-      'not_null', a.attnotnull, 'generated', a.attgenerated <> '', 'default', pg_get_expr(d.adbin, d.adrelid),
+      'collated', a.attgenerated <> '' AND d.adbin::text ~ ':(varcollid|collOid) (?!0 |100 )',
+      'not_null', a.attnotnull AND NOT EXISTS (
+        SELECT FROM pg_constraint k WHERE k.conrelid = c.oid AND k.contype = 'n' AND k.conkey[1] = a.attnum AND NOT k.convalidated),
+      'generated', a.attgenerated <> '', 'default', pg_get_expr(d.adbin, d.adrelid),
       'missing', CASE WHEN a.atthasmissing THEN (a.attmissingval::text::text[])[1] END,
       'sequence', (
         SELECT json_build_object('schema', qn.nspname, 'name', q.relname, 'increment', s.seqincrement, 'owned', u.owned)
