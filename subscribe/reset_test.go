@@ -161,6 +161,24 @@ func TestSchemaChanges(t *testing.T) {
 	}
 }
 
+// TestSchemaChangeThatEndsOtherQueries lets the feed drop most of its queries while it recompiles them in a
+// random order.
+func TestSchemaChangeThatEndsOtherQueries(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{Progress: time.Hour})
+	table := r.create("t", catalog.Shared, 1, 1, "id BIGINT", "v BIGINT", "w BIGINT")
+	for i := range 50 {
+		until(t, r.subscribe(testContext(t), Request{SQL: fmt.Sprint("SELECT id FROM t WHERE w > ", i)}), isReady)
+	}
+	goesOn := r.subscribe(testContext(t), Request{SQL: "SELECT id, v FROM t"})
+	until(t, goesOn, isReady)
+	table = r.alter(table, func(s *row.Schema) { s.Columns = s.Columns[:2] })
+	r.write(r.put(table, 1, 1))
+	if got := exactly(t, goesOn, 1); !strings.Contains(got[0].Data, `{"id":1,"v":1}`) {
+		t.Error(got)
+	}
+}
+
 func numbered(c row.Column, id uint32) row.Column {
 	c.ID = id
 	return c

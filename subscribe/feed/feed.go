@@ -365,12 +365,11 @@ func (f *feed) recompileLocked(version uint32) error {
 		if t == nil {
 			return event.TableDropped(f.table.QualifiedName())
 		}
-		next := f.indexOfLocked(t)
-		if next == old {
+		if t.Schema().Version == old.table.Schema().Version {
 			return fmt.Errorf("a change has schema version %d of %s, which is at %d", version, f.table.QualifiedName(), t.Schema().Version)
 		}
 		for _, bc := range old.broadcasts {
-			f.moveLocked(bc, next)
+			f.moveLocked(bc, f.indexOfLocked(t)) // a query that fails removes that index while it is empty
 		}
 		f.removeEmptyIndexesLocked()
 	}
