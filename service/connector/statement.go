@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -122,7 +123,7 @@ func (c *Change) define(ctx context.Context, kind Kind) error {
 func (c *Change) errMissing(o Option) error {
 	err := problem.New(problem.InvalidParameter, "a %s needs the option %s", c.Kind, o.Name)
 	if o.Secret && c.Old != nil && c.Old.Copied {
-		return err.WithHint("a restored copy does not have the secrets of the original; set them with ALTER ... SET")
+		return err.WithHint("a restored copy does not have the secrets of the original; set all of them, including the optional ones, with ALTER ... SET")
 	}
 	return err
 }
@@ -142,6 +143,8 @@ func (c *Change) setOptions(known []Option) error {
 			return unknownOption(o.Name, known)
 		case known[i].Secret:
 			c.secrets[o.Name] = value.String()
+		case strings.Contains(value.String(), "PRIVATE KEY-----"): // as in a PEM keystore
+			return InvalidOption(o.Name, "free of private keys, because it is not secret").WithHint("keep only the blocks that begin with BEGIN CERTIFICATE")
 		default:
 			c.Options[o.Name] = value.String()
 		}

@@ -309,6 +309,9 @@ func TestMirrorSignsIn(t *testing.T) {
 			name, source.options.Kafka, trusted, mechanism, password)
 	}
 	k.refuses(create("m", "PLAIN", "of the reader", ""), "certificate")
+	key, err := os.ReadFile(dir + "/web.key")
+	must(t, err)
+	k.refuses(create("m", "PLAIN", "of the reader", string(ca)+string(key)), "free of private keys")
 	k.refuses(create("m", "PLAIN", "wrong", string(ca)), "SASL_AUTHENTICATION_FAILED")
 	for i, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", "scram-sha-512"} {
 		k.sql(create(fmt.Sprint("m", i), mechanism, "of the reader", string(ca)))

@@ -70,7 +70,8 @@ func tlsOf(c *connector.Connector) (*tls.Config, error) {
 	if certificate != "" || key != "" {
 		pair, err := tls.X509KeyPair([]byte(certificate), []byte(key))
 		if err != nil {
-			return nil, connector.InvalidOption("certificate", "a certificate in PEM format that matches the option key")
+			return nil, connector.InvalidOption("certificate", "a certificate in PEM format that matches the option key").
+				WithHint("the key must not be encrypted; after kalam restore --copy, set it again")
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}

@@ -163,6 +163,6 @@ func (c *copier) checkHole(partition int32, offset int64) error {
 		c.Clock.Now().UnixMilli()-c.at.Current <= max(*c.at.TombstoneLife, 3*surveyInterval.Milliseconds()) {
 		return nil
 	}
-	return connector.Stopf("the source may have removed tombstones at offset %d of partition %d, because the mirror was behind for longer than its delete.retention.ms",
+	return connector.Stopf("the source may have removed tombstones at offset %d of partition %d and in other partitions, because the mirror was behind for longer than its delete.retention.ms",
 		c.at.Offsets[partition], partition).WithHint("drop the mirror and its topic, and create it again; or " + skipHint)
 }

@@ -34,6 +34,7 @@ type copier struct {
 	at            position // after pending
 	storedCurrent int64    // see position.Current
 	tombstoneLife *int64   // at the start of the run; see position.TombstoneLife
+	noSettings    error    // why that is unknown
 
 	consumed int       // the number of partitions that the client reads
 	caughtUp time.Time // when the source last had no more than was copied by the following survey
@@ -69,7 +70,7 @@ func (c *copier) survey(ctx context.Context) error {
 		return err
 	}
 	if c.consumed == 0 {
-		c.tombstoneLife = c.source.tombstoneLife(ctx)
+		c.tombstoneLife, c.noSettings = c.source.tombstoneLife(ctx)
 	}
 	if err := c.growTopic(ctx, len(e.starts)); err != nil {
 		return err
@@ -122,6 +123,8 @@ func (c *copier) reportLag(ctx context.Context, e *extent) error {
 		s.Measured, s.Lag, s.LagSeconds = true, lag, clock.Between(c.caughtUp, now).Round(time.Second).Seconds()
 		if !current && behind(e.ends) == 0 {
 			s.Detail = "waiting for an open transaction of the source"
+		} else if c.noSettings != nil {
+			s.Detail = "missed tombstones cannot be detected, because the settings of the source cannot be read: " + c.noSettings.Error()
 		}
 	})
 	if !current {

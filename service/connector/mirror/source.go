@@ -72,6 +72,8 @@ func explain(err error) error {
 		return connector.WithHint(err, "check the options sasl_mechanism, user and password")
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return connector.WithHint(err, "the user needs READ on the source topic")
+	case strings.Contains(err.Error(), "remote error: tls:"):
+		return connector.WithHint(err, "check the options certificate and key")
 	case plain, strings.Contains(err.Error(), "tls"), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return connector.WithHint(err, "check whether the source expects TLS and SASL; SASL without TLS needs tls = false")
 	}
@@ -129,11 +131,10 @@ func (s *source) settings(ctx context.Context) (map[string]string, error) {
 
 // tombstoneLife returns for how many milliseconds the source keeps tombstones, or nil if it is not known to
 // remove them.
-func (s *source) tombstoneLife(ctx context.Context) *int64 {
-	settings, _ := s.settings(ctx) // the user need not be allowed to read them
-	life, err := strconv.ParseInt(settings["delete.retention.ms"], 10, 64)
-	if err != nil || !strings.Contains(settings["cleanup.policy"], "compact") {
-		return nil
+func (s *source) tombstoneLife(ctx context.Context) (*int64, error) {
+	settings, err := s.settings(ctx)
+	if life, invalid := strconv.ParseInt(settings["delete.retention.ms"], 10, 64); invalid == nil && strings.Contains(settings["cleanup.policy"], "compact") {
+		return &life, err
 	}
-	return &life
+	return nil, err
 }

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/service/connector"
 )
 
-const definitionHint = "remove the obstacle and run ALTER SUBSCRIPTION ... ENABLE, or omit the table or column from the publication"
+const definitionHint = "drop what prevents it, run ALTER SUBSCRIPTION ... ENABLE and create that again; or omit the table or column from the publication"
 
 // definer gives the tables in Kalam the definitions that they have in the source.
 type definer struct {

@@ -99,7 +99,18 @@ function Backlog({ queue }: { queue: Relation }): ReactNode {
   );
 }
 
-function connectorNode({ kind, name, address, state, detail, error, hint, lag, lag_seconds, changes }: Connector): Node {
+function connectorNode({
+  kind,
+  name,
+  address,
+  state,
+  detail,
+  error,
+  hint,
+  lag,
+  lag_seconds,
+  changes,
+}: Connector): Node {
   const behind = kind === 'subscription' ? duration(lag_seconds ?? 0) : compact(Number(lag ?? 0));
   return {
     id: `.${kind}.${name}`,
@@ -110,7 +121,9 @@ function connectorNode({ kind, name, address, state, detail, error, hint, lag, l
     facts: plural(Number(changes), 'change'),
     status:
       state === 'running' ? (
-        <span className={`badge ${error ? 'bad' : 'good'}`}>{error ? 'failing' : lag === null ? state : `lag ${behind}`}</span>
+        <span className={`badge ${error ? 'bad' : 'good'}`}>
+          {error ? 'failing' : lag === null ? state : `lag ${behind}`}
+        </span>
       ) : (
         <Badge>{state}</Badge>
       ),
