@@ -40,6 +40,10 @@ var (
 // createView makes a server export the metrics of views.
 const createView = "CREATE MATERIALIZED VIEW v AS SELECT count(*) AS n FROM t"
 
+// createWebhook does the same for connectors. Its queue stays empty, so nothing is sent.
+const createWebhook = `CREATE QUEUE q AS SELECT id FROM t WHERE id < 0;
+	CREATE WEBHOOK w ON q WITH (url = 'http://127.0.0.1:1', secret = 'whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA')`
+
 // TestMetricsExist looks for every metric and label that alerts and dashboard name in what a server
 // tells. Prometheus itself adds job and instance.
 func TestMetricsExist(t *testing.T) {
@@ -58,10 +62,13 @@ func TestMetricsExist(t *testing.T) {
 	if _, err := s.SQL(t.Context(), "CREATE TABLE t (id BIGINT PRIMARY KEY); INSERT INTO t VALUES (1); FLUSH TABLE t; "+createView); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := s.SQL(t.Context(), createWebhook); err != nil {
+		t.Fatal(err)
+	}
 	told := ""
-	eventually(t, "a flush is counted", func() bool {
+	eventually(t, "a flush and a connector are counted", func() bool {
 		told = fetch(t, s.URL+"/metrics")
-		return strings.Contains(told, "kalam_flush_jobs_total{")
+		return strings.Contains(told, "kalam_flush_jobs_total{") && strings.Contains(told, "kalam_connector_up{")
 	})
 	for _, file := range []string{"prometheus/alerts.yaml", "grafana/kalam.json"} {
 		found := selector.FindAllStringSubmatch(strings.ReplaceAll(read(t, file), `\"`, `"`), -1)

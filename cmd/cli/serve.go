@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	_ "net/http/pprof" // for server.pprof
 	"os"
@@ -62,6 +63,7 @@ func (p Program) runServe(cmd *cobra.Command, _ []string) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
+	slog.SetDefault(slog.New(libraryLog{c.Log.Logger(cmd.ErrOrStderr()).Handler()}))
 	return p.Serve(cmd.Context(), c, cmd.ErrOrStderr(), signals)
 }
 

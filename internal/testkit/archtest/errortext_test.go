@@ -18,6 +18,7 @@ var readsErrorText = map[string]string{
 	// Libraries and servers whose errors have no types.
 	"api/http/request.unknownMember":         "encoding/json",
 	"materializer/validate.unknownField":     "encoding/json",
+	"cmd/cli.Handle":                         "net/http",
 	"cmd/internal/reach.explain":             "net/http",
 	"cmd/internal/reach.reason":              "crypto/x509",
 	"internal/sql/builtin.compileRegexp":     "regexp",

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strconv"
 	"strings"
 	"syscall"
@@ -63,6 +64,7 @@ func (s *source) describe(ctx context.Context) (e extent, _ error) {
 func explain(err error) error {
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	network, failed := errors.AsType[*net.OpError](err)
 	switch {
 	case untrusted:
 		return connector.WithHint(err, "check the option ca")
@@ -72,9 +74,9 @@ func explain(err error) error {
 		return connector.WithHint(err, "check the options sasl_mechanism, user and password")
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return connector.WithHint(err, "the user needs READ on the source topic")
-	case strings.Contains(err.Error(), "remote error: tls:"):
+	case failed && network.Op == "remote error": // an alert of TLS
 		return connector.WithHint(err, "check the options certificate and key")
-	case plain, strings.Contains(err.Error(), "tls"), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
+	case plain, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return connector.WithHint(err, "check whether the source expects TLS and SASL; SASL without TLS needs tls = false")
 	}
 	return err

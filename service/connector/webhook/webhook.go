@@ -86,7 +86,6 @@ func (Kind) Run(ctx context.Context, w *connector.Worker) error {
 		return err
 	}
 	defer e.client.CloseIdleConnections()
-	filterStandardLog()
 	d := &deliverer{Worker: w, endpoint: e}
 	w.Enter(connectordef.Running)
 	tasks, ctx := errgroup.WithContext(ctx)
