@@ -46,10 +46,12 @@ func (c *cluster) start(ctx context.Context, o options) error {
 		if o.nodes > 1 {
 			peers = append(peers, id+"="+addresses[0])
 		}
-		// The default retention of idempotency keys and changes exceeds the length of a run.
+		// The default retention of idempotency keys and changes exceeds the length of a run, as does the time
+		// that the default cache takes to fill.
 		c.options = append(c.options, process.Options{
 			Binary: o.binary, Data: filepath.Join(o.dir, id), HTTP: addresses[1], Kafka: addresses[2], Log: log, Env: []string{
 				"KALAM_CLUSTER_NODE_ID=" + id, "KALAM_SERVER_PPROF=" + addresses[3], "KALAM_LIMITS_IDEMPOTENCY_AGE=10m", "KALAM_RETENTION_AGE=15m",
+				"KALAM_STORAGE_CACHE=192MiB",
 			},
 		})
 	}
