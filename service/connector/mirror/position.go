@@ -35,6 +35,7 @@ type position struct {
 	Replaced bool            `json:"replaced,omitempty"` // the source is another topic
 }
 
+// atStart stands for the first offset at the time of the SKIP, because retention continues during a stop.
 const atStart = -1
 
 func (p *position) String() string {

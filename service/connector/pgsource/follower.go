@@ -28,13 +28,13 @@ type follower struct {
 	*settings
 	source *source // for queries
 
-	position  atomic.Uint64 // the stored one: Kalam has exactly the commits before it
-	last      commit        // before the position that will be stored next
-	continues bool          // checkHistory has succeeded
-	tables    tables
-	left      []*table          // the released ones, which a table of their name can take again
-	stale     map[uint32]string // the tables that need a copy, with the reasons
-	serial    uint64            // see converter.hiddenKey
+	position       atomic.Uint64 // the stored one: Kalam has exactly the commits before it
+	last           commit        // before the position that will be stored next
+	historyChecked bool          // once is enough for a run
+	tables         tables
+	left           []*table          // the released ones, which a table of their name can take again
+	stale          map[uint32]string // the tables that need a copy, with the reasons
+	serial         uint64            // see converter.hiddenKey
 }
 
 // Run implements connector.Kind.

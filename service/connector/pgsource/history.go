@@ -37,13 +37,13 @@ func (f *follower) checkSlot(ctx context.Context) error {
 		return connector.Stopf("the slot has passed the position %s of the subscription, as after a restore of Kalam", at).WithHint(copyHint)
 	case end < at:
 		return connector.Stopf("the source ends before the position %s of the subscription, as after its restore", at).WithHint(copyHint)
-	case f.continues:
+	case f.historyChecked:
 		return nil
 	}
 	if err := f.checkHistory(ctx, slot.confirmed); err != nil {
 		return err
 	}
-	f.continues = true
+	f.historyChecked = true
 	_, err = f.source.takeSlot(ctx, f.Slot)
 	return err
 }
