@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"sort"
 
@@ -95,10 +96,13 @@ func (s *staging) begin(ctx context.Context) error {
 	cmd := command{Kind: begin, ID: s.id, Node: s.Host.Node(), Rows: int64(s.rows), Space: s.space()}
 	for _, t := range s.tx.Tables {
 		s.written[t.ID] = t.Written
-		cmd.Tables = append(cmd.Tables, t.assumption(s.Catalog().TableByID(t.ID)))
 	}
 	for {
+		cmd.Tables = s.assumptions()
 		err := s.send(ctx, s.group, cmd)
+		if problem.Is(err, problem.Serialization) && !reflect.DeepEqual(cmd.Tables, s.assumptions()) {
+			continue // an index has become ready before the entry was applied
+		}
 		fenced, ok := errors.AsType[FencedError](err)
 		if !ok {
 			return cmp.Or(err, s.checkReferrers())
@@ -107,6 +111,14 @@ func (s *staging) begin(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+func (s *staging) assumptions() (all []assumption) {
+	c := s.Catalog()
+	for _, t := range s.tx.Tables {
+		all = append(all, t.assumption(c.TableByID(t.ID)))
+	}
+	return all
 }
 
 // assumption accepts the current definition if it differs only in indexes, which need no lock to
