@@ -34,5 +34,5 @@ func (e *Engine) defineConnector(ctx context.Context, st call.Statement, x parse
 func (e *Engine) BeginFeed(ctx context.Context) (*feed.Transaction, error) {
 	c := e.newCall(ctx, identity.Root, &Request{Namespace: catalog.DefaultNamespace}, nil, e.Clock.Now())
 	c.Progress = new(call.Progress)
-	return feed.Begin(ctx, e.sqlSessions, c)
+	return feed.Begin(ctx, e.sqlSessions, e.postgres, c)
 }

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/proposal"
@@ -23,18 +24,24 @@ import (
 // Transaction is an open transaction, which Close must end. It is not safe for concurrent use.
 type Transaction struct {
 	*write.Interactive
-	block *session.Block
-	call  *call.Call
+	block   *session.Block
+	call    *call.Call
+	retyper Retyper
+}
+
+// Retyper implements Transaction.Retype.
+type Retyper interface {
+	Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error
 }
 
 // Begin starts a transaction. The caller of c must be root.
-func Begin(ctx context.Context, sessions *session.Manager, c *call.Call) (*Transaction, error) {
+func Begin(ctx context.Context, sessions *session.Manager, retyper Retyper, c *call.Call) (*Transaction, error) {
 	c.Local.Feeds = true
 	b := sessions.NewBlock(c.Local)
 	if err := b.Begin(ctx, c, setting.Modes{}); err != nil {
 		return nil, err
 	}
-	return &Transaction{write.TransactionOf(b.Within(c)), b, c}, nil
+	return &Transaction{write.TransactionOf(b.Within(c)), b, c, retyper}, nil
 }
 
 // Exec runs one statement in PostgreSQL's dialect.
@@ -90,6 +97,12 @@ func (x *Transaction) Edit(ctx context.Context, f func(*ddl.Editor) error) error
 			return err
 		}
 	}
+}
+
+// Retype calls alter, which gives a column of numbers another such type, and adapts the views, queues and
+// policies that read it.
+func (x *Transaction) Retype(ctx context.Context, table log.TableID, column string, alter func() error) error {
+	return x.retyper.Retype(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, table, column, alter)
 }
 
 // Progress returns the step of a large write. It may be called concurrently with the other methods.

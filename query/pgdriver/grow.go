@@ -28,6 +28,12 @@ func (d *Driver) Grow(ctx context.Context, c *call.Call, cause *problem.Error) e
 	return p.explainObstacle(p.growApart(ctx, nil, n), n)
 }
 
+// Retype is rescale.Grower.Retype in x, whose caller must be root.
+func (d *Driver) Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error {
+	p := &processor{driver: d, Call: c}
+	return p.grower(x, x, rescale.Checked{}).Retype(ctx, table, column, alter)
+}
+
 // grow changes a column for x. It does so in x only if another transaction would have to wait for x, or
 // would make it fail.
 func (p *processor) grow(ctx context.Context, x *write.Interactive, n rescale.Need) error {

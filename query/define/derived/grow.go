@@ -13,10 +13,12 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 )
 
-// This file adapts views and queues to a source whose plain NUMERIC column has grown.
+// This file adapts views and queues to a source whose plain NUMERIC column has grown, or whose
+// column of numbers has another type.
 
 // Regrowth is a view or queue whose query was planned for the new scale.
 type Regrowth struct {
@@ -50,7 +52,7 @@ func (s *Definer) Regrow(ctx context.Context, before, c *catalog.Catalog, t *cat
 		return r, errNotAdaptable(t)
 	}
 	for i, column := range columns {
-		if types[i].Base().Kind == datum.Decimal && !types[i].Plain().Equal(column.Type.Plain()) {
+		if types[i].Base().Kind.IsNumeric() && !types[i].Plain().Equal(column.Type.Plain()) {
 			r.Types[t.Schema().ColumnByID(column.ID)] = types[i]
 		}
 	}
@@ -83,16 +85,23 @@ func (d *derivation) resultTypes(ctx context.Context) (types []datum.Type, err e
 }
 
 // Continued returns the definition with which a table that HasNoState keeps its rows. It is valid while
-// no change of its source is in progress.
-func (r Regrowth) Continued() (*catalog.Table, error) {
+// no change of its source is in progress. With widens, the types must be wider. Otherwise, the caller must
+// check that the values fit.
+func (r Regrowth) Continued(widens bool) (*catalog.Table, error) {
 	t, planned := r.d.old, &r.d.planned
 	old, a := t.Derived.Active, ddl.Alter(t)
 	for place, to := range r.Types {
 		ordered := t.IsQueue() && slices.Contains(t.Derived.Queue.OrderedBy, place)
-		if ordered || t.Schema().IsKey(place) || !to.FinerThan(t.Schema().Columns[place].Type) {
-			return nil, errNotAdaptable(t)
+		var err error
+		switch c := t.Schema().Columns[place]; {
+		case widens && validate.Widening(c.Name, c.Type, to, ordered || t.Schema().IsKey(place)) == nil:
+			err = a.SetType(c.Name, to)
+		case widens, ordered, t.Schema().IsKey(place), !to.FinerThan(c.Type):
+			err = errNotAdaptable(t)
+		default:
+			err = a.Grow(place, to)
 		}
-		if err := a.Grow(place, to); err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}

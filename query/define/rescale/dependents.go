@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
@@ -84,11 +83,15 @@ func followGenerated(t *catalog.Table, a *ddl.Alteration, grown int, o pgsql.Opt
 	return nil
 }
 
-// followPolicies translates the policies again that read a column. before is the catalog in which it has
-// its old type.
-func (g Grower) followPolicies(ctx context.Context, before *catalog.Catalog, t *catalog.Table, column string) error {
-	return proposal.AddTo(ctx, g.Transaction(), proposal.Edited(func(d *ddl.Editor) error {
+// followPolicies translates the policies again that read a column.
+func (f *follower) followPolicies(ctx context.Context, t *catalog.Table, column string) error {
+	g, before := f.Grower, f.before
+	return f.edit(ctx, func(d *ddl.Editor) error {
 		for _, p := range policy.Reading(before, t, column) {
+			if f.retypes && !strings.Contains(p.Using+p.Check, policy.Translated) { // it has no casts for the old type
+				d.ReplacePolicy(p)
+				continue
+			}
 			standalone, exact := policy.Standalone(before, p)
 			next := *p
 			next.Using, next.Check = standalone.Using, standalone.Check
@@ -108,5 +111,5 @@ func (g Grower) followPolicies(ctx context.Context, before *catalog.Catalog, t *
 			d.ReplacePolicy(&next)
 		}
 		return d.Err()
-	}))
+	})
 }

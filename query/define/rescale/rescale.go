@@ -9,6 +9,8 @@
 // Waiting for them would deadlock, because they may need the same change. Instead, it checks their commits
 // in the log, and its own commit expects that there are no further ones. Apply converts the rows of the
 // transactions that are still open.
+//
+// Retype adapts the readers of a column in the same way when a subscription changes its type.
 package rescale
 
 import (
@@ -134,10 +136,10 @@ func (g Grower) attempt(ctx context.Context, c *catalog.Catalog, n Need) error {
 	if err == nil {
 		err = g.Transaction().Define(ctx, c, all)
 	}
+	views := newFollower(g, c)
 	if err == nil {
-		err = g.followPolicies(ctx, c, t, n.Column)
+		err = views.followPolicies(ctx, t, n.Column)
 	}
-	views := &follower{Grower: g, before: c}
 	if err == nil {
 		err = views.follow(ctx, t, n.Column)
 	}

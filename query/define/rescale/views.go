@@ -25,12 +25,19 @@ type follower struct {
 	changed map[string][]string         // the columns with new types, by table or view
 	dropped map[string]*catalog.Catalog // the last catalog that had a view
 
+	detached map[string]bool // by setAside
+	retypes  bool            // the column has not grown, but has another type
+
 	continued []*catalog.Table
 	columns   []bounded // of continued
 }
 
+func newFollower(g Grower, before *catalog.Catalog) *follower {
+	return &follower{Grower: g, before: before, changed: map[string][]string{}, dropped: map[string]*catalog.Catalog{}, detached: map[string]bool{}}
+}
+
 func (f *follower) follow(ctx context.Context, t *catalog.Table, column string) error {
-	f.changed, f.dropped = map[string][]string{t.QualifiedName(): {column}}, map[string]*catalog.Catalog{}
+	f.changed[t.QualifiedName()] = []string{column}
 	for _, v := range slices.Backward(f.before.DependentViews(t.QualifiedName(), nil)) {
 		var err error
 		switch {
@@ -48,7 +55,7 @@ func (f *follower) follow(ctx context.Context, t *catalog.Table, column string) 
 }
 
 func (f *follower) affects(v *catalog.StoredView) bool {
-	return f.dropped[v.QualifiedName()] != nil || slices.ContainsFunc(v.Uses, func(u catalog.ViewUse) bool {
+	return f.dropped[v.QualifiedName()] != nil || f.detached[v.QualifiedName()] || slices.ContainsFunc(v.Uses, func(u catalog.ViewUse) bool {
 		changed := f.changed[u.String()]
 		inlined := v.Table != nil && changed != nil && f.before.StoredView(u.Namespace, u.Name) != nil
 		return inlined || slices.ContainsFunc(u.Columns, func(name string) bool { return slices.Contains(changed, name) })
@@ -84,8 +91,8 @@ func (f *follower) plainView(ctx context.Context, v catalog.StoredView) (err err
 	v.Columns = slices.Clone(v.Columns)
 	for _, column := range shown {
 		i := slices.IndexFunc(v.Columns, func(o catalog.ViewColumn) bool { return o.Source == column.Source })
-		if i >= 0 && strings.HasPrefix(column.Type, "DECIMAL") {
-			if strings.HasPrefix(v.Columns[i].Type, "NUMERIC") {
+		if i >= 0 && isNumber(column.Type) {
+			if strings.HasPrefix(v.Columns[i].Type, "NUMERIC") && strings.HasPrefix(column.Type, "DECIMAL") {
 				v.Columns[i].Width = 1
 			}
 			v.Columns[i].Type = column.Type
@@ -98,6 +105,12 @@ func (f *follower) plainView(ctx context.Context, v catalog.StoredView) (err err
 		}
 		return d.CreateView(&v, true, v.Created).Err()
 	})
+}
+
+// isNumber reports whether the type of a result is a number, or a list of those.
+func isNumber(name string) bool {
+	kinds := []string{"DECIMAL", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT", "REAL", "FLOAT", "DOUBLE"}
+	return slices.ContainsFunc(kinds, func(kind string) bool { return strings.HasPrefix(name, kind) })
 }
 
 func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) error {
@@ -119,7 +132,9 @@ func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) erro
 	var columns []bounded
 	for place, to := range r.Types {
 		f.changed[name] = append(f.changed[name], t.Schema().Columns[place].Name)
-		columns = append(columns, bounded{t, place, roomOf(to)})
+		if !f.retypes {
+			columns = append(columns, bounded{t, place, roomOf(to)})
+		}
 	}
 	if continues {
 		return f.keep(ctx, t, r, columns)
@@ -129,7 +144,7 @@ func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) erro
 
 // keep gives t the new plan and types, and leaves its rows as they are.
 func (f *follower) keep(ctx context.Context, t *catalog.Table, r derived.Regrowth, columns []bounded) error {
-	next, err := r.Continued()
+	next, err := r.Continued(f.retypes)
 	if err == nil && t.Derived.Active.Refresh == 0 {
 		err = f.Materializer.Readiness().AwaitView(ctx, t)
 	}

@@ -1,23 +1,15 @@
 package pgsource
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/feed"
 )
 
@@ -74,9 +66,9 @@ func (f *follower) copyTables(ctx context.Context, x *feed.Transaction, s *snaps
 func canCompare(c *catalog.Catalog, old, next *table) bool {
 	retyped := func(was column) bool {
 		now := next.columnNumbered(was.Number)
-		return now != nil && now.Local != was.Local
+		return now != nil && now.Local != was.Local && !widensInteger(was.Local, now.Local)
 	}
-	return next.Key != nil && slices.Equal(old.Key, next.Key) && old.column(retyped) == nil &&
+	return slices.Equal(old.Key, next.Key) && old.column(retyped) == nil &&
 		!slices.ContainsFunc(c.TableByID(old.Local).Keys, (*catalog.Key).IsUnique)
 }
 
@@ -101,7 +93,7 @@ func (f *follower) copyTable(ctx context.Context, x *feed.Transaction, s *snapsh
 		return 0, err
 	}
 	defer view.Close()
-	d := &difference{view: view, table: view.Catalog().TableByID(t.Local), emit: emit, kept: make([]roaring64.Bitmap, v.local.Partitions)}
+	d := newDifference(view, v.local, emit)
 	if ends, err := view.Ends(d.table); err != nil {
 		return 0, err
 	} else if slices.Max(ends) == d.table.FirstOffset { // it has never had rows
@@ -111,7 +103,7 @@ func (f *follower) copyTable(ctx context.Context, x *feed.Transaction, s *snapsh
 	if err != nil {
 		return rows, err
 	}
-	return rows, d.removeOthers(v.local.Schema().Version)
+	return rows, d.removeOthers()
 }
 
 // read emits a mutation for each row of a table.
@@ -143,46 +135,6 @@ func (s *snapshot) read(ctx context.Context, v *converter, emit emitter, progres
 		return rows, fmt.Errorf("copy table %s: %w", v.table, err)
 	}
 	return rows, nil
-}
-
-// difference compares the rows of a copy with those that a table has.
-type difference struct {
-	view  *materializer.View
-	table *catalog.Table
-	emit  emitter
-	kept  []roaring64.Bitmap // by partition: the versions of the rows whose keys the copy has
-}
-
-func (d *difference) put(m mutation.Mutation) error {
-	old, err := d.view.Row(d.table, m.Partition.ID, m.Key)
-	if problem.Is(err, problem.KeyNotFound) {
-		return d.emit(m)
-	} else if err != nil {
-		return err
-	}
-	if d.kept[m.Partition.ID].Add(uint64(old.Version)); bytes.Equal(old.Raw, m.Row) {
-		return nil
-	}
-	if m.Schema == d.table.Schema().Version { // the stored row may have an earlier version of the schema
-		if raw, err := row.Encode(nil, d.table.Schema(), old.Row.Values()); err == nil && bytes.Equal(raw, m.Row) {
-			return nil
-		}
-	}
-	return d.emit(m)
-}
-
-func (d *difference) removeOthers(schema uint32) error {
-	for p := range log.PartitionID(len(d.kept)) {
-		for r, err := range d.view.Scan(d.table, p, storage.Range{}) {
-			if err == nil && !d.kept[p].Contains(uint64(r.Version)) {
-				err = d.emit(mutation.Mutation{Op: mutation.Remove, Partition: log.Partition{Table: d.table.ID, ID: p}, Schema: schema, Key: r.Key, Version: mutation.AnyVersion})
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // reportProgress reports the steps of a large transaction until stop is called.

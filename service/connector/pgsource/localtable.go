@@ -74,10 +74,13 @@ func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) err
 	if rekeys && old.Key != nil {
 		err = d.rekey(ctx, next, name, "DROP CONSTRAINT "+sqlquote.Ident(d.x.Catalog().TableByID(next.Local).PrimaryKeyName()))
 	}
-	for _, action := range d.columnActions(old, next, emptied) {
+	for _, action := range d.columnActions(old, next) {
 		if err == nil {
 			err = d.x.Exec(ctx, "ALTER TABLE "+name+" "+action)
 		}
+	}
+	for i := 0; err == nil && i < len(next.Columns); i++ {
+		err = d.alterColumn(ctx, name, next, old.columnNumbered(next.Columns[i].Number), &next.Columns[i], emptied)
 	}
 	if err == nil {
 		err = d.addColumns(ctx, old, next)
@@ -104,8 +107,8 @@ func (d *definer) rekey(ctx context.Context, t *table, name, action string) erro
 	return err
 }
 
-// columnActions returns the actions of ALTER TABLE for the columns that old already has.
-func (d *definer) columnActions(old, next *table, emptied bool) []string {
+// columnActions returns the actions of ALTER TABLE that drop and rename columns.
+func (d *definer) columnActions(old, next *table) []string {
 	var drops, parked, actions []string
 	for _, was := range old.Columns {
 		c, name := next.columnNumbered(was.Number), sqlquote.Ident(was.Name)
@@ -123,21 +126,38 @@ func (d *definer) columnActions(old, next *table, emptied bool) []string {
 			actions = append(actions, "RENAME COLUMN "+name+" TO "+sqlquote.Ident(c.Name))
 		}
 	}
-	for _, c := range next.Columns {
-		was, column := old.columnNumbered(c.Number), "ALTER COLUMN "+sqlquote.Ident(c.Name)
-		if was == nil || c.Generated || was.Generated || !d.has(next, was.Name) {
-			continue
-		}
-		if was.NotNull && !c.NotNull {
-			actions = append(actions, column+" DROP NOT NULL")
-		}
-		if was.Local != c.Local && emptied {
-			actions = append(actions, column+" DROP DEFAULT", column+" TYPE "+c.Local+" USING "+sqlquote.Ident(c.Name)+"::text::"+c.Local)
-		} else if was.Local != c.Local {
-			actions = append(actions, column+" TYPE "+c.Local)
+	return slices.Concat(drops, parked, actions)
+}
+
+// alterColumn follows the type and the NOT NULL of a column of t. was may be nil.
+func (d *definer) alterColumn(ctx context.Context, name string, t *table, was, c *column, emptied bool) error {
+	if was == nil || c.Generated || was.Generated || !d.has(t, c.Name) {
+		return nil
+	}
+	alter := func(action string) error {
+		return d.x.Exec(ctx, "ALTER TABLE "+name+" ALTER COLUMN "+sqlquote.Ident(c.Name)+" "+action)
+	}
+	if was.NotNull && !c.NotNull {
+		if err := alter("DROP NOT NULL"); err != nil {
+			return err
 		}
 	}
-	return slices.Concat(drops, parked, actions)
+	retype := func() error {
+		if !emptied {
+			return alter("TYPE " + c.Local)
+		}
+		if err := alter("DROP DEFAULT"); err != nil {
+			return err
+		}
+		return alter("TYPE " + c.Local + " USING " + sqlquote.Ident(c.Name) + "::text::" + c.Local)
+	}
+	switch {
+	case was.Local == c.Local:
+		return nil
+	case isNumber(was.Local) && isNumber(c.Local): // among other types, a policy could get another meaning
+		return d.x.Retype(ctx, t.Local, c.Name, retype)
+	}
+	return retype()
 }
 
 // addColumns adds the columns that the table lacks, and follows the defaults that differ from those of

@@ -168,8 +168,11 @@ func (v *converter) patch() (mutation.Mutation, error) {
 	return m, cmp.Or(err, v.explain(checkSize(m)))
 }
 
-// hashBytes is the part of a hidden key that depends on the values.
-const hashBytes = 10
+// The two parts of a hidden key.
+const (
+	hashBytes   = 10
+	serialBytes = 16 - hashBytes
+)
 
 // hiddenKey returns the key of a row of a table without one: a hash of its values, and then a serial number
 // that distinguishes equal rows. An update or a deletion therefore finds its row without a scan. The order of

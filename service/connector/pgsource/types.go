@@ -52,3 +52,16 @@ func isOrdinaryNumeric(modifier int32) bool {
 	precision, scale := (modifier-header)>>16, (modifier-header)&0xffff
 	return modifier >= header && scale <= min(precision, maxScale)
 }
+
+// widensInteger reports whether both local types are integers, and the second is the larger.
+func widensInteger(from, to string) bool {
+	sizes := []string{"smallint", "integer", "bigint"}
+	i := slices.Index(sizes, from)
+	return i >= 0 && i < slices.Index(sizes, to)
+}
+
+// isNumber reports whether a local type is a number.
+func isNumber(local string) bool {
+	name, _, _ := strings.Cut(local, "(")
+	return !strings.HasSuffix(local, "[]") && slices.Contains([]string{"smallint", "integer", "bigint", "numeric", "real", "double precision"}, name)
+}
