@@ -75,7 +75,7 @@ func checkSchema(t *catalog.Table, s *row.Schema) error {
 		return invalid("a table without columns")
 	}
 	if len(s.Columns) > catalog.MaxColumns {
-		return invalid("%d columns: the limit is %d", len(s.Columns), catalog.MaxColumns)
+		return invalid("a table can have at most %d columns, including a hidden key", catalog.MaxColumns)
 	}
 	names, ids := map[string]bool{}, map[uint32]bool{}
 	for i := range s.Columns {

@@ -20,7 +20,7 @@ func arithmeticFunctions() []builtin.Extension {
 			return v[0], checkDomain(v[1].Str(), v[0].Float())
 		}),
 		forQueriesAndViews(define("pg_positive(BIGINT, TEXT) BIGINT", windowArgument)),
-		forQueriesAndViews(define("pg_float_base(DOUBLE, DOUBLE) DOUBLE", checkedBase)),
+		shownAs("a floating-point power", forQueriesAndViews(define("pg_float_base(DOUBLE, DOUBLE) DOUBLE", checkedBase))),
 		define("pg_float_round(DOUBLE) DOUBLE", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return datum.FloatOf(datum.Double, math.RoundToEven(v[0].Float())), nil
 		}),

@@ -66,6 +66,12 @@ func queryOnly(f builtin.Extension) builtin.Extension {
 	return f
 }
 
+// shownAs names a function in errors by what the user has written.
+func shownAs(construct string, f builtin.Extension) builtin.Extension {
+	f.Construct = construct
+	return f
+}
+
 // forQueriesAndViews marks a function that other stored expressions cannot call, because earlier
 // releases could not apply them.
 func forQueriesAndViews(f builtin.Extension) builtin.Extension {
