@@ -40,10 +40,12 @@ func (e *Editor) SetEnumOwner(enum *datum.Enum, owner string, now int64) *Editor
 	return e.PutObject(o, struct{}{}, now)
 }
 
-// CopyEnumOwner gives an enum the owner of another, if that has one.
+// CopyEnumOwner gives an enum the owner and the comment of another, if that has an owner.
 func (e *Editor) CopyEnumOwner(from, to *datum.Enum, now int64) *Editor {
 	if o := e.Catalog.EnumOwner(from); o != nil {
-		e.SetEnumOwner(to, o.Owner, now)
+		next := *cmp.Or(e.Catalog.EnumOwner(to), &catalog.Object{Kind: catalog.EnumObject, Namespace: to.Namespace, Name: to.Name})
+		next.Owner, next.Comment = o.Owner, o.Comment
+		e.PutObject(next, struct{}{}, now)
 	}
 	return e
 }

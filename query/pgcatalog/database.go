@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -92,6 +93,10 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 	switch o := s.objects[oid].(type) {
 	case *definedType:
 		return when(column == 0, o.comment), "pg_type"
+	case pgvalue.Type:
+		if e := o.Held.Enum; e != nil && s.Catalog.EnumOwner(e) != nil {
+			return when(column == 0, s.Catalog.EnumOwner(e).Comment), "pg_type"
+		}
 	case *constraint:
 		return when(column == 0, o.comment), "pg_constraint"
 	case *class:
@@ -143,6 +148,9 @@ func pgDescription(s *snapshot, r *rows) {
 	}
 	for _, o := range s.Catalog.Objects().OfKind(catalog.ExtensionObject) {
 		add(o.ID, 0)
+	}
+	for _, e := range s.enums {
+		add(enumType(e).OID, 0)
 	}
 	for _, t := range s.defined {
 		add(t.DeclaredOID(), 0)

@@ -24,23 +24,32 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// enum resolves the name of an enum that the caller may change, and that no materialized view uses.
-func (s definer) enum(names []*pg.Node) (*datum.Enum, error) {
+// ownEnum resolves the name of an enum that the caller may change.
+func (s definer) ownEnum(names []*pg.Node) (*datum.Enum, error) {
 	t, err := s.View().Type(object.Name(names))
 	if err != nil {
 		return nil, err
 	}
-	c, e := s.View().Catalog, t.Held.Enum
+	e := t.Held.Enum
 	if _, name := object.Name(names); e == nil || t.Domain != nil {
 		return nil, problem.New(problem.InvalidDefinition, "%s is not an enum", name).WithState(proposal.WrongObjectType)
 	}
+	return e, s.Checker().RequireEnumOwner(e)
+}
+
+// enum is ownEnum for an enum that no materialized view uses.
+func (s definer) enum(names []*pg.Node) (*datum.Enum, error) {
+	e, err := s.ownEnum(names)
+	if err != nil {
+		return e, err
+	}
 	_, err = s.ownedTables(e.Namespace, e.Name)
-	for _, t := range c.DerivedTables() {
+	for _, t := range s.View().Catalog.DerivedTables() {
 		if slices.ContainsFunc(t.EnumCopies(), e.Is) || castsTo(t.AsView().Query, t.AsView().Home, e) {
 			err = cmp.Or[error](err, t.AsView().Prevents("uses type %s", e).WithHint("drop the %s first", t.Noun()))
 		}
 	}
-	return e, cmp.Or(s.Checker().RequireEnumOwner(e), err)
+	return e, err
 }
 
 func castsTo(sql, home string, e *datum.Enum) bool {
@@ -61,6 +70,27 @@ func (s definer) planEnumMove(old *pg.Node, namespace, name string) object.Actio
 				return err
 			}
 			return s.moveEnum(d, e, cmp.Or(namespace, e.Namespace), cmp.Or(name, e.Name))
+		})
+	}
+}
+
+// planEnumComment returns nil for a domain or composite type.
+func (s definer) planEnumComment(st *pg.CommentStmt) object.Action {
+	if o, _ := s.existing(namesOf(st.Object), ""); o != nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		return s.Edit(ctx, func(d *ddl.Editor) error {
+			e, err := s.ownEnum(namesOf(st.Object))
+			if err != nil {
+				return err
+			}
+			if d.Catalog.EnumOwner(e) == nil {
+				return problem.New(problem.Unsupported, "type %s needs an owner to have a comment", e).WithHint("run ALTER TYPE ... OWNER TO")
+			}
+			o := *d.Catalog.EnumOwner(e)
+			o.Comment = st.Comment
+			return d.PutObject(o, struct{}{}, s.Now).Err()
 		})
 	}
 }

@@ -55,6 +55,8 @@ func plan(statement *object.Statement, n *pg.Node) object.Action {
 		return s.planEnumMove(rename.Object, "", rename.Newname)
 	case move.GetObjectType() == pg.ObjectType_OBJECT_TYPE:
 		return s.planEnumMove(move.Object, s.View().Namespace(move.Newschema), "")
+	case n.GetCommentStmt().GetObjtype() == pg.ObjectType_OBJECT_TYPE:
+		return s.planEnumComment(n.GetCommentStmt())
 	}
 	return nil
 }
