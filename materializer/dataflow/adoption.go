@@ -76,7 +76,7 @@ func (a adoption) copyEntry(r *Run, e storage.Entry) {
 func padEncoded(dst, raw []byte, places []int) []byte {
 	in := codec.Decoder{Src: raw}
 	values := delta.ReadValues(&in)
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	return delta.AppendValues(dst, padded(values, places))
 }
 

@@ -162,7 +162,7 @@ func (a *aggregator) settle(r *Run, group []byte, acc *accumulator) {
 	for _, e := range r.scan(from, storage.After(prefix), 1) {
 		in := codec.Decoder{Src: e.Value}
 		acc.first, acc.key = delta.ReadValue(&in), e.Key[len(prefix):]
-		intact(!in.Bad)
+		delta.Intact(!in.Bad)
 	}
 }
 
@@ -216,10 +216,10 @@ func (a *aggregator) decode(in *codec.Decoder, acc *accumulator) {
 		acc.Count = in.Varint()
 	case a.variance:
 		acc.squares, err = aggregate.DecodeSum(in.Bytes())
-		intact(err == nil)
+		delta.Intact(err == nil)
 		fallthrough
 	default:
 		acc.Sum, err = aggregate.DecodeSum(in.Bytes())
 	}
-	intact(err == nil)
+	delta.Intact(err == nil)
 }

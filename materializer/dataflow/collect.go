@@ -69,7 +69,7 @@ func (l *collector) absorb(r *Run, p *pending, d *delta.Delta) {
 	if p.retractsOutput(d.ID, d) {
 		in := codec.Decoder{Src: r.get(l.outputKey(d.ID))}
 		values := delta.ReadValues(&in)
-		intact(!in.Bad)
+		delta.Intact(!in.Bad)
 		r.emit(l.operator, delta.Delta{ID: d.ID, Values: values, Weight: -1})
 		r.set(l.outputKey(d.ID), true, nil)
 	}
@@ -109,7 +109,7 @@ func (r *Run) elementsOf(prefix []byte) (all []datum.Value) {
 			in := codec.Decoder{Src: e.Value}
 			in.Varint()
 			all = append(all, delta.ReadValue(&in))
-			intact(!in.Bad)
+			delta.Intact(!in.Bad)
 		}
 		if len(page) < limit {
 			return all

@@ -61,7 +61,7 @@ func ListErrors(store *apply.Ordered) (all []RowError, _ error) {
 		key.Uvarint()
 		all = append(all, RowError{ID: key.Src, Source: int(d.Varint()), Time: d.Varint(), Values: string(d.Bytes()), Message: string(d.Bytes())})
 		if d.Bad {
-			return nil, errDamaged
+			return nil, delta.ErrDamaged
 		}
 	}
 	return all, store.Err()

@@ -44,11 +44,11 @@ func (c *compiler) expand(op *operator) {
 // expand emits the rows for d, and reports whether it has finished. Run.matches counts them.
 func (e *expansion) expand(r *Run, d *delta.Delta) bool {
 	first, last := d.Values[e.first], d.Values[e.last]
-	if rest, _ := r.sortersOf(e.number); rest.size() > 0 {
-		for rows := range rest.take(r) {
+	if rest, _ := r.sortersOf(e.number); rest.Size() > 0 {
+		for rows := range rest.Take() {
 			e.emit(r, d, r.deltaOf(&rows[0]).Values[0])
 		}
-		return rest.size() == 0
+		return rest.Size() == 0
 	}
 	switch err := e.CheckExpansion(r.program.Version, first, last); {
 	case err != nil:
@@ -72,10 +72,10 @@ func (e *expansion) list(r *Run, d *delta.Delta, elements []datum.Value) bool {
 	rest, _ := r.sortersOf(e.number)
 	for i, v := range elements {
 		if !e.emit(r, d, v) {
-			rest.add(delta.Sorted{Key: binary.BigEndian.AppendUint32(nil, uint32(i)), Values: elements[i : i+1], Weight: 1})
+			rest.Add(delta.Sorted{Key: binary.BigEndian.AppendUint32(nil, uint32(i)), Values: elements[i : i+1], Weight: 1})
 		}
 	}
-	return rest.size() == 0
+	return rest.Size() == 0
 }
 
 func (e *expansion) elements(list []datum.Value) (distinct []datum.Value) {

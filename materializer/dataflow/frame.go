@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 )
 
@@ -20,7 +21,7 @@ func (p *pass) moveFrame(f *windowFunction, c *carry, key []byte, values []datum
 	}
 	if f.start == nil {
 		for c.rows > f.Rows {
-			intact(p.evict(f, c, key, 1))
+			delta.Intact(p.evict(f, c, key, 1))
 		}
 		return p.pickAgain(f, c, key)
 	}

@@ -143,7 +143,7 @@ func (g *grouping) decode(id, raw []byte) *group {
 		for i := range g.aggregates {
 			g.aggregates[i].decode(&in, &one.accumulators[i])
 		}
-		intact(!in.Bad)
+		delta.Intact(!in.Bad)
 	}
 	return one
 }

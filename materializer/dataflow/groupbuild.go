@@ -50,7 +50,7 @@ func (g *grouping) emitBuilt(r *Run) bool {
 func (g *grouping) emitStored(r *Run, id, raw []byte) {
 	one, in := g.decode(id, raw), codec.Decoder{Src: id}
 	one.keys = delta.FillValues(slices.Grow(one.keys, len(g.keys))[:len(g.keys)], &in)
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	values, err := g.result(r, one)
 	g.emitResult(r, one, values, err, 1)
 	g.recycle(one)

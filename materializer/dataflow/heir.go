@@ -93,7 +93,7 @@ func splitKey(key []byte) (part int, group, rest []byte) {
 	d := codec.Decoder{Src: key[1:]}
 	d.Uvarint()
 	part, group = int(d.Uvarint()), d.Bytes()
-	intact(!d.Bad)
+	delta.Intact(!d.Bad)
 	return part, group, d.Src
 }
 
@@ -233,7 +233,7 @@ func (h *heir) claim(r *Run, id []byte) []datum.Value {
 	for i := range keys {
 		keys[i] = delta.ReadValue(&in)
 	}
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	if key, err := r.sink.Key(id, rearranged(keys, h.Keys)); err == nil {
 		r.store.Set(ownedKey(key), []byte{1})
 	}
@@ -265,7 +265,7 @@ func (t *takeover) adoptClosed(r *Run, e storage.Entry, to *operator, fields []i
 	_, _, rest := splitKey(e.Key)
 	id, in := rest[8:], codec.Decoder{Src: e.Value}
 	values := delta.ReadValues(&in)
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	if len(values) == 0 || t.hadGroup(id) { // a closedRow is scheduled again by retains
 		return
 	}

@@ -96,7 +96,7 @@ func (r *Run) joinedRow(e storage.Entry, prefix []byte) (d delta.Delta, matches 
 	in := codec.Decoder{Src: e.Value}
 	matches = in.Varint()
 	d = delta.Delta{ID: e.Key[len(prefix):], Values: r.readValues(&in), Weight: 1}
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	return d, matches
 }
 

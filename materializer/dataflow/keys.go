@@ -12,7 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// The first bytes of the keys in the store; see DESIGN.md. Other bytes are free for the caller.
+// The first bytes of the keys in the store; see DESIGN.md. Other bytes, except for sorter.KeyPrefix, are
+// free for the caller.
 const (
 	keyError    = 'e'
 	keyKept     = 'i'
@@ -20,7 +21,6 @@ const (
 	keyOperator = 'o'
 	keyStaged   = 'p'
 	keyQueue    = 'q'
-	keySorted   = 'r'
 	keyPending  = 'w'
 )
 

@@ -61,7 +61,7 @@ func (r *Run) output(root *operator, d delta.Delta) {
 			raw := r.get(append(r.stagedPrefix(), key...))
 			rows, ok := delta.DecodeAll(raw)
 			s.rows, s.stored = rows, raw != nil
-			intact(ok)
+			delta.Intact(ok)
 		}
 		r.staged[string(key)] = s
 	}
@@ -144,13 +144,13 @@ func (r *Run) publishStored() {
 	page := r.scan(slices.Concat(prefix, r.cursor), storage.After(prefix), r.pageSize())
 	for _, e := range page {
 		rows, ok := delta.DecodeAll(e.Value)
-		intact(ok)
+		delta.Intact(ok)
 		r.publish(e.Key[len(prefix):], rows)
 		r.store.Set(e.Key, nil)
 		r.cursor = e.Key[len(prefix):]
 		r.Staged--
 	}
-	if intact(len(page) > 0 || r.Staged == 0); r.Staged == 0 {
+	if delta.Intact(len(page) > 0 || r.Staged == 0); r.Staged == 0 {
 		r.finish()
 		r.budget = 0 // readers get a chance to see this result
 	}

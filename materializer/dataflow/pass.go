@@ -70,7 +70,7 @@ func (s *sequence) resume(r *Run, position []byte) *pass {
 	}
 	in := codec.Decoder{Src: position}
 	p := &pass{sequence: s, run: r, from: in.Bytes(), incoming: in.Bytes(), carries: s.decode(in.Bytes()), changed: in.Bytes()}
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	p.partition = s.partitionOf(p.from)
 	return p
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/system/baretree"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/sorter"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -22,7 +23,7 @@ type pending struct {
 
 	// A build has no output to retract, and so never looks up a key. It adds up its deltas in a sorter,
 	// which stores many of them in one entry.
-	build *sorter
+	build *sorter.Sorter
 	first delta.Delta // of build
 
 	position []byte // where the operator has stopped
@@ -84,7 +85,7 @@ func (p *pending) set(key []byte, d *delta.Delta) {
 		return
 	}
 	unweighted := delta.Delta{ID: d.ID, Values: d.Values, Port: d.Port}
-	p.build.add(delta.Sorted{Key: key, Raw: unweighted.Append(make([]byte, 0, d.SizeHint())), Weight: d.Weight})
+	p.build.Add(delta.Sorted{Key: key, Raw: unweighted.Append(make([]byte, 0, d.SizeHint())), Weight: d.Weight})
 }
 
 // retractsOutput reports whether d retracts a row that the operator has applied.
@@ -105,13 +106,13 @@ func (p *pending) get(key []byte) *delta.Delta {
 
 // ready must precede peek. It returns false if the budget is spent before the least key is known.
 func (p *pending) ready() bool {
-	return p.build == nil || p.build.prepare(p.run) || p.build.size() == 0
+	return p.build == nil || p.build.Prepare() || p.build.Size() == 0
 }
 
 // peek returns the least key and its delta, or nil. The delta is valid until the next call.
 func (p *pending) peek() ([]byte, *delta.Delta) {
-	if p.build != nil && p.build.size() > 0 {
-		row := &p.build.rows[0]
+	if p.build != nil && p.build.Size() > 0 {
+		row := p.build.First()
 		p.first = decodeDelta(row.Raw)
 		p.first.Weight = row.Weight
 		return row.Key, &p.first
@@ -132,7 +133,7 @@ func (p *pending) pop() {
 	p.run.budget--
 	switch {
 	case p.build != nil:
-		p.build.pop()
+		p.build.Pop()
 	case p.stored:
 		p.run.store.Set(p.page[0].Key, nil)
 		p.from, p.page = p.page[0].Key[len(p.prefix):], p.page[1:]

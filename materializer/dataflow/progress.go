@@ -3,6 +3,7 @@ package dataflow
 import (
 	"encoding/binary"
 
+	"kalamlog.dev/kalam/materializer/dataflow/internal/sorter"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 )
 
@@ -70,7 +71,7 @@ type slot struct {
 	stage   int64
 	matches int64  // Progress.matches between its turns
 	cursor  []byte // Progress.cursor between its turns
-	spills  [2]spill
+	spills  [2]sorter.Spill
 	lookup  lookupProgress
 }
 
@@ -138,7 +139,7 @@ func (p *Progress) numbers2() []*int64 {
 
 func (s *slot) numbers2() []*int64 {
 	return []*int64{
-		&s.state, &s.stage, &s.matches, &s.spills[0].stored, &s.spills[1].stored,
+		&s.state, &s.stage, &s.matches, &s.spills[0].Stored, &s.spills[1].Stored,
 		&s.lookup.mode, &s.lookup.stored[extraRow], &s.lookup.stored[hiddenRow],
 	}
 }
@@ -166,7 +167,7 @@ func (p *Progress) Append(dst []byte) []byte {
 		dst = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, s.head), s.tail), s.due)
 		if p.extended {
 			dst = codec.AppendBytes(appendNumbers(dst, s.numbers2()), s.cursor)
-			dst = codec.AppendBytes(codec.AppendBytes(dst, s.spills[0].from), s.spills[1].from)
+			dst = codec.AppendBytes(codec.AppendBytes(dst, s.spills[0].From), s.spills[1].From)
 			dst = codec.AppendBytes(dst, s.lookup.copied)
 		}
 	}
@@ -189,7 +190,7 @@ func (p *Progress) Decode(d *codec.Decoder) {
 		p.slots[i] = slot{head: d.Varint(), tail: d.Varint(), due: d.Varint()}
 		if s := &p.slots[i]; p.extended {
 			readNumbers(d, s.numbers2())
-			s.cursor, s.spills[0].from, s.spills[1].from = d.Bytes(), d.Bytes(), d.Bytes()
+			s.cursor, s.spills[0].From, s.spills[1].From = d.Bytes(), d.Bytes(), d.Bytes()
 			s.lookup.copied = d.Bytes()
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/sorter"
 )
 
 // This file publishes the results of plans of version 2. Their changes wait in the sorters of slot 0:
@@ -23,7 +24,7 @@ func (r *Run) stageSorted(key []byte, d delta.Delta) {
 		d.Weight = lapsed
 	}
 	changes, _ := r.sortersOf(resultSlot)
-	changes.add(delta.Sorted{Key: key, Values: d.Values, Weight: d.Weight})
+	changes.Add(delta.Sorted{Key: key, Values: d.Values, Weight: d.Weight})
 	if d.Weight < 0 {
 		r.retracted = 1
 	}
@@ -34,7 +35,7 @@ func (r *Run) concludeSorted(atomic int64) {
 	switch {
 	case r.Published == 0:
 		r.phase = listing
-	case r.slots[resultSlot].spills[0].stored == 0:
+	case r.slots[resultSlot].spills[0].Stored == 0:
 		const unlimited = math.MaxInt64
 		budget := r.budget
 		r.budget = unlimited
@@ -66,9 +67,9 @@ func (r *Run) listOldKeys(atomic int64) {
 func (r *Run) beginPublication(atomic int64) {
 	changes, net := r.sortersOf(resultSlot)
 	r.phase = publishing
-	if changes.size()+net.size() <= atomic {
+	if changes.Size()+net.Size() <= atomic {
 		r.budget = max(r.budget, atomic*atomicUnits)
-	} else if r.retracted != 0 && net.size() == 0 {
+	} else if r.retracted != 0 && net.Size() == 0 {
 		r.phase = merging
 	}
 }
@@ -76,13 +77,13 @@ func (r *Run) beginPublication(atomic int64) {
 // mergeResult computes net changes until it is known whether they exceed atomic.
 func (r *Run) mergeResult(atomic int64) {
 	changes, net := r.sortersOf(resultSlot)
-	for rows := range changes.take(r) {
+	for rows := range changes.Take() {
 		r.budget--
-		if net.add(netChange(rows)); net.size() > atomic {
+		if net.Add(netChange(rows)); net.Size() > atomic {
 			break
 		}
 	}
-	if changes.size() == 0 || net.size() > atomic {
+	if changes.Size() == 0 || net.Size() > atomic {
 		r.beginPublication(atomic)
 	}
 }
@@ -103,8 +104,8 @@ func netChange(rows []delta.Sorted) delta.Sorted {
 // publishSorted writes changes to the sink, and reports whether it has written all.
 func (r *Run) publishSorted() bool {
 	changes, net := r.sortersOf(resultSlot)
-	for _, from := range [...]*sorter{net, changes} {
-		for rows := range from.take(r) {
+	for _, from := range [...]*sorter.Sorter{net, changes} {
+		for rows := range from.Take() {
 			r.budget -= 3
 			if row := netChange(rows); row.Weight < 0 {
 				r.sink.Delete(row.Key, r.Followed && row.Weight == deleted)
@@ -113,7 +114,7 @@ func (r *Run) publishSorted() bool {
 			}
 		}
 	}
-	if changes.size()+net.size() > 0 {
+	if changes.Size()+net.Size() > 0 {
 		return false
 	}
 	r.retracted = 0

@@ -39,7 +39,7 @@ func (r *Run) peek(n int) *delta.Delta {
 		var ok bool
 		key := chunkKey(n, s.head)
 		q.front, ok = delta.DecodeAll(r.store.Get(key))
-		intact(ok && len(q.front) > 0)
+		delta.Intact(ok && len(q.front) > 0)
 		for i := range q.front {
 			r.Backlog -= q.front[i].Units()
 		}
@@ -118,6 +118,6 @@ func (r *Run) saveChunk(key []byte, deltas []delta.Delta) []delta.Delta {
 func decodeDelta(raw []byte) delta.Delta {
 	in := codec.Decoder{Src: raw}
 	d := delta.Read(&in)
-	intact(!in.Bad && len(in.Src) == 0)
+	delta.Intact(!in.Bad && len(in.Src) == 0)
 	return d
 }

@@ -15,9 +15,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
+	"kalamlog.dev/kalam/materializer/dataflow/internal/sorter"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/internal/slab"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -58,7 +58,8 @@ type Run struct {
 	turn    int64 // the budget of one turn
 	final   bool  // the current operator gets no further input in this transaction
 	lapsing bool  // the ttl emits a retraction
-	sorters []*[2]sorter
+	sorters []*[2]sorter.Sorter
+	sorting sorter.Host
 
 	budget int64 // remaining units of work
 	queues []queue
@@ -91,7 +92,8 @@ func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Ru
 	*r = Run{
 		Progress: progress, program: p, store: store, sink: sink, staged: map[string]*stagedKey{},
 		queues: zeroed(r.queues, len(progress.slots)), sorters: zeroed(r.sorters, len(progress.slots)),
-		values: slab.Of[datum.Value]{Pool: &valueChunks},
+		sorting: sorter.Host{Store: store, Budget: &r.budget, Rows: &progress.Staged, Chunks: &progress.chunks},
+		values:  slab.Of[datum.Value]{Pool: &valueChunks},
 	}
 	return r
 }
@@ -141,22 +143,13 @@ func (r *Run) Submit(t Transaction) {
 // ErrFailed reports a bug in an operator. The store and the Progress are no longer usable.
 var ErrFailed = errors.New("an operator has failed")
 
-var errDamaged = fmt.Errorf("operator state: %w", row.ErrDamaged)
-
-// intact ends the Run unless ok.
-func intact(ok bool) {
-	if !ok {
-		panic(errDamaged)
-	}
-}
-
 // Work processes transactions until the inbox is empty or the budget is spent. A result with up to
 // atomic changed rows is published at once, even if that exceeds the budget. Any error other than
 // ErrFailed is one of the store.
 func (r *Run) Work(budget, atomic int64) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			if err, _ = cause.(error); !errors.Is(err, errDamaged) {
+			if err, _ = cause.(error); !errors.Is(err, delta.ErrDamaged) {
 				err = fmt.Errorf("%w: %v", ErrFailed, cause)
 			}
 		}
@@ -203,7 +196,7 @@ func (r *Run) proceedVersion1(atomic int64) {
 // start takes the header of the next transaction from the inbox.
 func (r *Run) start() {
 	h := r.peek(inbox)
-	intact(h != nil)
+	delta.Intact(h != nil)
 	r.pop(inbox)
 	r.Now, r.remaining = max(r.Now, h.Values[0].Int()), h.Weight
 	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3 && h.Values[3].Bool())
@@ -256,7 +249,7 @@ func (r *Run) emit(op *operator, d delta.Delta) {
 	}
 	r.budget -= d.Units()
 	held, _ := r.sortersOf(op.number)
-	held.add(delta.Sorted{Key: d.ID, Values: d.Values, Weight: d.Weight})
+	held.Add(delta.Sorted{Key: d.ID, Values: d.Values, Weight: d.Weight})
 }
 
 func (r *Run) forward(op *operator, d delta.Delta) {
@@ -341,9 +334,39 @@ func (r *Run) track(key []byte, weight int64, value []byte) {
 func successor(key []byte) []byte { return append(slices.Clip(key), 0) }
 
 // The large arrays that Runs pass on to each other.
-var deltaArrays, sortedArrays, valueChunks sync.Pool
+var deltaArrays, valueChunks sync.Pool
 
 // readValues allocates less often than delta.ReadValues.
 func (r *Run) readValues(d *codec.Decoder) []datum.Value {
 	return delta.FillValues(r.values.Make(d.Count(1)), d)
+}
+
+// sortersOf returns the two sorters of a slot.
+func (r *Run) sortersOf(number int) (first, second *sorter.Sorter) {
+	pair := r.sorters[number]
+	if pair == nil {
+		spills := &r.slots[number].spills
+		pair = &[2]sorter.Sorter{sorter.New(&r.sorting, &spills[0]), sorter.New(&r.sorting, &spills[1])}
+		r.sorters[number] = pair
+	}
+	return &pair[0], &pair[1]
+}
+
+// saveSorters stores the rows that are still in memory.
+func (r *Run) saveSorters() {
+	for _, pair := range r.sorters {
+		for i := 0; pair != nil && i < len(pair); i++ {
+			pair[i].Close()
+		}
+	}
+}
+
+// deltaOf decodes a row that leaves a sorter.
+func (r *Run) deltaOf(row *delta.Sorted) delta.Delta {
+	if row.Values == nil && row.Raw != nil {
+		in := codec.Decoder{Src: row.Raw}
+		row.Values = r.readValues(&in)
+		delta.Intact(!in.Bad)
+	}
+	return delta.Delta{ID: row.Key, Values: row.Values, Weight: row.Weight}
 }

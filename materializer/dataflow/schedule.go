@@ -169,20 +169,20 @@ func (r *Run) holds(op *operator) bool {
 // ever have the same unique key.
 func (r *Run) release(op *operator) {
 	held, insertions := r.sortersOf(op.number)
-	for rows := range held.take(r) {
+	for rows := range held.Take() {
 		for i := range rows {
 			if r.budget--; rows[i].Weight < 0 {
 				r.forward(op, r.deltaOf(&rows[i]))
 			} else {
-				insertions.add(rows[i])
+				insertions.Add(rows[i])
 			}
 		}
 	}
-	for rows := range insertions.take(r) { // there is budget only if held is empty
+	for rows := range insertions.Take() { // there is budget only if held is empty
 		r.budget--
 		r.forward(op, r.deltaOf(&rows[0]))
 	}
-	if held.size()+insertions.size() == 0 {
+	if held.Size()+insertions.Size() == 0 {
 		r.slots[op.number].stage = finished
 	}
 }

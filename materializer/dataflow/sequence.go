@@ -202,6 +202,6 @@ func (s *sequence) decode(raw []byte) []carry {
 	for i := range s.functions {
 		s.functions[i].decode(&in, &carries[i])
 	}
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	return carries
 }

@@ -159,7 +159,7 @@ func (t *timed) advance(r *Run, now int64, revise func(r *Run, d delta.Delta, du
 		for _, e := range page {
 			in := codec.Decoder{Src: e.Value}
 			d := delta.Delta{ID: e.Key[len(prefix)+8:], Values: delta.ReadValues(&in), Weight: 1}
-			intact(!in.Bad)
+			delta.Intact(!in.Bad)
 			*due, r.cursor = int64(binary.BigEndian.Uint64(e.Key[len(prefix):])), d.ID
 			r.set(e.Key, true, nil)
 			revise(r, d, *due)

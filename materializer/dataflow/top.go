@@ -86,7 +86,7 @@ func decodeRanking(id, raw []byte) *ranking {
 	g := &ranking{id: id}
 	if raw != nil {
 		in := codec.Decoder{Src: raw}
-		for g.others = in.Varint(); len(in.Src) > 0; intact(!in.Bad) {
+		for g.others = in.Varint(); len(in.Src) > 0; delta.Intact(!in.Bad) {
 			g.before = append(g.before, storage.Entry{Key: in.Bytes(), Value: in.Bytes()})
 		}
 	}
@@ -171,6 +171,6 @@ func rankedRow(r *Run, e storage.Entry) delta.Delta {
 	in := codec.Decoder{Src: e.Value}
 	d := delta.Delta{ID: e.Key[len(e.Key)-int(in.UpTo(uint64(len(e.Key)))):]}
 	d.Values = r.readValues(&in)
-	intact(!in.Bad)
+	delta.Intact(!in.Bad)
 	return d
 }

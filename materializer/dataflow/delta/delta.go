@@ -4,10 +4,12 @@ package delta
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // Delta is the insertion or the retraction of a row. An update is a retraction followed by an
@@ -107,4 +109,14 @@ func SameValues(a, b []datum.Value) bool {
 // WithValue returns a copy of values with v at its end.
 func WithValue(values []datum.Value, v datum.Value) []datum.Value {
 	return append(append(make([]datum.Value, 0, len(values)+1), values...), v)
+}
+
+// ErrDamaged reports stored state that the operators cannot have written.
+var ErrDamaged = fmt.Errorf("operator state: %w", row.ErrDamaged)
+
+// Intact ends a dataflow.Run with ErrDamaged unless ok. It panics, and the Run recovers.
+func Intact(ok bool) {
+	if !ok {
+		panic(ErrDamaged)
+	}
 }
