@@ -33,7 +33,7 @@ func (t *tableInput) entryKey(kind int, group, id []byte) []byte {
 func (r *Run) announce(deltas []delta.Delta) {
 	for i := 0; r.tables != nil && i < len(deltas); i++ {
 		if source := r.program.sources[deltas[i].Port]; r.tableOf(source.lookup) != nil && IsLookedUp(deltas[i].ID) {
-			r.enqueue(source.number, deltas[i])
+			r.queues.push(source.number, deltas[i])
 		}
 	}
 }
@@ -44,13 +44,13 @@ func (t *tableInput) catchUp() bool {
 	if t == nil {
 		return true
 	}
-	for announced := range t.run.input(t.source) {
+	for announced := range t.run.queues.input(t.source) {
 		d := *announced
 		if group := t.convert(&d); group != nil && bytes.Compare(d.ID, t.copied) >= 0 {
 			t.add(group, &d, -d.Weight)
 		}
 	}
-	return t.run.drained(t.source)
+	return t.run.queues.drained(t.source)
 }
 
 // consume adds a delta that the join has handled to the difference.

@@ -31,13 +31,13 @@ func (c *compiler) expand(op *operator) {
 	op.fields, op.origin = withField(op.fields, op.Name, element), -1
 	op.drain = func(r *Run) bool {
 		for r.budget > 0 {
-			if d := r.peek(op.number); d == nil || !e.expand(r, d) {
+			if d := r.queues.peek(op.number); d == nil || !e.expand(r, d) {
 				break
 			}
-			r.pop(op.number)
+			r.queues.pop(op.number)
 			r.cursor, r.matches = nil, 0
 		}
-		return r.drained(op)
+		return r.queues.drained(op)
 	}
 }
 

@@ -65,7 +65,7 @@ func (r *Run) emitEmptyGroups() {
 }
 
 func (g *grouping) drainGroups(r *Run) bool {
-	if r.drained(g.operator) {
+	if r.queues.drained(g.operator) {
 		return true
 	}
 	var changed []*group
@@ -75,7 +75,7 @@ func (g *grouping) drainGroups(r *Run) bool {
 		byID = map[string]*group{}
 	}
 	sortKeys := make([][]byte, len(g.aggregates))
-	for d := range r.input(g.operator) {
+	for d := range r.queues.input(g.operator) {
 		if err := g.sortKeys(d, sortKeys); err != nil {
 			r.reject(g.failing, d, err)
 			continue
@@ -97,7 +97,7 @@ func (g *grouping) drainGroups(r *Run) bool {
 		g.recycle(one)
 	}
 	g.spareMaps.Put(byID)
-	return r.drained(g.operator)
+	return r.queues.drained(g.operator)
 }
 
 // sortKeys computes all that can fail for a row, before any aggregate counts it.

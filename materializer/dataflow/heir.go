@@ -275,7 +275,7 @@ func (t *takeover) adoptClosed(r *Run, e storage.Entry, to *operator, fields []i
 	}
 	t.claim(r, id)
 	r.store.Set(keptKey(id), marks)
-	r.enqueue(to.number, delta.Delta{ID: id, Values: rearranged(values, fields), Weight: 1})
+	r.queues.push(to.number, delta.Delta{ID: id, Values: rearranged(values, fields), Weight: 1})
 }
 
 // mask sets the unknown values of a kept group to NULL when it leaves the Group, so that no expression

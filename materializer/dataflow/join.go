@@ -50,10 +50,10 @@ func (c *compiler) join(op *operator, others []datum.Field) {
 		if !r.tableOf(j.lookups[left]).catchUp() || !r.tableOf(j.lookups[right]).catchUp() {
 			return false
 		}
-		for r.budget > 0 && !r.drained(op) && j.change(r, r.peek(op.number)) {
-			r.pop(op.number)
+		for r.budget > 0 && !r.queues.drained(op) && j.change(r, r.queues.peek(op.number)) {
+			r.queues.pop(op.number)
 		}
-		return r.drained(op)
+		return r.queues.drained(op)
 	}
 }
 

@@ -169,7 +169,7 @@ func (r *Run) publish(key []byte, rows []delta.Delta) {
 func (r *Run) finish() {
 	r.Published, r.phase, r.cursor = r.started, idle, nil
 	r.Index, r.Since = 0, 0
-	if next := r.peek(inbox); next != nil {
+	if next := r.queues.peek(inbox); next != nil {
 		r.Since, r.Index = next.Values[0].Int(), next.Values[1].Int()
 	}
 }

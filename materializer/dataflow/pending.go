@@ -33,16 +33,16 @@ type pending struct {
 // complete. In their own order, each piece of a large change could revise the whole output.
 func deferChanges(op *operator, absorb func(*Run, *pending, *delta.Delta), apply func(*Run, *pending) bool) {
 	op.drain = func(r *Run) bool {
-		if r.matches == 0 && r.drained(op) {
+		if r.matches == 0 && r.queues.drained(op) {
 			return true
 		}
 		p := r.pendingOf(op)
 		r.matches = 1 // there are pending changes
-		for d := range r.input(op) {
+		for d := range r.queues.input(op) {
 			absorb(r, p, d)
 		}
-		if !r.drained(op) || !r.complete() {
-			return r.drained(op)
+		if !r.queues.drained(op) || !r.complete() {
+			return r.queues.drained(op)
 		}
 		if p.stored {
 			p.save()

@@ -62,7 +62,7 @@ type Run struct {
 	sorting sorter.Host
 
 	budget int64 // remaining units of work
-	queues []queue
+	queues queues
 	staged map[string]*stagedKey
 	meter  meter.Budget
 	row    datum.Values // that meter reads
@@ -91,7 +91,8 @@ func (p *Program) Begin(progress *Progress, store *apply.Ordered, sink Sink) *Ru
 	}
 	*r = Run{
 		Progress: progress, program: p, store: store, sink: sink, staged: map[string]*stagedKey{},
-		queues: zeroed(r.queues, len(progress.slots)), sorters: zeroed(r.sorters, len(progress.slots)),
+		queues:  queues{all: zeroed(r.queues.all, len(progress.slots)), slots: progress.slots, store: store, backlog: &progress.Backlog, budget: &r.budget},
+		sorters: zeroed(r.sorters, len(progress.slots)),
 		sorting: sorter.Host{Store: store, Budget: &r.budget, Rows: &progress.Staged, Chunks: &progress.chunks},
 		values:  slab.Of[datum.Value]{Pool: &valueChunks},
 	}
@@ -104,7 +105,7 @@ var releasedRuns sync.Pool
 // Release may follow Work. It lets other Runs reuse r, and the values that the Sink has received.
 func (r *Run) Release() {
 	r.values.Release()
-	*r = Run{queues: zeroed(r.queues, len(r.queues)), sorters: zeroed(r.sorters, len(r.sorters))}
+	*r = Run{queues: queues{all: zeroed(r.queues.all, len(r.queues.all))}, sorters: zeroed(r.sorters, len(r.sorters))}
 	releasedRuns.Put(r)
 }
 
@@ -130,7 +131,7 @@ func (r *Run) Submit(t Transaction) {
 	for _, h := range t.Horizons {
 		header = append(header, datum.IntOf(datum.BigInt, int64(h)))
 	}
-	q := &r.queues[inbox]
+	q := &r.queues.all[inbox]
 	q.back = append(q.back, delta.Delta{Weight: int64(len(t.Deltas)), Values: header})
 	if r.extended && r.Received == r.started+1 && r.remaining == 0 { // the inbox was empty, so no copy is needed
 		q.front, q.back = q.back, slices.Clip(t.Deltas)
@@ -167,7 +168,7 @@ func (r *Run) Work(budget, atomic int64) (err error) {
 	}
 	r.savePending()
 	r.saveDifferences()
-	r.saveQueues()
+	r.queues.save()
 	r.saveStaged()
 	r.saveSorters()
 	r.expire(budget)
@@ -195,9 +196,9 @@ func (r *Run) proceedVersion1(atomic int64) {
 
 // start takes the header of the next transaction from the inbox.
 func (r *Run) start() {
-	h := r.peek(inbox)
+	h := r.queues.peek(inbox)
 	delta.Intact(h != nil)
-	r.pop(inbox)
+	r.queues.pop(inbox)
 	r.Now, r.remaining = max(r.Now, h.Values[0].Int()), h.Weight
 	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3 && h.Values[3].Bool())
 	r.setHorizons(h.Values[min(4, len(h.Values)):])
@@ -209,8 +210,8 @@ func (r *Run) start() {
 
 func (r *Run) read() {
 	for ; r.remaining > 0 && r.budget > 0; r.remaining-- {
-		d := *r.peek(inbox)
-		r.pop(inbox)
+		d := *r.queues.peek(inbox)
+		r.queues.pop(inbox)
 		source := r.program.sources[d.Port]
 		d.ID = shorten(d.ID)
 		switch {
@@ -239,7 +240,7 @@ func (r *Run) compute() bool {
 
 // emit passes an output of op to its consumer, now or when op has finished.
 func (r *Run) emit(op *operator, d delta.Delta) {
-	r.queues[op.number].excess++
+	r.queues.all[op.number].excess++
 	if h := r.program.heir; h != nil && !h.mask(r, op, &d) {
 		return
 	}
@@ -261,7 +262,7 @@ func (r *Run) forward(op *operator, d delta.Delta) {
 		op.parent.push(r, d)
 	default:
 		r.budget -= d.Units()
-		r.enqueue(op.parent.number, d)
+		r.queues.push(op.parent.number, d)
 		if op.setTimer != nil {
 			op.setTimer(r, d)
 		}

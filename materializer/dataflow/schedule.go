@@ -60,7 +60,7 @@ const maxFanOut = 16
 
 // limitFanOut withdraws ForInput if the rest of the initial budget does not cover the multiplied rows.
 func (r *Run) limitFanOut(initial int64) {
-	multiplies := func(op *operator) bool { return op.drain != nil && r.queues[op.number].excess > initial-r.ForInput }
+	multiplies := func(op *operator) bool { return op.drain != nil && r.queues.all[op.number].excess > initial-r.ForInput }
 	if r.ForInput > 0 && (r.phase == reading || r.phase == computing) && slices.ContainsFunc(r.program.operators, multiplies) {
 		r.budget, r.ForInput = r.budget-r.ForInput, 0
 	}

@@ -114,10 +114,10 @@ func (t *timed) handle(change func(*Run, delta.Delta), revise func(r *Run, d del
 		if !t.advance(r, t.clock(r), revise) {
 			return false
 		}
-		for d := range r.input(t.operator) {
+		for d := range r.queues.input(t.operator) {
 			change(r, *d)
 		}
-		return r.drained(t.operator)
+		return r.queues.drained(t.operator)
 	}
 }
 

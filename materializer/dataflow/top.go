@@ -51,7 +51,7 @@ func (t *top) drainRows(r *Run) bool {
 	var changed []*ranking
 	var id []byte
 	byID := map[string]*ranking{}
-	for d := range r.input(t.operator) {
+	for d := range r.queues.input(t.operator) {
 		key, err := t.order.key(r.bytes.Make(32)[:0], d)
 		if err != nil {
 			r.reject(&t.failing, d, err)
@@ -75,7 +75,7 @@ func (t *top) drainRows(r *Run) bool {
 	for _, g := range changed {
 		t.save(r, g)
 	}
-	return r.drained(t.operator)
+	return r.queues.drained(t.operator)
 }
 
 func (t *top) load(r *Run, id []byte) *ranking {
