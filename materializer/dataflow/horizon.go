@@ -2,7 +2,6 @@ package dataflow
 
 import (
 	"slices"
-	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/dataflow/internal/eventtime"
@@ -42,22 +41,6 @@ func (p *Program) Trails(progress *Progress, horizons []Horizon) bool {
 	})
 }
 
-// follows reports whether the source of an Admit has a horizon, which then replaces its lanes.
-func (r *Run) follows(admit *operator) bool { return Horizon(*r.horizon(admit)) >= AllOpen }
-
-// withinHorizons limits the time that the lanes have reached, however long a view has been idle.
-func (r *Run) withinHorizons(reached eventtime.Instant) eventtime.Instant {
-	if !slices.ContainsFunc(r.program.lanes, func(admit *operator) bool { return !r.follows(admit) }) {
-		reached = eventtime.Last
-	}
-	for _, admit := range r.program.lanes {
-		if h := eventtime.Instant(*r.horizon(admit)); r.follows(admit) && h < reached {
-			reached, r.Watermark.silent = h, 0 // the clock cannot advance it
-		}
-	}
-	return reached
-}
-
 // IsPast reports whether a date or timestamp plus an offset is not after now.
 func IsPast(v datum.Value, offset, now int64) bool {
 	return eventtime.Of(v).Plus(offset) <= eventtime.UnixEpoch.Plus(now)
@@ -72,61 +55,4 @@ func (op *operator) firstSource() int {
 		op = op.inputs[0]
 	}
 	return op.Source
-}
-
-// horizon returns where an Admit keeps the Horizon of its source during a transaction.
-func (r *Run) horizon(admit *operator) *int64 { return &r.slots[admit.number].matches }
-
-// setHorizons takes Transaction.Horizons from the header in the inbox.
-func (r *Run) setHorizons(all []datum.Value) {
-	for _, admit := range r.program.lanes {
-		h := int64(NoHorizon)
-		if len(all) > 0 {
-			h = all[admit.firstSource()].Int()
-		}
-		*r.horizon(admit) = h
-	}
-}
-
-// The limits of the time that Kafka partitions get to catch up with each other.
-const (
-	minGrace = int64(time.Second / time.Microsecond)
-	maxGrace = 30 * minGrace
-)
-
-func (l *Lateness) grace() int64 { return min(max(l.Bound, minGrace), maxGrace) }
-
-// hasHeardInterleaved reports whether the transaction has Interleaved events.
-func (r *Run) hasHeardInterleaved() bool {
-	for i, l := range r.lanes() {
-		if l.quiet == justHeard && Horizon(*r.horizon(r.program.lanes[i])) == Interleaved {
-			return true
-		}
-	}
-	return false
-}
-
-// afterGrace returns the time that the sources had reached at least a grace period ago, or 0, while
-// events are interleaved. The slot of the first Admit has the next such time, and is due at the end.
-func (r *Run) afterGrace(reached eventtime.Instant, interleaved bool) (believed eventtime.Instant) {
-	s, limits := &r.slots[r.program.timers.number], r.program.lateness
-	switch {
-	case interleaved && r.Now >= s.due-limits.grace():
-		if s.due != 0 {
-			believed = eventtime.Read(s.cursor)
-		}
-		s.due, s.cursor = r.Now+2*limits.grace(), reached.Append(nil)
-	case s.due == 0:
-		believed = reached
-	case r.Now >= s.due:
-		s.due, s.cursor, believed = 0, nil, max(reached, r.slowestLane(0, limits.Idle))
-	}
-	return believed
-}
-
-// extendGrace keeps the end of the grace period from staying due during partial transactions.
-func (r *Run) extendGrace() {
-	if s := &r.slots[r.program.timers.number]; s.due != 0 && s.due <= r.Now {
-		s.due = r.Now + r.program.lateness.grace()
-	}
 }

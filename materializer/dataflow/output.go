@@ -104,7 +104,7 @@ const atomicUnits = 8
 
 // conclude follows the computation of a transaction.
 func (r *Run) conclude(atomic int64) {
-	r.advanceWatermark()
+	r.program.eventClock(r.Progress).advance(r.partial != 0)
 	switch {
 	case r.partial != 0:
 		r.phase = idle

@@ -201,7 +201,7 @@ func (r *Run) start() {
 	r.queues.pop(inbox)
 	r.Now, r.remaining = max(r.Now, h.Values[0].Int()), h.Weight
 	r.partial, r.more = oneIf(h.Values[2].Bool()), oneIf(len(h.Values) > 3 && h.Values[3].Bool())
-	r.setHorizons(h.Values[min(4, len(h.Values)):])
+	r.program.eventClock(r.Progress).setHorizons(h.Values[min(4, len(h.Values)):])
 	if r.started++; r.started == 1 && !r.awaitsState() {
 		r.emitEmptyGroups()
 	}

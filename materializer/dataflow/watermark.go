@@ -70,7 +70,7 @@ func (c *compiler) admit(op *operator) {
 		if op.Lanes > 1 { // the ID of a stream's row begins with its partition
 			partition = int(binary.BigEndian.Uint16(d.ID)) % op.Lanes
 		}
-		if l := &r.lanes()[first+partition]; d.Weight > 0 {
+		if l := &r.Watermark.lanesOf(len(r.program.lanes))[first+partition]; d.Weight > 0 {
 			l.observe(at, eventtime.UnixEpoch.Plus(r.Now))
 		}
 		if at == 0 || at < r.Watermark.at {
@@ -93,11 +93,12 @@ func (c *compiler) freeze(op *operator) {
 	}
 }
 
-func (r *Run) lanes() []lane {
-	if len(r.Watermark.lanes) == 0 {
-		r.Watermark.lanes = make([]lane, len(r.program.lanes))
+// lanesOf returns the lanes of a plan that has n of them.
+func (w *Watermark) lanesOf(n int) []lane {
+	if len(w.lanes) == 0 {
+		w.lanes = make([]lane, n)
 	}
-	return r.Watermark.lanes
+	return w.lanes
 }
 
 // observe records an event. It ignores times in the future, and believes a leap only the second time.
@@ -110,46 +111,6 @@ func (l *lane) observe(at, now eventtime.Instant) {
 		believed = min(at, l.previous)
 	}
 	l.newest, l.previous, l.quiet = max(l.newest, believed), at, justHeard
-}
-
-// advanceWatermark follows the computation of a transaction, unless that is partial. The rows of a
-// backfill or of one feed can therefore arrive in any order.
-func (r *Run) advanceWatermark() {
-	w, limits, now := &r.Watermark, r.program.lateness, eventtime.UnixEpoch.Plus(r.Now)
-	if limits == nil {
-		return
-	}
-	if r.partial != 0 {
-		r.extendGrace()
-		return
-	}
-	var reached eventtime.Instant
-	interleaved := r.hasHeardInterleaved()
-	if slices.ContainsFunc(r.lanes(), func(l lane) bool { return l.quiet == justHeard }) {
-		reached = r.slowestLane(r.Now-cmp.Or(w.heard, r.Now), limits.Idle)
-		w.heard, w.silent = r.Now, 0
-	} else if len(w.firstTimer) > 0 {
-		reached = w.extrapolate(r.Now-cmp.Or(w.checked, r.Now), limits.Silent, now)
-	}
-	reached = r.withinHorizons(r.afterGrace(reached, interleaved))
-	w.at, w.checked = max(w.at, eventtime.Instant(limits.Start), min(reached, now).Plus(-limits.Bound)), r.Now
-}
-
-// slowestLane returns the time that all lanes have reached, except for idle ones.
-func (r *Run) slowestLane(elapsed, timeout int64) eventtime.Instant {
-	reached := eventtime.Last
-	for i, admit := range r.program.lanes {
-		l := &r.Watermark.lanes[i]
-		if l.quiet == justHeard {
-			l.quiet = 0
-		} else {
-			l.quiet += min(elapsed, timeout/pausesPerTimeout)
-		}
-		if l.quiet < timeout && !r.follows(admit) {
-			reached = min(reached, l.newest)
-		}
-	}
-	return reached
 }
 
 // extrapolate returns the time that silent sources are assumed to have reached.
