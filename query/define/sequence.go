@@ -168,7 +168,7 @@ func (e *Engine) RestartIdentity(ctx context.Context, of call.Statement, once wr
 		err = restart(ddl.Edit(s.Catalog(s.Materializer)))
 	}
 	if x := s.Transaction(); err == nil && x != nil {
-		err = x.Lock(ctx, lock.OnTable(tables[0].ID, lock.Update))
+		err = x.Locks.Lock(ctx, lock.OnTable(tables[0].ID, lock.Update))
 	} else if err == nil && s.Translated {
 		err = write.ErrNeedsTransaction
 	}

@@ -39,7 +39,7 @@ func (d *Driver) Retype(ctx context.Context, c *call.Call, x *write.Interactive,
 func (p *processor) grow(ctx context.Context, x *write.Interactive, n rescale.Need) error {
 	c := x.Catalog()
 	if t := c.TableNamed(n.Namespace, n.Table); n.AdmitsWriters(c) && x.AdmitsConcurrent(t) && !identity.IsTemporary(n.Namespace) {
-		if err := p.growApart(x.Blocked(ctx), x, n); !problem.Is(err, problem.Deadlock) && !problem.Is(err, problem.Serialization) {
+		if err := p.growApart(x.Locks.Blocked(ctx), x, n); !problem.Is(err, problem.Deadlock) && !problem.Is(err, problem.Serialization) {
 			return p.explainObstacle(err, n)
 		}
 	}

@@ -39,7 +39,7 @@ func (p *processor) advisory(ctx context.Context, name string, args []datum.Valu
 		p.Local.Advisory = p.driver.Materializer.Locks().NewAdvisory(p.Caller.Name)
 	}
 	if x := p.terms.Interactive(); x != nil {
-		ctx = x.Blocked(ctx)
+		ctx = x.Locks.Blocked(ctx)
 	}
 	o := lock.AdvisoryOptions{Try: strings.Contains(name, "_try_"), Transaction: strings.Contains(name, "_xact_")}
 	granted, err := p.Local.Advisory.Lock(ctx, claim, o)
@@ -95,7 +95,7 @@ func (p *processor) lockTables(ctx context.Context, s *pg.LockStmt) error {
 		}
 		mode, err := tableLockMode(c, p.Caller, t, s.Mode)
 		if err == nil {
-			err = x.LockTable(ctx, t, mode, s.Nowait)
+			err = x.Locks.LockTable(ctx, t, mode, s.Nowait)
 		}
 		if err != nil {
 			return err

@@ -253,7 +253,7 @@ func (b *Block) prepareCommit(ctx context.Context, c *call.Call) error {
 	}
 	epoch, err := b.confirmAdvisory(ctx)
 	if err == nil {
-		b.tx.ExpectEpoch(epoch)
+		b.tx.Locks.ExpectEpoch(epoch)
 	}
 	return err
 }

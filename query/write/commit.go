@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -110,9 +109,9 @@ func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt
 // writeStaged commits a transaction on disk.
 func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (receipt materializer.WriteReceipt, err error) {
 	in, checks := x.tx.changes.Partition(), 0
-	tx, err := x.tx.changes.Finish(ctx, x.tableLocker(ctx))
+	tx, err := x.tx.changes.Finish(ctx, x.Locks.TableLocker(ctx))
 	if err == nil { // deadlock detection would not see a wait behind the fences
-		err = x.Lock(ctx, append(fenceClaims(tx), x.Isolation.Claims(x.engine.Log.GroupOf(in))...)...)
+		err = x.Locks.Lock(ctx, append(fenceClaims(tx), x.Isolation.Claims(x.engine.Log.GroupOf(in))...)...)
 	}
 	if err != nil {
 		return receipt, rejection.Redact(x.Catalog(), x.tx.caller, &header, err)
@@ -155,13 +154,9 @@ func (x *Interactive) authorize(ctx context.Context, defines bool) error {
 // preconditions returns the checks that protect the rows that are locked but not changed.
 func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, error) {
 	checks := x.tx.changes.Expected()
-	epoch := x.epoch
-	if x.relies {
-		own, err := x.owner.Confirm(ctx)
-		if err != nil {
-			return nil, err
-		}
-		epoch = cmp.Or(epoch, own)
+	epoch, err := x.Locks.Epoch(ctx)
+	if err != nil {
+		return nil, err
 	}
 	if epoch == "" {
 		return checks, nil

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/txlock"
 )
 
 // markEnd appends the end of the statement to b if apply needs it: it has several rows, or other statements
@@ -92,8 +93,8 @@ func (x *Interactive) recheck(ctx context.Context, c *call.Call, end constraint.
 	group := all.GroupOf(x.tx.changes.Partition())
 	m.Partition.ID = log.PartitionID(group - 1)
 	err := x.engine.Log.CatchUpWith(ctx, log.CatalogGroup.With(group))
-	for ; err == nil; err = x.Lock(ctx, x.missing...) {
-		if err := x.apply(ctx, m); !errors.Is(err, errUnlocked) {
+	for ; err == nil; err = x.Locks.Lock(ctx, x.Locks.Needed...) {
+		if err := x.apply(ctx, m); !errors.Is(err, txlock.ErrUnlocked) {
 			return rejection.WithDetail(all, c.Caller, err)
 		}
 	}

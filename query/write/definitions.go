@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/txlock"
 )
 
 // TransactionOf returns the interactive transaction of a call, or nil.
@@ -48,9 +49,9 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 		}
 	}
 	mutations = append(slices.Clip(mutations), catalog.UseDefinitions())
-	err := errUnlocked
+	err := txlock.ErrUnlocked
 	claims := append(x.engine.Writer.DependencyClaims(c, mutations), materializer.ChangeClaims(ctx, c, mutations)...)
-	for ; errors.Is(err, errUnlocked); claims = x.missing {
+	for ; errors.Is(err, txlock.ErrUnlocked); claims = x.Locks.Needed {
 		if err := x.lockDefinitions(ctx, c, claims...); err != nil {
 			return err
 		}
@@ -65,11 +66,11 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 // lockDefinitions takes the locks of a statement that was planned with c. It fails if c was outdated
 // before the transaction had them.
 func (x *Interactive) lockDefinitions(ctx context.Context, c *catalog.Catalog, claims ...lock.Claim) error {
-	missing := x.owner.Missing(claims)
-	if err := x.Lock(ctx, missing...); err != nil {
+	missing := x.Locks.Missing(claims)
+	if err := x.Locks.Lock(ctx, missing...); err != nil {
 		return err
 	}
-	x.relies = x.relies || len(claims) > 0
+	x.Locks.Relies = x.Locks.Relies || len(claims) > 0
 	if len(missing) > 0 && x.Catalog() != c {
 		return duck.ErrCatalogChanged
 	}
@@ -93,7 +94,7 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	if identity.IsTemporary(t.Namespace) {
 		claims = claims[1:]
 	}
-	if err := x.lockDefinitions(ctx, c, claims...); err != nil || !x.owner.Holds(lock.OnTable(t.ID, lock.Bulk)) {
+	if err := x.lockDefinitions(ctx, c, claims...); err != nil || !x.Locks.Holds(lock.OnTable(t.ID, lock.Bulk)) {
 		return err
 	}
 	for i := range log.PartitionID(t.Partitions) {
@@ -110,7 +111,7 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 // AdmitsConcurrent reports whether another transaction can change t with materializer.Concurrently while
 // x waits for it.
 func (x *Interactive) AdmitsConcurrent(t *catalog.Table) bool {
-	return !x.Catalog().IsPrivate() && !x.isLarge() && !x.owner.Holds(lock.OnTable(t.ID, lock.Share)) && !x.owner.Holds(materializer.CatalogClaim())
+	return !x.Catalog().IsPrivate() && !x.isLarge() && !x.Locks.Holds(lock.OnTable(t.ID, lock.Share)) && !x.Locks.Holds(materializer.CatalogClaim())
 }
 
 // fill is Engine.Fill in a transaction.
@@ -134,7 +135,7 @@ func (x *Interactive) Attempt(ctx context.Context, run func() error) error {
 	before := x.Savepoint()
 	err := run()
 	if errors.Is(err, duck.ErrCatalogChanged) {
-		before.locks = x.owner.Mark()
+		before.locks = x.Locks.Mark()
 		return cmp.Or(x.RollbackTo(ctx, before), err)
 	}
 	return err

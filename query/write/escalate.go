@@ -8,8 +8,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -34,10 +32,10 @@ func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 	slices.Sort(tables)
 	for _, id := range tables {
 		use := materializer.UseWrite
-		if !x.isLarge() && x.owner.Holds(lock.RemovingKeys(id)) {
+		if !x.isLarge() && x.Locks.Holds(lock.RemovingKeys(id)) {
 			use = materializer.UseRemoval
 		}
-		if err := x.tableLocker(ctx)(id, use); err != nil {
+		if err := x.Locks.TableLocker(ctx)(id, use); err != nil {
 			return err
 		}
 	}
@@ -58,91 +56,10 @@ func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 // newChunk returns the last chunk of a statement.
 func (x *Interactive) newChunk(ctx context.Context, mutations []mutation.Mutation) materializer.Chunk {
 	return materializer.Chunk{
-		Mutations: mutations, Lock: x.tableLocker(ctx),
-		LockParent: func(c lock.Claim) (bool, error) { return x.lockParent(ctx, c) },
+		Mutations: mutations, Lock: x.Locks.TableLocker(ctx),
+		LockParent: func(c lock.Claim) (bool, error) { return x.Locks.LockParent(ctx, c) },
 		Progress:   func(changes int64) { x.progress.Report(phaseChecking, changes) },
 	}
-}
-
-// maxParentLocks is the number of referenced rows of a table that a large transaction locks one by one.
-const maxParentLocks = 1024
-
-// lockParent implements materializer.Chunk.LockParent.
-func (x *Interactive) lockParent(ctx context.Context, c lock.Claim) (bool, error) {
-	id := c.Partition.Table
-	all := lock.KeepingKeys(id)
-	isNew := !x.owner.Holds(lock.OnTable(id, lock.Reference)) // see tableLocker
-	if isNew || x.owner.Holds(all) || x.owner.Holds(c) || x.owner.Holds(lock.OnTable(id, lock.Bulk)) {
-		return false, nil
-	}
-	if x.parentLocks == nil {
-		x.parentLocks = map[log.TableID]int{}
-	}
-	if x.parentLocks[id]++; x.parentLocks[id] <= maxParentLocks {
-		if err := x.Lock(ctx, c); !isOversized(err) {
-			return true, err
-		}
-	}
-	return true, x.Lock(ctx, all)
-}
-
-// tableLocker returns the materializer.Chunk.Lock of the transaction.
-func (x *Interactive) tableLocker(ctx context.Context) func(log.TableID, materializer.Use) error {
-	return func(id log.TableID, use materializer.Use) error {
-		if t := x.Catalog().TableByID(id); t == nil || t.IsNew() || id < catalog.FirstUserTable {
-			return nil
-		}
-		x.relies = true
-		switch use {
-		case materializer.UseParent:
-			return x.Lock(ctx, lock.OnTable(id, lock.Reference), lock.KeepingKeys(id))
-		case materializer.UseReference:
-			return x.Lock(ctx, lock.OnTable(id, lock.Reference))
-		case materializer.UseSettled:
-			return x.Lock(ctx, lock.OnTable(id, lock.KeyShare))
-		case materializer.UseRemoval:
-			return x.Lock(ctx, lock.OnTable(id, lock.Update))
-		case materializer.UseWrite, materializer.UseChildren, constraint.UseBuild:
-		}
-		return x.Lock(ctx, lock.OnTable(id, lock.Bulk))
-	}
-}
-
-// lockForRemoval locks t, and if possible the tables that reference it, which are otherwise locked later.
-func (x *Interactive) lockForRemoval(ctx context.Context, t *catalog.Table) error {
-	claims := []lock.Claim{lock.OnTable(t.ID, lock.Update)}
-	for _, child := range x.Catalog().Referrers(t.ID) {
-		if !t.IsNew() && !child.Table.IsNew() {
-			claims = append(claims, lock.OnTable(child.Table.ID, lock.Bulk))
-		}
-	}
-	if claims = x.owner.Missing(claims); len(claims) > 1 {
-		if err := x.lockTogether(ctx, claims); err != nil {
-			return err
-		}
-	}
-	return x.tableLocker(ctx)(t.ID, materializer.UseRemoval)
-}
-
-// lockTogether takes all of some table locks, or none if they stay busy. It holds none while it waits,
-// because other writers take them in any order.
-func (x *Interactive) lockTogether(ctx context.Context, tables []lock.Claim) error {
-	const attempts = 4
-	busy := tables
-	for range attempts {
-		mark := x.owner.Mark()
-		if err := x.Lock(ctx, busy[0]); err != nil {
-			return err
-		}
-		if err := x.owner.Try(ctx, tables...); err != nil {
-			return err
-		}
-		if busy = x.owner.Missing(tables); len(busy) == 0 {
-			return x.engine.Materializer.AwaitFormerHolders(ctx, tables)
-		}
-		x.owner.ReleaseFrom(ctx, mark)
-	}
-	return nil
 }
 
 // fenceClaims returns the locks that exclude the writers whose references tx will reject.
@@ -156,7 +73,7 @@ func fenceClaims(tx *large.Transaction) (claims []lock.Claim) {
 }
 
 // apply adds the last or only mutations of a statement, which fit into memory although their effects may
-// not. The error can be errUnlocked.
+// not. The error can be txlock.ErrUnlocked.
 func (x *Interactive) apply(ctx context.Context, mutations ...mutation.Mutation) error {
 	if !x.isLarge() {
 		err := x.tx.changes.Evaluate(mutations)

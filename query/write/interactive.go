@@ -27,6 +27,7 @@ import (
 	"kalamlog.dev/kalam/query/trigger"
 	"kalamlog.dev/kalam/query/txbudget"
 	"kalamlog.dev/kalam/query/write/returning"
+	"kalamlog.dev/kalam/query/write/txlock"
 )
 
 // maxInteractiveBytes bounds the mutations of an Interactive in memory, which must fit into one log entry.
@@ -42,6 +43,7 @@ const (
 type Interactive struct {
 	Revokes bool // a statement may have withdrawn privileges, so Writer.Revoke must follow Commit
 
+	Locks     txlock.Set
 	Isolation *isolation.Transaction // nil at READ COMMITTED
 
 	Number int64 // the result of txid_current, or 0 before its first call
@@ -53,13 +55,8 @@ type Interactive struct {
 
 	engine  *Engine
 	tx      *Transaction
-	owner   *lock.Owner
-	missing []lock.Claim        // that the last evaluation needed
-	awaited map[lock.Claim]bool // the existing rows that the current statement has waited for
-	relies  bool                // it has locked rows without changing them
-	demoted bool                // see isDemoted
-	rights  *rights.Rights      // the committed ones when the catalog was locked, or at a later statement
-	epoch   string              // see ExpectEpoch
+	demoted bool           // see isDemoted
+	rights  *rights.Rights // the committed ones when the catalog was locked, or at a later statement
 
 	roles  []identity.Caller // see ActAs
 	modes  []constraint.Mode // of SET CONSTRAINTS
@@ -73,8 +70,6 @@ type Interactive struct {
 
 	progress *call.Progress // of the current statement
 	rows     int64          // the count with which a repetition of its only statement is answered
-
-	parentLocks map[log.TableID]int // see lockParent
 }
 
 // Refresh records what a statement saw when it created or refreshed a view with manual refresh.
@@ -85,27 +80,20 @@ type Refresh struct {
 	Digest  uint64              // of the result, or 0 if that is unknown
 }
 
-// errUnlocked stops an evaluation that needs more locks.
-var errUnlocked = errors.New("write: locks are missing")
-
 // Begin starts a transaction. The caller must end it with Commit or Rollback.
 func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) {
 	if err := e.Writer.Require(ctx, feature.Transactions, "a transaction with locks"); err != nil {
 		return nil, err
 	}
-	x := &Interactive{engine: e, tx: e.begin(Script{Call: c}), owner: e.Materializer.Locks().NewOwner(c.Caller.Name, lock.Transaction)}
-	x.tx.interactive, x.owner.Admin = x, c.Caller.Admin
+	x := &Interactive{engine: e, tx: e.begin(Script{Call: c})}
+	x.tx.interactive = x
+	x.Locks = txlock.New(txlock.Transaction{Materializer: e.Materializer, Policies: e.Policies, Changes: x.tx.changes, Caller: &x.tx.caller, Actor: x.tx.actor})
 	x.account, x.triggers.Disk = e.Budget.Open(&c.Caller), e.Disk
 	x.account.UserLimit, x.progress = c.UserMemory, c.Progress
 	if e.canSpill() {
 		x.tx.changes.Limit(cmp.Or(e.SpillRows, math.MaxInt32))
 	}
-	x.tx.changes.Admit(func(claims []lock.Claim) error {
-		if x.missing = slices.DeleteFunc(x.owner.Missing(claims), func(c lock.Claim) bool { return x.awaited[c] }); len(x.missing) > 0 {
-			return errUnlocked
-		}
-		return nil
-	})
+	x.tx.changes.Admit(x.Locks.Admit)
 	return x, nil
 }
 
@@ -159,23 +147,6 @@ func (t Terms) Interactive() *Interactive {
 	return t.Transaction.interactive
 }
 
-// Lock waits for locks. It fails if the caller was signed out meanwhile.
-func (x *Interactive) Lock(ctx context.Context, claims ...lock.Claim) error {
-	var tables []lock.Claim
-	for _, c := range claims {
-		if c == lock.OnTable(c.Partition.Table, c.Mode) && !x.owner.Holds(c) {
-			tables = append(tables, c)
-		}
-	}
-	if err := x.owner.Acquire(ctx, claims...); err != nil {
-		return err
-	}
-	if err := x.engine.Materializer.AwaitFormerHolders(ctx, tables); err != nil { // a failover has released their locks
-		return err
-	}
-	return x.engine.Policies.Confirm(&x.tx.caller, x.tx.actor)
-}
-
 // add evaluates the mutations of a statement under their locks, and sends its result.
 func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning.Clause, searched bool) error {
 	if err := cmp.Or(ret.CheckUncommitted(), checkReadersStarted(x.Catalog(), t, b)); err != nil {
@@ -197,6 +168,11 @@ func (x *Interactive) add(ctx context.Context, s *statement, t *catalog.Table, b
 	return x.answer(ctx, s, heldResult{table: t, returning: ret, from: from, to: from + len(b.Mutations), silent: b.silent})
 }
 
+// Requires makes Commit fail if the caller loses one of the privileges in a on t.
+func (x *Interactive) Requires(t *catalog.Table, a identity.Access) {
+	x.permit(x.engine.Policies.Permit(x.Catalog(), x.tx.caller, t, a))
+}
+
 // permit makes the commit depend on p, which may be nil.
 func (x *Interactive) permit(p *policy.Permit) {
 	const recent = 32
@@ -214,10 +190,10 @@ func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *cata
 			claims = append(claims, c)
 		}
 	}
-	defer func() { x.awaited = nil }()
-	before, err := x.Catalog(), errUnlocked
-	for ; errors.Is(err, errUnlocked); claims = x.missing {
-		if err := x.lockFor(ctx, t, b, claims); err != nil {
+	defer x.Locks.EndEvaluation()
+	before, err := x.Catalog(), txlock.ErrUnlocked
+	for ; errors.Is(err, txlock.ErrUnlocked); claims = x.Locks.Needed {
+		if err := x.Locks.LockEvaluation(ctx, t, b.Mutations, claims); err != nil {
 			return err
 		}
 		if s.permit.Outdated() || x.Catalog().Outdates(before, t) {
@@ -235,30 +211,6 @@ func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *cata
 		return rejection.Redact(s.Catalog(s.Materializer), s.Caller, &b.Batch, s.policies().Hide(ctx, s.Caller, &b.Batch, err))
 	}
 	return nil
-}
-
-// lockFor takes the claims of b. It only waits for the rows that ON CONFLICT leaves unchanged.
-func (x *Interactive) lockFor(ctx context.Context, t *catalog.Table, b *proposal, claims []lock.Claim) error {
-	if x.awaited == nil {
-		x.awaited = map[lock.Claim]bool{}
-		for i := range b.Mutations {
-			if m := &b.Mutations[i]; m.Op == mutation.Insert && m.Miss == mutation.Skip {
-				x.awaited[lock.Claim{Address: m.Address(), Mode: lock.KeyShare}] = false
-			}
-		}
-	}
-	var kept, passing []lock.Claim
-	for _, c := range claims {
-		if _, ok := x.awaited[c]; ok {
-			x.awaited[c], passing = true, append(passing, c)
-		} else {
-			kept = append(kept, c)
-		}
-	}
-	if err := x.Lock(ctx, kept...); err != nil || len(passing) == 0 {
-		return err
-	}
-	return x.await(ctx, t, passing)
 }
 
 // evaluate adds the mutations of b, which it does not modify, or nothing if it fails.
@@ -314,7 +266,7 @@ type Savepoint struct {
 // Savepoint returns the current state.
 func (x *Interactive) Savepoint() Savepoint {
 	return Savepoint{
-		changes: x.tx.changes.Mark(), locks: x.owner.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes,
+		changes: x.tx.changes.Mark(), locks: x.Locks.Mark(), permits: len(x.tx.permits), written: x.tx.written, modes: x.modes,
 		notifications: x.notifications.Len(), triggers: x.triggers.Mark, refreshes: len(x.Refreshes),
 	}
 }
@@ -326,8 +278,8 @@ func (x *Interactive) RollbackTo(ctx context.Context, s Savepoint) error {
 	x.modes, x.triggers.Mark = s.modes, s.triggers
 	x.notifications.Truncate(s.notifications)
 	x.Refreshes = x.Refreshes[:s.refreshes]
-	x.relies = x.relies && s.locks > 0
-	x.owner.ReleaseFrom(ctx, s.locks)
+	x.Locks.Relies = x.Locks.Relies && s.locks > 0
+	x.Locks.ReleaseFrom(ctx, s.locks)
 	if err := x.tx.changes.Truncate(s.changes); err != nil {
 		return errOvertaken.Because(err)
 	}
@@ -339,5 +291,5 @@ func (x *Interactive) Rollback(ctx context.Context) {
 	x.account.Set(0)
 	x.tx.changes.Close()
 	x.triggers.Close()
-	x.owner.Release(ctx)
+	x.Locks.Release(ctx)
 }

@@ -101,10 +101,10 @@ func (l *rowLocker) checkSnapshot(r *lockedRow) error {
 func (x *Interactive) decide(ctx context.Context, in log.Partition, propose isolation.Propose) error {
 	group := x.engine.Log.GroupOf(in)
 	if claims := x.Isolation.Claims(group); len(claims) > 0 {
-		if err := x.Lock(ctx, claims...); err != nil {
+		if err := x.Locks.Lock(ctx, claims...); err != nil {
 			return err
 		}
-		x.relies = true
+		x.Locks.Relies = true
 	}
 	checks, err := x.preconditions(ctx)
 	if err != nil {

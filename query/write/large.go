@@ -110,7 +110,7 @@ func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 	}
 	x := s.Interactive()
 	if s.aside != nil && s.aside.removes { // strengthening the lock later could deadlock
-		if err := x.lockForRemoval(ctx, t); err != nil {
+		if err := x.Locks.LockForRemoval(ctx, t); err != nil {
 			return err
 		}
 	}

@@ -109,16 +109,16 @@ func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
 func (l *rowLocker) lockTable(ctx context.Context, t *lockedTable) error {
 	table := lock.OnTable(t.table.ID, lock.KeyShare)
 	if !t.NoWait && !t.SkipLocked || !l.x.engine.canSpill() {
-		return l.x.Lock(ctx, table)
+		return l.x.Locks.Lock(ctx, table)
 	}
-	claims, former := append([]lock.Claim{table}, l.keyClaims(t)...), l.x.owner.Missing([]lock.Claim{table})
-	err := l.x.owner.Try(ctx, claims...)
-	if err == nil && !l.x.owner.Holds(table) {
-		if err = l.x.Lock(ctx, lock.OnTable(t.table.ID, lock.Reference)); err == nil {
-			err = l.x.owner.Try(ctx, claims...)
+	claims, former := append([]lock.Claim{table}, l.keyClaims(t)...), l.x.Locks.Missing([]lock.Claim{table})
+	err := l.x.Locks.Try(ctx, claims...)
+	if err == nil && !l.x.Locks.Holds(table) {
+		if err = l.x.Locks.Lock(ctx, lock.OnTable(t.table.ID, lock.Reference)); err == nil {
+			err = l.x.Locks.Try(ctx, claims...)
 		}
 	}
-	if t.busy = len(l.x.owner.Missing(claims)) > 0; err != nil || t.busy {
+	if t.busy = len(l.x.Locks.Missing(claims)) > 0; err != nil || t.busy {
 		return err
 	}
 	return l.Materializer.AwaitFormerHolders(ctx, former)
@@ -129,7 +129,7 @@ func (l *rowLocker) keyClaims(t *lockedTable) []lock.Claim {
 	if lock.Mode(t.Strength) != lock.Update || !l.x.engine.canSpill() {
 		return nil
 	}
-	return []lock.Claim{l.x.owner.LockingKeys(t.table.ID)}
+	return []lock.Claim{l.x.Locks.LockingKeys(t.table.ID)}
 }
 
 func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
@@ -287,13 +287,13 @@ func (l *rowLocker) lockSome(ctx context.Context, candidates []candidate) error 
 			wait = append(wait, l.keyClaims(t)...)
 		}
 	}
-	if err := l.x.Lock(ctx, wait...); err != nil {
+	if err := l.x.Locks.Lock(ctx, wait...); err != nil {
 		return err
 	}
-	return l.x.owner.Try(ctx, try...)
+	return l.x.Locks.Try(ctx, try...)
 }
 
-func (l *rowLocker) unlocked(r lockedRow) bool { return r.of.busy || !l.x.owner.Holds(r.claim) }
+func (l *rowLocker) unlocked(r lockedRow) bool { return r.of.busy || !l.x.Locks.Holds(r.claim) }
 
 // excluded reports whether a candidate is new since the first run, or the policies for UPDATE hide it.
 func (l *rowLocker) excluded(c candidate) bool {
@@ -342,7 +342,7 @@ func (l *rowLocker) pin(locked []candidate) (current bool, err error) {
 	if !current {
 		return false, nil
 	}
-	l.x.relies = l.x.relies || len(checks) > 0
+	l.x.Locks.Relies = l.x.Locks.Relies || len(checks) > 0
 	l.Changes().Expect(checks...)
 	return true, l.x.count(checks...)
 }

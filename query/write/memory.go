@@ -11,7 +11,7 @@ func (x *Interactive) memory() int {
 		perPermit = 300
 		copies    = 2 // a mutation and its encoding
 	)
-	return x.tx.changes.Memory() + x.notifications.Memory() + x.owner.Memory() + x.Isolation.Memory() + x.tx.written*copies + len(x.tx.permits)*perPermit + x.savepointBytes
+	return x.tx.changes.Memory() + x.notifications.Memory() + x.Locks.Memory() + x.Isolation.Memory() + x.tx.written*copies + len(x.tx.permits)*perPermit + x.savepointBytes
 }
 
 // reserve makes room for the rows of the current statement, which have some bytes in total. x may be nil.
@@ -46,7 +46,7 @@ func (x *Interactive) ReserveSavepoints(bytes int) error {
 // EndStatement must follow each statement, unless that has ended the transaction. x may be nil.
 func (x *Interactive) EndStatement() {
 	if x != nil {
-		x.missing = nil
+		x.Locks.Needed = nil
 		x.account.MoveToDisk(x.isLarge())
 		x.account.Set(x.memory())
 	}

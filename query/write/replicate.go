@@ -30,7 +30,7 @@ func (x *Interactive) Replicate(ctx context.Context, produce func(emit func(muta
 		if err != nil {
 			return err
 		}
-		return x.Lock(ctx, claims...)
+		return x.Locks.Lock(ctx, claims...)
 	})
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/write/txlock"
 )
 
 var errSteps = errors.New("write: the statement has several steps")
@@ -90,8 +91,8 @@ func (x *Interactive) writeInMemory(ctx context.Context, from *Spool, end constr
 		return nil
 	})
 	all = append(all, end.Mutation(from.table))
-	for ; err == nil; err = x.Lock(ctx, x.missing...) {
-		if err := x.tx.changes.Evaluate(all); !errors.Is(err, errUnlocked) {
+	for ; err == nil; err = x.Locks.Lock(ctx, x.Locks.Needed...) {
+		if err := x.tx.changes.Evaluate(all); !errors.Is(err, txlock.ErrUnlocked) {
 			return cmp.Or(err, x.count(all...))
 		}
 	}

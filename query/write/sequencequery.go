@@ -103,7 +103,7 @@ func (s *statement) defaultFor(c row.Column, numbers *drafting.Numbers) (expr.No
 // AwaitLock implements sequencefunc.Locker. Only a transaction keeps the lock.
 func (s *statement) AwaitLock(ctx context.Context, c lock.Claim) error {
 	if x := s.Interactive(); x != nil {
-		return x.Lock(ctx, c)
+		return x.Locks.Lock(ctx, c)
 	}
 	pass, err := s.Materializer.Locks().Admit(ctx, []*mutation.Batch{{Caller: s.Caller.Name}}, func() []lock.Claim { return []lock.Claim{c} }, c)
 	pass.Done(ctx)

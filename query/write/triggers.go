@@ -116,7 +116,7 @@ func (s *statement) conclude(ctx context.Context, items []parse.SelectItem, err 
 	case s.Transaction == nil && s.Once.Key != "":
 		return f.replay(ctx, items, err)
 	case f.hasBegun() && (errors.Is(err, duck.ErrCatalogChanged) || materializer.MayBeBehind(err)):
-		f.before.locks = s.Interactive().owner.Mark()
+		f.before.locks = s.Interactive().Locks.Mark()
 		return cmp.Or(s.Interactive().RollbackTo(ctx, f.before), err)
 	}
 	return err
@@ -288,7 +288,7 @@ func (f *firing) Lock(ctx context.Context, t *catalog.Table, rows ...mutation.Mu
 	if x.isLarge() {
 		err = x.spill(ctx, t.ID)
 	} else {
-		err = x.Lock(ctx, claims...)
+		err = x.Locks.Lock(ctx, claims...)
 	}
 	if err == nil && (f.permit.Outdated() || x.Catalog().Outdates(before, t)) {
 		return duck.ErrCatalogChanged

@@ -107,7 +107,7 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 		return ErrNeedsTransaction
 	}
 	for _, t := range tables {
-		if err := x.Lock(ctx, lock.OnTable(t.ID, lock.Update)); err != nil {
+		if err := x.Locks.Lock(ctx, lock.OnTable(t.ID, lock.Update)); err != nil {
 			return err
 		}
 	}

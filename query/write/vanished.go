@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/duck"
@@ -98,20 +97,11 @@ func (c *changer) awaitRows(ctx context.Context) (waited bool, err error) {
 	}
 	if x := c.Interactive(); x != nil {
 		if authorize.For(x.Catalog(), c.Caller).HasPoliciesFor(c.table) { // they may still exclude the rows
-			return true, x.await(ctx, c.table, claims())
+			return true, x.Locks.Await(ctx, c.table, claims())
 		}
-		return true, x.Lock(ctx, claims()...)
+		return true, x.Locks.Lock(ctx, claims()...)
 	}
 	pass, err := c.Materializer.Locks().Admit(ctx, []*mutation.Batch{&c.batch.Batch}, claims, table)
 	pass.Done(ctx)
 	return waited, err
-}
-
-// await waits for locks in a table, and releases them again.
-func (x *Interactive) await(ctx context.Context, t *catalog.Table, claims []lock.Claim) error {
-	if err := x.Lock(ctx, lock.OnTable(t.ID, lock.KeyShare)); err != nil {
-		return err
-	}
-	defer x.owner.ReleaseFrom(ctx, x.owner.Mark())
-	return x.Lock(ctx, claims...)
 }

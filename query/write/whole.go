@@ -32,7 +32,7 @@ func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*ca
 		if own.Isolation.Close(); !isolation.IsConflict(err) {
 			break
 		}
-		before.locks = x.owner.Mark()
+		before.locks = x.Locks.Mark()
 		if err := x.RollbackTo(ctx, before); err != nil {
 			return err
 		}

@@ -86,7 +86,7 @@ func (s *Undoer) lock(ctx context.Context, name parse.TableName) (*catalog.Table
 			WithHint("commit them first, or undo them with ROLLBACK")
 	}
 	x.Requires(t, restoreAccess)
-	if err := x.LockTable(ctx, t, lock.Update, false); err != nil {
+	if err := x.Locks.LockTable(ctx, t, lock.Update, false); err != nil {
 		return nil, err
 	}
 	if _, err := s.Log.Barrier(ctx); err != nil {
