@@ -36,7 +36,7 @@ func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (rece
 }
 
 func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, _ error) {
-	if err := x.prepareReply(); err != nil {
+	if err := x.reply.prepare(x.tx.changes); err != nil {
 		return receipt, err
 	}
 	changes := x.tx.changes
@@ -90,7 +90,7 @@ func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, e
 
 // writeEntry commits a transaction in memory as the batch b, whose mutations follow its own.
 func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
-	changes, last := x.tx.changes, x.withReply(b.Mutations)
+	changes, last := x.tx.changes, x.reply.appendTo(x.tx.changes, b.Mutations)
 	changes.Seal()
 	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) (err error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)

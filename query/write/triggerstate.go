@@ -1,57 +1,17 @@
 package write
 
 import (
-	"cmp"
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
-
-// reply selects the rows of the only write of a transaction from those of its triggers.
-type reply struct {
-	table  log.TableID
-	places []int // in the batch; -1 for a skipped row
-
-	header  *mutation.Batch    // of WriteBatch, else nil
-	applied []mutation.Applied // of its rows, if the transaction has been on disk from the start
-}
-
-// KeepReply stores the outcome of the transaction's only write with its idempotency key.
-func (x *Interactive) KeepReply() { x.reply = new(reply) }
-
-// isDue reports whether the commit must store a reply, even without changes. r may be nil.
-func (r *reply) isDue() bool { return r != nil && r.table != 0 }
-
-// withReply adds the selection of the reply to the last mutations of a commit.
-func (x *Interactive) withReply(last []mutation.Mutation) []mutation.Mutation {
-	if !x.reply.isDue() {
-		return last
-	}
-	end := constraint.End{Reply: make([]int, len(x.reply.places))}
-	for i, place := range x.reply.places {
-		if place >= 0 {
-			end.Reply[i] = len(x.tx.changes.Batch.Mutations) + len(last) - place
-		}
-	}
-	return append(last, end.Mutation(x.reply.table))
-}
-
-// prepareReply gives a transaction without changes the Raft group of its reply.
-func (x *Interactive) prepareReply() error {
-	if !x.reply.isDue() || !x.tx.changes.IsEmpty() {
-		return nil
-	}
-	return cmp.Or(x.tx.changes.Truncate(x.tx.changes.Mark().InMemory()), x.tx.changes.Evaluate([]mutation.Mutation{constraint.End{}.Mutation(x.reply.table)}))
-}
 
 // checkTriggers precedes the evaluation of mutations of one locked table. It fails if they would skip a
 // trigger, and otherwise lets the commit check that again.
