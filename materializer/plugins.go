@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/reencode"
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
@@ -33,7 +34,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		{Feature: &versionFeature{state: s.m.all.features}, Watches: isClusterTable},
 		{Feature: &fenceFeature{state: s.m.all}, Watches: isClusterTable},
 		{Feature: &redefineFeature{step: s}, Op: mutation.Redefine},
-		{Feature: &reencodeFeature{step: s}, Op: mutation.Reencode},
+		reencode.New(s),
 		{Feature: &catalogFeature{step: s}, Watches: changesCatalog},
 		{Feature: &idempotencyFeature{step: s}},
 	}

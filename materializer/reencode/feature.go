@@ -1,4 +1,6 @@
-package materializer
+// Package reencode applies mutation.Reencode, which stores a row again in the current schema version
+// of its table, without a change in the log.
+package reencode
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
@@ -11,8 +13,8 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// reencodeFeature applies mutation.Reencode.
-type reencodeFeature struct {
+// feature applies mutation.Reencode.
+type feature struct {
 	apply.Base
 	step apply.Step
 	rows []reencodedRow // of the current batch
@@ -23,8 +25,13 @@ type reencodedRow struct {
 	key, value []byte
 }
 
+// New returns the plugin that applies Reencode mutations in step.
+func New(step apply.Step) apply.Plugin {
+	return apply.Plugin{Feature: &feature{step: step}, Op: mutation.Reencode}
+}
+
 // Plan implements apply.Feature.
-func (f *reencodeFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
+func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error) {
 	f.step.Report(mutation.Applied{})
 	if m.Version != mutation.AnyVersion { // see eventstream.Evict
 		return nil, nil
@@ -56,10 +63,10 @@ func (f *reencodeFeature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Erro
 }
 
 // Rollback implements apply.Feature.
-func (f *reencodeFeature) Rollback() { f.rows = nil }
+func (f *feature) Rollback() { f.rows = nil }
 
 // Accept implements apply.Feature.
-func (f *reencodeFeature) Accept(log.Appender) error {
+func (f *feature) Accept(log.Appender) error {
 	for _, r := range f.rows {
 		f.step.Batch().Put(r.partition, r.key, r.value)
 	}
