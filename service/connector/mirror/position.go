@@ -72,21 +72,11 @@ func (c *copier) stopAtLoss(ctx context.Context, partition int32, offset int64) 
 // align gives the position an offset for each partition, and checks that the source has those offsets.
 func (c *copier) align(ctx context.Context, e *extent) error {
 	before := c.at.String()
-	if c.at.Topic == "" {
-		c.at = position{Topic: e.id, Offsets: slices.Clone(c.Starts), Current: c.Clock.Now().UnixMilli()}
-	} else if c.Restarts[0] > c.at.Skipped {
-		c.skip(e)
-	}
-	if c.at.Skipped, c.at.Resume, c.at.Holed, c.at.Replaced = c.Restarts[0], nil, false, c.at.Topic != e.id; c.at.Replaced {
+	c.restart(e)
+	if c.at.Replaced {
 		return cmp.Or[error](c.write(ctx), connector.Stopf("the source topic was deleted and created again, or is in another cluster").WithHint(skipHint))
 	}
-	if c.at.Last == nil {
-		c.at.Last = map[int32]mark{}
-	}
-	if life := c.tombstoneLife; life != nil && (c.at.TombstoneLife == nil || *life < *c.at.TombstoneLife) {
-		c.at.TombstoneLife = life
-	}
-	c.at.Offsets = append(c.at.Offsets, e.starts[min(len(c.at.Offsets), len(e.starts)):]...)
+	c.at.extend(e, c.tombstoneLife)
 	if c.consumed == 0 { // later, the client may already have the records
 		if err := c.checkStarts(ctx, e); err != nil {
 			return err
@@ -96,6 +86,33 @@ func (c *copier) align(ctx context.Context, e *extent) error {
 		return nil
 	}
 	return c.write(ctx)
+}
+
+// restart creates the first position, or applies a new SKIP. It then forgets what the last stop has reported,
+// and notes whether the source is another topic.
+func (c *copier) restart(e *extent) {
+	lastSkip := c.Restarts[0]
+	if c.at.Topic == "" {
+		c.at = position{Topic: e.id, Offsets: slices.Clone(c.Starts), Current: c.Clock.Now().UnixMilli()}
+	} else if lastSkip > c.at.Skipped {
+		c.skip(e)
+	}
+	c.at.Skipped = lastSkip
+	c.at.Resume, c.at.Holed = nil, false
+	c.at.Replaced = c.at.Topic != e.id
+}
+
+// extend adds the new partitions of the source, and lowers TombstoneLife to life, which may be nil.
+func (p *position) extend(e *extent, life *int64) {
+	if known := len(p.Offsets); known < len(e.starts) {
+		p.Offsets = append(p.Offsets, e.starts[known:]...)
+	}
+	if p.Last == nil {
+		p.Last = map[int32]mark{}
+	}
+	if life != nil && (p.TombstoneLife == nil || *life < *p.TombstoneLife) {
+		p.TombstoneLife = life
+	}
 }
 
 // skip accepts what the last stop has reported.
