@@ -57,27 +57,44 @@ func awaitSource(ctx context.Context, c *connector.Change, from *source) error {
 	for began := c.Clock.Now(); clock.Sleep(ctx, 50*time.Millisecond); {
 		var at stored
 		var status connectordef.Status
-		err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status))
-		all, left, unloaded := loadTables(c.Materializer, c.Connector)
-		if err = cmp.Or(err, unloaded); err == nil && (goal.tables == nil || at.LSN >= goal.before && !goal.isMet(c, all, left)) {
-			if goal.tables, err = from.survey(ctx, all); err == nil {
-				goal.before, err = from.settledEnd(ctx)
-			}
-			clock.Sleep(ctx, lagInterval/2)
-		}
-		switch {
-		case err != nil, at.LSN >= goal.before && at.Epoch >= c.Restarts[0] && goal.isMet(c, all, left):
+		if err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status)); err != nil {
 			return err
+		}
+		caughtUp, err := goal.pursue(ctx, c, from, &at)
+		if caughtUp || err != nil {
+			return err
+		}
+		stopped := status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped
+		switch {
 		case c.Statement.Force:
 			c.Warnf("the tables may lack the latest changes of the source")
 			return nil
-		case !c.Enabled || status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped:
+		case !c.Enabled || stopped:
 			return fmt.Errorf("%s does not run, so its tables may lack the latest changes of the source", c.Object)
 		case clock.Elapsed(began, c.Clock.Now(), catchUpPatience):
 			return fmt.Errorf("%s has not caught up with its source within a minute: %s", c.Object, cmp.Or(status.Error, status.Detail, "see system.connectors"))
 		}
 	}
 	return ctx.Err()
+}
+
+// pursue reports whether a subscription at a position has reached the survey. It surveys the source in its
+// first call, and again if the subscription has passed the survey with other tables.
+func (s *survey) pursue(ctx context.Context, c *connector.Change, from *source, at *stored) (reached bool, _ error) {
+	all, left, err := loadTables(c.Materializer, c.Connector)
+	if err != nil {
+		return false, err
+	}
+	if s.tables == nil || at.LSN >= s.before && !s.isMet(c, all, left) {
+		if s.tables, err = from.survey(ctx, all); err == nil {
+			s.before, err = from.settledEnd(ctx)
+		}
+		clock.Sleep(ctx, lagInterval/2)
+		if err != nil {
+			return false, err
+		}
+	}
+	return at.LSN >= s.before && at.Epoch >= c.Restarts[0] && s.isMet(c, all, left), nil
 }
 
 // isMet reports whether the stored tables are those of the survey, and need no copy.
