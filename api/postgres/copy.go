@@ -192,7 +192,7 @@ func (o *copyOut) End(query.Summary) error {
 		o.conn.send(&pgproto3.CopyData{Data: trailer})
 	}
 	o.conn.sendEmpty('c')
-	return nil
+	return o.conn.flush()
 }
 
 // copyStatement is a parsed COPY.

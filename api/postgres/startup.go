@@ -131,6 +131,9 @@ func (s startup) scram(user string) (none identity.Caller, err error) {
 
 func (s startup) ask(question pgproto3.BackendMessage, answer pgproto3.FrontendMessage) error {
 	s.send(question)
+	if err := s.flush(); err != nil {
+		return err
+	}
 	kind, body, err := s.receive(s.life)
 	if err == nil && (kind != 'p' || answer.Decode(body) != nil) {
 		return violation("expected an authentication response")

@@ -1,11 +1,14 @@
 package postgres_test
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -67,6 +70,23 @@ func TestConcurrentIndexInPipeline(t *testing.T) {
 	pipeline.ExecParams("CREATE UNIQUE INDEX CONCURRENTLY ON t (v)", nil, nil, nil, nil)
 	pipeline.ExecParams("SELECT 1", nil, nil, nil, nil)
 	noError(t, b.PgConn().ExecBatch(t.Context(), &pipeline).Close())
+}
+
+func TestPipelineAwaitsFlush(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	a, b := s.connect(t).PgConn(), s.connect(t)
+	pipeline := a.StartPipeline(t.Context())
+	pipeline.SendQueryParams("SELECT pg_advisory_lock(1)", nil, nil, nil, nil)
+	pipeline.SendQueryParams("SELECT pg_advisory_lock(2)", nil, nil, nil, nil)
+	noError(t, pipeline.Flush()) // of the client's buffer
+	for free := true; free; {
+		noError(t, b.QueryRow(t.Context(), "SELECT CASE WHEN pg_try_advisory_lock(2) THEN pg_advisory_unlock(2) ELSE false END").Scan(&free))
+	}
+	noError(t, a.Conn().SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+	if n, err := a.Conn().Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the server has sent %d bytes before Flush or Sync: %v", n, err)
+	}
 }
 
 // The catalog changes all the time, which must fail neither the imports nor the migrations.

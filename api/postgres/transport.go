@@ -49,13 +49,9 @@ func (t *transport) stopReading() { _ = t.socket.SetReadDeadline(time.Unix(1, 0)
 
 func in(d time.Duration) time.Time { return clock.System{}.Now().Add(d) }
 
-// receive returns the next message, whose body is valid until the next call.
+// receive returns the next message, whose body is valid until the next call. Like PostgreSQL, it sends
+// no pending messages: psycopg would take an early result of a pipeline for that of a later statement.
 func (t *transport) receive(ctx context.Context) (kind byte, body []byte, err error) {
-	if t.in.Buffered() == 0 {
-		if err := t.flush(); err != nil {
-			return 0, nil, err
-		}
-	}
 	if kind, body, err = t.in.next(t.maxMessage); errors.Is(err, errOversized) {
 		if err = t.in.skip(); err == nil {
 			return kind, nil, errOversized.WithHint("the limit is %s (limits.body); use COPY for many rows", size.Bytes(t.maxMessage))
