@@ -177,7 +177,13 @@ func (at *broker) drop(ctx context.Context) error {
 	if at.topic != eventsTable {
 		return dropTopic(ctx, at.address, at.topic)
 	}
-	_, err := at.server.SQL(ctx, "DROP TABLE "+eventsTable)
+	if _, err := at.server.SQL(ctx, "DROP TABLE "+eventsTable); err != nil {
+		return err
+	}
+	_, err := at.server.SQL(ctx, "CLEAR DROPPED TABLES")
+	if refused, ok := errors.AsType[*process.RefusedError](err); ok && refused.Reply.Code == "syntax_error" {
+		return nil // a build without UNDROP
+	}
 	return err
 }
 
