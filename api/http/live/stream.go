@@ -111,7 +111,13 @@ func (e *eventStream) deliver(ctx context.Context) {
 			e.handler.Logger.Error("stream failed", "request_id", e.id, "error", fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
 		}
 	}()
-	if err := e.pump(ctx); errors.Is(err, os.ErrDeadlineExceeded) {
+	e.recordEnd(ctx, e.pump(ctx))
+}
+
+// recordEnd is not part of deliver, because the runtime halves the stack of a waiting stream to 4 KiB only
+// if its frames take less than about 1,200 bytes.
+func (e *eventStream) recordEnd(ctx context.Context, err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		e.handler.Metrics.CutOff(metrics.Slow)
 	}
 	if e.handler.Logger.Enabled(ctx, slog.LevelDebug) {
