@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -35,6 +36,7 @@ type Log interface {
 	AddMember(ctx context.Context, of log.Members, r log.ReplicaID) error
 	Promote(ctx context.Context, of log.Members, r log.ReplicaID) error
 	RemoveMember(ctx context.Context, of log.Members, r log.ReplicaID) error
+	Neglected() time.Duration
 	MarkLeaving()
 	Leaving() <-chan struct{}
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error

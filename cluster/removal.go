@@ -13,12 +13,12 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// Raft tells a replica that it was removed only as long as its leader still talks to it. Of two
-// nodes the one that stays needs no answer any more, so the other may never hear that its removal
-// is committed. It then waits for a leader, and asks.
+// A leader stops replicating to a replica when it applies the removal, so the replica may never
+// learn that the removal is committed. It then asks the other nodes.
 
-// doubtAfter is for how many looks a node has no leader before it asks whether it is a member.
-const doubtAfter = 3
+// doubtAfter is how long a node receives no entries or heartbeats before it asks whether it is a
+// member.
+const doubtAfter = 3 * watchEvery
 
 // Removed is closed when the other nodes say that this one is no member any more. Its process has
 // nothing left to do.
@@ -55,7 +55,7 @@ func (c *Contacts) WhileMember(ctx context.Context, step func(context.Context) e
 	var asking sync.WaitGroup
 	asking.Go(func() {
 		defer cancel()
-		for !removed && clock.Sleep(ctx, doubtAfter*watchEvery) {
+		for !removed && clock.Sleep(ctx, doubtAfter) {
 			removed, _ = c.wasRemoved(ctx, *c.self.Load())
 		}
 	})

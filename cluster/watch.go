@@ -18,7 +18,6 @@ func (c *Cluster) watch(ctx context.Context) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	balance := balancer{self: c.o.Identity.Node, log: c.o.Log, logger: c.o.Logger}
-	leaderless := 0 // looks
 	completed := c.o.Identity.InitialGroups()
 	for {
 		select {
@@ -38,10 +37,7 @@ func (c *Cluster) watch(ctx context.Context) {
 			return !slices.ContainsFunc(voters, func(n Node) bool { return n.ID == id })
 		})
 		c.noteFull(voters, states)
-		if leaderless++; c.led() {
-			leaderless = 0
-		}
-		if leaderless >= doubtAfter {
+		if c.o.Log.Neglected() >= doubtAfter {
 			if all, some := c.o.Contacts.wasRemoved(ctx, c.state()); all {
 				close(c.removed)
 				return

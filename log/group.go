@@ -41,6 +41,7 @@ type group struct {
 	timeoutNow     timeoutNowRepeater // repeats the leader's request to take over
 	forwarded      forwardedProposals // delayed while this node resigns
 	silentTicks    atomic.Int64       // maintenance ticks since the last message from a leader
+	neglectedTicks atomic.Int64       // the same for messages that a leader sends only to members
 
 	saved      savedLog // tracks the contents of the Raft log
 	kept       keptEntries

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4/config"
@@ -8,13 +9,15 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// inboxNetwork lets a test add to the messages that a node receives.
+// inboxNetwork lets a test change the messages that a node receives.
 type inboxNetwork struct {
 	Network
 	config.TransportFactory
 
 	handle raftio.MessageHandler
 	last   atomic.Pointer[raftpb.MessageBatch]
+
+	readsOnly atomic.Bool // drops all messages except the responses to reads
 }
 
 func (n *inboxNetwork) Transport(valid func(string) bool) config.TransportFactory {
@@ -25,6 +28,9 @@ func (n *inboxNetwork) Transport(valid func(string) bool) config.TransportFactor
 func (n *inboxNetwork) Create(c config.NodeHostConfig, handle raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	n.handle = handle
 	return n.TransportFactory.Create(c, func(b raftpb.MessageBatch) {
+		if n.readsOnly.Load() {
+			b.Requests = slices.DeleteFunc(b.Requests, func(m raftpb.Message) bool { return m.Type != raftpb.ReadIndexResp })
+		}
 		n.last.Store(&b)
 		handle(b)
 	}, chunks)

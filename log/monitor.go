@@ -113,8 +113,10 @@ func (m *monitor) checkIsolation() {
 	for _, g := range m.log.groups() {
 		if g.leads() || !m.log.opened.Load() { // a leader without a majority steps down
 			g.silentTicks.Store(0)
+			g.neglectedTicks.Store(0)
 			continue
 		}
+		g.neglectedTicks.Add(1)
 		ticks := g.silentTicks.Add(1)
 		began = began || ticks == isolationTicks
 		if ticks%probeTicks == 0 {
@@ -184,9 +186,24 @@ func (l *Log) OnIsolated(f func(*problem.Error)) {
 
 // observeLeader records m if only a leader can have sent it.
 func (g *group) observeLeader(m *raftpb.Message) {
-	if m.Type == raftpb.Heartbeat || m.Type == raftpb.Replicate || m.Type == raftpb.ReadIndexResp {
+	toMember := m.Type == raftpb.Heartbeat || m.Type == raftpb.Replicate
+	if toMember {
+		g.neglectedTicks.Store(0)
+	}
+	if toMember || m.Type == raftpb.ReadIndexResp {
 		g.silentTicks.Store(0)
 	}
+}
+
+// Neglected returns the longest time for which a group has received neither entries nor heartbeats.
+// This is the only sign of a removal that the replica has missed: the leader still answers its
+// reads, which keeps it from starting an election.
+func (l *Log) Neglected() time.Duration {
+	var ticks int64
+	for _, g := range l.groups() {
+		ticks = max(ticks, g.neglectedTicks.Load())
+	}
+	return time.Duration(ticks) * maintenanceTick
 }
 
 // hasLeader reports whether this node knows a leader of g and has heard from it recently.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftpb"
+
 	"kalamlog.dev/kalam/log/datadir"
 )
 
@@ -37,6 +39,32 @@ func TestInterruptedRemoval(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A replica that misses its removal can tell, although the leader keeps answering its reads.
+func TestMissedRemoval(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t, 3)
+	options := func(node NodeID) Options { return w.options(t.TempDir(), datadir.FirstIdentity(node, 1, 2, 3)) }
+	inbox, third := &inboxNetwork{Network: w.nets[3]}, options(3)
+	third.Network = inbox
+	logs := openNodes(t, options(1), options(2), third)
+	gone := logs[2]
+	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, func() bool { return gone.Leader().Replica == 1 })
+	inbox.readsOnly.Store(true)
+	if err := logs[0].RemoveMember(testContext(t), membersOf(t, logs[0]), 3); err != nil {
+		t.Fatal(err)
+	}
+	answer := raftpb.Message{Type: raftpb.ReadIndexResp, ShardID: uint64(firstGroup), From: 1, To: 3, Term: gone.Leader().Term}
+	waitFor(t, func() bool {
+		inbox.deliver(answer)
+		return gone.Neglected() >= time.Second
+	})
+	waitFor(t, func() bool { return logs[0].Neglected() == 0 && logs[1].Neglected() == 0 })
+	closeNodes(t, logs...)
 }
 
 func TestLeavingNodeYieldsLeadership(t *testing.T) {

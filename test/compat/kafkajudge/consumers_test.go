@@ -187,8 +187,9 @@ func (r *rig) leave(node int) {
 	r.call(http.MethodPost, "/v1/cluster/remove", fmt.Sprintf(`{"node": %d}`, node), nil)
 	select {
 	case <-s.Exited():
-	case <-r.ctx.Done():
-		r.t.Fatalf("node %d goes on after it was removed", node)
+	case <-time.After(patience):
+		s.Kill()
+		r.t.Fatalf("node %d goes on after it was removed\n%s", node, s.Output())
 	}
 }
 
