@@ -38,13 +38,16 @@ var placeholderForms = func() []string {
 	}
 }()
 
-// placeholderParts has a part of each form, to exclude most rows without parsing them.
-var placeholderParts = [][]byte{
-	[]byte(Placeholder), []byte(placeholderBase64), []byte(placeholderUUID), []byte("95,95,100"), []byte("95, 95, 100"), []byte("1970-04-06"),
-}
+// Each form contains one of these parts, so most rows are excluded without parsing. The parts of
+// arrays begin with common bytes, which makes the search for them slow.
+var (
+	textParts  = [][]byte{[]byte(Placeholder), []byte(placeholderBase64)}
+	arrayParts = [][]byte{[]byte(placeholderUUID), []byte("95,95,100"), []byte("95, 95, 100"), []byte("1970-04-06")}
+)
 
 func mayHavePlaceholder(text []byte) bool {
-	return slices.ContainsFunc(placeholderParts, func(part []byte) bool { return bytes.Contains(text, part) })
+	occurs := func(part []byte) bool { return bytes.Contains(text, part) }
+	return slices.ContainsFunc(textParts, occurs) || bytes.IndexByte(text, '[') >= 0 && slices.ContainsFunc(arrayParts, occurs)
 }
 
 func isPlaceholder(value []byte) bool {
