@@ -17,7 +17,7 @@ export CGO_CXXFLAGS ?= -O2
 # Pebble links a zstd library that Kalam never calls, and whose forced inlining takes two minutes to
 # compile. PostgreSQL's parser sets -g itself, and variable tracking is the expensive part of that.
 export CGO_CFLAGS   ?= -O2 -DZSTD_NO_INLINE -fno-var-tracking
-# The version is the next release, as cmd/kalam names it, followed by the commit.
+# The version is the one that cmd/kalam names, followed by the commit.
 RELEASE := $(shell sed -n 's/^var version = "\(.*\)"$$/\1/p' cmd/kalam/main.go)
 VERSION ?= $(RELEASE)$(addprefix .g,$(shell git describe --always --dirty --exclude '*' 2>/dev/null))
 # DuckDB's library links with -rdynamic, which exports all symbols and retains 10 MB of unused code.

@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/cmd/cli"
 )
 
-// version is the next release. The Makefile reads this line, and adds the commit through the linker.
-var version = "v0.4.0-dev"
+// version is the current or the next release. The Makefile reads this line, and adds the commit through the linker.
+var version = "v0.4.0"
 
 func main() {
 	os.Exit(cli.Program{Version: version}.Run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
