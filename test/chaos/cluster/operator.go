@@ -28,6 +28,10 @@ func (n *Node) binary() string {
 	return n.cluster.options.Binary
 }
 
+// PreviousRunsAlone reports whether the previous release is 0.2, which cannot share a cluster with
+// later releases. The Makefile names the binary after its commit.
+func (c *Cluster) PreviousRunsAlone() bool { return strings.HasSuffix(c.options.Previous, "fbd8ecfa") }
+
 // Run runs a kalam command against the node, on the node's host, and returns the output.
 func (n *Node) Run(ctx context.Context, args ...string) (string, error) {
 	out, err := n.tool(ctx, append(args, "--url", n.Client.URL)...)

@@ -10,28 +10,40 @@ import (
 	"kalamlog.dev/kalam/test/chaos/cluster"
 )
 
+// previousFeatureVersion is the highest feature version of the previous release.
+const previousFeatureVersion = 5
+
+// gatedStatements need a higher one.
+var gatedStatements = []string{
+	"CREATE TABLE gated (id INT PRIMARY KEY) WITH (private_history = true)",
+	"CREATE FUNCTION gated() RETURNS INT LANGUAGE sql AS 'SELECT 1'",
+}
+
 // upgradeFaults returns the faults that need a cluster that has not been upgraded yet. They run
 // before all other faults.
 func upgradeFaults() []*fault {
 	return []*fault{
 		{name: "upgrade-from-previous", nodes: 1, previous: true, setup: cluster.Setup{Previous: true}, inject: upgradeFromPrevious},
-		{name: "rolling-upgrade", nodes: 3, majority: true, short: true, setup: cluster.Setup{FeatureVersion: 1}, inject: rollingUpgrade},
+		{name: "rolling-upgrade", nodes: 3, majority: true, short: true, setup: cluster.Setup{FeatureVersion: previousFeatureVersion}, inject: rollingUpgrade},
 	}
 }
 
-// upgradeFromPrevious upgrades from the previous release one node at a time. The two releases
-// reject each other's connections, so the upgraded nodes become ready only once they are a
-// majority.
+// upgradeFromPrevious upgrades from the previous release one node at a time. Each node must
+// become ready before the next one stops, unless the two releases reject each other's connections.
+// The upgraded nodes then become ready once they are a majority.
 func upgradeFromPrevious(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	tables := s.createTables(ctx)
 	started := make(chan error, len(s.Nodes()))
 	var errs []error
-	waiting := 0
+	waiting, firstReady := 0, 0
+	if s.PreviousRunsAlone() {
+		firstReady = len(s.Nodes()) / 2
+	}
 	for i, n := range s.others(nil) {
 		errs = append(errs, n.Stop(ctx))
 		n.Setup.Previous = false
 		go func() { started <- n.Start(ctx) }()
-		for waiting++; waiting > 0 && i >= len(s.Nodes())/2; waiting-- {
+		for waiting++; waiting > 0 && i >= firstReady; waiting-- {
 			errs = append(errs, <-started)
 		}
 		wait(ctx, s.hold/4)
@@ -45,15 +57,10 @@ func upgradeFromPrevious(ctx context.Context, s *scene) (func(context.Context) e
 func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error, error) {
 	tables := s.createTables(ctx)
 	nodes := s.others(nil)
-	const newcomer = "99"
-	addReadReplica := func() error {
-		_, err := nodes[0].Run(ctx, "cluster", "add", newcomer+"=127.0.0.1:1", "--read-replica")
-		return err
-	}
 	for i, n := range nodes {
 		if i == len(nodes)-1 {
-			_, events := nodes[0].Client.SQL(ctx, "CREATE TABLE gated (s TEXT, v BIGINT, PRIMARY KEY (s, v)) WITH (type = 'events')")
-			for what, err := range map[string]error{"adding a read replica": addReadReplica(), "creating an event table": events} {
+			for _, what := range gatedStatements {
+				_, err := nodes[0].Client.SQL(ctx, what)
 				if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("node %d supports only", n.ID)) {
 					s.violation("feature version gating", "before node %d is upgraded, %s gives %v", n.ID, what, err)
 				}
@@ -65,10 +72,10 @@ func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error,
 		}
 		wait(ctx, s.hold/6)
 	}
-	if err := errors.Join(tables.check(ctx), addReadReplica()); err != nil {
-		return nil, err
+	err := tables.check(ctx)
+	if err == nil {
+		_, err = nodes[0].Client.SQL(ctx, strings.Join(gatedStatements, "; "))
 	}
-	_, err := nodes[0].Run(ctx, "cluster", "remove", newcomer)
 	return nothing, err
 }
 
