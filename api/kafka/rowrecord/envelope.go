@@ -27,7 +27,7 @@ type change struct {
 }
 
 // mayBeWrapped reports whether value has a string that names a member of a wrapper. It runs for
-// every record, and takes half the time of two calls of bytes.Contains.
+// every record, so it visits each quote once; bytes.Contains would stop at each of them per name.
 func mayBeWrapped(value []byte) bool {
 	for {
 		i := bytes.IndexByte(value, '"')
