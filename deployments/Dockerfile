@@ -18,7 +18,7 @@ FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
 COPY --from=console /src/service/console/dist service/console/dist
-ARG VERSION=v0.4.0
+ARG VERSION=v0.5.0-dev
 # The caches lie where Go has them for root in any container: C code is compiled anew when its path changes.
 RUN --mount=type=cache,id=kalam-modules,target=/root/go/pkg/mod \
     --mount=type=cache,id=kalam-build,target=/root/.cache/go-build \
@@ -40,7 +40,7 @@ HEALTHCHECK --interval=10s --timeout=6s --start-period=1m CMD ["/usr/local/bin/k
 ENTRYPOINT ["/usr/local/bin/kalam"]
 CMD ["serve"]
 
-ARG VERSION=v0.4.0
+ARG VERSION=v0.5.0-dev
 ARG COMMIT=unknown
 LABEL org.opencontainers.image.title="Kalam" \
       org.opencontainers.image.description="An event-sourced streaming database" \

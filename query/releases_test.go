@@ -20,7 +20,7 @@ import (
 )
 
 // releases lists the commits whose SQL must keep working.
-var releases = []string{"79425ec", "fbd8ecfa", "12b79af9"}
+var releases = []string{"79425ec", "fbd8ecfa", "12b79af9", "c7a3bafb"}
 
 // comparedFiles have a case in each line, and take their results from PostgreSQL.
 var comparedFiles = []string{

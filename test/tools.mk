@@ -226,7 +226,7 @@ $(FLINK)/Flink.class: $(addprefix bench/nexmark/testdata/,pom.xml Flink.java)
 	javac -proc:none -cp '$(FLINK)/*' -d $(FLINK) bench/nexmark/testdata/Flink.java
 
 # The previous release, which the upgrade faults run. It is built from this repository's history.
-PREVIOUS_RELEASE := 12b79af9
+PREVIOUS_RELEASE := c7a3bafb
 PREVIOUS         := .cache/kalam-$(PREVIOUS_RELEASE)
 
 $(PREVIOUS):

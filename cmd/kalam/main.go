@@ -9,7 +9,7 @@ import (
 )
 
 // version is the current or the next release. The Makefile reads this line, and adds the commit through the linker.
-var version = "v0.4.0"
+var version = "v0.5.0-dev"
 
 func main() {
 	os.Exit(cli.Program{Version: version}.Run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
