@@ -23,6 +23,7 @@ const (
 	Routines                     // functions, triggers, schedules, domains, notifications, text search, and work that follows each group's leader
 	Growth                       // added Raft groups, remote segments of topics, and events that leave the state
 	Connectors                   // subscriptions, mirrors and webhooks
+	Conversions                  // conversions in schema versions, and routines that keep their caller's rows
 	next
 )
 
