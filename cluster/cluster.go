@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -72,6 +73,7 @@ type Writer interface {
 // Options configures a Cluster.
 type Options struct {
 	Dir       string         // required: the data directory, which has the identity
+	FS        vfs.FS         // of Dir, default the operating system's
 	Identity  log.Identity   // required: what Find returned
 	Log       Log            // required
 	State     Tables         // required
@@ -121,6 +123,7 @@ type Cluster struct {
 // Open registers the node and starts to answer the others. A replica that does not vote first waits
 // until it has all data files; it is then made a voter, unless it is a read replica.
 func Open(ctx context.Context, o Options) (*Cluster, error) {
+	o.FS = cmp.Or(o.FS, vfs.Default)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	c := &Cluster{o: o, removed: make(chan struct{})}
@@ -230,7 +233,7 @@ func (c *Cluster) identify(ctx context.Context) error {
 	if c.o.Net != nil {
 		c.o.Contacts.announce(stateOf(c.o.Identity)) // it is not founding any more
 	}
-	return datadir.UpdateIdentity(c.o.Dir, c.o.Identity, func(stored *log.Identity) { stored.Cluster = id })
+	return datadir.UpdateIdentity(c.o.FS, c.o.Dir, c.o.Identity, func(stored *log.Identity) { stored.Cluster = id })
 }
 
 // name proposes an id. Of several nodes that do the first wins.

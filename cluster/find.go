@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
@@ -19,6 +22,7 @@ import (
 // FindOptions configures Find.
 type FindOptions struct {
 	Dir    string                // data directory; must exist
+	FS     vfs.FS                // of the identity in Dir, default the operating system's
 	Node   log.NodeID            // as configured
 	Peers  map[log.NodeID]string // as configured, addresses
 	Groups int                   // as configured: Raft groups
@@ -46,10 +50,11 @@ const (
 // waits as long as neither is possible.
 func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	defer s.NotReady.Clear("find")
+	s.FS = cmp.Or(s.FS, vfs.Default)
 	if s.Contacts != nil {
 		s.Contacts.waiting.Store(s.NotReady)
 	}
-	id, err := datadir.ReadIdentity(s.Dir)
+	id, err := datadir.ReadIdentity(s.FS, s.Dir)
 	switch {
 	case err == nil:
 		if err := s.confirm(ctx, id); err != nil {
@@ -62,7 +67,7 @@ func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	if id, err = s.search(ctx); err != nil {
 		return log.Identity{}, err
 	}
-	if err := datadir.WriteIdentity(s.Dir, id); err != nil {
+	if err := datadir.WriteIdentity(s.FS, s.Dir, id); err != nil {
 		return log.Identity{}, err
 	}
 	if s.Net != nil {

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
@@ -162,7 +164,7 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), c.says) {
 					t.Fatalf("have %+v, %v, want %q", id, err, c.says)
 				}
-				if _, err := datadir.ReadIdentity(s.Dir); err == nil {
+				if _, err := datadir.ReadIdentity(vfs.Default, s.Dir); err == nil {
 					t.Error("and yet the directory has an identity")
 				}
 				return
@@ -173,7 +175,7 @@ func TestPlaceOfAnEmptyDirectory(t *testing.T) {
 			if c.member.taken.Load() != c.takes {
 				t.Errorf("the members were told: %v", !c.takes)
 			}
-			if kept, err := datadir.ReadIdentity(s.Dir); err != nil || kept.Replica != id.Replica {
+			if kept, err := datadir.ReadIdentity(vfs.Default, s.Dir); err != nil || kept.Replica != id.Replica {
 				t.Errorf("the directory belongs to %+v, %v", kept, err)
 			}
 		})
@@ -238,7 +240,7 @@ func TestPlaceOfADirectoryWithData(t *testing.T) {
 				m = &member{state: State{Node: 1, Replica: 1}, place: *c.place}
 			}
 			s := optionsOf(t, m)
-			if err := datadir.WriteIdentity(s.Dir, mine); err != nil {
+			if err := datadir.WriteIdentity(vfs.Default, s.Dir, mine); err != nil {
 				t.Fatal(err)
 			}
 			id, err := find(t, s, false)
@@ -265,7 +267,7 @@ func TestEmptyNodesListenBeforeTheyFound(t *testing.T) {
 func TestFounderThatAnotherClusterHasAdded(t *testing.T) {
 	t.Parallel()
 	s := optionsOf(t, &member{place: Place{Known: true, Replica: 3, Cluster: "c"}})
-	if err := datadir.WriteIdentity(s.Dir, datadir.FirstIdentity(3, 1, 2, 3)); err != nil {
+	if err := datadir.WriteIdentity(vfs.Default, s.Dir, datadir.FirstIdentity(3, 1, 2, 3)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := find(t, s, false); err == nil || !strings.Contains(err.Error(), "began to found a new cluster") {

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
 )
@@ -26,7 +28,7 @@ func TestStartingPeersOfAnotherCluster(t *testing.T) {
 		}
 		id := datadir.FirstIdentity(3, 3)
 		id.Cluster, id.Former = "own", "former"
-		if err := datadir.WriteIdentity(s.Dir, id); err != nil {
+		if err := datadir.WriteIdentity(vfs.Default, s.Dir, id); err != nil {
 			t.Fatal(err)
 		}
 		_, err := find(t, s, false)

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
 )
@@ -34,7 +36,7 @@ func (s FindOptions) listenTime() time.Duration {
 // Init asks the node that uses the empty data directory dir to found a cluster. The node may be
 // running or be started later. It discards the request if it finds an existing cluster.
 func Init(dir string) error {
-	id, err := datadir.ReadIdentity(dir)
+	id, err := datadir.ReadIdentity(vfs.Default, dir)
 	if err == nil {
 		return fmt.Errorf("%s has the data of node %d already: a cluster is founded only once", dir, id.Node)
 	}

@@ -107,7 +107,7 @@ func openBareRaft(b *testing.B) func([]byte) error {
 		dir: dir, identity: datadir.FirstIdentity(1, 1), tick: 10 * time.Millisecond, inMemory: 256 << 20,
 		events: electionEvents{leader: &leader},
 	}
-	o.store = raftstore.New(raftstore.Options{Dir: dir, Replica: o.identity.RaftReplica()})
+	o.store = dragonboatStore{raftstore.New(raftstore.Options{Dir: dir, Replica: o.identity.RaftReplica()})}
 	o.create = func(uint64, uint64) statemachine.IOnDiskStateMachine { return nothing{} }
 	host, err := startRaft(o, groups{{id: firstGroup}})
 	if err != nil {
@@ -115,11 +115,12 @@ func openBareRaft(b *testing.B) func([]byte) error {
 	}
 	b.Cleanup(host.Close)
 	<-elected
-	session := host.GetNoOPSession(uint64(firstGroup))
+	bare := host.(dragonboatHost)
+	session := bare.GetNoOPSession(uint64(firstGroup))
 	return func(batch []byte) error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		_, err := host.SyncPropose(ctx, session, batch)
+		_, err := bare.SyncPropose(ctx, session, batch)
 		return err
 	}
 }

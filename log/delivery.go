@@ -93,20 +93,16 @@ func (p *proposer) commit(b *bundle) (statemachine.Result, error) {
 	}
 }
 
-const (
-	// sendRate is how many bytes of an entry the slowest disk and network are thought to take in a
-	// second.
-	sendRate = 1 << 20
-	// proposalTimeout is when dragonboat itself gives up an entry.
-	proposalTimeout = time.Hour
-)
+// sendRate is how many bytes of an entry the slowest disk and network are thought to take in a
+// second.
+const sendRate = 1 << 20
 
 // commitOnce reports in again that the entry was surely not taken and may be by a further attempt.
 func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, again bool, err error) {
 	elected := p.leader.another() // before the entry is on its way
 	timeout := p.limits.timeout + time.Duration(len(b.entry))*time.Second/sendRate
-	var rs *dragonboat.RequestState
-	propose := func() { rs, err = p.host.Propose(p.session, b.command, proposalTimeout) }
+	var pending Pending
+	propose := func() { pending, err = p.host.Submit(p.group, b.command) }
 	if first {
 		p.sequencer.run(b.number, propose)
 	} else {
@@ -118,23 +114,15 @@ func (p *proposer) commitOnce(b *bundle, first bool) (_ statemachine.Result, aga
 	case err != nil:
 		return statemachine.Result{}, dragonboat.IsTempError(err), err
 	}
-	r, err := p.awaitEntry(rs, elected, timeout)
+	ended, err := p.awaitEntry(pending, elected, timeout)
 	if err != nil {
 		return statemachine.Result{}, false, err
 	}
-	switch {
-	case r.Completed():
-		result := r.GetResult()
-		rs.Release()
-		return result, false, nil
-	case r.Dropped():
-		rs.Release()
-		return statemachine.Result{}, true, dragonboat.ErrShardNotReady
-	case r.Timeout():
-		return statemachine.Result{}, false, errUnknown(dragonboat.ErrTimeout)
-	default:
-		return statemachine.Result{}, false, errUnknown(errors.New("the group ended the proposal"))
+	result, err := pending.Outcome(ended)
+	if err == nil || errors.Is(err, dragonboat.ErrShardNotReady) {
+		return result, err != nil, err
 	}
+	return result, false, errUnknown(err)
 }
 
 // Causes of an unknown outcome.
@@ -143,7 +131,7 @@ var (
 	errLost    = errors.New("the entry got lost on its way to the leader")
 )
 
-// awaitEntry returns the result of rs, which was proposed with the given timeout. It reports an
+// awaitEntry returns the end of an entry that was proposed with the given timeout. It reports an
 // unknown outcome only if no node can determine the outcome soon:
 //
 // An entry that was sent to a leader that has since been replaced is either inherited by the new
@@ -153,7 +141,7 @@ var (
 // majority. Otherwise the node is busy, possibly with this entry. Once it has applied all entries
 // committed so far, the entry was either among them or lost.
 func (p *proposer) awaitEntry(
-	rs *dragonboat.RequestState, elected <-chan struct{}, timeout time.Duration,
+	pending Pending, elected <-chan struct{}, timeout time.Duration,
 ) (dragonboat.RequestResult, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var settling sync.WaitGroup
@@ -174,7 +162,7 @@ func (p *proposer) awaitEntry(
 	defer late.Stop()
 	for {
 		select {
-		case r := <-rs.ResultC():
+		case r := <-pending.Ended():
 			return r, nil
 		case <-p.failure.Done():
 			return dragonboat.RequestResult{}, errUnknown(p.failure.Err())
@@ -189,7 +177,7 @@ func (p *proposer) awaitEntry(
 			settle()
 		case <-settled:
 			select {
-			case r := <-rs.ResultC():
+			case r := <-pending.Ended():
 				return r, nil
 			default:
 				return dragonboat.RequestResult{}, errUnknown(why)

@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/fileio"
 	"kalamlog.dev/kalam/log/internal/segment"
-	"kalamlog.dev/kalam/log/raftstore"
 )
 
 // EraseSegments returns nil once no segment holds a change of a dropped table, or one before the
@@ -83,7 +82,7 @@ func (l *Log) EraseRaftLog(ctx context.Context, filler []byte) error {
 }
 
 // compactPast compacts the Raft log until it needs neither the old files nor the current spools.
-func (g *group) compactPast(ctx context.Context, old *raftstore.Rotation, filler []byte) error {
+func (g *group) compactPast(ctx context.Context, old Rotation, filler []byte) error {
 	const firstPause, lastPause = 5 * time.Millisecond, 4 * followerTimeout
 	spools := g.replica.Spooler
 	newer := spools.Rotate()

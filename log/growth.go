@@ -128,7 +128,7 @@ func (l *Log) recordGroup(n NewGroup) error {
 	if l.options.Offline {
 		return nil
 	}
-	return datadir.UpdateIdentity(l.options.Dir, *id, func(stored *Identity) { stored.Added = id.Added })
+	return datadir.UpdateIdentity(l.options.FS, l.options.Dir, *id, func(stored *Identity) { stored.Added = id.Added })
 }
 
 func (l *Log) startAdded(g *group) {
@@ -156,7 +156,7 @@ func (l *Log) stopGrowth() {
 // run lets requests through to a replica that Raft has started.
 func (g *group) run() {
 	g.proposer.host = g.log.host
-	g.proposer.start(g.log.host.GetNoOPSession(uint64(g.id)))
+	g.proposer.start()
 	close(g.started)
 }
 

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -48,6 +47,9 @@ type Options struct {
 
 	Identity Identity // default: node 1 of a cluster of one
 	Network  Network  // to the other nodes; nil: there are none
+
+	// OpenRaft opens the Raft logs. Default: dragonboat's, below Dir. Only a simulation sets it.
+	OpenRaft func(raftstore.Options, *slog.Logger) (RaftStore, error)
 
 	// Offline opens what the last checkpoint covers for reading: Raft does not run, and nothing can
 	// be proposed.
@@ -126,6 +128,9 @@ func (o *Options) setDefaults() {
 	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 128<<20)
 	o.CheckpointInterval = cmp.Or(o.CheckpointInterval, 5*time.Second)
 	o.MinFreeBytes = cmp.Or(o.MinFreeBytes, 256<<20)
+	if o.OpenRaft == nil {
+		o.OpenRaft = openDragonboatStore
+	}
 	if o.Compacted == nil {
 		o.Compacted = func(Partition) bool { return false }
 	}
@@ -168,8 +173,8 @@ type Log struct {
 	lock          io.Closer
 	growth        growth
 	initialGroups int // with which the cluster was created
-	host          *dragonboat.NodeHost
-	raftStore     *raftstore.Store // has the logs of host
+	host          Host
+	raftStore     RaftStore // has the logs of host
 	failure       *replica.Failure
 	metrics       *metrics.Metrics
 	maintenance   *maintenance

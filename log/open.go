@@ -33,7 +33,7 @@ func Open(ctx context.Context, o Options) (*Log, error) {
 }
 
 func (l *Log) open(ctx context.Context) error {
-	if err := datadir.RefuseRestoring(l.options.Dir); err != nil {
+	if err := datadir.RefuseRestoring(l.options.FS, l.options.Dir); err != nil {
 		return err
 	}
 	if err := l.openStorage(); err != nil {
@@ -133,7 +133,7 @@ func (l *Log) openStorage() (err error) {
 		return err
 	}
 	if !o.Offline { // an offline log applies nothing, so it writes nothing in a new format
-		if err := datadir.MarkVersioned(o.Dir); err != nil {
+		if err := datadir.MarkVersioned(o.FS, o.Dir); err != nil {
 			return err
 		}
 		raftstore.ReleaseSpace(filepath.Join(o.Dir, layout.RaftDir))

@@ -9,9 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lni/dragonboat/v4"
-	"github.com/lni/dragonboat/v4/client"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/internal/metrics"
@@ -106,9 +103,9 @@ func TestProposeAll(t *testing.T) {
 // losingHost shows the entries that are proposed, and loses them.
 type losingHost chan []byte
 
-func (h losingHost) Propose(_ *client.Session, entry []byte, _ time.Duration) (*dragonboat.RequestState, error) {
+func (h losingHost) Submit(_ GroupID, entry []byte) (Pending, error) {
 	h <- bytes.Clone(entry)
-	return &dragonboat.RequestState{}, nil
+	return unanswered{}, nil
 }
 
 // TestPipelineKeepsOrderAtALeaderChange loses entries with their leaders. An idempotent batch is
@@ -125,7 +122,7 @@ func TestPipelineKeepsOrderAtALeaderChange(t *testing.T) {
 		barrier: func(context.Context) (Position, error) { return Position{}, nil },
 		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 2},
 	}
-	p.start(nil)
+	p.start()
 	defer p.close()
 	var pipeline Pipeline
 	propose := func(ctx context.Context, batch string, idempotent bool) <-chan error {

@@ -8,9 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lni/dragonboat/v4"
-	"github.com/lni/dragonboat/v4/client"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/internal/metrics"
@@ -22,7 +19,7 @@ import (
 // proposer bundles the batches of concurrent writers into Raft entries. A few senders each have one
 // entry in flight. Batches that arrive while all senders are busy share the next entry.
 type proposer struct {
-	host    raftHost
+	host    submitter
 	group   GroupID
 	clock   clock.Clock
 	metrics *metrics.Metrics
@@ -32,7 +29,6 @@ type proposer struct {
 	applies func(lately time.Duration) bool         // Replica.Applies
 	spooler *spool.Spooler                          // nil: entries are proposed whole
 	limits  proposerLimits
-	session *client.Session
 	done    sync.WaitGroup // senders
 
 	mu struct {
@@ -66,9 +62,9 @@ type proposerLimits struct {
 	senders int
 }
 
-// raftHost is the part of dragonboat that proposes.
-type raftHost interface {
-	Propose(session *client.Session, cmd []byte, timeout time.Duration) (*dragonboat.RequestState, error)
+// submitter is the part of a Host that proposes.
+type submitter interface {
+	Submit(group GroupID, command []byte) (Pending, error)
 }
 
 // proposal is one batch on its way.
@@ -90,8 +86,8 @@ type Answer struct {
 }
 
 // start starts the senders. The fields before mu are set.
-func (p *proposer) start(session *client.Session) {
-	p.session, p.work.L, p.sequencer.advanced.L = session, &p.mu, &p.sequencer
+func (p *proposer) start() {
+	p.work.L, p.sequencer.advanced.L = &p.mu, &p.sequencer
 	for range p.limits.senders {
 		p.done.Go(p.send)
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lni/dragonboat/v4"
-	"github.com/lni/dragonboat/v4/client"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -196,10 +195,15 @@ func TestFailedCommitStopsTheLog(t *testing.T) {
 // deafHost takes proposals and never answers them.
 type deafHost struct{ taken chan struct{} }
 
-func (h deafHost) Propose(*client.Session, []byte, time.Duration) (*dragonboat.RequestState, error) {
+func (h deafHost) Submit(GroupID, []byte) (Pending, error) {
 	h.taken <- struct{}{}
-	return &dragonboat.RequestState{}, nil
+	return unanswered{}, nil
 }
+
+// unanswered is a proposal that never ends.
+type unanswered struct{ Pending }
+
+func (unanswered) Ended() <-chan dragonboat.RequestResult { return nil }
 
 // An entry that was on its way to a leader which another has followed is given up, but not before
 // what that one took over is applied.
@@ -223,7 +227,7 @@ func TestEntryOnItsWayToAFormerLeader(t *testing.T) {
 		},
 		limits: proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 1},
 	}
-	p.start(nil)
+	p.start()
 	defer p.close()
 	answers := make(chan error, 1)
 	go func() { _, err := p.propose(testContext(t), []byte("batch"), ProposeOptions{}); answers <- err }()

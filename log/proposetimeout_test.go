@@ -52,7 +52,7 @@ func TestEntryThatNobodyCommits(t *testing.T) {
 		applies: func(time.Duration) bool { return false },
 		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Millisecond, senders: 1},
 	}
-	p.start(nil)
+	p.start()
 	defer p.close()
 	if _, err := p.propose(testContext(t), []byte("batch"), ProposeOptions{}); !problem.Is(err, problem.Timeout) ||
 		!problem.HasReason(err, problem.OutcomeUnknown) || !errors.Is(err, dragonboat.ErrTimeout) {

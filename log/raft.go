@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/statemachine"
@@ -42,7 +41,7 @@ type raftOptions struct {
 	groups   func() groups // observe and filter incoming messages
 	tick     time.Duration
 	inMemory uint64 // limit on a group's unapplied entries, in bytes
-	store    *raftstore.Store
+	store    RaftStore
 	create   statemachine.CreateOnDiskStateMachineFunc
 	events   raftEvents
 	failed   <-chan struct{} // closed when a replica has failed and will not be ready; nil: never
@@ -50,7 +49,7 @@ type raftOptions struct {
 
 // startRaft starts dragonboat and the groups. dragonboat reports corruption by panicking, which
 // startRaft converts to an error.
-func startRaft(o raftOptions, groups groups) (host *dragonboat.NodeHost, err error) {
+func startRaft(o raftOptions, groups groups) (host Host, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = o.store.PanicError(r)
@@ -67,7 +66,7 @@ func startRaft(o raftOptions, groups groups) (host *dragonboat.NodeHost, err err
 	return host, startGroups(host, o, groups)
 }
 
-func startGroups(host *dragonboat.NodeHost, o raftOptions, groups groups) (err error) {
+func startGroups(host Host, o raftOptions, groups groups) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = o.store.PanicError(r)
@@ -83,7 +82,7 @@ func startGroups(host *dragonboat.NodeHost, o raftOptions, groups groups) (err e
 
 // startReplica starts the replica of one group. It returns when the replica has failed or is ready,
 // which may require installing a snapshot.
-func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOptions, id GroupID) (err error) {
+func startReplica(host Host, members map[uint64]string, o raftOptions, id GroupID) (err error) {
 	c := groupConfig(o, id)
 	if c.IsNonVoting, err = o.store.StartsNonVoting(uint64(id)); err != nil {
 		return err
@@ -111,7 +110,7 @@ func startReplica(host *dragonboat.NodeHost, members map[uint64]string, o raftOp
 }
 
 // closeHost closes host, which may have panicked before.
-func closeHost(host *dragonboat.NodeHost) (err error) {
+func closeHost(host Host) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("close raft: %v", r)
@@ -164,20 +163,20 @@ func (o *Options) inMemory() int64 {
 // startRaft starts the groups on l's replicas.
 func (l *Log) startRaft() (err error) {
 	o := &l.options
-	dir := filepath.Join(o.Dir, layout.RaftDir)
-	if err := raftstore.Prepare(dir, o.Identity.Target, o.Logger); err != nil {
-		return err
-	}
 	described := make([]raftstore.Group, len(l.groups()))
 	for i, g := range l.groups() {
 		described[i] = g.raftGroup()
 	}
+	l.raftStore, err = o.OpenRaft(raftstore.Options{
+		Dir: filepath.Join(o.Dir, layout.RaftDir), Replica: o.Identity.RaftReplica(),
+		Peers: o.Network != nil, Groups: described, Space: l.space,
+	}, o.Logger)
+	if err != nil {
+		return err
+	}
 	if o.Network != nil {
 		l.routeReplicas(o.Network)
 	}
-	l.raftStore = raftstore.New(raftstore.Options{
-		Dir: dir, Replica: o.Identity.RaftReplica(), Peers: o.Network != nil, Groups: described, Space: l.space,
-	})
 	l.growth.turn.Lock()
 	defer l.growth.turn.Unlock()
 	l.host, err = startRaft(l.raftOptions(), l.groups())

@@ -40,7 +40,7 @@ func BeginRestore(o Options) (*Restoring, error) {
 	if err := o.prepare(); err != nil {
 		return nil, err
 	}
-	restoring, err := datadir.IsRestoring(o.Dir)
+	restoring, err := datadir.IsRestoring(o.FS, o.Dir)
 	if err != nil || !restoring {
 		return nil, errors.Join(fmt.Errorf("%s is not prepared for a restore", o.Dir), err)
 	}

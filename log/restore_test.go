@@ -99,7 +99,7 @@ func restoreTo(t *testing.T, dir string, runs, fold io.Reader, node NodeID) Gap 
 	if got := receipt.Position.Part(firstGroup).Index; got != gap.To {
 		t.Errorf("the first entry has index %d, want %d", got, gap.To)
 	}
-	if _, err := datadir.ReadIdentity(dir); err == nil || !strings.Contains(err.Error(), "cut off") {
+	if _, err := datadir.ReadIdentity(vfs.Default, dir); err == nil || !strings.Contains(err.Error(), "cut off") {
 		t.Errorf("half a restore is taken for a node: %v", err)
 	}
 	if err := r.Finish(7); err != nil {

@@ -261,7 +261,7 @@ func TestBufferOfAnUnansweredSpooledEntryIsNotReused(t *testing.T) {
 	p := l.groups()[0].newProposer()
 	p.host, p.applies = deafHost{make(chan struct{}, 1)}, func(time.Duration) bool { return false }
 	p.limits.timeout, p.limits.senders = time.Millisecond, 0 // the test acts as the sender
-	p.start(nil)
+	p.start()
 	w := &proposal{batch: batchOf(write{largeBatches, largeBatch("late")})}
 	if err := p.enqueue(testContext(t), len(w.batch), w); err != nil {
 		t.Fatal(err)

@@ -82,7 +82,7 @@ func (s *Survivor) replayed() bool {
 func (s *Survivor) mark(r datadir.Recovery) error {
 	o := &s.log.options
 	o.Identity.Recovery = &r
-	return datadir.WriteIdentity(o.Dir, o.Identity)
+	return datadir.WriteIdentity(o.FS, o.Dir, o.Identity)
 }
 
 func (s *Survivor) replay(dir string) error {

@@ -37,8 +37,16 @@ func (l *Log) Corrected(stored int64) int64 {
 func (l *Log) ResetTime(ctx context.Context) error {
 	for _, g := range l.groups() {
 		_, err := askAgain(ctx, g, func(ctx context.Context) (any, error) {
-			e := entry.Reset(clock.Micros(l.options.Clock))
-			return l.host.SyncPropose(ctx, l.host.GetNoOPSession(uint64(g.id)), e)
+			pending, err := l.host.Submit(g.id, entry.Reset(clock.Micros(l.options.Clock)))
+			if err != nil {
+				return nil, err
+			}
+			select {
+			case ended := <-pending.Ended():
+				return pending.Outcome(ended)
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
 		})
 		if err != nil {
 			return fmt.Errorf("reset the time of group %d: %w", g.id, err)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/cluster"
@@ -24,7 +25,7 @@ import (
 // openFeatures rejects a data directory whose feature version this node does not support. It must
 // be called before anything in the directory is modified.
 func openFeatures(c config.Config) (*feature.State, error) {
-	return datadir.OpenFeatures(c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
+	return datadir.OpenFeatures(vfs.Default, c.Server.Data, feature.Version(c.Cluster.MaxFeatureVersion))
 }
 
 // registerFeatureMetrics registers the metrics that reveal an incomplete upgrade.
@@ -110,7 +111,7 @@ func (p *peers) whileProbing(ctx context.Context, step func(context.Context) err
 // nothing without a majority, and starting Raft would permanently prevent the older release from
 // opening the directory.
 func (p *peers) awaitUpgradedPeer(ctx context.Context, c config.Config, logger *slog.Logger) error {
-	unversioned, err := datadir.IsUnversioned(c.Server.Data)
+	unversioned, err := datadir.IsUnversioned(vfs.Default, c.Server.Data)
 	if err != nil || !unversioned || p.net == nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/cluster/backup"
 	"kalamlog.dev/kalam/internal/config"
@@ -108,7 +110,7 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 // ownTarget returns this node's name in Raft. It uses the name stored in the data directory if
 // there is one, because the first release gave every node the same name.
 func ownTarget(dir string, node log.NodeID) (string, error) {
-	id, err := datadir.ReadIdentity(dir)
+	id, err := datadir.ReadIdentity(vfs.Default, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return datadir.TargetOf(node), nil
 	}

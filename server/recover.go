@@ -162,7 +162,7 @@ func openSurvivor(c config.Config, logger *slog.Logger, inMemory bool) (s *survi
 // to another node. Default settings are accepted, so that the directory alone is sufficient.
 func survivorIdentity(c config.Config) (log.Identity, error) {
 	dir, defaults := c.Server.Data, config.Default().Cluster
-	id, err := datadir.ReadIdentity(dir)
+	id, err := datadir.ReadIdentity(vfs.Default, dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return id, fmt.Errorf("%s is not a data directory of Kalam", dir)

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/cluster/compare"
@@ -84,14 +86,14 @@ func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, prog
 	}
 	// Without this check, openCore would create the data directory if it does not exist, and Verify
 	// would find no differences.
-	id, err := datadir.ReadIdentity(c.Server.Data)
+	id, err := datadir.ReadIdentity(vfs.Default, c.Server.Data)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s is not a data directory of Kalam", c.Server.Data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read whose data these are: %w", err)
 	}
-	unversioned, err := datadir.IsUnversioned(c.Server.Data)
+	unversioned, err := datadir.IsUnversioned(vfs.Default, c.Server.Data)
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (r *restore) copyCurrentFiles(ctx context.Context) error {
 
 // replaceable returns the parts that an interrupted restore in dir may have copied from s.
 func (s *source) replaceable(ctx context.Context, dir string) (parts []wire.BackupPart, _ error) {
-	if interrupted, err := datadir.IsRestoring(dir); err != nil || !interrupted || s.archived == nil {
+	if interrupted, err := datadir.IsRestoring(vfs.Default, dir); err != nil || !interrupted || s.archived == nil {
 		return s.about.Parts, err
 	}
 	names, err := objstore.NewDir(vfs.Default, dir).List(manifest.DataFolder)

@@ -145,7 +145,7 @@ func checkOutsideNode(dir string) error {
 		if !isRestored(name) && name != tempFolder && !datadir.IsTransferName(name) {
 			continue
 		}
-		if _, err := datadir.ReadIdentity(filepath.Dir(at)); err == nil {
+		if _, err := datadir.ReadIdentity(vfs.Default, filepath.Dir(at)); err == nil {
 			return fmt.Errorf("%s belongs to a node, which deletes other files there: "+
 				"choose a directory outside %s", at, filepath.Dir(at))
 		}
@@ -157,7 +157,7 @@ func checkOutsideNode(dir string) error {
 // node. The new node would not know these files, and would delete or overwrite them. A directory
 // that already belongs to a node is accepted.
 func CheckNewNode(dir string) error {
-	if _, err := datadir.ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := datadir.ReadIdentity(vfs.Default, dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil // opening the node reports any other error
 	}
 	for _, name := range []string{descriptionFile, journalFile} {

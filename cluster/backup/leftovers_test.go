@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/log/datadir"
 )
@@ -71,7 +73,7 @@ func TestResumedBackupKeepsForeignFiles(t *testing.T) {
 func TestBackupInTheFoldersOfANode(t *testing.T) {
 	t.Parallel()
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
-	if err := datadir.WriteIdentity(dir, datadir.FirstIdentity(1, 1)); err != nil {
+	if err := datadir.WriteIdentity(vfs.Default, dir, datadir.FirstIdentity(1, 1)); err != nil {
 		t.Fatal(err)
 	}
 	touch(t, dir, "data/file")

@@ -380,5 +380,5 @@ func Recover(ctx context.Context, dir string, id log.Identity, l log.Replayed, s
 	if err := l.Finish(node.TermAfterRestore(l.Term)); err != nil {
 		return done, err
 	}
-	return done, datadir.WriteIdentity(dir, r.identity)
+	return done, datadir.WriteIdentity(vfs.Default, dir, r.identity)
 }

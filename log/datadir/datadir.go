@@ -135,7 +135,7 @@ func PrepareRestore(dir string) error {
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
 		return e.Name() == LostAndFound || e.Name() == RestoreFile+TempSuffix // the mark was being written
 	})
-	restoring, err := IsRestoring(dir)
+	restoring, err := IsRestoring(vfs.Default, dir)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func PrepareRestore(dir string) error {
 
 // FinishRestore makes dir the data directory of id.
 func FinishRestore(dir string, id Identity) error {
-	if err := writeIdentity(dir, id); err != nil {
+	if err := writeIdentity(vfs.Default, dir, id); err != nil {
 		return err
 	}
 	if err := os.Remove(filepath.Join(dir, RestoreFile)); err != nil {
@@ -171,8 +171,8 @@ func FinishRestore(dir string, id Identity) error {
 }
 
 // IsRestoring reports whether a restore into dir is running or was interrupted.
-func IsRestoring(dir string) (bool, error) {
-	_, err := os.Stat(filepath.Join(dir, RestoreFile))
+func IsRestoring(files vfs.FS, dir string) (bool, error) {
+	_, err := files.Stat(filepath.Join(dir, RestoreFile))
 	if err != nil && !oserror.IsNotExist(err) {
 		return false, fmt.Errorf("look for a restore: %w", err)
 	}
@@ -180,8 +180,8 @@ func IsRestoring(dir string) (bool, error) {
 }
 
 // RefuseRestoring refuses a directory whose restore was cut off.
-func RefuseRestoring(dir string) error {
-	restoring, err := IsRestoring(dir)
+func RefuseRestoring(files vfs.FS, dir string) error {
+	restoring, err := IsRestoring(files, dir)
 	if restoring {
 		return fmt.Errorf("the restore of a backup into %s is running or was cut off: wait for it, or run it again", dir)
 	}

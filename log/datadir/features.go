@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -22,24 +21,24 @@ func encodeFeatures(v feature.Version) string {
 // OpenFeatures returns the feature state of the node that has its data in dir and announces
 // versions up to limit, or all of this release if limit is feature.None. It changes nothing in dir.
 // The error is a *feature.TooNewError if dir has a higher version.
-func OpenFeatures(dir string, limit feature.Version) (*feature.State, error) {
+func OpenFeatures(files vfs.FS, dir string, limit feature.Version) (*feature.State, error) {
 	if limit == feature.None || limit > feature.Latest {
 		limit = feature.Latest
 	}
 	path := filepath.Join(dir, layout.FeaturesFile)
-	stored, err := readFeatures(path)
+	stored, err := readFeatures(files, path)
 	if err != nil {
 		return nil, err
 	}
 	if stored > limit {
 		return nil, &feature.TooNewError{What: "the data directory " + dir, Has: stored, Supported: limit}
 	}
-	store := func(v feature.Version) error { return fileio.ReplaceFile(vfs.Default, path, []byte(encodeFeatures(v))) }
+	store := func(v feature.Version) error { return fileio.ReplaceFile(files, path, []byte(encodeFeatures(v))) }
 	return feature.NewState(feature.Options{Max: limit, Stored: stored, Store: store}), nil
 }
 
-func readFeatures(path string) (feature.Version, error) {
-	data, err := os.ReadFile(path)
+func readFeatures(files vfs.FS, path string) (feature.Version, error) {
+	data, err := fileio.ReadFile(files, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return feature.Base, nil
 	}
@@ -56,10 +55,10 @@ func readFeatures(path string) (feature.Version, error) {
 
 // IsUnversioned reports whether dir was last used by a release without feature versions. Such a
 // release can open it until WriteIdentity is called.
-func IsUnversioned(dir string) (bool, error) {
-	data, err := os.ReadFile(filepath.Join(dir, IdentityFile))
+func IsUnversioned(files vfs.FS, dir string) (bool, error) {
+	data, err := fileio.ReadFile(files, filepath.Join(dir, IdentityFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err := firstRelease(dir)
+		_, err := firstRelease(files, dir)
 		return err == nil, nil
 	}
 	if err != nil {
@@ -69,14 +68,14 @@ func IsUnversioned(dir string) (bool, error) {
 }
 
 // MarkVersioned keeps releases without feature versions out of dir from now on.
-func MarkVersioned(dir string) error {
-	unversioned, err := IsUnversioned(dir)
+func MarkVersioned(files vfs.FS, dir string) error {
+	unversioned, err := IsUnversioned(files, dir)
 	if err != nil || !unversioned {
 		return err
 	}
-	id, err := ReadIdentity(dir)
+	id, err := ReadIdentity(files, dir)
 	if err != nil {
 		return err
 	}
-	return writeIdentity(dir, id)
+	return writeIdentity(files, dir, id)
 }

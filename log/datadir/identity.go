@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -116,14 +115,14 @@ const (
 )
 
 // ReadIdentity returns whose data dir holds. The error is fs.ErrNotExist if it holds none.
-func ReadIdentity(dir string) (Identity, error) {
-	if err := RefuseRestoring(dir); err != nil {
+func ReadIdentity(files vfs.FS, dir string) (Identity, error) {
+	if err := RefuseRestoring(files, dir); err != nil {
 		return Identity{}, err
 	}
 	path := filepath.Join(dir, IdentityFile)
-	data, err := os.ReadFile(path)
+	data, err := fileio.ReadFile(files, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return firstRelease(dir)
+		return firstRelease(files, dir)
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("read identity: %w", err)
@@ -137,8 +136,8 @@ func ReadIdentity(dir string) (Identity, error) {
 
 // firstRelease returns the identity of a directory that the first release made: a node 1 without
 // peers. It refuses a directory of a later release that has lost its identity file.
-func firstRelease(dir string) (Identity, error) {
-	if _, err := os.Stat(filepath.Join(dir, layout.ProgressFile)); err != nil {
+func firstRelease(files vfs.FS, dir string) (Identity, error) {
+	if _, err := files.Stat(filepath.Join(dir, layout.ProgressFile)); err != nil {
 		return Identity{}, err
 	}
 	if target := raftstore.LastAddress(filepath.Join(dir, layout.RaftDir)); target != "" && target != soloTarget {
@@ -148,30 +147,30 @@ func firstRelease(dir string) (Identity, error) {
 }
 
 // WriteIdentity makes id durable in dir. From then on releases without feature versions refuse dir.
-func WriteIdentity(dir string, id Identity) error {
-	if err := RefuseRestoring(dir); err != nil {
+func WriteIdentity(files vfs.FS, dir string, id Identity) error {
+	if err := RefuseRestoring(files, dir); err != nil {
 		return err
 	}
-	return writeIdentity(dir, id)
+	return writeIdentity(files, dir, id)
 }
 
 // updating orders the calls of UpdateIdentity. Other processes are excluded by the lock of the directory.
 var updating sync.Mutex
 
 // UpdateIdentity changes some fields of the identity in dir. If there is no identity file, it starts from id.
-func UpdateIdentity(dir string, id Identity, change func(*Identity)) error {
+func UpdateIdentity(files vfs.FS, dir string, id Identity, change func(*Identity)) error {
 	updating.Lock()
 	defer updating.Unlock()
-	if _, err := os.Stat(filepath.Join(dir, IdentityFile)); !errors.Is(err, fs.ErrNotExist) {
-		if id, err = ReadIdentity(dir); err != nil {
+	if _, err := files.Stat(filepath.Join(dir, IdentityFile)); !errors.Is(err, fs.ErrNotExist) {
+		if id, err = ReadIdentity(files, dir); err != nil {
 			return err
 		}
 	}
 	change(&id)
-	return WriteIdentity(dir, id)
+	return WriteIdentity(files, dir, id)
 }
 
-func writeIdentity(dir string, id Identity) error {
+func writeIdentity(files vfs.FS, dir string, id Identity) error {
 	if err := id.Check(); err != nil {
 		return err
 	}
@@ -179,7 +178,7 @@ func writeIdentity(dir string, id Identity) error {
 	if err != nil {
 		return err
 	}
-	if err := fileio.ReplaceFile(vfs.Default, filepath.Join(dir, IdentityFile), data); err != nil {
+	if err := fileio.ReplaceFile(files, filepath.Join(dir, IdentityFile), data); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
 	return nil

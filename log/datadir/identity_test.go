@@ -19,15 +19,15 @@ import (
 func TestIdentityRoundTrip(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if _, err := ReadIdentity(dir); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := ReadIdentity(vfs.Default, dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("of an empty directory: %v", err)
 	}
 	joined := JoiningIdentity(3+2*(types.MaxNodeID+1), "some cluster")
 	for _, id := range []Identity{FirstIdentity(2, 1, 2, 3), joined} {
-		if err := WriteIdentity(dir, id); err != nil {
+		if err := WriteIdentity(vfs.Default, dir, id); err != nil {
 			t.Fatal(err)
 		}
-		got, err := ReadIdentity(dir)
+		got, err := ReadIdentity(vfs.Default, dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestIdentityOfTheFirstRelease(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "floor"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	id, err := ReadIdentity(dir)
+	id, err := ReadIdentity(vfs.Default, dir)
 	if err != nil || id.Node != 1 || id.Target != soloTarget || id.Members[1] != soloTarget {
 		t.Errorf("have %+v, %v", id, err)
 	}
@@ -57,7 +57,7 @@ func TestDamagedIdentity(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	id := FirstIdentity(2, 1, 2, 3)
-	if err := WriteIdentity(dir, id); err != nil {
+	if err := WriteIdentity(vfs.Default, dir, id); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(dir, IdentityFile)
@@ -71,7 +71,7 @@ func TestDamagedIdentity(t *testing.T) {
 		if err := os.WriteFile(path, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := ReadIdentity(dir)
+		got, err := ReadIdentity(vfs.Default, dir)
 		var c *fileio.CorruptionError
 		if err == nil && !reflect.DeepEqual(got, id) || err != nil && !errors.As(err, &c) {
 			t.Fatalf("bit %d: %+v, %v", bit, got, err)
@@ -88,7 +88,7 @@ func TestIdentitiesThatCannotBe(t *testing.T) {
 		"not among the first": {Node: 1, Replica: 1, Target: TargetOf(1), Members: map[types.ReplicaID]string{2: TargetOf(2)}},
 		"node out of range":   FirstIdentity(types.MaxNodeID+1, types.MaxNodeID+1),
 	} {
-		if err := WriteIdentity(t.TempDir(), id); err == nil {
+		if err := WriteIdentity(vfs.Default, t.TempDir(), id); err == nil {
 			t.Errorf("%s: written", name)
 		}
 	}

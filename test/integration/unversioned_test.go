@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
@@ -19,7 +21,7 @@ import (
 
 func wantUnversioned(t *testing.T, dir string) {
 	t.Helper()
-	if unversioned, err := datadir.IsUnversioned(dir); err != nil || !unversioned {
+	if unversioned, err := datadir.IsUnversioned(vfs.Default, dir); err != nil || !unversioned {
 		t.Errorf("the earlier release cannot use the directory any more: %v", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/tmaxmax/go-sse"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -432,7 +433,7 @@ func (c *clusterRig) comeAndGo(at int) {
 		t.Fatal(err)
 	}
 	c.servers[4] = s
-	if id, err := datadir.ReadIdentity(c.data(4)); err != nil || !id.Voter {
+	if id, err := datadir.ReadIdentity(vfs.Default, c.data(4)); err != nil || !id.Voter {
 		c.t.Errorf("node 4 is ready but does not vote: %v", err)
 	}
 	c.insert(4, 1000, 1001)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -160,10 +161,10 @@ func TestRepeatedRecoveryPassesTheFloor(t *testing.T) {
 	c := newLaggingSurvivor(t, func(*clusterRig) {})
 	c.start(1)
 	must(t, c.servers[1].Stop(c.ctx))
-	id, err := datadir.ReadIdentity(c.data(1))
+	id, err := datadir.ReadIdentity(vfs.Default, c.data(1))
 	must(t, err)
 	id.Recovery = &datadir.Recovery{Replayed: true, Term: 10}
-	must(t, datadir.WriteIdentity(c.data(1), id))
+	must(t, datadir.WriteIdentity(vfs.Default, c.data(1), id))
 	path := filepath.Join(c.data(1), "floor")
 	floor, err := os.ReadFile(path)
 	must(t, err)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -55,12 +57,12 @@ func TestRecoverWithADamagedFile(t *testing.T) {
 	c.refused(1, "KALAM_CLUSTER_GROUPS=2 kalam cluster recover", "have 3 Raft groups")
 	c.refused(1, "kalam cluster recover", "1 data file (app.m) of which it has no intact copy")
 
-	id, err := datadir.ReadIdentity(c.data(1))
+	id, err := datadir.ReadIdentity(vfs.Default, c.data(1))
 	must(t, err)
 	c.leaveUnsyncedSegment()
 	for _, reached := range []datadir.Recovery{{}, {Replayed: true, Term: 100}} {
 		id.Recovery = &reached
-		must(t, datadir.WriteIdentity(c.data(1), id))
+		must(t, datadir.WriteIdentity(vfs.Default, c.data(1), id))
 		c.refusesToStart(1, "was interrupted")
 		c.refused(1, "kalam cluster recover", "to finish it")
 		if out, err := c.shell(1, "kalam cluster recover --accept-data-loss"); err != nil || !strings.Contains(out, "1 data file (app.m)") {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -59,7 +61,7 @@ func TestUpgradeOfAClusterThatWasShrunkToOneNode(t *testing.T) {
 	second := newMember(t, 2, t.TempDir(), first)
 	second.join(first)
 	first.halt()
-	if id, err := datadir.ReadIdentity(first.options.Data); err != nil {
+	if id, err := datadir.ReadIdentity(vfs.Default, first.options.Data); err != nil {
 		t.Fatal(err)
 	} else if sole, err := datadir.IsSoleVoter(first.options.Data, id, slog.New(slog.DiscardHandler)); err != nil || sole {
 		t.Errorf("one of two nodes is the sole voter: %t, %v", sole, err)

@@ -29,6 +29,9 @@ type Options struct {
 	Logger   *slog.Logger
 	Features *feature.State // default one that supports all versions and stores nothing
 
+	// Dial connects to the listener of another node. Default: over TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
 	// by which nodes know each other; nil: there is no TLS, and whoever reaches Listener is a node
 	Certificates *certificate.Store
 }
@@ -62,6 +65,10 @@ func Open(o Options) (*Net, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Features == nil {
 		o.Features = feature.NewState(feature.Options{})
+	}
+	if o.Dial == nil {
+		d := net.Dialer{Timeout: dialTimeout, KeepAlive: 10 * time.Second, Control: controlSocket}
+		o.Dial = d.DialContext
 	}
 	l := o.Listener
 	if o.Certificates != nil {
@@ -161,8 +168,7 @@ func (n *Net) dial(ctx context.Context, target string, patience time.Duration) (
 	if err != nil {
 		return nil, err
 	}
-	d := net.Dialer{Timeout: dialTimeout, KeepAlive: 10 * time.Second, Control: controlSocket}
-	c, err := d.DialContext(ctx, "tcp", address)
+	c, err := n.o.Dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", target, err)
 	}
