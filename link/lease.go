@@ -13,7 +13,7 @@ import (
 const (
 	quickJob        = 100 * time.Millisecond // a job that ends sooner needs no request for its lease
 	shortestRenewal = time.Second
-	extendedAfter   = 2    // renewals that a handler outlasts if its update was an extension
+	extendedAfter   = 2    // renewals after which the time that the handler has set is past
 	longestError    = 2000 // characters that are recorded with a job
 )
 
@@ -27,7 +27,8 @@ type lease struct {
 
 	length    time.Duration // of the lease, if the handler has used a notable part of it
 	updated   error         // the conflict that has revealed an update by the handler
-	outlasted int           // renewals since then
+	distant   bool          // the last update has left so much time that no renewal was needed
+	outlasted int           // renewals since a distant update
 	queue     string        // quoted
 	exec      func(sql string, options ...Option) ([]wire.Result, error)
 }
@@ -76,13 +77,25 @@ func (l *lease) renew(ctx context.Context) (err error) {
 			continue
 		}
 		pause, l.length = length/5, length
-		if l.updated != nil {
-			l.outlasted++
-		}
-		err = l.whileHeld(func() error { return l.extend(length, length/20*9) })
+		err = l.renewOnce()
 	}
 	if isConflict(err) {
 		return nil
+	}
+	return err
+}
+
+// renewOnce extends the lease if that is necessary, and keeps track of updates by the handler.
+func (l *lease) renewOnce() error {
+	tries := 0
+	err := l.whileHeld(func() error {
+		tries++
+		return l.extend(l.length, l.length/20*9)
+	})
+	if tries > 1 {
+		l.distant = isConflict(err)
+	} else if l.distant && err == nil {
+		l.outlasted++
 	}
 	return err
 }
@@ -107,12 +120,13 @@ func (l *lease) whileHeld(write func() error) error {
 		if l.Offset == tried {
 			return err
 		}
-		l.updated = err
+		l.updated, l.outlasted = err, 0
 	}
 }
 
 // acknowledge deletes the job and commits the effect, unless another worker has taken the job. A
-// handler that returns no effect soon after updating its job has postponed it.
+// handler that updates its job and returns no effect has postponed it, unless the update was a mere
+// extension: it set a distant time, and the handler was still running at that time.
 func (l *lease) acknowledge(effect Effect) error {
 	return l.whileHeld(func() error {
 		if l.updated != nil && effect.SQL == "" && l.outlasted < extendedAfter {

@@ -96,23 +96,48 @@ func TestWorkerRenewsItsLease(t *testing.T) {
 
 func TestPostponedJobRemains(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, newServer(t).url)
-	_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE QUEUE q AS SELECT id FROM t; INSERT INTO t VALUES (7)`)
-	must(t, err)
-	ctx, stop := context.WithCancel(within(t))
-	defer stop()
-	w := Worker[lease]{Queue: "q", OnError: func(error) {}}
-	w.Handle = func(ctx context.Context, _ lease) (Effect, error) {
-		stop()
-		_, err := c.Exec(ctx, "UPDATE q SET _due = '2100-01-01'")
-		return Effect{}, err
-	}
-	if err := w.Run(ctx, c); !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
-	}
-	ids, err := Collect(Each[int](c.Query(within(t), "SELECT id FROM q WHERE _due = '2100-01-01'")))
-	if err != nil || !slices.Equal(ids, []int{7}) {
-		t.Errorf("jobs: %v, %v", ids, err)
+	const lasting = 2 * time.Second // two leases
+	for name, handle := range map[string]func(setDue func(string), run func(time.Duration)){
+		"returns at once": func(setDue func(string), _ func(time.Duration)) { setDue("1 hour") },
+		"keeps running": func(setDue func(string), run func(time.Duration)) {
+			setDue("1 hour")
+			run(lasting)
+		},
+		"outlasts a short delay": func(setDue func(string), run func(time.Duration)) {
+			setDue("100 milliseconds")
+			run(lasting)
+		},
+		"has extended the lease before": func(setDue func(string), run func(time.Duration)) {
+			setDue("1 second")
+			run(lasting)
+			setDue("1 hour")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newClient(t, newServer(t).url)
+			_, err := c.Exec(within(t), `CREATE TABLE t (id BIGINT PRIMARY KEY);
+				CREATE QUEUE q WITH (lease = '1 second') AS SELECT id FROM t; INSERT INTO t VALUES (7)`)
+			must(t, err)
+			ctx, stop := context.WithCancel(within(t))
+			defer stop()
+			w := Worker[lease]{Queue: "q", OnError: func(error) {}}
+			w.Handle = func(ctx context.Context, _ lease) (Effect, error) {
+				stop()
+				handle(func(delay string) {
+					_, err := c.Exec(ctx, "UPDATE q SET _due = now() + $1::INTERVAL", Params(delay))
+					must(t, err)
+				}, func(d time.Duration) { must(t, wait(ctx, d)) })
+				return Effect{}, nil
+			}
+			if err := w.Run(ctx, c); !errors.Is(err, context.Canceled) {
+				t.Fatal(err)
+			}
+			ids, err := Collect(Each[int](c.Query(within(t), "SELECT id FROM q")))
+			if err != nil || !slices.Equal(ids, []int{7}) {
+				t.Errorf("jobs: %v, %v", ids, err)
+			}
+		})
 	}
 }
 
@@ -135,7 +160,7 @@ func TestExtendedJobIsAcknowledged(t *testing.T) {
 	w := Worker[lease]{Queue: "q", OnError: func(err error) { t.Error(err) }}
 	w.Handle = func(ctx context.Context, _ lease) (Effect, error) {
 		stop()
-		_, err := c.Exec(ctx, "UPDATE q SET _due = now() + INTERVAL '1 second'")
+		_, err := c.Exec(ctx, "UPDATE q SET _due = now() + INTERVAL '3 seconds'")
 		renewals := 0
 		for event, err := range c.Subscribe(within(t), "SELECT _due FROM q").Events() {
 			must(t, err)

@@ -9,7 +9,7 @@ import { resultsOf, single, statementOf } from './statement.js';
 /** A job that ends within this many ms needs no request for its lease. */
 const quickJob = 100;
 const shortestRenewal = 1000;
-/** A handler outlasts this many renewals if its update was an extension. */
+/** After this many renewals, the time that the handler has set is past. */
 const extendedAfter = 2;
 /** setTimeout overflows at about 25 days. */
 const longestPause = 86_400_000;
@@ -37,7 +37,8 @@ export class Lease {
   #length = 0; // of the lease, if the handler has used a notable part of it
   /** @type {unknown} the conflict that has revealed an update by the handler */
   #updated;
-  #outlasted = 0; // renewals since then
+  #distant = false; // the last update has left so much time that no renewal was needed
+  #outlasted = 0; // renewals since a distant update
 
   /**
    * @param {Client} client
@@ -75,7 +76,8 @@ export class Lease {
 
   /**
    * Deletes the job and commits the effect, unless another worker has taken the job. A handler that
-   * returns no effect soon after updating its job has postponed it.
+   * updates its job and returns no effect has postponed it, unless the update was a mere extension:
+   * it set a distant time, and the handler was still running at that time.
    * @param {{ sql: string, params?: StatementOptions['params'] }} effect
    */
   acknowledge({ sql, params }) {
@@ -120,8 +122,7 @@ export class Lease {
       [pause, failure] = [length / 5 || shortestRenewal, undefined];
       try {
         if (length) {
-          if (this.#updated) this.#outlasted++;
-          await this.#whileHeld(() => this.#extend(length, 0.45));
+          await this.#renewOnce(length);
         } else {
           const left = Date.parse(this.#taken._due) - Date.parse((await this.#row('SELECT now() AS now', {})).now);
           length = Math.max(left + performance.now() - began, shortestRenewal);
@@ -133,6 +134,22 @@ export class Lease {
     }
     if (performance.now() - began > 0.1 * length) this.#length = length;
     return isConflict(failure) ? undefined : failure;
+  }
+
+  /**
+   * Extends the lease if that is necessary, and keeps track of updates by the handler.
+   * @param {number} length
+   */
+  async #renewOnce(length) {
+    const known = this.#updated;
+    try {
+      await this.#whileHeld(() => this.#extend(length, 0.45));
+    } catch (error) {
+      if (this.#updated !== known) this.#distant = isConflict(error);
+      throw error;
+    }
+    if (this.#updated !== known) this.#distant = false;
+    else if (this.#distant) this.#outlasted++;
   }
 
   /**
@@ -157,7 +174,7 @@ export class Lease {
         const tried = this.#offset;
         if (isConflict(error)) this.#follow(await this.#row(`SELECT _offset FROM ${this.#queue} ${this.#held}`, { atLeast: 'latest' }));
         if (this.#offset === tried) throw error;
-        this.#updated = error;
+        [this.#updated, this.#outlasted] = [error, 0];
       }
     }
   }

@@ -214,7 +214,7 @@ export const tests = {
     const stop = new AbortController();
     await client.work(queue, async () => {
       stop.abort();
-      await client.exec(`UPDATE ${queue} SET _due = now() + INTERVAL '1 second'`);
+      await client.exec(`UPDATE ${queue} SET _due = now() + INTERVAL '3 seconds'`);
       let renewals = 0;
       for await (const { type } of client.subscribe(`SELECT _due FROM ${queue}`)) {
         if (type === 'update' && ++renewals === 3) break;
@@ -225,15 +225,18 @@ export const tests = {
 
   async 'a job remains if its handler postpones it and has no effect'({ shared }) {
     const client = new Client(shared, eager);
-    const name = await newTable(client, '(id INT PRIMARY KEY)');
-    const queue = `${name}_q`;
-    await client.exec(`CREATE QUEUE ${queue} AS SELECT id FROM ${name}; INSERT INTO ${name} VALUES (0)`);
-    const stop = new AbortController();
-    await client.work(queue, async () => {
-      stop.abort();
-      await client.exec(`UPDATE ${queue} SET _due = '2100-01-01'`);
-    }, { signal: stop.signal, onError() {} });
-    equal((await client.query(`SELECT id FROM ${queue} WHERE _due = '2100-01-01'`)).rows, [{ id: 0 }], 'the jobs');
+    await Promise.all([[3_600_000, 0], [3_600_000, 2000], [100, 2000]].map(async ([delay, lasting]) => {
+      const name = await newTable(client, '(id INT PRIMARY KEY)');
+      const queue = `${name}_q`;
+      await client.exec(`CREATE QUEUE ${queue} WITH (lease = '1 second') AS SELECT id FROM ${name}; INSERT INTO ${name} VALUES (0)`);
+      const stop = new AbortController();
+      await client.work(queue, async () => {
+        stop.abort();
+        await client.exec(`UPDATE ${queue} SET _due = now() + INTERVAL '${delay} milliseconds'`);
+        await new Promise((resolve) => { setTimeout(resolve, lasting); });
+      }, { signal: stop.signal, onError() {} });
+      equal((await client.query(`SELECT id FROM ${queue}`)).rows, [{ id: 0 }], `the jobs, ${lasting} ms after a delay of ${delay} ms`);
+    }));
   },
 
   async 'values are exact, both ways'({ shared }) {

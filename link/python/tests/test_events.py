@@ -54,17 +54,20 @@ def test_worker_commits_an_effect_once(root: Client, table: Callable[[str], str]
         root.work("nowhere", handle)
 
 
-def test_postponed_job_remains(root: Client, table: Callable[[str], str]) -> None:
+@pytest.mark.parametrize(("delay", "lasting"), [("1 hour", 0), ("1 hour", 2), ("100 milliseconds", 2)])
+def test_postponed_job_remains(root: Client, table: Callable[[str], str], delay: str, lasting: int) -> None:
     name = table("(id BIGINT PRIMARY KEY)")
     queue, stop = f"{name}_q", threading.Event()
-    root.exec(f"CREATE QUEUE {queue} AS SELECT id FROM {name}; INSERT INTO {name} VALUES (0)")
+    root.exec(f"CREATE QUEUE {queue} WITH (lease = '1 second') AS SELECT id FROM {name}")
+    root.table(name).insert({"id": 0})
 
     def handle(_: Row) -> None:
         stop.set()
-        root.exec(f"UPDATE {queue} SET _due = '2100-01-01'")
+        root.exec(f"UPDATE {queue} SET _due = now() + INTERVAL '{delay}'")
+        threading.Event().wait(lasting)
 
     root.work(queue, handle, stop=stop, on_error=lambda _: None)
-    assert root.query(f"SELECT id FROM {queue} WHERE _due = '2100-01-01'").rows == [{"id": 0}]
+    assert root.query(f"SELECT id FROM {queue}").rows == [{"id": 0}]
 
 
 def test_extended_job_is_acknowledged(root: Client, table: Callable[[str], str]) -> None:
@@ -75,7 +78,7 @@ def test_extended_job_is_acknowledged(root: Client, table: Callable[[str], str])
 
     def handle(_: Row) -> None:
         stop.set()
-        root.exec(f"UPDATE {queue} SET _due = now() + INTERVAL '1 second'")
+        root.exec(f"UPDATE {queue} SET _due = now() + INTERVAL '3 seconds'")
         times = set()
         with root.live(f"SELECT _due FROM {queue}") as renewed:
             for snapshot in renewed:

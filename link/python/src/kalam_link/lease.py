@@ -25,7 +25,7 @@ _QUICK_JOB = 0.1
 _SHORTEST_RENEWAL = 1.0
 
 _EXTENDED_AFTER = 2
-"""A handler outlasts this many renewals if its update was an extension."""
+"""After this many renewals, the time that the handler has set is past."""
 
 _LONGEST_ERROR = 2000
 """This many characters of an error are recorded with its job."""
@@ -53,7 +53,8 @@ class Lease:
         self._failure: Exception | None = None  # of the last renewal
         self._length = 0.0  # of the lease, if the handler has used a notable part of it
         self._updated: KalamError | None = None  # the conflict that has revealed an update by the handler
-        self._outlasted = 0  # renewals since then
+        self._distant = False  # the last update has left so much time that no renewal was needed
+        self._outlasted = 0  # renewals since a distant update
 
     @contextlib.contextmanager
     def renewing(self, report: Callable[[Exception], None]) -> Iterator[None]:
@@ -79,7 +80,8 @@ class Lease:
     def acknowledge(self, sql: str, params: Sequence[Any]) -> None:
         """Delete the job and commit the statements, unless another worker has taken the job.
 
-        A handler that returns no statements soon after updating its job has postponed it.
+        A handler that updates its job and returns no statements has postponed it, unless the update
+        was a mere extension: it set a distant time, and the handler was still running at that time.
         """
 
         def write() -> None:
@@ -120,8 +122,7 @@ class Lease:
             pause, self._failure = length / 5 or _SHORTEST_RENEWAL, None
             try:
                 if length:
-                    self._outlasted += self._updated is not None
-                    self._while_held(functools.partial(self._extend, length, 0.45))
+                    self._renew_once(length)
                 else:
                     left = (self._due - self._rows("SELECT now() AS now")[0]["now"]).total_seconds()
                     length = max(left + time.monotonic() - began, _SHORTEST_RENEWAL)
@@ -132,6 +133,20 @@ class Lease:
                 self._failure = error
         if time.monotonic() - began > 0.1 * length:
             self._length = length
+
+    def _renew_once(self, length: float) -> None:
+        """Extend the lease if that is necessary, and keep track of updates by the handler."""
+        known = self._updated
+        try:
+            self._while_held(functools.partial(self._extend, length, 0.45))
+        except KalamError as error:
+            if self._updated is not known:
+                self._distant = _is_conflict(error)
+            raise
+        if self._updated is not known:
+            self._distant = False
+        elif self._distant:
+            self._outlasted += 1
 
     def _extend(self, length: float, share: float) -> None:
         """Restore the lease if less than a share of its length remains, or raise a conflict."""
@@ -153,7 +168,7 @@ class Lease:
                     self._follow(self._rows(f"SELECT _offset FROM {self._queue} {self._held}", at_least="latest"))
                 if self._offset == tried:
                     raise
-                self._updated = error
+                self._updated, self._outlasted = error, 0
 
     def _unchanged(self) -> str:
         return f"WHERE _job = {self._id:d} AND _offset = {self._offset:d}"
