@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
@@ -117,4 +118,32 @@ func TestWebhook(t *testing.T) {
 	shows(t, k.server, map[string]string{`SELECT count(*)::INT FROM system.connectors`: `[[0]]`})
 	k.halt()
 	k.verify()
+}
+
+func TestWebhookSlowsDownForAnOverloadedReceiver(t *testing.T) {
+	t.Parallel()
+	var refused, accepted atomic.Int32
+	var recovered atomic.Bool
+	r := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if recovered.Load() {
+			accepted.Add(1)
+			return
+		}
+		refused.Add(1)
+		w.Header().Set("Retry-After", "3")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer r.Close()
+	k := newKillRig(t)
+	k.start()
+	defer func() { k.server.Kill() }()
+	k.sql(`CREATE TABLE t (id BIGINT PRIMARY KEY); CREATE QUEUE jobs AS SELECT id FROM t; INSERT INTO t SELECT * FROM range(300)`)
+	k.sql(fmt.Sprintf(`CREATE WEBHOOK w ON jobs WITH (url = '%s', secret = '%s', retry_delays = '10ms')`, r.URL, webhookSecret))
+	k.awaitText(`SELECT count(*) > 0 FROM jobs WHERE _error LIKE '%429%'`, `[[true]]`)
+	k.awaitText(`SELECT sum(_attempts) BETWEEN 1 AND 3 FROM jobs`, `[[true]]`)
+	recovered.Store(true)
+	k.awaitText(`SELECT count(*)::INT FROM jobs`, `[[0]]`)
+	if refused.Load() > 16 || accepted.Load() != 300 {
+		t.Errorf("the receiver has refused %d requests and accepted %d", refused.Load(), accepted.Load())
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -130,6 +131,13 @@ func (r *refusal) Error() string {
 		text += ", and redirects are not followed"
 	}
 	return text
+}
+
+// reportsOverload reports whether the receiver wants fewer requests. r may be nil.
+func (r *refusal) reportsOverload() bool {
+	return r != nil && slices.Contains([]int{
+		http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
+	}, r.status)
 }
 
 // proxyRefusal is the reply of a proxy that does not connect to the receiver.

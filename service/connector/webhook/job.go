@@ -72,6 +72,9 @@ func (d *deliverer) take(ctx context.Context, most int) (_ []*job, err error) {
 
 // deliver makes one attempt, and records its outcome in the queue.
 func (d *deliverer) deliver(ctx context.Context, j *job) error {
+	if d.throttle.paused() { // the pause began while TAKE was waiting
+		return unlessOvertaken(d.postpone(ctx, j, 0, j.attempt-1, nil))
+	}
 	if needed := d.client.Timeout + leaseMargin; time.Duration(j.queue.Derived.Queue.Lease) < needed {
 		if err := d.postpone(ctx, j, needed, j.attempt, nil); err != nil {
 			return unlessOvertaken(err)
@@ -85,6 +88,7 @@ func (d *deliverer) deliver(ctx context.Context, j *job) error {
 	refused, _ := errors.AsType[*refusal](failure)
 	switch {
 	case failure == nil:
+		d.throttle.succeed()
 		d.Count(1)
 		d.Enter(connectordef.Running)
 		return unlessOvertaken(d.run(ctx, "DELETE FROM {queue} WHERE _job = $1 AND _offset = $2", new(result.Buffer), j.number, j.lease))
@@ -95,6 +99,9 @@ func (d *deliverer) deliver(ctx context.Context, j *job) error {
 		return connector.Stopf("%v", failure).WithHint("it wants no further messages; correct the url, or run ALTER WEBHOOK ... ENABLE")
 	}
 	d.NoteError(failure)
+	if refused.reportsOverload() && !d.throttle.slowDown(refused.retryAfter) { // a pause costs only one attempt
+		return unlessOvertaken(d.postpone(ctx, j, refused.retryAfter, j.attempt-1, failure))
+	}
 	return unlessOvertaken(d.postpone(ctx, j, d.delayAfter(j, refused), j.attempt, failure))
 }
 

@@ -86,7 +86,7 @@ func (Kind) Run(ctx context.Context, w *connector.Worker) error {
 		return err
 	}
 	defer e.client.CloseIdleConnections()
-	d := &deliverer{Worker: w, endpoint: e}
+	d := &deliverer{Worker: w, endpoint: e, throttle: newThrottle(w.Clock, e.concurrency)}
 	w.Enter(connectordef.Running)
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return d.watchLag(ctx) })
@@ -98,6 +98,7 @@ func (Kind) Run(ctx context.Context, w *connector.Worker) error {
 type deliverer struct {
 	*connector.Worker
 	*endpoint
+	throttle *throttle
 }
 
 // dispatch takes as many jobs as can be delivered at once, so that no lease runs while its job waits.
@@ -109,24 +110,21 @@ func (d *deliverer) dispatch(ctx context.Context, tasks *errgroup.Group) error {
 		running.Wait()
 		cancel()
 	}()
-	busy := make(chan struct{}, d.concurrency)
 	for {
-		select {
-		case busy <- struct{}{}:
-			<-busy
-		case <-ctx.Done():
-			return ctx.Err()
+		free, err := d.throttle.await(ctx)
+		if err != nil {
+			return err
 		}
-		jobs, err := d.take(ctx, cap(busy)-len(busy))
+		jobs, err := d.take(ctx, free)
 		if err != nil {
 			return err
 		}
 		for _, j := range jobs {
-			busy <- struct{}{}
+			end := d.throttle.begin()
 			running.Add(1)
 			tasks.Go(func() error {
 				defer running.Done()
-				defer func() { <-busy }()
+				defer end()
 				return d.deliver(lasting, j)
 			})
 		}
