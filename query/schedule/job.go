@@ -7,14 +7,9 @@ package schedule
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
-	cron "github.com/netresearch/go-cron"
-
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -64,31 +59,4 @@ func CopyOf(v *materializer.View) (string, error) {
 		}
 	}
 	return "", nil
-}
-
-var interval = regexp.MustCompile(`(?i)^\s*([1-9]|[1-5][0-9]) +seconds?\s*$`)
-
-// Next returns the first time of a schedule after a given one, in UTC. An interval counts from the whole
-// second, so that the delays of runs do not accumulate.
-func Next(schedule string, after time.Time) (time.Time, error) {
-	if m := interval.FindStringSubmatch(schedule); m != nil {
-		d, err := time.ParseDuration(m[1] + "s")
-		return after.UTC().Truncate(time.Second).Add(d), err
-	}
-	const never, leapYearGap = 1000, 8
-	parser := cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DomL | cron.DowOrDom)
-	parsed, err := parser.WithMaxSearchYears(leapYearGap).Parse(strings.ReplaceAll(strings.TrimSpace(schedule), "$", "L"))
-	spec, ok := parsed.(*cron.SpecSchedule)
-	if err != nil || !ok || strings.Contains(schedule, "=") {
-		return after, problem.New(problem.InvalidValue, "invalid schedule: %.100s", schedule).WithState("22023").
-			WithHint("write five cron fields such as '30 3 * * 6', or an interval from '1 second' to '59 seconds'")
-	}
-	if f := strings.Fields(schedule); len(f) == 5 && (f[2][0] == '*' || f[4][0] == '*') {
-		spec.DowOrDom = false // as in Vixie cron, even for */2
-	}
-	spec.Location = time.UTC
-	if next := spec.Next(after.UTC()); !next.IsZero() {
-		return next, nil
-	}
-	return after.AddDate(never, 0, 0), nil // such as February 30
 }

@@ -45,6 +45,7 @@ type scheduler struct {
 	runs   *prometheus.CounterVec
 	active prometheus.Gauge
 
+	began     time.Time // the start of the server
 	changed   chan struct{}
 	started   sync.WaitGroup
 	workers   map[int64]*worker         // by job
@@ -63,7 +64,7 @@ type worker struct {
 func Start(o Options) (stop func()) {
 	f := metric.New(o.Registerer, "kalam_schedule_")
 	s := &scheduler{
-		Options: o, changed: make(chan struct{}, 1), workers: map[int64]*worker{}, notBefore: map[*catalog.Object]int64{},
+		Options: o, began: o.Clock.Now(), changed: make(chan struct{}, 1), workers: map[int64]*worker{}, notBefore: map[*catalog.Object]int64{},
 		runs:   f.Counters("runs_total", "Runs of schedules that this node has finished, by status.", "status"),
 		active: f.Gauge("running", "Runs of schedules that are in progress on this node."),
 	}
@@ -154,7 +155,7 @@ func (s *scheduler) startIfDue(ctx context.Context, v *materializer.View, j Job)
 		s.start(ctx, j, last)
 		return nil
 	}
-	due, err := Next(j.Schedule, time.UnixMicro(max(s.Log.Corrected(last.Start), s.Log.Corrected(j.Since))))
+	due, err := Next(j.Schedule, time.UnixMicro(max(s.Log.Corrected(last.Start), s.Log.Corrected(j.Since))), s.began)
 	if s.notBefore[j.Object] = due.UnixMicro(); err == nil && j.Active && due.UnixMicro() <= now {
 		s.lastStart = max(now, s.Log.Corrected(s.lastStart)+1)
 		s.start(ctx, j, Run{JobID: j.JobID, Number: last.Number + 1, Revision: j.Revision, Owner: j.Owner, Command: j.Command, Status: running, Start: s.lastStart})

@@ -55,6 +55,21 @@ func (c *clusterRig) nodeAwaitingPermit() (node int) {
 	return node
 }
 
+func TestScheduleRunsAfterEachStart(t *testing.T) {
+	t.Parallel()
+	k := newKillRig(t)
+	k.start()
+	k.sql(`CREATE TABLE runs (job TEXT); SELECT cron.schedule('@reboot', $$INSERT INTO runs VALUES ('start')$$)`)
+	for starts := range 3 {
+		// The scheduler has passed over the job if it has run a later one.
+		k.sql(`DELETE FROM runs WHERE job = 'tick'; SELECT cron.schedule('tick', '1 second', $$INSERT INTO runs VALUES ('tick')$$)`)
+		k.awaitText(`SELECT count(*) FILTER (job = 'tick') > 1, count(*) FILTER (job = 'start')::INT FROM runs`, fmt.Sprintf(`[[true %d]]`, starts))
+		k.halt()
+		k.start()
+	}
+	k.halt()
+}
+
 func TestSchedulesArePausedInACopy(t *testing.T) {
 	t.Parallel()
 	k, dir := newKillRig(t), t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -53,6 +54,11 @@ func Call(ctx context.Context, s *object.Statement, name string, args []datum.Va
 		args = []datum.Value{datum.TextOf(""), args[0], args[1]}
 	}
 	a := slices.Concat(args, make([]datum.Value, 6))
+	if !a[1].IsNull() && schedule.RunsAtStart(a[1].Str()) {
+		if err := s.Writer.Require(ctx, feature.Conversions, "the schedule "+a[1].Str()); err != nil {
+			return answer, err
+		}
+	}
 	err := s.Edit(ctx, func(d *ddl.Editor) (err error) {
 		e := editor{Statement: s, arguments: arguments{a[0], a[1], a[2], a[3], a[4], a[5], a[6]}, edit: d}
 		if e.state, err = s.Materializer.View(); err != nil {
@@ -178,7 +184,7 @@ func (e *editor) check(o *catalog.Object, d schedule.Definition) error {
 	case o.Name != "" && slices.ContainsFunc(e.jobs, func(j schedule.Job) bool { return j.ID != o.ID && j.Name == o.Name && j.Owner == o.Owner }):
 		return problem.New(problem.DuplicateObject, "role %q already has a job %q", o.Owner, o.Name)
 	}
-	_, err := schedule.Next(d.Schedule, time.UnixMicro(e.Now))
+	_, err := schedule.Next(d.Schedule, time.UnixMicro(e.Now), time.Time{})
 	return cmp.Or(e.MayOwn(c, o.Owner), e.mayRunAsGroups(o.Owner), err)
 }
 
