@@ -148,7 +148,8 @@ func (f *loadFlags) run(cmd *cobra.Command, files []string) error {
 	}
 	l := &loader.Loader{
 		Server: loader.Server{URL: server.URL, HTTP: server.HTTP}, Options: f.Options, StateDir: cmp.Or(f.journals, defaultJournals()),
-		Stdin: cmd.InOrStdin(), Out: cmd.ErrOrStderr(), Progress: terminalOf(cmd.ErrOrStderr()), Now: clock.System{}.Now,
+		Stdin: cmd.InOrStdin(), Out: cmd.ErrOrStderr(), Script: cmd.OutOrStdout(),
+		Progress: terminalOf(cmd.ErrOrStderr()), Now: clock.System{}.Now,
 	}
 	return l.Files(ctx, files)
 }

@@ -195,3 +195,13 @@ func TestLoadChecksAllFileNamesFirst(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
 }
+
+func TestDryRunPrintsAScript(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	script, notes, _ := command(t, "", "load", fileOf(t, "heights.csv", []byte("id;m\n1;1,75\n")), "--url", s.url, "--dry-run")
+	if !strings.HasPrefix(script, "CREATE TABLE heights (") || !strings.Contains(notes, "decimal comma") || strings.Contains(notes, "CREATE") {
+		t.Fatalf("the output is %q, and the notes are %q", script, notes)
+	}
+	s.sql(script)
+}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+	"golang.org/x/text/transform"
 
 	"kalamlog.dev/kalam/internal/format/charset"
 	"kalamlog.dev/kalam/internal/format/tabular"
@@ -160,6 +161,15 @@ func (f *file) text() (*stream, error) {
 		return nil, fmt.Errorf("--encoding %s: want a name such as utf-8, windows-1252, windows-1251 or shift_jis", f.encoding)
 	}
 	return s, nil
+}
+
+// json is text for a JSON file, which may have been written by Python.
+func (f *file) json() (*stream, error) {
+	s, err := f.text()
+	if err == nil {
+		s.Reader = transform.NewReader(s.Reader, new(nonFiniteQuoter))
+	}
+	return s, err
 }
 
 // head returns the first bytes of what open gives.

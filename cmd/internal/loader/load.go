@@ -47,6 +47,7 @@ type Loader struct {
 	StateDir string // holds the journals of loads
 	Stdin    io.Reader
 	Out      io.Writer // what was done
+	Script   io.Writer // the statements of a dry run
 	Progress io.Writer // a terminal, or nil
 	Now      func() time.Time
 
@@ -192,9 +193,11 @@ func (j *job) create(ctx context.Context, found *survey) error {
 	if err != nil {
 		return err
 	}
-	if fmt.Fprintln(j.Out, d.String()+";"); j.DryRun {
-		return nil
+	if j.DryRun {
+		_, err := fmt.Fprintln(j.Script, d.String()+";")
+		return err
 	}
+	fmt.Fprintln(j.Out, d.String()+";")
 	j.table, err = j.createTable(ctx, j.namespace, j.name, d.String())
 	j.created = err == nil
 	return err

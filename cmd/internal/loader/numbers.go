@@ -304,7 +304,7 @@ func (h *numberHabits) decimal(s *numbers, target datum.Kind) tabular.Decimal {
 	case proven == tabular.Comma && s.comma.written > 0: // "38,40" in a CSV is as likely a list
 		return choice(typed || h.separator != ',' || s.comma.complete, proven)
 	case proven == tabular.Comma:
-		return choice(typed || commaFile && h.commaGrouped && s.comma.addresses < s.count, proven)
+		return choice(typed || commaFile && s.comma.addresses < s.count, proven) // 1.200.400
 	case s.point.count < s.count || s.dots && s.commas:
 		return ""
 	case s.dots && h.maybeComma && !h.comma && !h.point:

@@ -159,7 +159,7 @@ func (s *source) surveyJSON(ctx context.Context) (*survey, error) {
 	if !single || s.within != "" || s.written.Shape.Into != "" || s.lineDelimited() {
 		return found, err
 	}
-	text, err := s.text()
+	text, err := s.json()
 	if err != nil {
 		return nil, err
 	}
@@ -307,7 +307,9 @@ func (s *survey) key(fields []field) int {
 // open reads the rows from the first on.
 func (s *source) open() (*reader, error) {
 	open := s.file.open
-	if s.format == tabular.FormatJSON || s.layout != nil && s.sheet == nil {
+	if s.format == tabular.FormatJSON {
+		open = s.json
+	} else if s.layout != nil && s.sheet == nil {
 		open = s.text
 	}
 	in, err := open()

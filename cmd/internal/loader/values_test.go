@@ -40,6 +40,8 @@ func TestNumbersKeepTheirValue(t *testing.T) {
 		{name: "address", text: address, columns: "id BIGINT, ip TEXT, kg DOUBLE", rows: `1 "192.168.100.200" 0.125`},
 		{name: "address, typed", text: address, table: "id BIGINT, ip TEXT, kg DOUBLE", rows: `1 "192.168.100.200" 0.125`},
 		{name: "address, German", text: "ip;a;kg\n192.168.100.200;1.234,5;0.125\n", rows: `"192.168.100.200" 1234.5 0.125`},
+		{name: "millions", text: "n;p\n1.200.400;1,5\n950.000;2\n7;0,25\n", columns: "n BIGINT, p DOUBLE", rows: "1200400 1.5 / 950000 2 / 7 0.25", note: "thousands"},
+		{name: "millions without commas", text: "n;p\n1.200.400;1\n", rows: `"1.200.400" 1`, note: "--decimal"},
 		{name: "text raises a doubt", text: "a;kg\n1.234,5;1.125\n", table: "a TEXT, kg DOUBLE", refusal: "--decimal"},
 		{name: "a comma elsewhere", text: "a;kg\n1,5;1.125\n", rows: `1.5 "1.125"`, note: "--decimal"},
 		{name: "a comma elsewhere, typed", text: "a;kg\n1,5;1.125\n", table: "a DOUBLE, kg DOUBLE", refusal: `numbers such as "1.125"`},
