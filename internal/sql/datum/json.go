@@ -100,9 +100,17 @@ func FromJSON(raw []byte, t Type) (Value, error) {
 		return Value{}, problem.New(problem.BadJSON, "a JSON value is missing")
 	}
 	if t.Kind != JSON && !scalarJSON(s) && !jsonscan.Valid(s) {
-		return Value{}, problem.New(problem.BadJSON, "%s is not valid JSON", problem.Shorten(s))
+		return Value{}, invalidJSON(s)
 	}
 	return fromJSON(s, t)
+}
+
+func invalidJSON(s string) error {
+	if half := jsonscan.UnpairedSurrogate(s); half != "" {
+		return problem.New(problem.BadJSON, "%s has the unpaired surrogate %s", problem.Shorten(s), half).
+			WithHint("the text was cut within a character such as an emoji; cut it between code points, or use toWellFormed() in JavaScript")
+	}
+	return problem.New(problem.BadJSON, "%s is not valid JSON", problem.Shorten(s))
 }
 
 // scalarJSON reports whether s is a plain string or number. It is a quick test that saves the
@@ -119,7 +127,7 @@ func scalarJSON(s string) bool {
 func fromJSON(s string, t Type) (Value, error) {
 	if t.Kind == JSON && s != "null" {
 		if !jsonscan.Valid(s) {
-			return Value{}, problem.New(problem.BadJSON, "%s is not valid JSON", problem.Shorten(s))
+			return Value{}, invalidJSON(s)
 		}
 		return JSONOf(s), nil
 	}

@@ -203,3 +203,24 @@ func FuzzFromJSON(f *testing.F) {
 		}
 	})
 }
+
+func TestUnpairedSurrogateIsNamed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		kind       Kind
+		text, want string
+	}{
+		{Text, `"ab\ud83d"`, `unpaired surrogate \ud83d`},
+		{Text, `"\uDE00b"`, `unpaired surrogate \uDE00`},
+		{Text, `"\ud83d\ude00\ud83e\u0041"`, `unpaired surrogate \ud83e`},
+		{JSON, `{"a":["\ud83d"]}`, `unpaired surrogate \ud83d`},
+		{JSONB, `{"\ud83d":1}`, `unpaired surrogate \ud83d`},
+		{Text, `"\ud83d\ude00`, "is not valid JSON"},
+		{Text, `"\\ud83d\x"`, "is not valid JSON"},
+		{Text, `"\ud83"`, "is not valid JSON"},
+	} {
+		if _, err := FromJSON([]byte(c.text), Type{Kind: c.kind}); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %s", c.text, err, c.want)
+		}
+	}
+}

@@ -30,6 +30,21 @@ func Valid(s string) bool {
 	return sc.Pos == len(s) && utf8.ValidString(s)
 }
 
+// UnpairedSurrogate returns the escape sequence at which s stops being valid JSON, if that is half
+// of a UTF-16 surrogate pair, and "" otherwise.
+func UnpairedSurrogate(s string) string {
+	sc := Scanner{Text: s}
+	const length = len(`\ud800`)
+	if sc.Value(0) || sc.Pos < length-1 || sc.Pos >= len(s) {
+		return ""
+	}
+	start := sc.Pos + 1 - length
+	if r, ok := sc.hex4(start + 2); !ok || s[start:start+2] != `\u` || !utf16.IsSurrogate(r) {
+		return ""
+	}
+	return s[start : start+length]
+}
+
 // Space skips white space.
 func (sc *Scanner) Space() {
 	for sc.Pos < len(sc.Text) {
