@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgdriver"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -73,7 +74,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		c.Announce(e.Materializer, p)
 	}
 	r.Session.Sent(caller.Name, len(pieces), c.Now)
-	if err := e.check(ctx, c, b, pieces); err != nil {
+	if err := cmp.Or(e.check(ctx, c, b, pieces), checkResults(pieces, out)); err != nil {
 		return err
 	}
 	var tracked *activity.Request
@@ -131,6 +132,19 @@ func (e *Engine) check(ctx context.Context, c *call.Call, b *session.Block, piec
 		return err
 	}
 	return cmp.Or(checkTransactions(pieces), checkLasting(c, pieces))
+}
+
+// checkResults refuses a batch that is certain to have more results than its sink can take.
+func checkResults(pieces []parse.Piece, out Sink) error {
+	single, ok := out.(result.Single)
+	if !ok || len(pieces) < 2 {
+		return nil
+	}
+	first := slices.IndexFunc(pieces, parse.Piece.ReturnsRows)
+	if next := slices.IndexFunc(pieces[first+1:], parse.Piece.ReturnsRows); next >= 0 {
+		return parse.InStatement(single.RefuseSecondResult(), first+next+2)
+	}
+	return nil
 }
 
 // runAll runs the statements of a batch, whose terms are those of each of them. tracked may be nil.

@@ -25,6 +25,12 @@ type Sink interface {
 	End(s Summary) error
 }
 
+// Single is a Sink that can take only one result with columns.
+type Single interface {
+	// RefuseSecondResult returns the error for a batch that has several, before any of it has run.
+	RefuseSecondResult() error
+}
+
 // Summary closes a statement's result.
 type Summary struct {
 	RowCount  int64        // rows returned or changed

@@ -172,6 +172,20 @@ func TestExportFormats(t *testing.T) {
 		}
 	})
 
+	t.Run("a second result is refused before the first statement runs", func(t *testing.T) {
+		command(t, "", "sql", "--url", s.url, "-c", "CREATE TABLE twice (id INT PRIMARY KEY)")
+		for _, format := range []string{"csv", "ndjson"} {
+			out, errs, code := command(t, "", "sql", "--url", s.url, "--format", format, "-c", "INSERT INTO twice VALUES (1) RETURNING id; SELECT 2")
+			if code == 0 || out != "" || !strings.Contains(errs, "the result of one statement") {
+				t.Errorf("%s: exit code %d, %q, %q", format, code, out, errs)
+			}
+		}
+		out, errs, _ := command(t, "", "sql", "--url", s.url, "--format", "csv", "-c", "INSERT INTO twice VALUES (2); SELECT id FROM twice")
+		if out != "id\n2\n" {
+			t.Errorf("the table has %q, %s", out, errs)
+		}
+	})
+
 	t.Run("hints", func(t *testing.T) {
 		for sql, hint := range map[string]string{
 			"SELECT 1; SELECT 2":              "its own -c",

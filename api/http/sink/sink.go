@@ -84,10 +84,17 @@ type singleResult struct {
 
 func (s *singleResult) next() error {
 	if s.results++; s.results > 1 {
-		return problem.New(problem.BadRequest, "this format holds the result of one statement").
-			WithHint("accept application/json, or send one statement that returns rows; this error does not undo writes")
+		return secondResult("this error does not undo writes")
 	}
 	return nil
+}
+
+// RefuseSecondResult implements result.Single.
+func (s *singleResult) RefuseSecondResult() error { return secondResult("no statement has run") }
+
+func secondResult(effect string) error {
+	return problem.New(problem.BadRequest, "this format holds the result of one statement").
+		WithHint("accept application/json, or send one statement that returns rows; %s", effect)
 }
 
 // End implements query.Sink.
