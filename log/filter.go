@@ -13,6 +13,8 @@ import (
 // savedLog tracks what this node has saved in the Raft log of one group, so that two kinds of
 // message from the leader can be kept from dragonboat. Safe for concurrent use.
 type savedLog struct {
+	end savedEnd
+
 	mu      sync.Mutex
 	opened  bool
 	highest Index       // that the log has had since it was opened
@@ -42,6 +44,7 @@ func (s *savedLog) last() Index {
 
 // add records an update that was saved.
 func (s *savedLog) add(u *raftpb.Update) {
+	defer s.end.add(u) // last, because it releases messages
 	part := savedPart{last: Index(u.Snapshot.Index)}
 	for i := range u.EntriesToSave {
 		e := &u.EntriesToSave[i]

@@ -99,10 +99,19 @@ func (soloTransport) GetSnapshotConnection(context.Context, string) (raftio.ISna
 	return nil, errNoPeers
 }
 
-// replicaTransport is a transport whose snapshot connections are replicaLinks.
+// replicaTransport is a transport whose connections are savedFirstLinks and replicaLinks.
 type replicaTransport struct {
 	raftio.ITransport
 	groups func() groups
+}
+
+// GetConnection implements raftio.ITransport.
+func (t replicaTransport) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
+	conn, err := t.ITransport.GetConnection(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	return savedFirstLink{IConnection: conn, ctx: ctx, groups: t.groups}, nil
 }
 
 // GetSnapshotConnection implements raftio.ITransport.

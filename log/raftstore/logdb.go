@@ -179,6 +179,9 @@ func (l *logDB) ReadRaftState(group, node, snapshot uint64) (raftio.RaftState, e
 	l.mu.Unlock()
 	if g := l.store.group(group); g != nil {
 		g.Opened(last)
+		if l.store.options.Peers {
+			g.Saved(&raftpb.Update{State: state.State, Snapshot: l.endOf(group, node, last)})
+		}
 	}
 	l.store.recordRead(group, readStats{length: state.EntryCount})
 	if delete(l.store.unchecked, group); len(l.store.unchecked) > 0 {
@@ -188,6 +191,19 @@ func (l *logDB) ReadRaftState(group, node, snapshot uint64) (raftio.RaftState, e
 		return state, err
 	}
 	return state, err
+}
+
+// endOf returns the index and the term of a log's last entry, or zeros if it cannot be read.
+// dragonboat reads that entry too, and reports the error.
+func (l *logDB) endOf(group, node, last uint64) raftpb.Snapshot {
+	if s, err := l.GetSnapshot(group, node); err != nil || s.Index == last {
+		return raftpb.Snapshot{Index: s.Index, Term: s.Term}
+	}
+	entries, _, err := l.store.db.IterateEntries(nil, 0, group, node, last, last+1, maxReadBytes)
+	if err != nil || len(entries) == 0 {
+		return raftpb.Snapshot{}
+	}
+	return raftpb.Snapshot{Index: entries[0].Index, Term: entries[0].Term}
 }
 
 // checkState rejects a state that lacks entries that the Raft log has already discarded.

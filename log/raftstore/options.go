@@ -55,7 +55,8 @@ type Group struct {
 	// Opened receives the last index of the log after the log has passed the startup check.
 	Opened func(last uint64)
 
-	// Saved receives each update after it is saved. It is called only if Options.Peers is set.
+	// Saved receives each update after it is saved. It is called only if Options.Peers is set. At
+	// startup, it receives the stored state, with the end of the log as the snapshot.
 	Saved func(*raftpb.Update)
 
 	// Compacted is called after the entries up to index have been removed from the log.
