@@ -264,26 +264,61 @@ func TestTransferResumesFromAnotherLeader(t *testing.T) {
 
 func TestStaleReplicaIsSentOnlyWhatItLacks(t *testing.T) {
 	c := newLaggard(t, 50, 20)
-	c.finish(c.third(untapped), replicaBytes/3)
+	o, counted := c.third(untapped), prometheus.NewRegistry()
+	o.Registerer = counted
+	c.finish(o, replicaBytes/3)
+	if got := valueOf(t, counted, "kalam_log_partitions_diverged_total"); got != 0 {
+		t.Errorf("%v partitions are reported as diverged", got)
+	}
 }
 
 // The follower has a valid frame that differs from the leader's, as after a compaction there.
 func TestCompactedPartitionKeepsOnlyWhatMatches(t *testing.T) {
 	c := newLaggard(t, 50, 0)
 	c.compacted.Store(true)
+	c.changeFrame()
+	c.finish(c.third(untapped), replicaBytes/2)
+}
+
+func TestTransferReplacesDivergedChanges(t *testing.T) {
+	c := newLaggard(t, 50, 0)
+	c.changeFrame()
+	o, counted := c.third(untapped), prometheus.NewRegistry()
+	o.Registerer = counted
+	c.finish(o, replicaBytes/2)
+	if got := valueOf(t, counted, "kalam_log_partitions_diverged_total"); got != 1 {
+		t.Errorf("%v partitions are reported as diverged, want 1", got)
+	}
+}
+
+// The follower stops after it has discarded the diverged changes, but their file is still staged.
+func TestResumedTransferReplacesDivergedChanges(t *testing.T) {
+	c := newLaggard(t, 50, 0)
+	c.changeFrame()
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
+	l, err := Open(ctx, c.third(func(int64, []byte) error { cancel(); return io.ErrUnexpectedEOF }))
+	if err == nil {
+		closeNodes(t, l)
+		t.Fatal("the node opened without its replica")
+	}
+	c.finish(c.third(untapped), replicaBytes*2/3)
+}
+
+// changeFrame changes a late change of the third node, and gives its frame the right checksum.
+func (c *laggard) changeFrame() {
 	files, _ := filepath.Glob(filepath.Join(c.dirs[2], "segments", "1", "0", "*.log"))
 	path := files[len(files)-2]
 	data, err := os.ReadFile(path)
 	if err != nil {
-		t.Fatal(err)
+		c.Fatal(err)
 	}
 	size := 8 + binary.LittleEndian.Uint32(data) // see FORMAT.md
 	data[size-1] ^= 1
 	binary.LittleEndian.PutUint32(data[4:], fileio.Checksum(fileio.Checksum(0, []byte{1, 0, 0, 0, 0, 0}), data[8:size]))
 	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
+		c.Fatal(err)
 	}
-	c.finish(c.third(untapped), replicaBytes/2)
 }
 
 // segmentDisk has room for so many bytes of segments, besides a reserve of 1 KiB.

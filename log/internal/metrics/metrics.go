@@ -15,7 +15,7 @@ type Metrics struct {
 	Batches, Commit, Apply                                  prometheus.Observer
 	Checkpoints, SyncErrors, Deleted, Freed                 prometheus.Counter
 	RefusedFull, Postponed                                  prometheus.Counter
-	Received, Unsent, ReceivedBytes                         prometheus.Counter
+	Received, Unsent, ReceivedBytes, Diverged               prometheus.Counter
 	Free, Full, MissingBytes                                prometheus.Gauge
 }
 
@@ -46,6 +46,7 @@ func New(r prometheus.Registerer) *Metrics {
 		Unsent:      f.Counter("replicas_unsent_total", "Whole replicas that could not be sent to another node because of damage here."),
 
 		ReceivedBytes: f.Counter("replica_received_bytes_total", "Bytes of whole replicas received from other nodes."),
+		Diverged:      f.Counter("partitions_diverged_total", "Partitions whose changes differed from the leader's, and were replaced by a transfer."),
 		MissingBytes:  f.Gauge("replica_missing_bytes", "Bytes that this node still lacks of the replicas that it is receiving."),
 	}
 }

@@ -199,7 +199,7 @@ type Range struct {
 	Start     types.Offset     `json:"start"`
 	End       types.Offset     `json:"end"`
 	Segments  []Info           `json:"segments"`        // of the leader, to estimate sizes
-	Checksums []prefixChecksum `json:"marks,omitempty"` // only if Options.Compacted
+	Checksums []prefixChecksum `json:"marks,omitempty"` // see Store.Checksums
 }
 
 // BytesFrom estimates the size of the changes from an offset on.

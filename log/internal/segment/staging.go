@@ -17,38 +17,52 @@ import (
 
 // Staging is a directory of segments that a replica transfer fills. It is not safe for concurrent use.
 //
-// The changes of a partition are the same on every node. A transfer therefore needs only those that
-// this node has received neither from an earlier transfer nor from the Raft log.
+// A transfer needs only the changes that this node has received neither from an earlier transfer nor
+// from the Raft log. It keeps those as far as they match the leader's checksums.
 type Staging struct {
-	live *Store
-	dir  string
-	ends map[types.Partition]types.Offset // received or verified by this process
+	live     *Store
+	dir      string
+	ends     map[types.Partition]types.Offset // received or verified by this process
+	compared map[types.Partition]bool         // all that is staged is known to be the leader's
+}
+
+// Staged describes what a Staging has of a Range.
+type Staged struct {
+	Missing    types.Offset // the first offset that has to be sent
+	Uncompared bool         // the changes before Missing need Range.Checksums
+	Differed   bool         // intact changes were discarded, because the leader has others
 }
 
 // NewStaging returns the Staging in dir, whose segments will replace those of live.
 func NewStaging(live *Store, dir string) *Staging {
-	return &Staging{live: live, dir: dir, ends: map[types.Partition]types.Offset{}}
+	return &Staging{
+		live: live, dir: dir,
+		ends: map[types.Partition]types.Offset{}, compared: map[types.Partition]bool{},
+	}
 }
 
 // Reset must be called when the directory is renamed or removed.
-func (s *Staging) Reset() { clear(s.ends) }
+func (s *Staging) Reset() {
+	clear(s.ends)
+	clear(s.compared)
+}
 
 // Prepare keeps what is staged of ranges, or links it from the directories of completed transfers or
-// from the live store. It removes all other files, and returns each range's first missing offset.
-func (s *Staging) Prepare(ctx context.Context, ranges []Range, completed []string) (missing []types.Offset, _ error) {
+// from the live store. It removes all other files, and describes each range.
+func (s *Staging) Prepare(ctx context.Context, ranges []Range, completed []string) (all []Staged, _ error) {
 	target := s.live.sibling(s.dir)
 	defer target.Close()
 	if err := s.removeOtherPartitions(target, ranges); err != nil {
 		return nil, err
 	}
 	for _, r := range ranges {
-		from, err := s.resume(ctx, target, r, completed)
+		staged, err := s.resume(ctx, target, r, completed)
 		if err != nil {
 			return nil, fmt.Errorf("partition %d of table %d: %w", r.Partition.ID, r.Partition.Table, err)
 		}
-		missing = append(missing, from)
+		all = append(all, staged)
 	}
-	return missing, nil
+	return all, nil
 }
 
 // Receive reads ranges from the offsets that Prepare returned, and syncs what has arrived even after
@@ -124,30 +138,32 @@ func (s *Staging) receiveRange(in *bufio.Reader, target *Store, r Range, from ty
 	return err
 }
 
-// resume leaves in target the valid changes that this node has of r, from its start on, and returns
-// the first offset that is missing.
-func (s *Staging) resume(ctx context.Context, target *Store, r Range, completed []string) (types.Offset, error) {
+// resume leaves in target the valid changes that this node has of r, from its start on.
+func (s *Staging) resume(ctx context.Context, target *Store, r Range, completed []string) (Staged, error) {
 	p, err := target.Partition(r.Partition)
 	if err != nil {
-		return 0, err
+		return Staged{}, err
 	}
 	end, known := s.ends[p.id]
 	if !known {
+		delete(s.compared, p.id)
 		if end, err = s.find(ctx, p, r, completed); err != nil {
-			return 0, err
+			return Staged{}, err
 		}
 	}
 	delete(s.ends, p.id)
+	differed := false
 	if end, err = p.keepOnly(r.Start, end); err == nil && end > 0 && len(r.Checksums) > 0 {
-		if end, err = p.lastMatch(ctx, r, end); err == nil || ctx.Err() == nil { // what is damaged is sent
+		if end, differed, err = p.lastMatch(ctx, r, end); err == nil || ctx.Err() == nil { // what is damaged is sent
 			end, err = p.keepOnly(r.Start, end)
 		}
 	}
 	if err != nil {
-		return 0, err
+		return Staged{}, err
 	}
 	s.ends[p.id] = end
-	return max(end, r.Start), nil
+	s.compared[p.id] = s.compared[p.id] || end == 0 || len(r.Checksums) > 0
+	return Staged{Missing: max(end, r.Start), Uncompared: !s.compared[p.id], Differed: differed}, nil
 }
 
 // find returns where the valid changes in the directory of p end. If it has none that r needs, find
@@ -275,69 +291,4 @@ func (p *Partition) keepOnly(start, end types.Offset) (types.Offset, error) {
 		}
 	}
 	return end, err
-}
-
-// Each node compacts its batches independently (rewrite.go). Old batches from one node must not be
-// followed by newer batches from another node, which may have removed the tombstones that the old
-// batches need. The offer for a compacted partition therefore includes checksums, and the follower
-// keeps only the data that matches them.
-
-// prefixChecksum is the checksum of a partition's frames from its start offset to End.
-type prefixChecksum struct {
-	End types.Offset `json:"end"`
-	Sum uint32       `json:"sum"`
-}
-
-// eachPrefixChecksum calls f after each frame from start to end, until f returns false.
-func (p *Partition) eachPrefixChecksum(ctx context.Context, start, end types.Offset, f func(m prefixChecksum, size int64) bool) error {
-	rd := newReader(p, start, ScanChunk)
-	rd.below, rd.reuse = true, true
-	generation := p.generation.Load()
-	for m := (prefixChecksum{}); ctx.Err() == nil; {
-		fr, ok, err := rd.nextOf(generation, end)
-		if err != nil || !ok {
-			return err
-		}
-		m = prefixChecksum{End: fr.end(), Sum: fileio.Checksum(m.Sum, fr.raw[:frameBodyStart])} // the frame's length and CRC
-		if !f(m, fr.size) {
-			return nil
-		}
-	}
-	return context.Cause(ctx)
-}
-
-// Describe returns r with its Segments. For a compacted partition, it adds about 16 Checksums per
-// segment and one at the end, and calls progress after each.
-func (s *Store) Describe(ctx context.Context, r Range, compacted bool, progress func()) (Range, error) {
-	p, err := s.Partition(r.Partition)
-	if err == nil {
-		r.Segments, err = p.Segments()
-	}
-	if err != nil || !compacted {
-		return r, err
-	}
-	since := int64(0)
-	err = p.eachPrefixChecksum(ctx, r.Start, r.End, func(m prefixChecksum, size int64) bool {
-		if since += size; since >= s.segmentBytes/16 || m.End == r.End {
-			r.Checksums, since = append(r.Checksums, m), 0
-			progress()
-		}
-		return true
-	})
-	return r, err
-}
-
-// lastMatch returns the end offset of the last checksum of r that matches the staged frames before
-// end, or 0 if none matches.
-func (p *Partition) lastMatch(ctx context.Context, r Range, end types.Offset) (last types.Offset, err error) {
-	p.reopen(types.Start{Offset: r.Start}, end)
-	defer p.reopen(types.Start{}, 0)
-	sums := r.Checksums
-	err = p.eachPrefixChecksum(ctx, r.Start, end, func(m prefixChecksum, _ int64) bool {
-		if m == sums[0] {
-			last, sums = m.End, sums[1:]
-		}
-		return len(sums) > 0 && m.End < sums[0].End
-	})
-	return last, err
 }

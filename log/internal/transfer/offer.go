@@ -50,6 +50,12 @@ type offerReply struct {
 	Complete bool           `json:"complete"` // the follower needs no data request
 	From     []types.Offset `json:"from"`     // for each range, the first offset that it lacks
 	Pieces   []int          `json:"pieces"`   // the positions of the pieces that it lacks, ascending
+
+	// Uncompared has the positions of the ranges whose changes before From have not been compared
+	// with the leader's. The leader repeats the offer with their checksums.
+	Uncompared []int `json:"uncompared,omitempty"`
+
+	differed []types.Partition // the follower has discarded intact changes of these
 }
 
 // bytes estimates the size of the data request.

@@ -153,6 +153,7 @@ func (in *Receiver) accept(ctx context.Context, o *offer) (offerReply, error) {
 	if err != nil || want.Complete {
 		return want, err
 	}
+	in.reportDiverged(want.differed)
 	missing := want.bytes(o)
 	in.Status.begin(in.Group, o, missing, max(o.Stored-in.StoredBytes(in.Group), 0)+in.missingFileBytes(o))
 	if err := in.makeRoom(o); err != nil {
@@ -162,6 +163,19 @@ func (in *Receiver) accept(ctx context.Context, o *offer) (offerReply, error) {
 	}
 	in.offer, in.wanted = o, want
 	return want, nil
+}
+
+// reportDiverged reports the partitions whose changes differed from the leader's, except for those
+// with batches, which compaction may have changed.
+func (in *Receiver) reportDiverged(differed []types.Partition) {
+	for _, p := range differed {
+		if p.ID >= types.FirstBatches {
+			continue
+		}
+		in.Status.Metrics.Diverged.Inc()
+		in.Logger.Error("this replica has diverged: the leader's changes replace its own",
+			"group", in.Group, "table", p.Table, "partition", p.ID)
+	}
 }
 
 // makeRoom returns an error unless the replicas that all groups are receiving fit on the disk.

@@ -191,7 +191,10 @@ func (t *outgoing) run(ctx context.Context) error {
 // describe completes the offer, for which it reads the whole state once.
 func (t *outgoing) describe(ctx context.Context) error {
 	for _, r := range t.view.Ranges {
-		offered, err := t.Replica.Store.Describe(ctx, r, t.Compacted(r.Partition), func() { t.moved.Store(true) })
+		offered, err := t.Replica.Store.Describe(r)
+		if err == nil && t.Compacted(r.Partition) { // what an earlier leader has sent may differ too
+			offered, err = t.withChecksums(ctx, offered, r.End)
+		}
 		if err != nil {
 			return err
 		}
@@ -216,18 +219,53 @@ func (t *outgoing) cutState(ctx context.Context, wants func(int) bool, emit func
 	return c.Cut()
 }
 
+func (t *outgoing) withChecksums(ctx context.Context, r segment.Range, until types.Offset) (segment.Range, error) {
+	return t.Replica.Store.Checksums(ctx, r, until, func() { t.moved.Store(true) })
+}
+
+var errOtherOffer = errors.New("the answer does not match the offer")
+
+// sendOffer returns the follower's reply to o.
+func (t *outgoing) sendOffer(ctx context.Context, o *offer) (want offerReply, _ error) {
+	encoded, err := json.Marshal(o)
+	if err != nil {
+		return want, err
+	}
+	if err := t.post(ctx, PathOffer, bytes.NewReader(encoded), &want); err != nil || want.Complete {
+		return want, err
+	}
+	unknown := func(i int) bool { return i < 0 || i >= len(o.Ranges) }
+	if len(want.From) != len(o.Ranges) || slices.ContainsFunc(want.Uncompared, unknown) {
+		return want, errOtherOffer
+	}
+	return want, nil
+}
+
+// negotiate returns what the follower lacks, once it has compared all that it keeps. The leader
+// reads only as much for the checksums as the follower has.
+func (t *outgoing) negotiate(ctx context.Context) (offerReply, error) {
+	want, err := t.sendOffer(ctx, &t.offer)
+	if err != nil || len(want.Uncompared) == 0 {
+		return want, err
+	}
+	again := t.offer
+	again.Ranges = slices.Clone(again.Ranges)
+	for _, i := range want.Uncompared {
+		if again.Ranges[i], err = t.withChecksums(ctx, again.Ranges[i], want.From[i]); err != nil {
+			return want, unreadable{err}
+		}
+	}
+	if want, err = t.sendOffer(ctx, &again); err == nil && len(want.Uncompared) > 0 {
+		return want, errOtherOffer // the follower has restarted
+	}
+	return want, err
+}
+
 // attempt sends the offer and then what the follower lacks.
 func (t *outgoing) attempt(ctx context.Context) error {
-	encoded, err := json.Marshal(&t.offer)
-	if err != nil {
+	want, err := t.negotiate(ctx)
+	if err != nil || want.Complete {
 		return err
-	}
-	var want offerReply
-	if err := t.post(ctx, PathOffer, bytes.NewReader(encoded), &want); err != nil || want.Complete {
-		return err
-	}
-	if len(want.From) != len(t.offer.Ranges) {
-		return errors.New("the answer does not match the offer")
 	}
 	body, out := io.Pipe()
 	var writing sync.WaitGroup

@@ -79,8 +79,18 @@ func (s *staging) prepare(ctx context.Context, o *offer) (w offerReply, err erro
 	for _, index := range completed {
 		dirs = append(dirs, s.fs.PathJoin(s.completeDir(index), stagedSegments))
 	}
-	if w.From, err = s.segments.Prepare(ctx, o.Ranges, dirs); err != nil {
+	staged, err := s.segments.Prepare(ctx, o.Ranges, dirs)
+	if err != nil {
 		return w, err
+	}
+	for i, one := range staged {
+		w.From = append(w.From, one.Missing)
+		if one.Uncompared {
+			w.Uncompared = append(w.Uncompared, i)
+		}
+		if one.Differed {
+			w.differed = append(w.differed, o.Ranges[i].Partition)
+		}
 	}
 	w.Pieces, err = s.missingPieces(ctx, o, completed)
 	return w, err
