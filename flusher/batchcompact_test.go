@@ -228,3 +228,17 @@ func TestMinCompactionLag(t *testing.T) {
 		t.Errorf("after the lag: %s", got)
 	}
 }
+
+func TestTopicIsNotCompactedWhileExpiryIsPaused(t *testing.T) {
+	t.Parallel()
+	c := newCompactedTopic(t, map[string]string{catalog.MinCompactionLag: "86400000"}, func(o *log.Options) { o.SegmentBytes = 1 })
+	c.after(23*time.Hour, "a=1", "a=2", "b=1") // the rows have released their batches
+	c.flusher.node.Held = func(int64) bool { return true }
+	if got := c.after(2 * time.Hour); got != "0 a=1, 1 a=2, 2 b=1" {
+		t.Errorf("during the pause: %s", got)
+	}
+	c.flusher.node.Held = func(int64) bool { return false }
+	if got := c.after(time.Hour); got != "1 a=2, 2 b=1" {
+		t.Errorf("after the pause: %s", got)
+	}
+}

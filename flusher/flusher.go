@@ -114,7 +114,7 @@ func (f *Flusher) assemble(life context.Context) {
 func (f *Flusher) newRetention() *retention.Enforcer {
 	return retention.New(f.node, retention.Options{
 		Jobs: f.jobs, Locks: &f.locks, Garbage: f.garbage, Retention: f.options.Retention, RetentionInterval: f.options.RetentionInterval,
-		UndoPeriod: f.options.UndoPeriod, AnyDiskFull: f.options.AnyDiskFull,
+		UndoPeriod: f.options.UndoPeriod, ExpiryTime: f.options.ExpiryTime, AnyDiskFull: f.options.AnyDiskFull,
 	})
 }
 

@@ -32,8 +32,11 @@ type Options struct {
 	Registerer prometheus.Registerer // gets the metrics kalam_flush_*; nil: none
 
 	// Held reports whether nothing may be deleted for its age from a table that was created at a time,
-	// because the clock is in doubt. Default: false.
+	// because expiry is paused. Default: false.
 	Held func(created int64) bool
+	// ExpiryTime returns the time in microseconds up to which UndoPeriod is counted. It stands still
+	// while expiry is paused. Default: that of Clock.
+	ExpiryTime func() int64
 	// Room returns why there is no disk space for a flush now, nil if there is. Default: there
 	// always is.
 	Room func() error
@@ -118,6 +121,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Held == nil {
 		o.Held = func(int64) bool { return false }
+	}
+	if o.ExpiryTime == nil {
+		o.ExpiryTime = func() int64 { return clock.Micros(o.Clock) }
 	}
 	if o.AnyDiskFull == nil {
 		o.AnyDiskFull = func() bool { return false }

@@ -50,7 +50,7 @@ func (s *Server) openArchiver(context.Context) error {
 	}
 	s.archiver = archiving.Start(archiving.Options{
 		Archive: a, Log: s.core.log, State: s.core.materializer, Features: s.peers.features, Backups: s.backups,
-		Files: s.store, Ensure: s.cluster.Files().Ensure, Lost: s.repairs.Report, Held: s.timekeeper.Holds,
+		Files: s.store, Ensure: s.cluster.Files().Ensure, Lost: s.repairs.Report, Held: s.expiry.Holds,
 		Cluster: s.cluster.ID(), Lineage: lineage, Dir: s.config.Server.Data,
 		Interval: settings.Interval, BackupInterval: settings.BackupInterval, Retention: settings.Retention, ShutdownTimeout: settings.ShutdownTimeout,
 		Clock: s.clock, Logger: s.logger.With("part", "archive"),

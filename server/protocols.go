@@ -42,7 +42,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Logger:       s.logger.With("part", "http"),
 		Registerer:   s.metrics,
 		Gatherer:     s.metrics,
-		Cluster:      s.cluster,
+		Cluster:      httpCluster{s.cluster, s.expiry},
 		Comparer:     clusterVerifier{comparer, s.cluster, s.store, &s.repairs},
 		Backups:      httpBackups{s.backups},
 		Schemas:      s.schemas,
@@ -119,6 +119,7 @@ func (s *Server) openKafka(context.Context) error {
 		NoAutoCreation:    !s.config.Kafka.AutoCreateTopics,
 		DefaultPartitions: s.config.Kafka.DefaultPartitions,
 		Retention:         s.config.Retention,
+		KeepsOffsets:      func() bool { return s.expiry.Holds(0) },
 		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
 
 		MaxTransactionTimeout: s.config.Kafka.MaxTransactionTimeout,

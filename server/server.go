@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/cluster/archiving"
 	"kalamlog.dev/kalam/cluster/backup"
+	"kalamlog.dev/kalam/cluster/expiry"
 	"kalamlog.dev/kalam/cluster/timekeeper"
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/autorepair"
@@ -70,6 +71,7 @@ type Server struct {
 	backups     *backup.Server
 	archiver    *archiving.Archiver // nil without archive.url
 	cluster     *cluster.Cluster
+	expiry      *expiry.Control
 	ids         *drafting.IDs
 	engine      *query.Engine
 	strategies  *shard.Registry
@@ -171,7 +173,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.listeners.http = s.httpPort
 	defer s.answerWhileStarting()()
 	err = inOrder(ctx,
-		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openStore, s.openBackups, s.openArchiver, s.openSchemas, s.openEngine,
+		s.openPeers, s.openClock, s.openCore, s.openCluster, s.openExpiry, s.openStore, s.openBackups, s.openArchiver, s.openSchemas, s.openEngine,
 		s.openLake, s.openFlusher, s.startUploader, s.openSubscriptions, s.openAuth, s.openHTTP, s.openKafka, s.openPostgres,
 		s.startConnectors, s.closeStoreFirst,
 	)

@@ -20,6 +20,8 @@ type obedient struct{}
 
 func (obedient) Status(context.Context) (wire.ClusterStatus, error) { return wire.ClusterStatus{}, nil }
 func (obedient) AddGroups(context.Context, uint64) error            { return nil }
+func (obedient) PauseExpiry(context.Context) error                  { return nil }
+func (obedient) ResumeExpiry(context.Context) error                 { return nil }
 func (obedient) Add(context.Context, wire.ClusterChange) error      { return nil }
 func (obedient) Remove(context.Context, wire.ClusterChange) error   { return nil }
 func (obedient) Replace(context.Context, wire.ClusterChange) error  { return nil }

@@ -3,6 +3,7 @@ package kafka
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,6 +76,29 @@ func TestOffsetsExpire(t *testing.T) {
 	expect("after thirteen days", "pending", "stays")
 	k.end("pending", 7, 0, false)
 	expect("after the transaction", "stays")
+}
+
+func TestOffsetsStayWhileExpiryIsPaused(t *testing.T) {
+	t.Parallel()
+	now := clock.NewManual(time.Now())
+	var paused atomic.Bool
+	paused.Store(true)
+	k := startStack(t, func(o *Options) { o.Clock, o.KeepsOffsets = now, paused.Load })
+	k.put(k.sensors(1), 0)
+	k.commitAlone(k.consumer(), "tool")
+	remaining := func() []string {
+		must(k.server.groups.ExpireOffsets(asRoot(t), ""))(t)
+		return must(k.server.groups.GroupsWithOffsets())(t)
+	}
+	remaining() // marks the group as unused
+	now.Move(2 * coordinator.OffsetsRetention)
+	if got := remaining(); !slices.Equal(got, []string{"tool"}) {
+		t.Errorf("during the pause, the groups with offsets are %q", got)
+	}
+	paused.Store(false)
+	if got := remaining(); len(got) != 0 {
+		t.Errorf("after the pause, the groups with offsets are %q", got)
+	}
 }
 
 // A look at many groups is made in steps.

@@ -115,6 +115,8 @@ type Options struct {
 	DefaultPartitions int  // of a topic whose creator names no number, default 1
 
 	Retention limit.Retention // of tables that set none, for DescribeConfigs; default 7 days and any size
+	// KeepsOffsets reports whether the expiry of committed offsets is paused. It may be nil.
+	KeepsOffsets func() bool
 }
 
 func (o *Options) setDefaults() {

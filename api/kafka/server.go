@@ -89,7 +89,7 @@ func (s *Server) assemble() {
 	})
 	s.groups = coordinator.New(coordinator.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, Log: o.Log, Materializer: o.Materializer,
-		Clock: o.Clock, Logger: o.Logger,
+		KeepsOffsets: o.KeepsOffsets, Clock: o.Clock, Logger: o.Logger,
 	})
 	s.acls = acl.New(o.Materializer.Catalog, s.topics, s.groups)
 	s.produce, s.transactions = produce.New(produce.Options{

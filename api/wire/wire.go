@@ -154,6 +154,14 @@ type ClusterStatus struct {
 	Nodes   []ClusterNode `json:"nodes"`
 
 	FeatureVersion uint32 `json:"feature_version,omitempty"` // the one that is in use
+
+	ExpiryPause *ExpiryPause `json:"expiry_pause,omitempty"` // nil: expiry is running
+}
+
+// ExpiryPause tells why no data is deleted because of its age.
+type ExpiryPause struct {
+	Reason string `json:"reason"`          // restore, operator or late_start
+	Until  int64  `json:"until,omitempty"` // microseconds; 0: no end is set
 }
 
 // RaftGroup tells who leads a group, as the node that answers knows it. The first group has the

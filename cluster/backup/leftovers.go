@@ -23,7 +23,7 @@ import (
 
 // Names in a data directory that neither log nor manifest creates.
 const (
-	clockFile   = "CLOCK" // cluster/timekeeper
+	clockFile   = "CLOCK" // from the restores of earlier releases
 	stateFolder = "state" // the storage backend
 	tempFolder  = "tmp"   // the server's temporary files
 )

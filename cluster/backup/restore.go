@@ -14,7 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cluster/timekeeper"
+	"kalamlog.dev/kalam/cluster/expiry"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -119,10 +119,6 @@ func (r *restore) run(ctx context.Context) (Restored, error) {
 	at, err := r.makeLog(ctx)
 	if err != nil {
 		return Restored{}, err
-	}
-	// The first start checks its clock against the backup, not against this machine's clock.
-	if err := timekeeper.Record(t.Dir, time.UnixMicro(b.Created)); err != nil {
-		return Restored{}, fmt.Errorf("record the time of the backup: %w", err)
 	}
 	if err := datadir.FinishRestore(t.Dir, r.identity); err != nil {
 		return Restored{}, err
@@ -299,7 +295,11 @@ func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mutat
 		return nil, err
 	}
 	if !r.inPlace {
-		others = append(others, storages...)
+		pause, err := expiry.AfterRestore(r.state, time.UnixMicro(r.backup.Created))
+		if err != nil {
+			return nil, err
+		}
+		others = append(append(others, storages...), pause)
 	}
 	e := audit.Entry{At: clock.Micros(clock.System{}), Action: audit.Restore, Object: r.backup.ID, Detail: "of cluster " + r.backup.Cluster, Node: uint64(r.identity.Node)}
 	entry, err := e.Mutation(v.Catalog())

@@ -8,6 +8,6 @@
 // clock. A jump of the system clock therefore has no effect until a majority confirms it.
 //
 // A single node has no other clock to compare with, so it limits how far its clock may jump
-// forward. The file CLOCK in the data directory holds the time of its last run, or of the restored
-// backup; without it, the log's time is used. If the node starts much later, see [Keeper.Holds].
+// forward. The file CLOCK in the data directory holds the time of its last run; without it, the
+// log's time is used. If the node starts much later, see [Keeper.LateStart].
 package timekeeper

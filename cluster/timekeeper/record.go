@@ -49,10 +49,10 @@ const (
 	lateHold = 24 * time.Hour
 )
 
-// Holds reports whether data must not be deleted for its age yet. created is the time at which its
-// table was created, in microseconds. It may be called after Start.
-func (k *Keeper) Holds(created int64) bool {
-	return k.isHeld(k.clock.Now()) && created < k.late.UnixMicro()
+// LateStart returns the period in which such a start postpones deletions, and whether the present
+// lies within it. It may be called after Start.
+func (k *Keeper) LateStart() (start, end time.Time, active bool) {
+	return k.late, k.late.Add(lateHold), k.isHeld(k.clock.Now())
 }
 
 func (k *Keeper) isHeld(now time.Time) bool {

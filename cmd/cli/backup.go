@@ -244,6 +244,8 @@ func runRestore(cmd *cobra.Command, args []string) error {
 	if asCopy {
 		fmt.Fprintln(cmd.ErrOrStderr(), "This is a copy without the original's tokens, sessions and storages. Passwords are unchanged.")
 	}
+	fmt.Fprintln(cmd.ErrOrStderr(), `Expiry is paused for at least 24 hours after the first start. Run "kalam cluster pause-expiry" `+
+		`to keep old data longer, or "kalam cluster resume-expiry" to let it expire.`)
 	printWarnings(cmd, done.Warnings)
 	return nil
 }

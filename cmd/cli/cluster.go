@@ -45,6 +45,8 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
 		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
 		clusterVerb("add-group [GROUP]", "Add the next Raft group, or all groups up to a number; a group cannot be removed", 1, namedGroup),
+		clusterVerb("pause-expiry", "Delete no data because of its age until resume-expiry", 0, noArgument),
+		clusterVerb("resume-expiry", "Let ttl, retention and history delete data again, also after a restore", 0, noArgument),
 		clusterInitCommand(), clusterRecoverCommand(),
 	)
 	return cmd
@@ -104,6 +106,8 @@ func announceCheck(cmd *cobra.Command, what string) (stop func() bool) {
 func announce(cmd *cobra.Command, text string) (stop func() bool) {
 	return time.AfterFunc(5*time.Second, func() { fmt.Fprintln(cmd.ErrOrStderr(), text) }).Stop
 }
+
+func noArgument(string) (wire.ClusterChange, error) { return wire.ClusterChange{}, nil }
 
 func namedNode(arg string) (wire.ClusterChange, error) {
 	node, err := strconv.ParseUint(arg, 10, 64)
@@ -198,6 +202,9 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 		}
 		fmt.Fprintf(w, "leaders of the %d Raft groups: %s\n", len(s.Groups), strings.Join(leaders, ", "))
 	}
+	if s.ExpiryPause != nil {
+		fmt.Fprintln(w, describePause(*s.ExpiryPause))
+	}
 	if s.Problem != "" {
 		fmt.Fprintf(w, "PROBLEM %s\n", s.Problem)
 	}
@@ -219,6 +226,15 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 	}
 	t.Render()
 	return nil
+}
+
+func describePause(p wire.ExpiryPause) string {
+	cause := map[string]string{"restore": " after a restore", "late_start": " after a long stop"}[p.Reason]
+	if p.Until == 0 {
+		return fmt.Sprintf(`expiry is paused%s until "kalam cluster resume-expiry"`, cause)
+	}
+	return fmt.Sprintf(`expiry is paused%s until %s: "kalam cluster resume-expiry" ends the pause, and "pause-expiry" extends it`,
+		cause, time.UnixMicro(p.Until).UTC().Format(time.RFC3339))
 }
 
 const acceptLossFlag = "accept-data-loss"

@@ -113,3 +113,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "uploads, base backups or expiry keep failing on {{ $labels.instance }}: its log says why"
+      - alert: KalamExpiryPaused
+        expr: kalam_expiry_paused == 1
+        for: 30h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} deletes no old data: run kalam cluster resume-expiry"

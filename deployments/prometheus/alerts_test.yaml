@@ -204,3 +204,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kalam, instance: a}
             exp_annotations: {summary: "uploads, base backups or expiry keep failing on a: its log says why"}
+
+  - name: expiry
+    interval: 5m
+    input_series:
+      - {series: 'kalam_expiry_paused{job="kalam", instance="forgotten"}', values: "1x400"}
+      - {series: 'kalam_expiry_paused{job="kalam", instance="restored"}', values: "1x288 0x112"}
+    alert_rule_test:
+      - alertname: KalamExpiryPaused
+        eval_time: 31h
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: forgotten}
+            exp_annotations: {summary: "forgotten deletes no old data: run kalam cluster resume-expiry"}

@@ -33,6 +33,7 @@ type Options struct {
 	Retention         limit.Retention
 	RetentionInterval time.Duration
 	UndoPeriod        time.Duration
+	ExpiryTime        func() int64
 	AnyDiskFull       func() bool
 }
 

@@ -82,7 +82,9 @@ func (r *TopicCompactor) Run(life context.Context, interval time.Duration) {
 func (r *TopicCompactor) CompactDue(ctx context.Context) error {
 	due, err := r.retention.tables(isCompacted)
 	for _, t := range due {
-		err = errors.Join(err, r.compact(ctx, t))
+		if !r.node.Held(t.Created) {
+			err = errors.Join(err, r.compact(ctx, t))
+		}
 	}
 	maps.DeleteFunc(r.done, func(p log.Partition, _ compaction) bool { return r.retention.next[p.Table].IsZero() })
 	return err

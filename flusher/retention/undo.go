@@ -14,17 +14,17 @@ func (r *Enforcer) undoStart() int64 {
 	if r.options.UndoPeriod == 0 || r.options.AnyDiskFull() {
 		return math.MaxInt64
 	}
-	return r.node.Now() - r.options.UndoPeriod.Microseconds()
+	return r.options.ExpiryTime() - r.options.UndoPeriod.Microseconds()
 }
 
 // ExpireDropped deletes the dropped tables whose period has ended, and all of them if a disk is full.
 func (r *Enforcer) ExpireDropped(ctx context.Context) error {
-	start := r.undoStart()
+	start, full := r.undoStart(), r.options.AnyDiskFull()
 	return r.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool {
 		if t.IsReplaced() {
 			return r.precedesHistory(t)
 		}
-		return start == math.MaxInt64 || r.node.Log.Corrected(t.Dropped.At) <= start && !r.node.Held(t.Created)
+		return full || r.node.Log.Corrected(t.Dropped.At) <= start && !r.node.Held(t.Created)
 	})
 }
 

@@ -43,7 +43,9 @@ type Run struct {
 
 	// Followed tells that a reader keeps the rows that the ttl removes, so it must get their final values.
 	Followed bool
-	Frontier *catalog.Frontier // of the generation, or nil
+	// PausedTTL keeps the ttl from removing published rows.
+	PausedTTL bool
+	Frontier  *catalog.Frontier // of the generation, or nil
 
 	// ForInput is the part of the budget that pays for the submitted deltas. Work forgoes it once an
 	// operator multiplies rows, because it would delay all writers and still not suffice.

@@ -25,6 +25,9 @@ func (c *compiler) timeToLive(op *operator) {
 // so the rows behind it are published. A rebuild uses that of the view. Any other build has none, and
 // must not bring expired rows back.
 func (t *ttl) limit(r *Run) int64 {
+	if r.PausedTTL && r.Published > 0 {
+		return 0
+	}
 	at := max(r.Watermark.at, eventtime.Instant(r.program.lateness.Start))
 	if !r.Followed || r.Published == 0 && at == 0 {
 		return math.MaxInt64

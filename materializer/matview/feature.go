@@ -86,7 +86,7 @@ func (f *feature) Plan(t *catalog.Table, m *mutation.Raw) (*problem.Error, error
 	if err != nil {
 		return nil, err
 	}
-	if s.Stopped || k.Kind != Work && k.Sequence != s.Sequence {
+	if s.Stopped || k.Kind.isSequenced() && k.Sequence != s.Sequence {
 		return outdated, nil
 	}
 	f.task = k

@@ -25,9 +25,10 @@ type Status struct {
 	LastJob int64    // the highest job number of a queue
 	Role    Role
 
-	Followed bool // IsFollowed according to the leader, which also knows the readers in other Raft groups
+	Followed  bool // IsFollowed according to the leader, which also knows the readers in other Raft groups
+	PausedTTL bool // the ttl removes no rows, because expiry is paused
 
-	Sequence  int64  // number of applied tasks other than Work
+	Sequence  int64  // number of applied tasks that are sequenced
 	Feeding   bool   // the last of them had More
 	FedAt     string // its Position
 	Refreshed int64  // time of the last complete or failed refresh
@@ -104,6 +105,7 @@ func (s *Status) read(store *apply.Ordered) error {
 	s.LastJob = d.Varint()
 	bits := d.Byte()
 	s.Feeding, s.Role, s.Followed, s.Stopped = bits&1 != 0, Role(bits>>1&3), bits&8 != 0, d.Byte() != 0
+	s.PausedTTL = bits&16 != 0
 	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
 	if d.Bad {
 		return fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
@@ -114,7 +116,7 @@ func (s *Status) read(store *apply.Ordered) error {
 func (s *Status) write(store *apply.Ordered) {
 	raw := appendCursors(s.Append(make([]byte, 0, 256)), s.Cursors)
 	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt), s.LastJob)
-	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1|flag(s.Followed)<<3, flag(s.Stopped))
+	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1|flag(s.Followed)<<3|flag(s.PausedTTL)<<4, flag(s.Stopped))
 	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))
 }
 

@@ -29,7 +29,14 @@ const (
 	Stop
 	// Follow inverts Status.Followed.
 	Follow
+	// PauseTTL and ResumeTTL set and clear Status.PausedTTL. They require feature.Conversions.
+	PauseTTL
+	ResumeTTL
 )
+
+// isSequenced reports whether tasks of this kind are counted in Status.Sequence. The others can be
+// repeated.
+func (k TaskKind) isSequenced() bool { return k != Work && k != PauseTTL && k != ResumeTTL }
 
 // Task is the payload of an Advance mutation.
 type Task struct {
@@ -37,7 +44,7 @@ type Task struct {
 	Generation uint32
 	Budget     int64 // units of work, in addition to those for Deltas
 
-	// Sequence must equal Status.Sequence, unless Kind is Work. Otherwise the batch is rejected
+	// Sequence must equal Status.Sequence, if Kind is sequenced. Otherwise the batch is rejected
 	// with VersionConflict, so rows count once even if two nodes propose them.
 	Sequence int64
 	More     bool // another task completes this one
@@ -69,7 +76,7 @@ func decodeTask(m *mutation.Raw) (*Task, error) {
 		Cursors: readCursors(&d), Position: string(d.Bytes()), Message: string(d.Bytes()),
 	}
 	var ok bool
-	if k.deltas, ok = delta.DecodeAll(d.Src); !ok || d.Bad || k.Kind > Follow {
+	if k.deltas, ok = delta.DecodeAll(d.Src); !ok || d.Bad || k.Kind > ResumeTTL {
 		return nil, fmt.Errorf("task of a materialized view: %w", mutation.ErrBatch)
 	}
 	return k, nil

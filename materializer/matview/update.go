@@ -167,7 +167,7 @@ func (u *update) work(task *Task, out log.Appender) error {
 		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more, Horizons: horizons})
 	}
 	budget, run.ForInput = u.budget(budget)
-	run.Followed, run.Frontier = u.isFollowed(), g.Frontier
+	run.Followed, run.PausedTTL, run.Frontier = u.isFollowed(), s.PausedTTL, g.Frontier
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
 }
@@ -220,7 +220,7 @@ func (s *Status) Delays(reader *catalog.Generation) bool {
 // applyTask reports whether the task requires a transaction even if there are no deltas.
 func (u *update) applyTask(k *Task, run *dataflow.Run) (submit bool, err error) {
 	s, now := &u.status, u.feature.step.Entry().Timestamp
-	if k.Kind != Work {
+	if k.Kind.isSequenced() {
 		s.Sequence, s.Feeding = s.Sequence+1, k.More
 	}
 	if (k.Kind == BeginRefresh || k.Kind == Fail) && s.Staged > 0 {
@@ -242,6 +242,8 @@ func (u *update) applyTask(k *Task, run *dataflow.Run) (submit bool, err error) 
 		return !k.More, nil
 	case Follow:
 		s.Followed = !s.Followed
+	case PauseTTL, ResumeTTL:
+		s.PausedTTL = k.Kind == PauseTTL
 	case Fail:
 		s.Refreshed, s.Message = now, k.Message
 	case Stop:

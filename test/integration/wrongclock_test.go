@@ -194,6 +194,7 @@ func TestTimeThatHasLeaptIsReset(t *testing.T) {
 			t.Errorf("as of %s: got %s, want %s", at, got, want)
 		}
 	}
+	n.exits(0, "cluster", "resume-expiry", "--url", n.url)
 	n.sql(`FLUSH TABLE s`)
 	n.sql(`ALTER TABLE s SET (ttl = '1 second')`)
 	n.await(`SELECT count(*) FROM s`, "0")

@@ -37,7 +37,7 @@ func (s *Handler) auditChange(ctx context.Context, action, object string) {
 	s.Audit.Write(ctx, audit.By(&caller, action, object))
 }
 
-// Cluster lets operators inspect and change the cluster. *cluster.Cluster implements it.
+// Cluster lets operators inspect and change the cluster.
 type Cluster interface {
 	Status(ctx context.Context) (wire.ClusterStatus, error)
 	Add(ctx context.Context, q wire.ClusterChange) error
@@ -46,6 +46,8 @@ type Cluster interface {
 	Promote(ctx context.Context, node log.NodeID) error
 	Transfer(ctx context.Context, node log.NodeID) error
 	AddGroups(ctx context.Context, last uint64) error
+	PauseExpiry(ctx context.Context) error
+	ResumeExpiry(ctx context.Context) error
 }
 
 // ClusterStatus serves GET /v1/cluster.
@@ -60,8 +62,7 @@ func (s *Handler) ClusterStatus(c echo.Context) error {
 // maxChange is the maximum size of a membership change request in bytes.
 const maxChange = 4 << 10
 
-// ChangeCluster serves POST /v1/cluster/add, remove, replace, promote, transfer and add-group.
-// It responds with the status after the change.
+// ChangeCluster serves POST /v1/cluster/:change. It responds with the status after the change.
 func (s *Handler) ChangeCluster(c echo.Context) error {
 	var q wire.ClusterChange
 	if err := s.Reader.JSON(c, maxChange, &q, `{"node": 3}, to add a node {"node": 4, "address": "host:port"}`); err != nil {
@@ -76,6 +77,9 @@ func (s *Handler) ChangeCluster(c echo.Context) error {
 		if q.Group > 0 {
 			object = "Raft groups up to " + strconv.FormatUint(q.Group, 10)
 		}
+	}
+	if strings.HasSuffix(c.Param("change"), "-expiry") {
+		object = "all data"
 	}
 	if q.AcceptDataLoss {
 		object += ", accepting data loss"
@@ -103,8 +107,12 @@ func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChang
 		return s.Cluster.Transfer(ctx, node)
 	case "add-group":
 		return s.Cluster.AddGroups(ctx, q.Group)
+	case "pause-expiry":
+		return s.Cluster.PauseExpiry(ctx)
+	case "resume-expiry":
+		return s.Cluster.ResumeExpiry(ctx)
 	}
-	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer and add-group")
+	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer, add-group, pause-expiry and resume-expiry")
 }
 
 // Comparer compares the replicas of the cluster and checks their files.

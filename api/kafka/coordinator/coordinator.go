@@ -35,6 +35,7 @@ type Options struct {
 	Offsets      *offsets.Service
 	Log          Log
 	Materializer Materializer
+	KeepsOffsets func() bool // reports that their expiry is paused; may be nil
 	Clock        clock.Clock
 	Logger       *slog.Logger
 }

@@ -149,6 +149,8 @@ func (c *Coordinator) expireGroup(ctx context.Context, g *groupCommits) ([]mutat
 		return []mutation.Mutation{m}, err
 	case g.newest > oldest || c.o.Log.Corrected(unused.Row.Column(memberUpdated).Int()) > oldest:
 		return nil, nil
+	case c.o.KeepsOffsets != nil && c.o.KeepsOffsets():
+		return nil, nil
 	}
 	if pending, err := c.tables.pendingPartitions(g.id); err != nil || len(pending) > 0 {
 		return nil, err

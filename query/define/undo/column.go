@@ -31,7 +31,11 @@ func (s *Undoer) droppedColumns(v *materializer.View, t *catalog.Table) ([]mater
 	if s.Period == 0 || !s.ownsAllRows(v.Catalog(), t) {
 		return nil, nil
 	}
-	return v.DroppedColumns(t, s.Now-s.Period.Microseconds())
+	now := s.Now
+	if s.ExpiryTime != nil {
+		now = min(now, s.ExpiryTime())
+	}
+	return v.DroppedColumns(t, now-s.Period.Microseconds())
 }
 
 // Column runs UNDROP COLUMN.

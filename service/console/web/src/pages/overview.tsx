@@ -123,10 +123,22 @@ interface Node {
   problem?: string;
 }
 
+interface Cluster {
+  nodes: Node[];
+  expiry_pause?: { until?: number };
+}
+
 function Nodes(): ReactNode {
-  const cluster = usePoll('cluster', (signal) => request<{ nodes: Node[] }>('/v1/cluster', { signal }));
+  const cluster = usePoll('cluster', (signal) => request<Cluster>('/v1/cluster', { signal }));
+  const pause = cluster.data?.expiry_pause;
   return (
     <Card title="Nodes">
+      {pause && (
+        <p role="status">
+          Expiry is paused{pause.until ? ` until ${new Date(pause.until / 1000).toLocaleString()}` : ''}, so no data is
+          deleted because of its age.
+        </p>
+      )}
       <Loaded from={cluster}>
         {({ nodes }) => (
           <List
