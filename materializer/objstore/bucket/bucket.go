@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 // Options configures a Bucket.
@@ -48,6 +49,7 @@ const attempts = 3
 type Bucket struct {
 	o         Options
 	client    minio.Core
+	keys      *chain
 	closeIdle func()
 
 	failure atomic.Pointer[error] // of the last operation, nil if it succeeded
@@ -60,19 +62,24 @@ func New(o Options) (*Bucket, error) {
 	if err != nil {
 		return nil, errors.New("the endpoint is not a URL")
 	}
+	// The client library would ignore a path. That is right only for the name of the bucket.
+	if path := strings.Trim(endpoint.Path, "/"); endpoint.Host != "" && path != "" && path != o.Name {
+		return nil, fmt.Errorf("the endpoint has the path %q, which is not supported: it must have the form https://host or http://host:port", endpoint.Path)
+	}
+	keys := &chain{providers: o.providers()}
 	if o.Prefix != "" {
 		o.Prefix += "/"
 	}
 	transport := newTransport(cmp.Or(o.Timeout, 20*time.Second))
 	styles := map[string]minio.BucketLookupType{"path": minio.BucketLookupPath, "vhost": minio.BucketLookupDNS}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: o.credentials(), Secure: endpoint.Scheme == "https", Transport: strictTransport{transport},
+		Creds: credentials.New(keys), Secure: endpoint.Scheme == "https", Transport: strictTransport{transport},
 		Region: o.Region, BucketLookup: styles[o.URLStyle], MaxRetries: attempts,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &Bucket{o: o, client: *client, closeIdle: transport.CloseIdleConnections, trial: make(chan struct{}, 1)}, nil
+	return &Bucket{o: o, client: *client, keys: keys, closeIdle: transport.CloseIdleConnections, trial: make(chan struct{}, 1)}, nil
 }
 
 // Close closes idle connections. Operations in progress continue.

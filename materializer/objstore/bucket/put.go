@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"crypto/md5"
+	"crypto/rand"
 	"encoding/base64"
 	"io"
 	"time"
@@ -16,6 +17,9 @@ const (
 
 	// abortWait is how long a failed upload waits for the removal of its parts.
 	abortWait = 2 * time.Second
+
+	// uploadHeader is metadata with a random value, by which an upload recognizes its object.
+	uploadHeader = "X-Amz-Meta-Kalam-Upload"
 )
 
 // Put stores an object. The store verifies its checksum. After an error, the object or an
@@ -42,7 +46,8 @@ func (b *Bucket) putWhole(ctx context.Context, key string, content *io.SectionRe
 
 // putParts retries each request separately, so that a fault does not repeat the completed parts.
 func (b *Bucket) putParts(ctx context.Context, key string, content *io.SectionReader) (err error) {
-	id, err := b.client.NewMultipartUpload(ctx, b.o.Name, key, minio.PutObjectOptions{})
+	mark := rand.Text()
+	id, err := b.client.NewMultipartUpload(ctx, b.o.Name, key, minio.PutObjectOptions{UserMetadata: map[string]string{uploadHeader: mark}})
 	if err != nil {
 		return err
 	}
@@ -62,11 +67,24 @@ func (b *Bucket) putParts(ctx context.Context, key string, content *io.SectionRe
 		}
 		parts = append(parts, part)
 	}
-	_, err = b.retry(ctx, func() (int64, error) {
-		_, err := b.client.CompleteMultipartUpload(ctx, b.o.Name, key, id, parts, minio.PutObjectOptions{})
-		return 0, err
-	})
+	_, err = b.retry(ctx, func() (int64, error) { return 0, b.complete(ctx, key, id, mark, parts) })
 	return err
+}
+
+// complete ends a multipart upload. If the reply is lost, a store may answer the repeated request with
+// NoSuchUpload, so the object decides whether the upload has failed.
+func (b *Bucket) complete(ctx context.Context, key, id, mark string, parts []minio.CompletePart) error {
+	_, failure := b.client.CompleteMultipartUpload(ctx, b.o.Name, key, id, parts, minio.PutObjectOptions{})
+	if failure == nil {
+		return nil
+	}
+	switch object, err := b.client.StatObject(ctx, b.o.Name, key, minio.StatObjectOptions{}); {
+	case err == nil && object.Metadata.Get(uploadHeader) == mark:
+		return nil
+	case isTransient(err):
+		return err
+	}
+	return failure
 }
 
 func (b *Bucket) putPart(ctx context.Context, key, id string, number int, content *io.SectionReader) (done minio.CompletePart, err error) {

@@ -67,7 +67,7 @@ func isTransient(err error) bool {
 	if errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch) {
 		return false
 	}
-	return errors.As(err, new(net.Error)) || errors.Is(err, io.ErrUnexpectedEOF)
+	return errors.As(err, new(credentialsError)) || errors.As(err, new(net.Error)) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // trialWait is how long an operation waits for another to show that a failed store has recovered.
@@ -109,7 +109,7 @@ func (b *Bucket) do(ctx context.Context, operation string, run func() (int64, er
 		b.failure.Store(nil)
 		err = fs.ErrNotExist
 	default:
-		err = errors.New(operation + ": " + b.redact(err.Error()))
+		err = errors.New(operation + ": " + b.redact(b.keys.explain(err).Error()))
 		b.failure.Store(&err)
 	}
 	if b.o.Observe != nil {

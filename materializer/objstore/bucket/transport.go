@@ -8,32 +8,11 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
-
 	"kalamlog.dev/kalam/internal/system/clock"
 )
-
-// metadataTimeout bounds a request for the credentials of a role.
-const metadataTimeout = 5 * time.Second
-
-func (o *Options) credentials() *credentials.Credentials {
-	if o.AccessKey != "" {
-		return credentials.NewStaticV4(o.AccessKey, o.SecretKey, "")
-	}
-	return credentials.NewChainCredentials(o.providers())
-}
-
-func (o *Options) providers() []credentials.Provider {
-	chain := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	if o.MetadataLookup && !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		chain = append(chain, &credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}})
-	}
-	return chain
-}
 
 // newTransport returns a transport whose connections fail after timeout without progress. A limit
 // on whole requests would also fail large transfers.
