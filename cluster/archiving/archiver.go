@@ -52,6 +52,7 @@ type Archiver struct {
 	cancel   context.CancelFunc
 	owned    sync.WaitGroup
 	failures atomic.Int64
+	holes    atomic.Int64
 
 	newest     atomic.Pointer[run]   // as far as this node knows
 	restorable atomic.Pointer[point] // the end of the newest run that had a base backup
@@ -61,6 +62,7 @@ type Archiver struct {
 	// These fields belong to the goroutine that calls step.
 	writer         writer
 	listed, warned time.Time
+	knownHoles     map[string]bool // by message
 
 	saved []byte // the content of statusFile; belongs to keepStatus while that runs
 }
@@ -68,8 +70,8 @@ type Archiver struct {
 // Start starts an Archiver. It does not wait for the store.
 func Start(o Options) *Archiver {
 	ctx, cancel := context.WithCancel(context.Background())
-	a := &Archiver{o: o, cancel: cancel}
-	a.writer = writer{Options: &a.o, failed: a.report}
+	a := &Archiver{o: o, cancel: cancel, knownHoles: map[string]bool{}}
+	a.writer = writer{Options: &a.o, failed: a.report, foundHole: a.reportHole}
 	started := point{Time: clock.Micros(o.Clock)}
 	a.newest.Store(&run{To: started})
 	a.restorable.Store(&started)
@@ -169,5 +171,14 @@ func (a *Archiver) report(err error) {
 	if now := a.o.Clock.Now(); clock.Elapsed(a.warned, now, warningInterval) {
 		a.warned = now
 		a.o.Logger.Warn("archiving failed and will be retried", "error", err)
+	}
+}
+
+// reportHole reports each missing object once.
+func (a *Archiver) reportHole(hole error) {
+	if !a.knownHoles[hole.Error()] {
+		a.knownHoles[hole.Error()] = true
+		a.holes.Add(1)
+		a.o.Logger.Error(`the archive has a hole, so some moments cannot be restored: see "kalam backup list"`, "error", hole)
 	}
 }

@@ -39,17 +39,20 @@ func (r run) logKey(g log.GroupID, first, last log.Index) string {
 	return fmt.Sprintf("%s/%020d-%020d", r.logFolder(g), first, last)
 }
 
-// logKeys returns the objects with the entries that follow after, and the index that they reach without
-// a hole. Objects overlap if the reply to an upload was lost.
-func (a *Archive) logKeys(ctx context.Context, r run, g log.GroupID, after, to log.Index) (keys []string, _ log.Index, _ error) {
-	names, err := a.names(ctx, r.logFolder(g))
+// logKeys selects the objects with the entries that follow after from the names in r.logFolder, and
+// returns the index that they reach without a hole. Objects overlap if the reply to an upload was lost.
+func (r run) logKeys(names map[string]bool, g log.GroupID, after, to log.Index) (keys []string, _ log.Index) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		var first, last log.Index
 		if n, _ := fmt.Sscanf(name, "%d-%d", &first, &last); n == 2 && after < to && first <= after+1 && last > after {
 			keys, after = append(keys, r.logKey(g, first, last)), last
 		}
 	}
-	return keys, after, err
+	return keys, after
+}
+
+func (a *Archive) missingEntry(r run, g log.GroupID, index log.Index) error {
+	return a.damaged(r.logFolder(g), fmt.Errorf("the object with entry %d is missing", index))
 }
 
 // readEntries passes the entries of a run that follow after, up to and including to, to use.
@@ -57,10 +60,11 @@ func (a *Archive) readEntries(ctx context.Context, r run, g log.GroupID, after, 
 	if after >= to {
 		return nil
 	}
-	keys, reached, err := a.logKeys(ctx, r, g, after, to)
+	names, err := a.names(ctx, r.logFolder(g))
 	if err != nil {
 		return err
 	}
+	keys, reached := r.logKeys(names, g, after, to)
 	err = a.readEach(ctx, keys, func(content []byte) error {
 		entries, err := decodeEntries(content)
 		entries = slices.DeleteFunc(entries, func(e log.Entry) bool { return e.Index <= after || e.Index > to })
@@ -71,7 +75,7 @@ func (a *Archive) readEntries(ctx context.Context, r run, g log.GroupID, after, 
 		return use(entries)
 	})
 	if err == nil && reached < to {
-		err = a.damaged(r.logFolder(g), fmt.Errorf("the object with entry %d is missing", reached+1))
+		err = a.missingEntry(r, g, reached+1)
 	}
 	if isDamaged(err) {
 		return fmt.Errorf("%w; the log is intact up to position %d:%d", err, g, after)

@@ -14,12 +14,7 @@ type history []run
 
 // historiesOf returns a history for each run that no other continues, in the order of these runs.
 func historiesOf(runs []run) (all []history) {
-	byID, continued := map[string]run{}, map[string]bool{}
-	for _, r := range runs {
-		if !r.Expired {
-			byID[r.ID] = r
-		}
-	}
+	byID, continued := liveRuns(runs), map[string]bool{}
 	for _, r := range byID {
 		if byID[r.Parent].precedes(r) {
 			continued[r.Parent] = true
@@ -31,6 +26,17 @@ func historiesOf(runs []run) (all []history) {
 		}
 	}
 	return all
+}
+
+// liveRuns returns the runs that are not being deleted, by ID.
+func liveRuns(runs []run) map[string]run {
+	byID := map[string]run{}
+	for _, r := range runs {
+		if !r.Expired {
+			byID[r.ID] = r
+		}
+	}
+	return byID
 }
 
 // ancestry omits what a parent has archived after its child began.
@@ -74,8 +80,9 @@ func (h history) replaces(other history) bool {
 type Range struct {
 	Name    string // see history.name
 	Cluster string
-	Backups int   // the number of base backups; without one, nothing can be restored
-	Damage  error // why the range cannot be described, or nil
+	Backups int     // the number of base backups; without one, nothing can be restored
+	Damage  error   // why the range cannot be described, or nil
+	Holes   []error // missing objects, without which some of its moments cannot be restored
 
 	From, To    time.Time
 	First, Last log.Position

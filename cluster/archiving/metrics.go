@@ -20,6 +20,8 @@ func RegisterMetrics(r prometheus.Registerer, a *Archiver) {
 	f.GaugeFunc("lag_seconds", "Age of the latest moment that the archive can restore; 0 if it has all writes.", ifEnabled(a.lag))
 	f.CounterFunc("failures_total", "Failed attempts to read, extend or expire the archive.",
 		ifEnabled(func() float64 { return float64(a.failures.Load()) }))
+	f.CounterFunc("holes_total", "Times that objects were found to be missing from the archive.",
+		ifEnabled(func() float64 { return float64(a.holes.Load()) }))
 	f.GaugeFunc("backup_timestamp_seconds", "Time of the archive's last base backup; 0 if there is none.",
 		ifEnabled(func() float64 { return float64(a.newest.Load().BaseTime) / 1e6 }))
 }

@@ -26,6 +26,13 @@ func (a *Archive) use(ctx context.Context, r run, name string, by log.Part) erro
 	return a.write(ctx, fmt.Sprintf("%s/%s_%d_%d", r.usesFolder(), name, by.Group, by.Index), nil)
 }
 
+// parseUse decodes a name in run.usesFolder. added is false for a part of a base backup.
+func parseUse(use string) (part string, by log.Position, added bool) {
+	part, entry, _ := strings.Cut(use, "_")
+	by, err := log.ParsePosition(strings.ReplaceAll(entry, "_", ":"))
+	return part, by, err == nil
+}
+
 // partsOf returns the parts that r uses, and whether their upload must have completed. If the base
 // backup is damaged, it returns the others together with the error.
 func (a *Archive) partsOf(ctx context.Context, r run) (map[string]bool, error) {
@@ -35,9 +42,8 @@ func (a *Archive) partsOf(ctx context.Context, r run) (map[string]bool, error) {
 	}
 	parts, end := map[string]bool{}, r.To.position()
 	for use := range uses {
-		name, entry, _ := strings.Cut(use, "_")
-		by, err := log.ParsePosition(strings.ReplaceAll(entry, "_", ":"))
-		parts[name] = parts[name] || err == nil && end.Covers(by)
+		name, by, added := parseUse(use)
+		parts[name] = parts[name] || added && end.Covers(by)
 	}
 	var b base
 	if err := a.readJSON(ctx, r.baseKey(), &b); err != nil && (r.Base != nil || !errors.Is(err, errMissing)) {

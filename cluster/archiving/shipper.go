@@ -140,7 +140,7 @@ func (s *shipper) checkRun(ctx context.Context) error {
 	var stored run
 	err := s.Archive.readJSON(ctx, s.run.key(), &stored)
 	if isDamaged(err) || stored.Expired {
-		return fmt.Errorf("%w: %s was deleted or damaged", errBroken, s.Archive.pathOf(s.run.key()))
+		return s.Archive.damaged(s.run.key(), errors.New("it was deleted or damaged"))
 	}
 	return err
 }

@@ -42,12 +42,31 @@ func (a foundArchive) print(out io.Writer) error {
 		state := "restorable"
 		if r.Damage != nil {
 			state, period = "damaged", "-\t-\t-\t-"
+		} else if r.Holes != nil {
+			state = "damaged"
 		} else if r.Backups == 0 {
 			state = "unfinished"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", state, period, r.Backups, r.Cluster, r.Name)
 	}
 	return w.Flush()
+}
+
+// list is like print, but first looks for missing objects, and names them.
+func (a foundArchive) list(ctx context.Context, cmd *cobra.Command) (err error) {
+	if a.ranges, err = a.CheckRanges(ctx); err != nil {
+		return err
+	}
+	if err := a.print(cmd.OutOrStdout()); err != nil {
+		return err
+	}
+	for _, r := range a.ranges {
+		for _, hole := range r.Holes {
+			fmt.Fprintf(cmd.ErrOrStderr(), "Some moments from %s to %s cannot be restored: %v\n",
+				r.From.Format(archiving.TimeLayout), r.To.Format(archiving.TimeLayout), hole)
+		}
+	}
+	return nil
 }
 
 func (a foundArchive) verify(ctx context.Context, out io.Writer) error {

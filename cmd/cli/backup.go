@@ -132,7 +132,7 @@ func backupListCommand() *cobra.Command {
 		Short: "List the backups in a directory or under s3://BUCKET/PREFIX",
 		Long: `Lists the backups in DIR, oldest first, and the ranges of time that an archive in DIR can restore.
 DIR may be s3://BUCKET/PREFIX. The default is archive.url, or else the current directory.
-Only their descriptions are read; "kalam backup verify" checks their contents.`,
+A range that lacks objects is shown as damaged. "kalam backup verify" also checks the contents.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: runBackupList,
 	}
@@ -157,7 +157,7 @@ func runBackupList(cmd *cobra.Command, args []string) error {
 	}
 	defer a.Close()
 	if a.exists() {
-		if err := a.print(cmd.OutOrStdout()); err != nil || len(all) == 0 {
+		if err := a.list(ctx, cmd); err != nil || len(all) == 0 {
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout())

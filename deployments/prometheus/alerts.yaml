@@ -113,6 +113,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "uploads, base backups or expiry keep failing on {{ $labels.instance }}: its log says why"
+      - alert: KalamArchiveHole
+        expr: increase(kalam_archive_holes_total[1h]) > 0 or (kalam_archive_holes_total > 0 unless kalam_archive_holes_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found objects missing from the archive: see kalam backup list"
       - alert: KalamExpiryPaused
         expr: kalam_expiry_paused == 1
         for: 30h

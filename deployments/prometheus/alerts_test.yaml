@@ -205,6 +205,21 @@ tests:
           - exp_labels: {severity: warning, job: kalam, instance: a}
             exp_annotations: {summary: "uploads, base backups or expiry keep failing on a: its log says why"}
 
+  - name: holes
+    interval: 1m
+    input_series:
+      - {series: 'kalam_archive_holes_total{job="kalam", instance="lost"}', values: "0x90 1x10"}
+      - {series: 'kalam_archive_holes_total{job="kalam", instance="started"}', values: "_x90 1x10"}
+      - {series: 'kalam_archive_holes_total{job="kalam", instance="earlier"}', values: "0 1x100"}
+    alert_rule_test:
+      - alertname: KalamArchiveHole
+        eval_time: 95m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: lost}
+            exp_annotations: {summary: "lost has found objects missing from the archive: see kalam backup list"}
+          - exp_labels: {severity: warning, job: kalam, instance: started}
+            exp_annotations: {summary: "started has found objects missing from the archive: see kalam backup list"}
+
   - name: expiry
     interval: 5m
     input_series:

@@ -136,3 +136,41 @@ func TestShutdownArchivesLastWrites(t *testing.T) {
 	s.exits(0, "restore", dir, "--data", c.Server.Data)
 	start(t, c).wantAnswer(`SELECT n FROM t`, `[[7]]`)
 }
+
+func TestHoleInTheArchiveIsClosed(t *testing.T) {
+	t.Parallel()
+	for name, pattern := range map[string]string{"entry": "/*/*/*/log/1/*", "data file": "/*/*/parts/*[^z]"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, dir := testConfig(t.TempDir()), t.TempDir()
+			c.Archive.URL, c.Archive.Interval, c.Archive.ShutdownTimeout = dir, 20*time.Millisecond, fixture.Patience
+			s := start(t, c)
+			s.awaitRange(dir)
+			s.sql(`CREATE TABLE t (n INT) WITH (partitions = 1); INSERT INTO t VALUES (7)`)
+			s.flush("t", 1)
+			s.awaitMetric("kalam_archive_lag_seconds 0\n")
+			s.awaitMetric("kalam_archive_holes_total 0\n")
+			objects, err := filepath.Glob(dir + pattern)
+			must(t, err)
+			objects = slices.DeleteFunc(objects, func(name string) bool { return strings.HasSuffix(name, ".tmp") })
+			must(t, os.Remove(objects[len(objects)-1]))
+			if name == "entry" { // the next base backup uploads a data file again
+				listing := s.exits(0, "backup", "list", dir)
+				s.want(listing, "\ndamaged ")
+				s.want(listing, "is missing")
+			}
+
+			s.awaitMetric("kalam_archive_holes_total 1\n")
+			s.want(s.output.String(), "the archive has a hole")
+			s.until("a new range is restorable", func() bool {
+				lines := strings.Split(s.exits(0, "backup", "list", dir), "\n")
+				return len(lines) > 2 && strings.HasPrefix(lines[2], "restorable")
+			})
+			s.sql(`INSERT INTO t VALUES (8)`)
+			s.stop()
+			c = testConfig(t.TempDir())
+			s.exits(0, "restore", dir, "--data", c.Server.Data)
+			start(t, c).wantAnswer(`SELECT n FROM t ORDER BY n`, `[[7],[8]]`)
+		})
+	}
+}
