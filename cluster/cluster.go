@@ -110,6 +110,8 @@ type Cluster struct {
 
 	sequences atomic.Pointer[sequence.Service]
 	jobs      atomic.Pointer[Jobs] // nil until the flusher runs
+	learning  atomic.Bool          // this replica does not vote yet
+	fullVoter atomic.Bool          // see AnyDiskFull
 	stop      context.CancelFunc
 	owned     sync.WaitGroup
 
@@ -128,6 +130,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	c := &Cluster{o: o, removed: make(chan struct{})}
 	c.files = newFiles(c, o.Store)
+	c.learning.Store(o.Net != nil && !o.Identity.Voter)
 	if err := c.identify(ctx); err != nil {
 		return nil, err
 	}

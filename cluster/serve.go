@@ -96,7 +96,7 @@ func (c *Cluster) state() State {
 		Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID(), Ready: true,
 		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: isClosed(c.o.Log.Leaving()), BackingUp: c.o.BackingUp != nil && c.o.BackingUp(),
 		Position: c.o.Log.Position().String(), Version: c.o.Version,
-		DiskFull: c.o.Log.DiskFull(), Short: c.o.Log.IsShort(),
+		DiskFull: c.o.Log.DiskFull(), Short: c.o.Log.IsShort(), Learner: c.learning.Load(),
 		Waiting: c.o.NotReady.String(), MaxFeatureVersion: uint32(c.o.Features.Range().Max),
 	}
 }

@@ -29,6 +29,7 @@ type State struct {
 	DiskFull bool   `json:"disk_full,omitempty"` // it refuses writes
 	Short    bool   `json:"short,omitempty"`     // it lacks the space that large commits have reserved
 	Leaving  bool   `json:"leaving,omitempty"`   // it is partly removed and serves no clients
+	Learner  bool   `json:"learner,omitempty"`   // it does not vote yet
 	Waiting  string `json:"waiting,omitempty"`   // why /ready fails, such as the progress of a transfer
 
 	BackingUp bool `json:"backing_up,omitempty"` // no file may be deleted from a storage

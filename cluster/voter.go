@@ -40,6 +40,7 @@ func (c *Cluster) becomeVoter(ctx context.Context) {
 	for c.awaitPromotion(ctx) {
 		err := c.promote(ctx)
 		if err == nil {
+			c.learning.Store(false)
 			if err = datadir.UpdateIdentity(c.o.FS, c.o.Dir, c.o.Identity, func(id *log.Identity) { id.Voter = true }); err == nil {
 				c.o.Logger.Info("this node has caught up and votes from now on")
 				return

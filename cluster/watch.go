@@ -32,7 +32,7 @@ func (c *Cluster) watch(ctx context.Context) {
 		states := c.states(ctx, nodes)
 		c.answered.Store(new(maps.Clone(states)))
 		c.noteMembers(ctx, nodes)
-		voters := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ReadReplica || n.State != running })
+		voters := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ReadReplica || n.State != running || states[n.ID].Learner })
 		maps.DeleteFunc(states, func(id log.NodeID, _ State) bool {
 			return !slices.ContainsFunc(voters, func(n Node) bool { return n.ID == id })
 		})
@@ -78,6 +78,7 @@ func (c *Cluster) noteFull(nodes []Node, states map[log.NodeID]State) {
 	_, short := needsOneOf(nodes, states, func(st State) bool { return st.Short })
 	c.o.ShortPeers.Store(short)
 	full, tight := needsOneOf(nodes, states, func(st State) bool { return st.DiskFull })
+	c.fullVoter.Store(full > 0)
 	if tight != c.o.FullPeers.Swap(tight) {
 		c.o.Logger.Warn("nodes of the cluster are short of disk space", "writes_refused", tight, "full", full, "nodes", len(nodes))
 	}
@@ -108,8 +109,5 @@ func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State
 	return states
 }
 
-// AnyDiskFull reports whether a node had a full disk at the last look.
-func (c *Cluster) AnyDiskFull() bool {
-	answered := c.answered.Load()
-	return answered != nil && slices.ContainsFunc(slices.Collect(maps.Values(*answered)), func(st State) bool { return st.DiskFull })
-}
+// AnyDiskFull reports whether a voter had a full disk at the last look.
+func (c *Cluster) AnyDiskFull() bool { return c.fullVoter.Load() }

@@ -93,7 +93,7 @@ type Options struct {
 	RetentionInterval time.Duration
 	// UndoPeriod is how long dropped tables and columns stay restorable. Default 0.
 	UndoPeriod time.Duration
-	// AnyDiskFull reports whether a node has a full disk, which ends that period. Default: none has.
+	// AnyDiskFull reports whether a voter has a full disk, which ends that period. Default: none has.
 	AnyDiskFull func() bool
 	// AuditAge and AuditRows limit what stays in system.audit_log. The rows count separately for what
 	// was done and for what was refused. Default 90 days and 100,000.

@@ -34,12 +34,24 @@ func (m *monitor) start() (stop func()) {
 			m.checkIsolation()
 			m.yieldIfLeaving(ctx)
 			m.reportDropping(ctx)
+			m.reportExhaustion()
 		}
 	})
 	return func() {
 		cancel()
 		done.Wait()
 		m.log.options.NotReady.Clear("disk")
+		m.log.options.NotReady.Clear("space")
+	}
+}
+
+// reportExhaustion sends clients to other nodes before this one drops entries. If those cannot take
+// writes either, it stays ready for reads.
+func (m *monitor) reportExhaustion() {
+	if m.log.space.IsExhausted() {
+		m.log.options.NotReady.Set("space", "the disk is full: less than half of limits.min_free is left")
+	} else {
+		m.log.options.NotReady.Clear("space")
 	}
 }
 

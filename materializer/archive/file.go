@@ -9,6 +9,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -130,6 +131,9 @@ func (t *Table) openObject(ctx context.Context, f *manifest.File) (objstore.Read
 		return o.Remote.OpenRanged(ctx, f)
 	}
 	object, err := o.Store.Open(f.Path)
+	if o.Remote != nil && problem.Is(err, problem.DiskFull) { // the cache cannot take the file
+		return o.Remote.OpenRanged(ctx, f)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = o.Ensure(ctx, []manifest.File{*f}); err == nil {
 			object, err = o.Store.Open(f.Path)

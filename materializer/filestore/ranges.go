@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
@@ -27,11 +28,13 @@ func (s *Store) PrefersRanges(path string, tableBytes int64) bool {
 	return tableBytes > s.o.CacheBytes/2 && s.IsRemote(path)
 }
 
-// OpenRanged is like OpenRemote, but does not download the file unless it is small. It sends no request
-// for a large file until that is read.
+// OpenRanged is like OpenRemote, but does not download the file unless it is small and the disk has
+// room for it. It sends no request for another file until that is read.
 func (s *Store) OpenRanged(ctx context.Context, f *manifest.File) (objstore.Reader, error) {
 	if f.Bytes <= extentBytes || s.cache.has(f.Path) {
-		return s.OpenRemote(ctx, f)
+		if r, err := s.OpenRemote(ctx, f); !problem.Is(err, problem.DiskFull) {
+			return r, err
+		}
 	}
 	read := rangeReader(func(p []byte, offset int64) error { return s.ReadRange(ctx, f, p, offset) })
 	return rangedFile{io.NewSectionReader(read, 0, f.Bytes)}, nil
