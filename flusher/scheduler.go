@@ -149,16 +149,15 @@ func (s *scheduler) tick(life context.Context) {
 	}
 }
 
-// check starts the flushes that are due. While the disk is full, they could only fail: then it
-// only frees space.
+// check maintains the tables. A failure of one table or one step does not stop the others.
 func (s *scheduler) check(ctx context.Context) error {
 	due, err := host.Read(s.node, s.due)
-	if err == nil {
-		err = s.forgetDropped(ctx)
-	}
-	if err != nil {
-		return err
-	}
+	return errors.Join(err, s.forgetDropped(ctx), s.start(ctx, due))
+}
+
+// start starts the flushes of the due tables, retention and compactions. While the disk is full,
+// flushes could only fail: then it only frees space.
+func (s *scheduler) start(ctx context.Context, due []*catalog.Table) error {
 	s.flusher.jobs.RecordLateEnds(ctx)
 	if errors.Is(s.node.Room(), log.ErrReserved) {
 		return nil
@@ -177,9 +176,10 @@ func (s *scheduler) check(ctx context.Context) error {
 		delete(s.waiting, t.ID)
 		s.started++
 	}
-	if err := errors.Join(s.retention.Run(ctx), s.startCompactions(ctx)); err != nil {
-		return err
-	}
+	return errors.Join(s.retention.Run(ctx), s.startCompactions(ctx), s.pruneIfDue(ctx))
+}
+
+func (s *scheduler) pruneIfDue(ctx context.Context) error {
 	now := s.node.Clock.Now()
 	pause := min(time.Duration(s.flusher.options.AuditAge/10), longestKept)
 	if s.started < pruneEvery && !clock.Elapsed(s.pruned, now, pause) {
@@ -189,7 +189,7 @@ func (s *scheduler) check(ctx context.Context) error {
 	return s.prune(ctx)
 }
 
-// due lists the tables to flush.
+// due lists the tables to flush. An error of one table does not hide the others.
 func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) {
 	seen, before := map[log.TableID]time.Time{}, s.idle
 	s.idle = map[log.TableID]log.Offset{}
@@ -208,9 +208,10 @@ func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) 
 			s.idle[t.ID] = end
 			continue
 		}
-		yes, err := s.isDue(v, t, seen)
-		if err != nil {
-			return nil, err
+		yes, failed := s.isDue(v, t, seen)
+		if failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", t.QualifiedName(), failed))
+			continue
 		}
 		if whole := s.node.Spans.WasWhole(t.ID, v.Position()); yes && !whole {
 			s.torn[t.ID] = true
@@ -223,7 +224,7 @@ func (s *scheduler) due(v *materializer.View) (due []*catalog.Table, err error) 
 		}
 	}
 	s.waiting = seen
-	return due, nil
+	return due, err
 }
 
 // end adds up where the partitions of t end in the log.

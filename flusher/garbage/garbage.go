@@ -3,7 +3,9 @@
 package garbage
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -56,6 +58,15 @@ func (g *Collector) MarkObsolete(files []manifest.File) {
 
 // RemoveObsolete removes the obsolete files that no query and no snapshot needs.
 func (g *Collector) RemoveObsolete() error {
+	due, err := g.takeDue()
+	if err != nil {
+		return err
+	}
+	return g.delete(due)
+}
+
+// takeDue returns and forgets the obsolete files that may be deleted now.
+func (g *Collector) takeDue() (due []string, _ error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, grace := g.node.Clock.Now(), g.grace
@@ -63,20 +74,37 @@ func (g *Collector) RemoveObsolete() error {
 		grace = min(grace, manifest.FullDiskGrace)
 	}
 	if len(g.obsolete) == 0 || !clock.Elapsed(g.obsolete[0].since, now, grace) {
-		return nil
+		return nil, nil
 	}
 	pinned, err := host.Read(g.node, manifest.Pinned)
+	if err != nil {
+		return nil, fmt.Errorf("read the files of snapshots: %w", err)
+	}
 	g.obsolete = slices.DeleteFunc(g.obsolete, func(o obsoleteFile) bool {
-		if _, ok := pinned[o.path]; ok || err != nil || !clock.Elapsed(o.since, now, grace) {
+		if _, ok := pinned[o.path]; ok || !clock.Elapsed(o.since, now, grace) {
 			return false
 		}
-		err = g.node.Store.Delete(o.path)
-		return err == nil
+		due = append(due, o.path)
+		return true
 	})
-	if err != nil {
-		return fmt.Errorf("remove obsolete data file: %w", err)
+	return due, nil
+}
+
+// errNotDeleted marks the error of files whose deletion will be retried.
+var errNotDeleted = errors.New("unused data files were not deleted")
+
+// delete deletes as many files as it can. The others become obsolete, so that they are tried again
+// after the grace period.
+func (g *Collector) delete(paths []string) (first error) {
+	for _, path := range paths {
+		if err := g.node.Store.Delete(path); err != nil {
+			g.mu.Lock()
+			g.obsolete = append(g.obsolete, obsoleteFile{path: path, since: g.node.Clock.Now()})
+			g.mu.Unlock()
+			first = cmp.Or(first, fmt.Errorf("%w: %w", errNotDeleted, err))
+		}
 	}
-	return nil
+	return first
 }
 
 // deferPinned marks the files that snapshots need as obsolete, and returns the others.
@@ -125,7 +153,11 @@ func (g *Collector) RemoveOrphans(ctx context.Context) error {
 	if orphans, err = g.deferPinned(orphans); err != nil {
 		return err
 	}
-	if err := g.Remove(ctx, orphans); err != nil {
+	switch err := g.Remove(ctx, orphans); {
+	case errors.Is(err, errNotDeleted): // all jobs wait for this call
+		g.node.Logger.Warn("orphaned data files remain, and will be tried again", "error", err)
+		return nil
+	case err != nil:
 		return err
 	}
 	for _, o := range orphans {
@@ -142,12 +174,7 @@ func (g *Collector) Remove(ctx context.Context, paths []string) error {
 	if err := g.node.Log.PrepareRemoval(ctx); err != nil {
 		return err
 	}
-	for _, p := range paths {
-		if err := g.node.Store.Delete(p); err != nil {
-			return err
-		}
-	}
-	return nil
+	return g.delete(paths)
 }
 
 // orphansAmong returns the data files that no manifest names. It omits those of tables whose creation

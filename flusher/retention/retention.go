@@ -60,14 +60,8 @@ func New(n *host.Node, o Options) *Enforcer {
 
 // Run enforces the limits of the tables that are due.
 func (r *Enforcer) Run(ctx context.Context) error {
-	if err := r.options.Garbage.RemoveObsolete(); err != nil {
-		return err
-	}
 	tables, err := r.trimmedTables()
-	if err != nil {
-		return err
-	}
-	var errs []error
+	errs := []error{err, r.options.Garbage.RemoveObsolete()}
 	for _, t := range tables {
 		errs = append(errs, r.Enforce(ctx, t))
 	}
