@@ -152,11 +152,14 @@ func (p *stepper) addComputed(ctx context.Context, a parse.Alteration) error {
 	return p.redefine(ctx, later...)
 }
 
-// fillColumn gives all rows the default of a column. A new sequence numbers them in the order of their keys.
+// fillColumn gives all rows the default of a column, without firing triggers. A new sequence numbers
+// them in the order of their keys.
 func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 	if c.Sequence == nil {
 		fill := parse.Update{Table: p.name, Set: []parse.Set{{Column: c.Name}}}
-		return p.engine.Writes.Update(ctx, p.Statement, p.x.Terms(p.Call), fill, new(result.Buffer))
+		terms := p.x.Terms(p.Call)
+		terms.Backfill = true
+		return p.engine.Writes.Update(ctx, p.Statement, terms, fill, new(result.Buffer))
 	}
 	t, numbers := p.table(), drafting.Numbers{IDs: p.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
 	place, _ := t.Schema().Column(c.Name)

@@ -60,6 +60,7 @@ type Terms struct {
 	Transaction *Transaction
 	Once        Once
 	Steps       bool // a statement for many rows may take several steps, each all or nothing
+	Backfill    bool // the statement is a step of a definition, and fires no trigger
 }
 
 // Changes returns the changes that the transaction has made so far. Outside of a transaction it

@@ -50,7 +50,7 @@ type firing struct {
 // arm sets s.fires if triggers concern a write of t. It must precede all effects.
 func (s *statement) arm(t *catalog.Table, events triggerdef.Events, sets []parse.Set) error {
 	c, replica := s.planned, s.Local != nil && s.Local.Settings.IsReplica()
-	if !c.Objects().Any() && !replica {
+	if s.Backfill || !c.Objects().Any() && !replica {
 		return nil
 	}
 	var assigned []int

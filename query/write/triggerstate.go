@@ -20,7 +20,7 @@ func (x *Interactive) checkTriggers(s *statement, mutations []mutation.Mutation)
 	for i := range mutations {
 		w.Table, w.Events = mutations[i].Partition.Table, w.Events|triggerdef.EventsOf(&mutations[i])
 	}
-	if s.fires != nil || w.Events == 0 {
+	if s.fires != nil || s.Backfill || w.Events == 0 {
 		return nil
 	}
 	c := x.Catalog()
