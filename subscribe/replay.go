@@ -11,6 +11,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/tag"
 )
@@ -127,7 +129,7 @@ func (s *rowSource) replayFiles(ctx context.Context) error {
 	} else if err != nil || s.guard.IsOutdated() {
 		return err
 	}
-	err := s.emitReplayed()
+	err := s.emitReplayed(ctx)
 	if s.request.Coalesce {
 		s.out.Coalesce()
 	}
@@ -142,17 +144,41 @@ func (s *rowSource) replayFiles(ctx context.Context) error {
 	return err
 }
 
-func (s *rowSource) emitReplayed() error {
+func (s *rowSource) emitReplayed(ctx context.Context) error {
 	for b := s.out.Batch(); b.Size() < s.out.Budget(); {
 		c := s.replay.Next()
 		if c == nil {
 			break
+		}
+		if err := s.hideUnknown(ctx, c); err != nil {
+			return err
 		}
 		if err := s.emitDecoded(c, s.replayCursor); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// hideUnknown removes the rows of c in which the policies would read an unknown value. The query detects
+// these only in the log, because a data file may have a later schema version than its rows had.
+func (s *rowSource) hideUnknown(ctx context.Context, c *row.Change) (err error) {
+	if err := s.followSchemaOf(c); err != nil || len(s.query.Converted) == 0 {
+		return err
+	}
+	if s.unknown.query != s.query {
+		if s.unknown.filter, err = s.log.Archive.NewUnknownFilter(s.query.Table, s.query.Converted); err != nil {
+			return err
+		}
+		s.unknown.query = s.query
+	}
+	return s.unknown.filter.Apply(ctx, c)
+}
+
+// unknownRows caches the filter of hideUnknown for a query.
+type unknownRows struct {
+	query  *compiled.Query
+	filter *archive.UnknownFilter
 }
 
 // followTrim handles the removal of the changes after s.from from the log. A replay that has not
@@ -167,4 +193,4 @@ func (s *rowSource) followTrim() {
 	s.resetReason = fmt.Sprintf("the changes after %s are no longer kept", s.from.WithTag(0))
 }
 
-func (s *rowSource) closeReplay() { s.replay, s.inFiles = nil, false }
+func (s *rowSource) closeReplay() { s.replay, s.inFiles, s.unknown = nil, false, unknownRows{} }

@@ -51,6 +51,7 @@ type rowSource struct {
 	replay         *archive.Replay // from the earliest change until the feed is reached; nil: none
 	inFiles        bool            // the next changes come from replay
 	bookmarksInLog bool            // positions from the log also carry the bookmark of replay
+	unknown        unknownRows
 }
 
 // start compiles the query, and opens the initial rows or the changes.
@@ -319,13 +320,21 @@ func (s *rowSource) emitChange(r log.Record) error {
 	return s.emitDecoded(&c, func() log.Position { return s.Tagged(s.changes.Cursor()) })
 }
 
-func (s *rowSource) emitDecoded(c *row.Change, cursor func() log.Position) error {
+// followSchemaOf recompiles the query if c has a later schema version.
+func (s *rowSource) followSchemaOf(c *row.Change) error {
 	if newest := s.query.Table.Schema().Version; c.Schema > newest || c.OldSchema > newest {
 		query, err := s.recompile(s.options.Materializer.Catalog())
 		if err != nil {
 			return err
 		}
 		s.query = query
+	}
+	return nil
+}
+
+func (s *rowSource) emitDecoded(c *row.Change, cursor func() log.Position) error {
+	if err := s.followSchemaOf(c); err != nil {
+		return err
 	}
 	rows, err := compiled.Decode(s.query.Table, *c)
 	if err != nil {

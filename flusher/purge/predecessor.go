@@ -18,6 +18,7 @@ import (
 // earlierMatches is the result of searching the predecessors of a table.
 type earlierMatches struct {
 	rows, changes int64 // beyond those that the table itself has
+	unsearched    int64 // see unknownValues
 	clean         bool  // they hold no match, no dropped column and nothing that the search cannot see
 	copies        *copies
 }
@@ -102,7 +103,8 @@ func (m *earlierMatches) add(ctx context.Context, q manifest.PurgeRequest, scan 
 	if err := s.search(ctx, scan, p); err != nil {
 		return err
 	}
-	m.clean = m.clean && s.rows == 0 && s.matching.IsEmpty() && q.Table.FirstOffset+s.seen == scan.ends[p]
+	m.unsearched += s.unsearched()
+	m.clean = m.clean && s.rows == 0 && s.unknown.offsets.IsEmpty() && s.matching.IsEmpty() && q.Table.FirstOffset+s.seen == scan.ends[p]
 	m.rows, m.changes = m.rows+s.rows, m.changes+int64(s.offsets.GetCardinality())
 	if q.PastOnly || s.rows == 0 {
 		return nil

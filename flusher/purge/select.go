@@ -135,6 +135,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 		return nil, nil, err
 	}
 	r = &record{table: t.ID, Changes: purgedOffsets{}, PastOnly: q.PastOnly}
+	unsearched := earlier.unsearched
 	needed := map[log.PartitionID]int64{}
 	counterparts, gaps, deletions, current := map[keyChange]bool{}, false, false, uint64(0)
 	err = pg.scanPartitions(ctx, t, func(scan *changeScan, p log.PartitionID) error {
@@ -147,6 +148,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 		}
 		r.Changes[p], r.Ends, r.Position = s.offsets, append(r.Ends, scan.ends[p]), scan.at.String()
 		r.status.Rows, current = r.status.Rows+s.rows, current+s.matching.GetCardinality()
+		unsearched += s.unsearched()
 		if last := s.lastDeletion(); last >= 0 {
 			needed[p] = last
 		}
@@ -169,7 +171,7 @@ func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earli
 		warnings = append(warnings, "the views of "+t.QualifiedName()+" lose all of their history, because that of the table is incomplete")
 	}
 	r.Traceable = r.Traceable && upgraded
-	warnings = slices.Concat(warnings, earlier.copies.warnings(t), warnOfCurrentRows(t, current, upgraded))
+	warnings = slices.Concat(warnings, earlier.copies.warnings(t), warnOfCurrentRows(t, current, upgraded), warnOfUnsearched(t, unsearched))
 	lagging, err := host.ReadTable(pg.node, t.ID, func(v *materializer.View, t *catalog.Table) ([]string, error) { return warnOfConsumers(v, t, needed) })
 	return r, append(warnings, lagging...), cmp.Or(err, pg.checkLinks(r))
 }
@@ -269,6 +271,8 @@ type selection struct {
 	incomplete map[uint64]bool         // hashes of the keys of rows whose first version did not match
 	chains     map[log.Offset][]uint64 // unselected versions of those keys, by the last of them
 
+	unknown unknownValues
+
 	seen         log.Offset               // number of changes in the history
 	deletions    bool                     // whether any of them is a deletion
 	counterparts map[log.Offset]keyChange // of the selected insertions and deletions
@@ -278,10 +282,14 @@ func newSelection(q manifest.PurgeRequest, copied *copies) *selection {
 	return &selection{
 		table: q.Table, match: q.Match, pastOnly: q.PastOnly, offsets: roaring64.New(), matching: roaring64.New(), counted: roaring64.New(),
 		incomplete: map[uint64]bool{}, chains: map[log.Offset][]uint64{}, counterparts: map[log.Offset]keyChange{}, copies: copied,
+		unknown: unknownValues{columns: q.Converted, offsets: roaring64.New()},
 	}
 }
 
 func (s *selection) search(ctx context.Context, scan *changeScan, p log.PartitionID) error {
+	if err := s.unknown.prepare(ctx, scan, s.table, p); err != nil {
+		return err
+	}
 	add := s.addMatching
 	if s.pastOnly {
 		add = s.addPast
@@ -366,7 +374,7 @@ func (s *selection) matches(c *row.Change) (bool, error) {
 
 func (s *selection) satisfies(c *row.Change) (bool, error) {
 	r, err := s.table.DecodeRow(c.New)
-	if err != nil {
+	if err != nil || s.unknown.add(c, r) {
 		return false, err
 	}
 	return s.match(&r)

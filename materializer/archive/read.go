@@ -1,8 +1,10 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"sort"
 
@@ -58,6 +60,31 @@ func (t *Table) Read(ctx context.Context, p log.PartitionID, from, end log.Offse
 			return nil, err
 		}
 		n = max(1, (min(len(changes), l.rows)-1)/2)
+	}
+}
+
+// Changes yields the kept changes of a partition from an offset up to the present, with the detail
+// NewRows. An error ends it.
+func (t *Table) Changes(ctx context.Context, p log.PartitionID, from log.Offset) iter.Seq2[*row.Change, error] {
+	const readBytes = 4 << 20
+	return func(yield func(*row.Change, error) bool) {
+		end := t.archive.options.Log.End(log.Partition{Table: t.definition.ID, ID: p})
+		for next := max(from, t.expired[p]); ; {
+			changes, err := t.Read(ctx, p, next, end, NewRows, readBytes)
+			if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+				yield(nil, err)
+				return
+			}
+			for i := range changes {
+				if !yield(&changes[i], nil) {
+					return
+				}
+			}
+			if len(changes) == 0 {
+				return
+			}
+			next = changes[len(changes)-1].Offset + 1
+		}
 	}
 }
 

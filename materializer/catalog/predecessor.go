@@ -89,7 +89,7 @@ func (c *Catalog) Earlier(t *Table) *Table {
 	old.Namespace, old.Name, old.Versions, old.Indexes, old.Keys = t.Namespace, t.Name, nil, nil, nil
 	old.Checks = t.Checks
 	for i, s := range slices.Concat(kept.Versions, t.Versions) {
-		old.Versions = append(old.Versions, &row.Schema{Version: uint32(i + 1), Columns: slices.Clone(s.Columns), Key: s.Key})
+		old.Versions = append(old.Versions, &row.Schema{Version: uint32(i + 1), Columns: slices.Clone(s.Columns), Key: s.Key, Conversion: s.Conversion})
 	}
 	joinConvertedKeys(old.Versions)
 	old.Prepare()
@@ -97,7 +97,8 @@ func (c *Catalog) Earlier(t *Table) *Table {
 }
 
 // joinConvertedKeys gives the former versions of a converted key column the ID of its last one. Their
-// values are then read with a cast, and are NULL only where that fails.
+// values are then read with a cast, and are NULL only where that fails. A column with a row.Conversion
+// needs no such approximation.
 func joinConvertedKeys(versions []*row.Schema) {
 	last := map[uint32]uint32{} // by Column.Number
 	for _, s := range versions {
@@ -105,6 +106,11 @@ func joinConvertedKeys(versions []*row.Schema) {
 			if s.IsKey(i) || last[c.Number()] != 0 {
 				last[c.Number()] = c.ID
 			}
+		}
+	}
+	for _, s := range versions {
+		if s.Conversion != nil {
+			delete(last, s.Columns[s.ColumnByID(s.Conversion.Column)].Number())
 		}
 	}
 	for _, s := range versions {

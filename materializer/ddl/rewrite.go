@@ -11,10 +11,15 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// ReplaceColumn replaces a column that no key mentions with one of another type. The new column is
-// NULL in all rows, so the same batch must update each of them, which also checks the constraints.
-func (e *Editor) ReplaceColumn(t *catalog.Table, place int, typ datum.Type, now int64) error {
+// ReplaceColumn replaces a column that no key mentions with one of another type. Earlier rows are read
+// with the conversion, whose Column it sets, or have NULL if that is nil. The caller must check the
+// constraints, for example by updating each row in the same batch.
+func (e *Editor) ReplaceColumn(t *catalog.Table, place int, typ datum.Type, conversion *row.Conversion, now int64) error {
 	a := Alter(t)
+	if conversion != nil {
+		a.schema.Conversion = new(*conversion)
+		a.schema.Conversion.Column = a.nextColumnID()
+	}
 	if err := a.replaceColumn(place, typ); err != nil {
 		return err
 	}

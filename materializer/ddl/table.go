@@ -204,7 +204,7 @@ func (e *Editor) sealDeadLetters(t *catalog.Table) *Editor {
 
 // numberColumns returns a copy of s whose columns have IDs.
 func numberColumns(s *row.Schema) *row.Schema {
-	n := &row.Schema{Version: s.Version, Columns: slices.Clone(s.Columns), Key: slices.Clone(s.Key)}
+	n := &row.Schema{Version: s.Version, Columns: slices.Clone(s.Columns), Key: slices.Clone(s.Key), Conversion: s.Conversion}
 	if slices.ContainsFunc(n.Columns, func(c row.Column) bool { return c.ID != 0 }) {
 		return n
 	}

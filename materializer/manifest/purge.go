@@ -13,6 +13,8 @@ import (
 type PurgeRequest struct {
 	Table *catalog.Table
 	Match func(datum.Row) (bool, error)
+	// Converted has the positions of the converted columns that Match reads.
+	Converted []int
 	// PastOnly selects the matching versions that were replaced or deleted, and the earlier versions of
 	// their rows. Otherwise all versions of a row are selected if one of them matches.
 	PastOnly bool

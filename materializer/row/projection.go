@@ -15,25 +15,93 @@ type projected struct {
 	missing datum.Value // value of an absent column
 	cast    bool
 	casts   []Cast
+
+	// These describe an absent column that a conversion has produced.
+	lost      bool // it has no Conversion
+	converter *Converter
+	inputs    *projection // to Converter.Inputs
 }
 
-// newProjection returns the projection from versions[i] to the last of versions. A column that is
-// absent from versions[i] reads as the default with which it was added, regardless of its current
-// default.
-func newProjection(versions []*Schema, i int) *projection {
-	old, newest := versions[i], versions[len(versions)-1]
-	p := &projection{from: layoutOf(old), isNewest: i == len(versions)-1}
-	for _, c := range newest.Columns {
-		pc := projected{from: old.ColumnByID(c.ID)}
-		if pc.from < 0 {
-			pc.missing = AddedDefault(versions[i+1:], c)
-		} else {
-			pc.casts = Casts(versions[i:], c.ID)
-			pc.cast = len(pc.casts) > 0
+// converters has the compiled Conversion of each schema version that has a valid one.
+type converters map[*Schema]*Converter
+
+func newConverters(versions []*Schema) converters {
+	all := converters{}
+	for i := 1; i < len(versions); i++ {
+		if versions[i].Conversion != nil {
+			all[versions[i]], _ = ConverterAt(versions, i) // validate has compiled it
 		}
-		p.columns = append(p.columns, pc)
+	}
+	return all
+}
+
+// project returns the projection from the first of versions, whose layout is from, to some columns
+// of the last. A column that is absent from the first reads as the result of its conversion, or else
+// as the default with which it was added, regardless of its current default.
+func (all converters) project(from *layout, versions []*Schema, columns []Column) *projection {
+	p := &projection{from: from, columns: make([]projected, len(columns))}
+	for i, c := range columns {
+		pc := &p.columns[i]
+		if pc.from = versions[0].ColumnByID(c.ID); pc.from < 0 {
+			at := ConvertedAt(versions, c.ID)
+			if at == 0 || all[versions[at]] == nil {
+				pc.missing, pc.lost = AddedDefault(versions, c), at > 0
+				continue
+			}
+			pc.converter = all[versions[at]]
+			pc.inputs = all.project(from, versions[:at], pc.converter.Inputs)
+		}
+		pc.casts = Casts(versions, c.ID)
+		pc.cast = len(pc.casts) > 0
 	}
 	return p
+}
+
+// convert returns the value of a column that has a converter, or NULL and an error.
+func (c *projected) convert(raw []byte) (datum.Value, error) {
+	v, err := c.converter.Convert(Row{raw: raw, view: c.inputs})
+	if v.IsNull() {
+		return v, err
+	}
+	return Widen(v, c.casts), nil
+}
+
+// Unknown reports whether r precedes a conversion that cannot compute its value of column i. Such a
+// value reads as NULL, unless a later conversion has derived another from it.
+func (r Row) Unknown(i int) bool {
+	c := &r.view.columns[i]
+	if c.converter == nil {
+		return c.lost
+	}
+	_, err := c.convert(r.raw)
+	return err != nil || Row{raw: r.raw, view: c.inputs}.HasUnknown()
+}
+
+// HasUnknown reports whether Unknown is true for any column.
+func (r Row) HasUnknown() bool {
+	for i := 0; i < len(r.view.columns) && !r.view.isNewest; i++ {
+		if r.Unknown(i) {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckConversions returns the error of a Conversion that fails for r.
+func (r Row) CheckConversions() error {
+	for i := range r.view.columns {
+		c := &r.view.columns[i]
+		if c.converter == nil {
+			continue
+		}
+		if err := (Row{raw: r.raw, view: c.inputs}).CheckConversions(); err != nil {
+			return err
+		}
+		if _, err := c.convert(r.raw); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // AddedDefault returns the literal default of c in the first of versions that has the column, cast

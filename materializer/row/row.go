@@ -153,8 +153,8 @@ func SchemaVersion(raw []byte) (uint32, error) {
 }
 
 // Row presents an encoded row in the newest schema of its table. Columns that were added later read
-// as their default or NULL, and widened types are cast. Row implements expr.Row. It is immutable,
-// and valid as long as the bytes from which it was decoded.
+// as their default or NULL, widened types are cast, and conversions are applied. Row implements
+// expr.Row. It is immutable, and valid as long as the bytes from which it was decoded.
 type Row struct {
 	raw  []byte
 	view *projection
@@ -174,8 +174,11 @@ type Decoder struct {
 // NewDecoder returns a Decoder for the given schema versions, which are in ascending order.
 func NewDecoder(versions []*Schema) Decoder {
 	var d Decoder
-	for i := range versions {
-		d.projections = append(d.projections, newProjection(versions, i))
+	all, last := newConverters(versions), len(versions)-1
+	for i, s := range versions {
+		p := all.project(layoutOf(s), versions[i:], versions[last].Columns)
+		p.isNewest = i == last
+		d.projections = append(d.projections, p)
 	}
 	return d
 }
@@ -297,12 +300,17 @@ func (sl *slot) variable(b []byte) datum.Value {
 // Size returns the size of the encoded row in bytes.
 func (r Row) Size() int { return len(r.raw) }
 
-// Column returns the value of column i of the newest schema. It takes constant time and does not
-// allocate for scalars. A text value shares the row's memory; use Values to retain it longer.
+// Column returns the value of column i of the newest schema. Without a conversion, it takes constant
+// time and does not allocate for scalars. A text value shares the row's memory; use Values to retain it
+// longer.
 func (r Row) Column(i int) datum.Value {
 	c := &r.view.columns[i]
 	if c.from < 0 {
-		return c.missing
+		if c.converter == nil {
+			return c.missing
+		}
+		v, _ := c.convert(r.raw) // see Unknown
+		return v
 	}
 	v := r.view.from.value(r.raw, c.from)
 	if !c.cast || v.IsNull() {
@@ -386,7 +394,7 @@ func (r Row) Values() []datum.Value {
 // Overflows reports whether a value does not fit the type that its column has now.
 func (r Row) Overflows() bool {
 	for i, c := range r.view.columns {
-		if c.cast && !r.view.from.isNull(r.raw, c.from) && r.Column(i).IsNull() {
+		if c.cast && c.from >= 0 && !r.view.from.isNull(r.raw, c.from) && r.Column(i).IsNull() {
 			return true
 		}
 	}

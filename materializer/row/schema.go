@@ -18,6 +18,8 @@ type Schema struct {
 	// none.
 	Key []int `json:"key"`
 
+	Conversion *Conversion `json:"conversion,omitempty"` // from the preceding version
+
 	prepared *layout // nil until its table is prepared
 }
 
@@ -106,6 +108,25 @@ func (s *Schema) Respell(n expr.Node) expr.Node {
 	})
 }
 
+// PlacesIn returns the positions of the columns that n refers to, in ascending order. n may be nil.
+func (s *Schema) PlacesIn(n expr.Node) (places []int) {
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		if c, ok := n.(expr.Column); ok {
+			if i, ok := s.Column(c.Name); ok {
+				places = append(places, i)
+			}
+		}
+		return n
+	})
+	slices.Sort(places)
+	return slices.Compact(places)
+}
+
+// ConvertedIn is like PlacesIn, but returns only converted columns.
+func (s *Schema) ConvertedIn(n expr.Node) []int {
+	return slices.DeleteFunc(s.PlacesIn(n), func(i int) bool { return s.Columns[i].Replaces == 0 })
+}
+
 // ColumnNames returns the names of all columns in order, including hidden ones.
 func (s *Schema) ColumnNames() []string {
 	names := make([]string, len(s.Columns))
@@ -130,7 +151,7 @@ func (s *Schema) IsKey(i int) bool {
 	return slices.Contains(s.Key, i)
 }
 
-// Next returns a copy of s with the next version number.
+// Next returns a copy of s with the next version number, and without its Conversion.
 func (s *Schema) Next() *Schema {
 	return &Schema{Version: s.Version + 1, Columns: slices.Clone(s.Columns), Key: slices.Clone(s.Key)}
 }

@@ -129,6 +129,22 @@ func checkEvolution(t *catalog.Table, older, newer *row.Schema) error {
 	return nil
 }
 
+// checkConversion verifies the Conversion of the last of versions, if it has one.
+func checkConversion(versions []*row.Schema) error {
+	last := len(versions) - 1
+	c := versions[last].Conversion
+	if c == nil {
+		return nil
+	}
+	if last == 0 || row.ConvertedAt(versions, c.Column) != last {
+		return invalid("schema version %d does not convert column %d", versions[last].Version, c.Column)
+	}
+	if _, err := row.ConverterAt(versions, last); err != nil {
+		return invalid("the conversion of schema version %d does not compile", versions[last].Version).Because(err)
+	}
+	return nil
+}
+
 // KeepsKeys reports whether casting from one type to the other preserves the key encoding, so that
 // encoded keys of both types can be compared.
 func KeepsKeys(from, to datum.Type) bool { return Widening("", from, to, true) == nil }

@@ -43,7 +43,7 @@ func Table(t *catalog.Table) error {
 		if s == nil || s.Version != uint32(i+1) {
 			return invalid("schema version %d is missing", i+1)
 		}
-		if err := checkSchema(t, s); err != nil {
+		if err := cmp.Or(checkSchema(t, s), checkConversion(t.Versions[:i+1])); err != nil {
 			return err
 		}
 		if i > 0 {

@@ -106,7 +106,10 @@ func unknownPart(t *catalog.Table) error {
 	if len(t.Versions) == 0 || slices.Contains(t.Versions, nil) {
 		return nil
 	}
-	for _, s := range t.Versions {
+	for i, s := range t.Versions {
+		if err := checkConversion(t.Versions[:i+1]); errors.Is(err, datum.ErrUnknown) || problem.Is(errors.Unwrap(err), problem.UnknownFunction) {
+			return fmt.Errorf("conversion: %w", err)
+		}
 		for _, c := range s.Columns {
 			if !c.Type.IsKnown() {
 				return fmt.Errorf("column %q has an unknown type", c.Name)

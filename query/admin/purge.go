@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -110,17 +109,12 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 		return q, nil, problem.New(problem.Unsupported, "%s is a stream: its rows have no past versions", t.QualifiedName()).
 			WithHint("PURGE FROM erases the rows themselves")
 	}
-	q = manifest.PurgeRequest{Table: t, PastOnly: x.History}
+	q = manifest.PurgeRequest{Table: t, PastOnly: x.History, Converted: t.Schema().ConvertedIn(x.Where)}
 	if q.Match, err = purgeCondition(st, t, x.Where); err != nil {
 		return q, nil, err
 	}
 	if t.Kind == catalog.User && !st.Caller.AllRows {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
-	}
-	for _, place := range convertedColumns(t, x.Where) {
-		name := t.Schema().Columns[place].Name
-		q.Match = withoutNulls(q.Match, name, place)
-		warnings = append(warnings, fmt.Sprintf("the values that column %q had before its conversion are erased, but not searched; find rows that matched only then by another column", name))
 	}
 	if x.History {
 		return q, warnings, nil
@@ -130,30 +124,6 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 			"after this job, erase it with PURGE HISTORY FROM their tables, which keeps current rows")
 	}
 	return q, warnings, e.checkUnreferenced(ctx, st, t, q.Match)
-}
-
-// convertedColumns returns the columns in a condition that are NULL in the versions before a type change.
-func convertedColumns(t *catalog.Table, where expr.Node) (places []int) {
-	expr.Rewrite(where, func(n expr.Node) expr.Node {
-		c, _ := n.(expr.Column)
-		if i, ok := t.Schema().Column(c.Name); ok && t.Schema().Columns[i].Replaces != 0 && !slices.Contains(places, i) {
-			places = append(places, i)
-		}
-		return n
-	})
-	return places
-}
-
-// withoutNulls makes a match fail if a converted column is NULL, because that may not have been its value.
-func withoutNulls(match func(datum.Row) (bool, error), name string, place int) func(datum.Row) (bool, error) {
-	return func(r datum.Row) (bool, error) {
-		matches, err := match(r)
-		if matches && r.Column(place).IsNull() {
-			return false, problem.New(problem.Unsupported, "the condition matches NULL in column %q, which all rows had before its conversion", name).
-				WithHint("use a condition without this column, or one that excludes NULL")
-		}
-		return matches, err
-	}
 }
 
 // checkUnreferenced returns the error with which foreign keys would refuse to delete the matching rows.

@@ -247,7 +247,7 @@ func (a *alteration) apply(action parse.Alteration) (err error) {
 		return a.RenameColumn(name, action.To)
 	case parse.SetType:
 		if action.Using != nil {
-			return problem.New(problem.Unsupported, "USING can only convert the rows of shared and user tables")
+			return problem.New(problem.Unsupported, "USING cannot convert the rows of %s", a.Table().QualifiedName())
 		}
 		if exists && !a.fills && reformats(a.Schema().Columns[place].Type, action.Column.Type) {
 			return problem.New(problem.InvalidDefinition, "column %q cannot change to %s without USING", name, action.Column.Type.Declared())

@@ -28,11 +28,13 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 	if err != nil || missing != nil {
 		return true // alterTable reports it
 	}
+	return s.canSetType(c, t, action.Name, to) && !narrows(column.Type, to) && !reformats(column.Type, to)
+}
+
+// canSetType reports whether a column can get a type without becoming another column.
+func (s *statement) canSetType(c *catalog.Catalog, t *catalog.Table, name string, to datum.Type) bool {
 	a := ddl.Alter(t)
-	if err = a.SetType(action.Name, to); err == nil {
-		err = ddl.Edit(c).ReplaceTable(a.Table(), s.Now).Err()
-	}
-	return err == nil && !narrows(column.Type, to) && !reformats(column.Type, to)
+	return a.SetType(name, to) == nil && ddl.Edit(c).ReplaceTable(a.Table(), s.Now).Err() == nil
 }
 
 func narrows(from, to datum.Type) bool {
@@ -43,16 +45,23 @@ func narrows(from, to datum.Type) bool {
 }
 
 // converter computes the new value of a column in a row.
-type converter = func(*row.Row) (datum.Value, error)
+type converter = func(datum.Row) (datum.Value, error)
 
-func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, error) {
+// usingOf returns the expression for the new values of a type change.
+func usingOf(a parse.Alteration) expr.Node {
 	n := a.Using
 	if n == nil {
 		n = expr.Column{Name: a.Name}
 	}
-	if n = expr.ForColumn(n, a.Column.Type); !resultcolumn.IsBareNumeric(a.Column.Type) {
-		n = expr.Cast{X: n, Type: a.Column.Type.Plain()}
+	n = expr.ForColumn(n, a.Column.Type)
+	if resultcolumn.IsBareNumeric(a.Column.Type) {
+		return n
 	}
+	return expr.Cast{X: n, Type: a.Column.Type.Plain()}
+}
+
+func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, error) {
+	n := usingOf(a)
 	compile := func() (*expr.Program, error) {
 		fixed, err := p.Fix(n)
 		if err != nil {
@@ -68,7 +77,7 @@ func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, er
 		return nil, problem.New(problem.Unsupported, "USING cannot read a column that the same statement has converted").WithHint("use two statements")
 	}
 	random, trims := expr.Calls(n, funckind.Random), p.trims(a.Column)
-	return func(r *row.Row) (v datum.Value, err error) {
+	return func(r datum.Row) (v datum.Value, err error) {
 		if random {
 			program, err = compile()
 		}
@@ -97,7 +106,12 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 			return err
 		}
 	}
-	if err := p.checkUnchanged(ctx, t, place, a); !errors.Is(err, errChanged) {
+	if isAppendOnly(t) {
+		return p.convertAppended(ctx, place, a)
+	}
+	if err := p.checkUnchanged(ctx, t, place, a); err == nil {
+		return p.convertPast(ctx, place, a)
+	} else if !errors.Is(err, errChanged) {
 		return err
 	}
 	if !t.Schema().IsKey(place) {
@@ -122,24 +136,29 @@ func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place in
 	if a.Column.Type = a.Column.Type.Plain(); err != nil || !p.widens(p.x.Catalog(), t, a) {
 		return cmp.Or(err, errChanged)
 	}
-	return p.x.Scan(ctx, t, func(_ mutation.Mutation, r *row.Row) error {
+	check := unchangedBy(value, t, place, a.Column.Type)
+	return p.x.Scan(ctx, t, func(_ mutation.Mutation, r *row.Row) error { return check(r) })
+}
+
+// unchangedBy returns a function that fails with errChanged if value differs from a widened column of t.
+func unchangedBy(value converter, t *catalog.Table, place int, to datum.Type) func(datum.Row) error {
+	return func(r datum.Row) error {
 		v, err := value(r)
-		widened, failed := datum.CastTyped(r.Column(place), t.Fields()[place].Type, a.Column.Type)
-		if a.Column.Type.Kind == datum.JSONB {
-			widened, failed = datum.CastExact(r.Column(place), a.Column.Type)
+		widened, failed := datum.CastTyped(r.Column(place), t.Fields()[place].Type, to)
+		if to.Kind == datum.JSONB {
+			widened, failed = datum.CastExact(r.Column(place), to)
 		}
 		if err == nil && (failed != nil || !bytes.Equal(datum.AppendValue(nil, v), datum.AppendValue(nil, widened))) {
 			return errChanged
 		}
 		return err
-	})
+	}
 }
 
 // rewriteColumn replaces a column with a new one, and updates every row.
 func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alteration) error {
 	t := p.table()
-	old := t.Schema().Columns[place]
-	patches := p.x.NewSpool() // the new definition cannot read the old values
+	patches := p.x.NewSpool() // the new definition may be unable to read the old values
 	defer patches.Close()
 	value, err := p.converter(t, a)
 	if err == nil {
@@ -148,26 +167,41 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	if err != nil {
 		return err
 	}
+	stored, _ := p.storedConversion(ctx, t, a) // without one, the past values are unknown
+	if stored != nil {
+		stored.Partial = p.mayRejectPast(ctx, t, value)
+	}
+	return p.replaceColumn(ctx, place, a, stored, func() error {
+		version := p.table().Schema().Version
+		_, err := p.x.Stream(ctx, func(emit func(mutation.Mutation) error) error {
+			return patches.Each(func(m mutation.Mutation) error {
+				m.Schema = version
+				return emit(m)
+			})
+		})
+		return err
+	})
+}
+
+// replaceColumn replaces a column with a new one. It calls adaptRows before it restores the keys.
+func (p *stepper) replaceColumn(ctx context.Context, place int, a parse.Alteration, stored *row.Conversion, adaptRows func() error) error {
+	t := p.table()
+	old := t.Schema().Columns[place]
 	keys, err := p.suspendKeys(ctx, func(k *catalog.Key) bool { return k.Mentions(t.Schema(), place) })
 	if err != nil {
 		return err
 	}
 	if err := p.step(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
-		return cmp.Or(policy.CheckColumn(c, t, old.Name, false), d.ReplaceColumn(p.table(), place, a.Column.Type, p.Now),
+		return cmp.Or(policy.CheckColumn(c, t, old.Name, false), d.ReplaceColumn(p.table(), place, a.Column.Type, stored, p.Now),
 			p.engine.Reads.CheckColumnChange(ctx, c, t.Namespace, t.Name, []string{old.Name}))
 	}); err != nil {
 		return err
 	}
-	next := p.table().Schema()
-	if _, err := p.x.Stream(ctx, func(emit func(mutation.Mutation) error) error {
-		return patches.Each(func(m mutation.Mutation) error {
-			m.Schema = next.Version
-			return emit(m)
-		})
-	}); err != nil {
+	if err := adaptRows(); err != nil {
 		return err
 	}
+	next := p.table().Schema()
 	for i, k := range keys {
 		if k.Table.ID == t.ID {
 			keys[i].Key = ddl.KeyWithColumn(k.Key, old.ID, next.Columns[place].ID)

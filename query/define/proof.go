@@ -243,32 +243,48 @@ var errBroken = errors.New("a row breaks the constraint")
 // condition is evaluated as it is for new rows: DuckDB would turn n * 2 > 0 into n > 0, which does not
 // fail where the product overflows.
 func (s *statement) breaks(ctx context.Context, t *catalog.Table, c catalog.Constraint) (bool, error) {
-	all := *s.Call
-	all.Caller, all.Isolation = identity.Root, nil // the newest rows must satisfy it
-	all.Caller.Login.Temporary = s.Caller.Login.Temporary
-	st := call.Statement{Call: &all, Text: s.Text}
 	text, program, err := proofQuery(t, c)
 	if err != nil {
 		return false, err
 	}
-	check := result.Rows(func(values []datum.Value) error {
+	err = s.queryAll(ctx, text, func(values []datum.Value) error {
 		v, err := program.Eval(datum.Values(values))
 		if err == nil && v.Kind() == datum.Bool && !v.Bool() {
 			return errBroken
 		}
 		return err
 	})
+	if errors.Is(err, errBroken) {
+		return true, nil
+	}
+	return false, err
+}
+
+// queryAll runs a query over the newest rows, including those that the caller may not see. It may visit
+// rows twice.
+func (s *statement) queryAll(ctx context.Context, text string, visit result.Rows) error {
+	all := *s.Call
+	all.Caller, all.Isolation = identity.Root, nil
+	all.Caller.Login.Temporary = s.Caller.Login.Temporary
+	st := call.Statement{Call: &all, Text: s.Text}
 	for {
 		plan, err := s.engine.Reads.Plan(ctx, &all, s.Catalog(s.Materializer), parse.Select{Text: text})
 		if err != nil {
-			return false, err
+			return err
 		}
-		if err = s.engine.Reads.Run(ctx, st, plan, s.Transaction().Changes(), check); errors.Is(err, errBroken) {
-			return true, nil
-		} else if !errors.Is(err, duck.ErrCatalogChanged) {
-			return false, err
+		if err := s.engine.Reads.Run(ctx, st, plan, s.Transaction().Changes(), visit); !errors.Is(err, duck.ErrCatalogChanged) {
+			return err
 		}
 	}
+}
+
+// selectColumns returns a query of t whose rows begin with fields, of which there may be none.
+func selectColumns(t *catalog.Table, fields []datum.Field) string {
+	var list []string
+	for _, f := range fields {
+		list = append(list, sqlquote.Ident(f.Name))
+	}
+	return "SELECT " + strings.Join(append(list, "true"), ", ") + " FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name)
 }
 
 // proofQuery returns the query for the columns of a constraint, and its condition for rows of that query.
@@ -277,15 +293,9 @@ func proofQuery(t *catalog.Table, c catalog.Constraint) (string, *expr.Program, 
 	if err != nil {
 		return "", nil, err
 	}
-	var fields []datum.Field
-	var list []string
 	names := c.Columns(t.Schema())
-	for _, f := range t.Schema().Fields() {
-		if slices.Contains(names, f.Name) {
-			fields, list = append(fields, f), append(list, sqlquote.Ident(f.Name))
-		}
-	}
-	text := "SELECT " + strings.Join(append(list, "true"), ", ") + " FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name)
+	fields := slices.DeleteFunc(t.Schema().Fields(), func(f datum.Field) bool { return !slices.Contains(names, f.Name) })
+	text := selectColumns(t, fields)
 	if c.NotNull != "" {
 		text += " WHERE " + sqlquote.Ident(c.NotNull) + " IS NULL"
 	}

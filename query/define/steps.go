@@ -24,7 +24,7 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
-// An ALTER TABLE that must write rows runs as several steps of a transaction, which holds the lock of
+// An ALTER TABLE that must write or convert rows runs as several steps of a transaction, which holds the lock of
 // the table. In Kalam's dialect, only USING and the removal of an added primary key do so.
 
 // stepper runs such a statement.
@@ -39,6 +39,9 @@ type stepper struct {
 // needsSteps reports whether the caller may run st, and one change of the catalog is not enough.
 func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 	t, err := s.OwnTable(c, st.Table)
+	if err == nil && isAppendOnly(t) {
+		return slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return s.convertsAppended(c, t, a) })
+	}
 	return err == nil && validate.Keyable(t) == nil && slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
 		if a.Kind == parse.DropColumn && a.Cascade {
 			if views, _ := ddl.Edit(c).DropColumnReaders(t, t.Schema().Spelling(a.Name)).Result(); len(views) > 0 {
@@ -107,6 +110,11 @@ func (p *stepper) redefine(ctx context.Context, actions ...parse.Alteration) err
 }
 
 func (p *stepper) apply(ctx context.Context, a parse.Alteration) (err error) {
+	if t := p.table(); isAppendOnly(t) && !p.convertsAppended(p.x.Catalog(), t, a) {
+		sum, err := p.alterTable(ctx, parse.AlterTable{Table: p.name, Actions: []parse.Alteration{a}}, false)
+		p.warnings = append(p.warnings, sum.Warnings...)
+		return err
+	}
 	if t := p.table(); p.dropsPolicies(p.x.Catalog(), t, a) {
 		drop := func(d *ddl.Editor) error { return p.cascadeToPolicies(d, policy.Reading(d.Catalog, t, a.Name)) }
 		if err := p.step(ctx, drop); err != nil {
@@ -163,7 +171,7 @@ func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 	}
 	t, numbers := p.table(), drafting.Numbers{IDs: p.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
 	place, _ := t.Schema().Column(c.Name)
-	next := func(*row.Row) (datum.Value, error) { return numbers.Next(t.Schema().Columns[place].Sequence()) }
+	next := func(datum.Row) (datum.Value, error) { return numbers.Next(t.Schema().Columns[place].Sequence()) }
 	_, err := p.x.Stream(ctx, func(emit func(mutation.Mutation) error) error { return p.patchRows(ctx, t, place, next, emit) })
 	return err
 }

@@ -45,6 +45,7 @@ var callbacks = sync.OnceValue(func() (all []callback) {
 	}
 	all = append(all, jsonbCallbacks()...)
 	all = append(all, callback{name: handlerCallback, result: datum.Type{Kind: datum.Text}, prepare: prepareHandlerCall})
+	all = append(all, callback{name: conversionCallback, result: datum.Type{Kind: datum.Text}, prepare: prepareConversion})
 	return append(all, callback{name: hostCallback, result: datum.Type{Kind: datum.Text}, prepare: prepareHostCall})
 })
 

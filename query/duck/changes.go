@@ -39,7 +39,7 @@ func (p *past) ownChanges(ctx context.Context, s *Snapshot) (_ string, err error
 	if err != nil {
 		return "", err
 	}
-	return p.changesDefinition(since), nil
+	return p.withoutUnknown(p.changesDefinition(since))
 }
 
 // endAtPresent selects all changes, except those of an open span.
@@ -60,7 +60,7 @@ func (p *past) endAtPresent() error {
 
 // at returns the same table at a moment, which must lie within its history.
 func (p *past) at(m *Moment) (*past, error) {
-	other := &past{Past: &Past{Table: p.Table, Moment: *m, Changes: p.Changes}, step: p.step, name: p.name}
+	other := &past{Past: &Past{Table: p.Table, Moment: *m, Changes: p.Changes, Known: p.Known}, step: p.step, name: p.name}
 	if err := other.setEnds(); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,8 @@ type Past struct {
 	Table *catalog.Table
 	Moment
 	Changes *Changes // if not nil, these are shown instead of the rows at Moment
+	// Known has the positions of some columns. Rows in which one of them has an unknown value are omitted.
+	Known []int
 }
 
 // Moment is a point in the history of a table.
@@ -93,7 +95,7 @@ func (p *past) query(ctx context.Context, s *Snapshot) (string, error) {
 			return earlier.query(ctx, s)
 		}
 	}
-	return p.definition(), nil
+	return p.withoutUnknown(p.definition())
 }
 
 // loadRows prepares the query that definition returns.

@@ -24,7 +24,7 @@ func (p *past) earlier() *past {
 
 // of returns the same read of another table. suffix makes the name of its temporary table unique.
 func (p *past) of(t *catalog.Table, suffix string) *past {
-	e := &past{Past: &Past{Table: t, Moment: p.Moment, Changes: p.Changes}, name: p.name + suffix, step: &step{Mirrors: p.Mirrors, conn: p.conn, view: p.view}}
+	e := &past{Past: &Past{Table: t, Moment: p.Moment, Changes: p.Changes, Known: p.Known}, name: p.name + suffix, step: &step{Mirrors: p.Mirrors, conn: p.conn, view: p.view}}
 	e.next.table = t
 	return e
 }

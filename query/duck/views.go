@@ -7,13 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
-	"kalamlog.dev/kalam/materializer/row"
 )
 
 // ViewName returns the name of the view that shows a table's visible columns. The view is in the
@@ -188,29 +185,4 @@ func (s *step) filesPart(columns []string, p *filePart) string {
 		conditions = append(conditions, live)
 	}
 	return "SELECT " + strings.Join(items, ", ") + " FROM " + s.source(p) + s.where(conditions)
-}
-
-// projectColumn returns the SQL for a column of t over rows of an earlier schema version.
-func projectColumn(t *catalog.Table, then *row.Schema, name string) string {
-	now := t.Schema()
-	i, ok := now.Column(name)
-	if !ok {
-		return sqlquote.Ident(name)
-	}
-	column := now.Columns[i]
-	versions, place := t.Versions[then.Version-1:], then.ColumnByID(column.ID)
-	if place < 0 {
-		return "CAST(" + expr.SQL(expr.Literal{Value: row.AddedDefault(versions, column)}) + " AS " + column.Type.InDuckDB() + ")"
-	}
-	value := sqlquote.Ident(then.Columns[place].Name)
-	for _, c := range row.Casts(versions, column.ID) {
-		value = "CAST(" + value + " AS " + c.To.String() + ")"
-		if t.IsReplaced() || c.From != nil && t.HasGrownTo(*c.From, c.To) { // see catalog.Catalog.Earlier; expired rows need not fit
-			value = "TRY_" + value
-		}
-		if c.To.Kind == datum.JSONB && !c.KeepsScales {
-			value = comparableFunction + "(" + value + ")"
-		}
-	}
-	return "CAST(" + value + " AS " + column.Type.InDuckDB() + ")"
 }

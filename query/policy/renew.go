@@ -113,5 +113,5 @@ func (q *subquery) change(raw []byte, rows int) bool {
 		return true
 	}
 	row, err := q.of.DecodeRow(raw)
-	return err == nil && q.take(&row, rows) == nil
+	return err == nil && !row.HasUnknown() && q.take(&row, rows) == nil
 }

@@ -76,6 +76,17 @@ func (s boundPolicies) condition(of scan) (using expr.Node) {
 	return using
 }
 
+// convertedColumns returns the converted columns of t that the policies read. A past row in which one of
+// them has an unknown value is hidden.
+func (s boundPolicies) convertedColumns(t *catalog.Table) (places []int) {
+	for key, b := range s {
+		if key.table == t.ID {
+			places = append(places, t.Schema().ConvertedIn(b.Using)...)
+		}
+	}
+	return places
+}
+
 func (e *Engine) isCurrent(s boundPolicies) bool {
 	for _, b := range s {
 		if !e.Policies.Current(b) {
@@ -102,13 +113,13 @@ type snapshot struct {
 const maxReopens = 3
 
 // openWithPolicies opens a snapshot and binds the policies as of the same moment.
-func (e *Engine) openWithPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, open func() (*duck.Snapshot, error)) (*snapshot, error) {
+func (e *Engine) openWithPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending, open func(boundPolicies) (*duck.Snapshot, error)) (*snapshot, error) {
 	for attempt := 0; ; attempt++ {
 		s, err := e.bindPolicies(ctx, c, p, changes)
 		if err != nil {
 			return nil, err
 		}
-		snap, err := open()
+		snap, err := open(s)
 		if err != nil {
 			return nil, err
 		}

@@ -284,7 +284,12 @@ func (e *Engine) open(ctx context.Context, c *call.Call, p *Plan, changes *acces
 	if p.clock {
 		r.Now = &c.Now
 	}
-	snap, err := e.openWithPolicies(ctx, c, p, changes, func() (*duck.Snapshot, error) { return p.reader.mirrors.Open(ctx, r) })
+	snap, err := e.openWithPolicies(ctx, c, p, changes, func(policies boundPolicies) (*duck.Snapshot, error) {
+		for i := range r.Past {
+			r.Past[i].Known = policies.convertedColumns(r.Past[i].Table)
+		}
+		return p.reader.mirrors.Open(ctx, r)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@
 package compiled
 
 import (
+	"slices"
 	"strconv"
 	"sync"
 
@@ -39,6 +40,7 @@ type Query struct {
 	Extremes    []access.Order   // for each aggregate if all are a min or max over all rows
 	Fingerprint Fingerprint      // equal for all versions; zero for a watch query
 	Tag         log.Tag          // of the positions that it sends
+	Converted   []int            // the converted columns that the policies read
 
 	bound      boundQuery      // the same query, not tied to a schema version
 	conditions []*expr.Program // a row must match all of them; evaluated in this order
@@ -147,7 +149,7 @@ func expandItems(items []parse.SelectItem, schema *row.Schema) ([]parse.SelectIt
 
 // compile compiles the query for t's newest schema version.
 func (b boundQuery) compile(sql string, t *catalog.Table) (*Query, error) {
-	q := &Query{SQL: sql, Table: t, bound: b, versions: new(versions)}
+	q := &Query{SQL: sql, Table: t, bound: b, versions: new(versions), Converted: t.Schema().ConvertedIn(b.Policy)}
 	if !b.watches {
 		q.Fingerprint = b.fingerprint(t, t.Schema())
 	}
@@ -197,6 +199,9 @@ func (q *Query) addConditions(where []*plan.Condition, fields []datum.Field, bud
 
 // Match reports whether row matches all conditions.
 func (q *Query) Match(row datum.Row) (bool, error) {
+	if len(q.Converted) > 0 && q.lacksValues(row) {
+		return false, nil
+	}
 	for i, p := range q.conditions {
 		if i == q.hiding { // policies have the same budget as in a SELECT
 			row = q.Bounded(row)
@@ -210,6 +215,15 @@ func (q *Query) Match(row datum.Row) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// lacksValues reports whether the policies would read a value that a conversion has left unknown.
+func (q *Query) lacksValues(r datum.Row) bool {
+	if b, ok := r.(*meter.Budget); ok {
+		r = b.Row()
+	}
+	stored, ok := r.(interface{ Unknown(place int) bool }) // a row.Row or a pointer to one
+	return ok && slices.ContainsFunc(q.Converted, stored.Unknown)
 }
 
 // appendRow appends the selected columns of row as a JSON object.

@@ -96,7 +96,6 @@ func TestPurgeAfterConversions(t *testing.T) {
 	r.complete("FLUSH TABLE t")
 	r.run("DELETE FROM t WHERE id = 2; ALTER TABLE t ALTER email TYPE TEXT[] USING ARRAY[email]")
 	r.found(`\.parquet`, `/segments/`)
-	r.refused("PURGE FROM t WHERE email IS NULL", "before its conversion")
 	r.complete("PURGE FROM t WHERE email[1] = 'MARK'")
 	r.erased()
 

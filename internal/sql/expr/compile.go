@@ -90,6 +90,12 @@ func CompileLocal(n Node, fields []datum.Field) (*Program, error) {
 	return (&compiler{Builder: operand.Builder{Fields: fields, Local: true, Budget: meter.DefaultBudget()}}).compile(n, false)
 }
 
+// CompileStoredLocal is CompileStored for an expression that was first compiled with CompileLocal.
+func CompileStoredLocal(n Node, fields []datum.Field) (*Program, error) {
+	b := operand.Builder{Fields: fields, Local: true, Stored: true, PlainCasts: true, Inexact: true, Budget: meter.DefaultBudget()}
+	return (&compiler{Builder: b}).compile(n, false)
+}
+
 // Input is Constant for a value that a new statement gives: it also returns the error of
 // Program.Misread.
 func Input(b *meter.Budget, n Node) (datum.Value, error) { return evalConstant(b, n, true) }

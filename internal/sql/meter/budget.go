@@ -72,6 +72,9 @@ func (b *Budget) Over(row datum.Row) datum.Row {
 	return b
 }
 
+// Row returns the argument of the last call of Over.
+func (b *Budget) Row() datum.Row { return b.row }
+
 // Column implements Row for the result of Over.
 func (b *Budget) Column(i int) datum.Value {
 	v := b.row.Column(i)

@@ -186,6 +186,10 @@ func (a *Applier) put(t *catalog.Table, op row.ChangeOp, m *mutation.Raw) (Effec
 	if t.Schema().GrownSince(t.SchemaAt(m.Schema)) && row.Overflows() {
 		return refuse(errGrown)
 	}
+	if err := row.CheckConversions(); err != nil {
+		p, err := RefusalOf(err)
+		return Effect{Refused: p}, err
+	}
 	a.load(t, row)
 	for i, v := range a.values {
 		if c := &t.Schema().Columns[i]; c.Trimmed && c.Trim(v) != v {

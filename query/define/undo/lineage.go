@@ -30,7 +30,7 @@ func lineages(v *materializer.View, t *catalog.Table) ([][]predecessor, error) {
 		for !t.Schema().IsKey(i) && !c.Hidden && c.Generated == nil {
 			first := slices.IndexFunc(t.Versions, func(s *row.Schema) bool { return s.ColumnByID(c.ID) >= 0 })
 			p := predecessorOf(t.Versions[:first], t.Versions[first], c.ID)
-			if p.table == nil {
+			if p.table == nil || p.converted && len(row.Gaps(t.Versions[:first+1], c.ID)) == 0 && len(all[i]) == 0 { // the row has the value
 				break
 			}
 			var err error

@@ -1,0 +1,172 @@
+package define
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// This file makes the row.Conversion with which the earlier rows of a converted column are read.
+
+// maxConversionSteps bounds row.ConversionSteps, which can double with each conversion that reads two
+// converted columns.
+const maxConversionSteps = 64
+
+// maxSurveyedChanges is the length of the history that a conversion reads while it locks the table.
+const maxSurveyedChanges = 4 << 20
+
+// storedConversion returns the conversion of a valid action, or the reason why none can be stored.
+func (p *stepper) storedConversion(ctx context.Context, t *catalog.Table, a parse.Alteration) (*row.Conversion, error) {
+	if err := p.Writer.Require(ctx, feature.Conversions, "converting a column of "+t.QualifiedName()); err != nil {
+		return nil, err
+	}
+	n := usingOf(a)
+	if expr.Calls(n, funckind.Random) {
+		return nil, problem.New(problem.Unsupported, "USING cannot be volatile, because the rows of %s are converted when they are read", t.QualifiedName())
+	}
+	n, err := p.Fix(n)
+	if err != nil {
+		return nil, err
+	}
+	program, err := expr.CompileLocal(n, t.Fields())
+	if err != nil {
+		return nil, err
+	}
+	steps := 1
+	for _, place := range t.Schema().PlacesIn(n) {
+		steps += row.ConversionSteps(t.Versions, t.Schema().Columns[place].ID)
+	}
+	if steps > maxConversionSteps {
+		return nil, problem.New(problem.TooExpensive, "reading the oldest rows of %s would need more than %d conversions", t.QualifiedName(), maxConversionSteps).
+			WithHint("copy the rows to a new table")
+	}
+	return &row.Conversion{Expr: expr.Encode(program.ToStore(n)), Trims: p.trims(a.Column)}, nil
+}
+
+// mayRejectPast reports whether value may fail for a past version of a row of t. A history that is too long
+// or cannot be read does not prevent a conversion.
+func (p *stepper) mayRejectPast(ctx context.Context, t *catalog.Table, value converter) bool {
+	return p.eachVersion(ctx, t, func(r datum.Row) error {
+		_, err := value(r)
+		return err
+	}) != nil
+}
+
+// convertPast follows a USING that has changed no current row, so that widening the column is enough. It
+// converts the column nevertheless if that changes a past version, and nothing prevents it.
+func (p *stepper) convertPast(ctx context.Context, place int, a parse.Alteration) error {
+	t := p.table()
+	if onlyCasts(a.Using) || t.Schema().IsKey(place) {
+		return nil
+	}
+	value, err := p.converter(t, a)
+	if err != nil {
+		return err
+	}
+	stored, _ := p.storedConversion(ctx, t, a)
+	if stored == nil || !errors.Is(p.eachVersion(ctx, t, unchangedBy(value, t, place, a.Column.Type.Plain())), errChanged) {
+		return nil
+	}
+	before, converted := p.x.Savepoint(), p.converted
+	err = p.rewriteColumn(ctx, place, a)
+	p.converted = converted
+	if problem.As(err) != nil { // for example, a view uses the column
+		p.warnings = append(p.warnings, fmt.Sprintf("USING was not applied to the past versions of column %q: %s", a.Name, problem.As(err).Message))
+		return p.x.RollbackTo(ctx, before)
+	}
+	return err
+}
+
+// onlyCasts reports whether n is nil, or a column within any number of casts.
+func onlyCasts(n expr.Node) bool {
+	if cast, ok := n.(expr.Cast); ok {
+		return onlyCasts(cast.X)
+	}
+	_, isColumn := n.(expr.Column)
+	return isColumn || n == nil
+}
+
+var errUnsurveyed = errors.New("the history cannot be read completely")
+
+// changeVisitor visits a change of a table.
+type changeVisitor func(*catalog.Table, *row.Change) error
+
+// eachVersion visits the kept versions of the rows of t, including those of its predecessors and of the
+// transaction.
+func (p *stepper) eachVersion(ctx context.Context, t *catalog.Table, visit func(datum.Row) error) error {
+	room := maxSurveyedChanges
+	decode := func(of *catalog.Table, c *row.Change) error {
+		room--
+		if room < 0 {
+			return errUnsurveyed
+		}
+		if c.New == nil {
+			return nil
+		}
+		r, err := of.DecodeRow(c.New)
+		if err != nil {
+			return err
+		}
+		return visit(r)
+	}
+	for _, of := range p.x.Catalog().WithEarlier(t) {
+		if err := p.eachCommitted(ctx, of, decode); err != nil {
+			return err
+		}
+		if err := p.eachPending(of, decode); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *stepper) eachCommitted(ctx context.Context, t *catalog.Table, visit changeVisitor) error {
+	if p.x.Catalog().Committed().StoredTable(t.ID) == nil {
+		return nil
+	}
+	if p.engine.Undo.Archive == nil {
+		return errUnsurveyed
+	}
+	history, err := p.engine.Undo.Archive.StoredTable(t.ID)
+	if err != nil {
+		return err
+	}
+	for id := range log.PartitionID(t.Partitions) {
+		for c, err := range history.Changes(ctx, id, 0) {
+			if err == nil {
+				err = visit(t, c)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (p *stepper) eachPending(t *catalog.Table, visit changeVisitor) error {
+	changes := p.x.Changes()
+	if !changes.Has(t) {
+		return nil
+	}
+	if changes.Spilled() { // only the last change of each row can be read
+		return errUnsurveyed
+	}
+	preview, err := changes.Preview()
+	for _, c := range preview.Changes() {
+		if err == nil && c.Partition.Table == t.ID {
+			err = visit(t, c)
+		}
+	}
+	return err
+}
