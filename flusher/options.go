@@ -34,8 +34,8 @@ type Options struct {
 	// Held reports whether nothing may be deleted for its age from a table that was created at a time,
 	// because expiry is paused. Default: false.
 	Held func(created int64) bool
-	// ExpiryTime returns the time in microseconds up to which UndoPeriod is counted. It stands still
-	// while expiry is paused. Default: that of Clock.
+	// ExpiryTime returns the time in microseconds up to which UndoPeriod is counted. It stands
+	// still while expiry is paused. Default: that of Clock.
 	ExpiryTime func() int64
 	// Room returns why there is no disk space for a flush now, nil if there is. Default: there
 	// always is.
@@ -93,7 +93,8 @@ type Options struct {
 	RetentionInterval time.Duration
 	// UndoPeriod is how long dropped tables and columns stay restorable. Default 0.
 	UndoPeriod time.Duration
-	// AnyDiskFull reports whether a voter has a full disk, which ends that period. Default: none has.
+	// AnyDiskFull reports whether a voter has a full disk, which ends that period. Default: none
+	// has.
 	AnyDiskFull func() bool
 	// AuditAge and AuditRows limit what stays in system.audit_log. The rows count separately for what
 	// was done and for what was refused. Default 90 days and 100,000.

@@ -40,7 +40,8 @@ func (r run) logKey(g log.GroupID, first, last log.Index) string {
 }
 
 // logKeys selects the objects with the entries that follow after from the names in r.logFolder, and
-// returns the index that they reach without a hole. Objects overlap if the reply to an upload was lost.
+// returns the index that they reach without a hole. Objects overlap if the reply to an upload was
+// lost.
 func (r run) logKeys(names map[string]bool, g log.GroupID, after, to log.Index) (keys []string, _ log.Index) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		var first, last log.Index

@@ -29,8 +29,8 @@ func (h history) stretches() (all []stretch) {
 	return all
 }
 
-// inventory finds missing objects by their names. It lists each folder once, so it must be newer than
-// the descriptions of the runs that it checks.
+// inventory finds missing objects by their names. It lists each folder once, so it must be newer
+// than the descriptions of the runs that it checks.
 type inventory struct {
 	archive *Archive
 	folders map[string]map[string]bool

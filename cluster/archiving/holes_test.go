@@ -21,8 +21,8 @@ func must(t *testing.T, err error) {
 
 func runID(n int) string { return fmt.Sprintf("00000000-0000-7000-8000-%012d", n) }
 
-// sampleArchive has three runs of ten entries each, with one entry in each object. The first and the last
-// have base backups, at 12 and 33. The entries 11, 15 and 35 add data files.
+// sampleArchive has three runs of ten entries each, with one entry in each object. The first and
+// the last have base backups, at 12 and 33. The entries 11, 15 and 35 add data files.
 func sampleArchive(t *testing.T) (*Archive, run) {
 	a, err := Open(t.TempDir(), bucket.Options{})
 	must(t, err)

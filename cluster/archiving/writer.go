@@ -16,8 +16,9 @@ const (
 	maxTaskPause   = 10 * time.Minute
 	expiryInterval = time.Hour
 
-	// The objects since the last base backup are checked every checkHeartbeats, plus checkPerObject for
-	// each one listed, which bounds the rate of requests. The older ones are checked less often.
+	// The objects since the last base backup are checked every checkHeartbeats, plus checkPerObject
+	// for each one listed, which bounds the rate of requests. The older ones are checked less
+	// often.
 	checkHeartbeats    = 4
 	checkPerObject     = 10 * time.Millisecond
 	wholeCheckInterval = time.Hour

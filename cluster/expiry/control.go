@@ -33,7 +33,8 @@ type Options struct {
 	Log    *log.Log
 	State  *materializer.Materializer
 	Writer *materializer.Writer
-	// LateStart returns the period in which this node doubts its clock; see timekeeper.Keeper.LateStart.
+	// LateStart returns the period in which this node doubts its clock; see
+	// timekeeper.Keeper.LateStart.
 	LateStart func() (start, end time.Time, active bool)
 
 	Clock      clock.Clock
@@ -91,7 +92,8 @@ func (c *Control) lateStart(r record) (start, end time.Time, active bool) {
 	return start, end, active && (r.mode != resumed || r.since.Before(start))
 }
 
-// Now returns the time from which ages are measured, in microseconds. It stands still during a pause.
+// Now returns the time from which ages are measured, in microseconds. It stands still during a
+// pause.
 func (c *Control) Now() int64 {
 	now := clock.Micros(c.o.Clock)
 	switch r, err := readRecord(c.o.State); {

@@ -63,7 +63,8 @@ func (n *clockedNode) cluster(args ...string) string {
 	return n.exits(0, append([]string{"cluster", "--url", n.url}, args...)...)
 }
 
-// awaitRetention waits for a complete round of the scheduler, which starts flushes before retention.
+// awaitRetention waits for a complete round of the scheduler, which starts flushes before
+// retention.
 func (n *clockedNode) awaitRetention() {
 	n.t.Helper()
 	for range 2 {

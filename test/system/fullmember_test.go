@@ -139,8 +139,8 @@ func TestFullLearnerDoesNotStopWrites(t *testing.T) {
 	c.awaitRoles(1, "1=voter 2=voter")
 }
 
-// awaitSchedulerRound writes to node 1 until its scheduler, which deletes dropped tables before it starts
-// flushes, has begun a new round.
+// awaitSchedulerRound writes to node 1 until its scheduler, which deletes dropped tables before it
+// starts flushes, has begun a new round.
 func (c *clusterRig) awaitSchedulerRound() {
 	c.sql(1, `CREATE TABLE rounds (id INT PRIMARY KEY) WITH (flush_rows = 1)`)
 	for round := 1; round <= 2; round++ {

@@ -145,8 +145,8 @@ func (s *Space) FitsReplica(bytes int64) bool {
 // HasHalfReserve reports whether at least half of the reserve is free.
 func (s *Space) HasHalfReserve() bool { return s.hasFree(s.reserve / 2) }
 
-// IsExhausted reports whether less than half of the reserve is free, although the peers accept writes.
-// The space of the ballast never counts, so that its removal does not change the result.
+// IsExhausted reports whether less than half of the reserve is free, although the peers accept
+// writes. The space of the ballast never counts, so that its removal does not change the result.
 func (s *Space) IsExhausted() bool {
 	return s.peersFull != nil && !s.peersFull() && !s.HasRoom(-s.reserve/2)
 }

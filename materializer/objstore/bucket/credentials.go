@@ -52,9 +52,9 @@ func (e credentialsError) Error() string {
 	return "obtain credentials: " + e.cause.Error()
 }
 
-// chain takes credentials from the first provider that has some. Unlike credentials.Chain, it does not
-// fall back to unsigned requests when a provider fails. The client library serializes the calls of
-// the methods of credentials.Provider.
+// chain takes credentials from the first provider that has some. Unlike credentials.Chain, it does
+// not fall back to unsigned requests when a provider fails. The client library serializes the calls
+// of the methods of credentials.Provider.
 type chain struct {
 	providers []credentials.Provider
 
@@ -78,11 +78,7 @@ func (c *chain) Retrieve() (credentials.Value, error) { return c.RetrieveWithCre
 func (c *chain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	for attempt := 1; ; attempt++ {
 		err := c.lookUp(cc)
-		if err == nil {
-			return c.value, nil
-		}
-		if next := (clock.System{}).Now().Add(renewalPause); c.value.Expiration.After(next.Add(renewalPause)) {
-			c.postponed = next
+		if err == nil || c.postponeRenewal() {
 			return c.value, nil
 		}
 		if attempt == attempts {
@@ -92,7 +88,18 @@ func (c *chain) RetrieveWithCredContext(cc *credentials.CredContext) (credential
 	}
 }
 
-// lookUp sets c.value. A failed renewal does not change the provider, whose identity may have other rights.
+// postponeRenewal reports whether the current credentials stay valid well beyond the next attempt.
+func (c *chain) postponeRenewal() bool {
+	next := clock.System{}.Now().Add(renewalPause)
+	if !c.value.Expiration.After(next.Add(renewalPause)) {
+		return false
+	}
+	c.postponed = next
+	return true
+}
+
+// lookUp sets c.value. A failed renewal does not change the provider, whose identity may have other
+// rights.
 func (c *chain) lookUp(cc *credentials.CredContext) (failure error) {
 	why := "no credentials were found"
 	for _, p := range c.providers {
@@ -119,8 +126,8 @@ func (c *chain) lookUp(cc *credentials.CredContext) (failure error) {
 	return failure
 }
 
-// isRoleConfigured reports whether the environment names a role. The role of an EC2 instance needs no
-// variable, so a first failure to get it looks like a machine without one.
+// isRoleConfigured reports whether the environment names a role. The role of an EC2 instance needs
+// no variable, so a first failure to get it looks like a machine without one.
 func isRoleConfigured() bool {
 	names := []string{"AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"}
 	return slices.ContainsFunc(names, func(name string) bool { return os.Getenv(name) != "" })

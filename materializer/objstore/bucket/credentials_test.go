@@ -31,8 +31,8 @@ func useProfile(t *testing.T, lines string) {
 	t.Setenv("AWS_PROFILE", "p")
 }
 
-// useProcess installs a credential_process whose keys must be renewed for each request. The returned
-// function makes its next calls fail.
+// useProcess installs a credential_process whose keys must be renewed for each request. The
+// returned function makes its next calls fail.
 func useProcess(t *testing.T) (fail func(calls int)) {
 	dir := t.TempDir()
 	script := fmt.Sprintf(`left=$(cat %[1]s/failures)

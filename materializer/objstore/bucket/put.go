@@ -71,8 +71,8 @@ func (b *Bucket) putParts(ctx context.Context, key string, content *io.SectionRe
 	return err
 }
 
-// complete ends a multipart upload. If the reply is lost, a store may answer the repeated request with
-// NoSuchUpload, so the object decides whether the upload has failed.
+// complete ends a multipart upload. If the reply is lost, a store may answer the repeated request
+// with NoSuchUpload, so the object decides whether the upload has failed.
 func (b *Bucket) complete(ctx context.Context, key, id, mark string, parts []minio.CompletePart) error {
 	_, failure := b.client.CompleteMultipartUpload(ctx, b.o.Name, key, id, parts, minio.PutObjectOptions{})
 	if failure == nil {

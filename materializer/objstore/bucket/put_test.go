@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
-// forgetfulStore has one key. It loses the reply to the first completion of an upload, and then does not
-// know the upload.
+// forgetfulStore has one key. It loses the reply to the first completion of an upload, and then
+// does not know the upload.
 type forgetfulStore struct {
 	aborts      bool // the upload is aborted instead of completed
 	failedStats int  // before the object can be examined

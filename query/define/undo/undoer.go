@@ -37,8 +37,8 @@ type Options struct {
 	Period  time.Duration    // for which a drop can be undone; 0: none
 	Archive *archive.Archive // if it is nil, deleted rows are found only in the log
 
-	// ExpiryTime returns the time in microseconds up to which Period is counted, if that can be before
-	// the present. It may be nil.
+	// ExpiryTime returns the time in microseconds up to which Period is counted, if that can be
+	// before the present. It may be nil.
 	ExpiryTime func() int64
 }
 
