@@ -15,8 +15,13 @@ import (
 	"context"
 	"net"
 
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/server"
 )
+
+// ErrDiverged is the error of Start or Wait for a node of a cluster whose data differ from those of
+// the other nodes. Call Start again, which rebuilds the data from the other nodes.
+var ErrDiverged = log.ErrDiverged
 
 // Server is a running server. Its methods may be called from several goroutines.
 type Server struct{ server *server.Server }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -106,7 +107,7 @@ func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, lea
 	case !st.Ready:
 		w.Problem = "it is starting"
 	default:
-		w.Problem = st.Waiting
+		w.Problem = cmp.Or(st.Waiting, st.Diverged)
 	}
 	w.Up, w.Position, w.DiskFull = st.Ready, st.Position, st.DiskFull
 	w.MaxFeatureVersion = st.MaxFeatureVersion
@@ -315,7 +316,13 @@ func (c *Cluster) Replace(ctx context.Context, q wire.ClusterChange) error {
 			return leaderless(err)
 		}
 	}
-	return c.removeReplica(ctx, q, true, func(ctx context.Context, members log.Members) error {
+	return c.replaceReplica(ctx, q, row, true)
+}
+
+// replaceReplica is removeReplica, followed by the addition of a new replica for the node of row.
+func (c *Cluster) replaceReplica(ctx context.Context, q wire.ClusterChange, row Node, lost bool) error {
+	node := row.ID
+	return c.removeReplica(ctx, q, lost, func(ctx context.Context, members log.Members) error {
 		replica, err := c.invite(ctx, members, Node{ID: node, Raft: row.Raft, ReadReplica: row.ReadReplica})
 		if err == nil {
 			err = c.o.Log.AddMember(ctx, members, replica)

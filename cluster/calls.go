@@ -28,6 +28,9 @@ const (
 	pathFiles   = "/peer/v1/files/" // + path of a data file
 	pathFlush   = "/peer/v1/flush"
 	pathKill    = "/peer/v1/kill"
+
+	pathDiverged = "/peer/v1/diverged"
+	pathRenew    = "/peer/v1/renew"
 )
 
 // callTimeout bounds a call to another node.

@@ -39,6 +39,7 @@ type Log interface {
 	RemoveMember(ctx context.Context, of log.Members, r log.ReplicaID) error
 	Neglected() time.Duration
 	MarkLeaving()
+	MarkDiverged(reason string)
 	Leaving() <-chan struct{}
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error
 	Barrier(ctx context.Context) (log.Position, error)
@@ -120,6 +121,9 @@ type Cluster struct {
 	left     atomic.Pointer[wire.ClusterStatus]   // the others' status after this node has removed itself
 	// closed when the others say that this replica is no member any more
 	removed chan struct{}
+
+	rebuilt  bool       // at the start, the data directory had a replica that had diverged
+	renewing sync.Mutex // held while another node's diverged replica is replaced
 }
 
 // Open registers the node and starts to answer the others. A replica that does not vote first waits
@@ -128,7 +132,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	c := &Cluster{o: o, removed: make(chan struct{})}
+	c := &Cluster{o: o, removed: make(chan struct{}), rebuilt: describeCopies(o.Dir) != ""}
 	c.files = newFiles(c, o.Store)
 	c.learning.Store(o.Net != nil && !o.Identity.Voter)
 	if err := c.identify(ctx); err != nil {

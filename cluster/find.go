@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -30,6 +31,9 @@ type FindOptions struct {
 	Net    *peer.Net             // nil: the node is alone
 	Book   *peer.Book            // gets the addresses that a member tells; with Net
 	Logger *slog.Logger
+
+	// Derived has the names in Dir that hold a replica's data besides the log's files.
+	Derived []string
 
 	Contacts    *Contacts          // required with Net
 	AwaitInit   bool               // a cluster is founded only after Init
@@ -56,6 +60,8 @@ func Find(ctx context.Context, s FindOptions) (log.Identity, error) {
 	}
 	id, err := datadir.ReadIdentity(s.FS, s.Dir)
 	switch {
+	case err == nil && id.Diverged != "":
+		return s.findDiverged(ctx, id)
 	case err == nil:
 		if err := s.confirm(ctx, id); err != nil {
 			return log.Identity{}, err
@@ -106,7 +112,7 @@ func (s FindOptions) checkData(id log.Identity) error {
 		return fmt.Errorf("the recovery of the data in %s was interrupted: run \"kalam cluster recover\" again", s.Dir)
 	case id.Node != s.Node:
 		return fmt.Errorf("the data in %s are those of node %d, cluster.node_id is %d", s.Dir, id.Node, s.Node)
-	case s.Net == nil && len(id.Members) != 1:
+	case s.Net == nil && (len(id.Members) != 1 || id.Diverged != ""):
 		return fmt.Errorf("the data in %s are those of a node of a cluster: set cluster.raft and cluster.peers", s.Dir)
 	}
 	s.noteGroups(id.InitialGroups(), id.GroupCount())
@@ -233,6 +239,7 @@ func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err
 	}
 	id = datadir.JoiningIdentity(place.Replica, place.Cluster)
 	id.Voter, id.Groups, id.Added = place.Voter, place.Groups, make([]datadir.AddedGroup, place.AddedGroups)
+	id.Compared = place.FeatureVersion >= feature.Conversions
 	s.noteGroups(id.InitialGroups(), id.GroupCount())
 	return id, "", nil
 }

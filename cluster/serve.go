@@ -29,6 +29,8 @@ func (c *Cluster) handler() http.Handler {
 	handleCall(mux, pathLead, c.serveLead)
 	handleCall(mux, pathMissing, c.files.serveMissing)
 	handleCall(mux, pathCheck, c.serveCheck)
+	handleCall(mux, pathDiverged, c.serveDiverged)
+	handleCall(mux, pathRenew, c.serveRenew)
 	mux.HandleFunc("GET "+pathFiles+"{path...}", c.files.serve)
 	return peersOnly(c.ownClusterOnly(mux))
 }
@@ -92,12 +94,17 @@ func answer(w http.ResponseWriter, v any, err error) {
 
 // state is what this node tells of itself.
 func (c *Cluster) state() State {
+	diverged := ""
+	if c.rebuilt {
+		diverged = describeCopies(c.o.Dir)
+	}
 	return State{
 		Node: c.o.Identity.Node, Replica: c.o.Identity.Replica, Cluster: c.ID(), Ready: true,
 		Target: c.o.Identity.Target, Rack: c.o.Rack, Leaving: isClosed(c.o.Log.Leaving()), BackingUp: c.o.BackingUp != nil && c.o.BackingUp(),
 		Position: c.o.Log.Position().String(), Version: c.o.Version,
 		DiskFull: c.o.Log.DiskFull(), Short: c.o.Log.IsShort(), Learner: c.learning.Load(),
 		Waiting: c.o.NotReady.String(), MaxFeatureVersion: uint32(c.o.Features.Range().Max),
+		Diverged: diverged,
 	}
 }
 
@@ -108,6 +115,7 @@ func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
 		return Place{}, err
 	}
 	p := Place{Cluster: c.ID(), Groups: c.o.Identity.Groups, AddedGroups: len(c.o.State.Catalog().AddedGroups()), Addresses: c.o.Book.All()}
+	p.FeatureVersion = c.o.Features.Active()
 	m, ok := members.Of(asker.Node)
 	if !ok {
 		return p, nil

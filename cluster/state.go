@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/log"
 )
 
@@ -32,6 +33,8 @@ type State struct {
 	Learner  bool   `json:"learner,omitempty"`   // it does not vote yet
 	Waiting  string `json:"waiting,omitempty"`   // why /ready fails, such as the progress of a transfer
 
+	Diverged string `json:"diverged,omitempty"` // how its replica differs, or where the replaced one is
+
 	BackingUp bool `json:"backing_up,omitempty"` // no file may be deleted from a storage
 
 	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"`
@@ -39,7 +42,7 @@ type State struct {
 
 // stateOf returns the State of a node that has the identity id and is starting.
 func stateOf(id log.Identity) State {
-	st := State{Node: id.Node, Replica: id.Replica, Cluster: id.Cluster, Target: id.Target, Groups: id.Groups}
+	st := State{Node: id.Node, Replica: id.Replica, Cluster: id.Cluster, Target: id.Target, Groups: id.Groups, Diverged: id.Diverged}
 	if id.Cluster == "" {
 		for r := range id.Members {
 			st.First = append(st.First, r.Node())
@@ -74,6 +77,8 @@ type Place struct {
 	Cluster   string            `json:"cluster,omitempty"`   // id
 	Groups    int               `json:"groups,omitempty"`    // initial Raft groups, 0: 1
 	Addresses map[string]string `json:"addresses,omitempty"` // of all nodes, by target
+
+	FeatureVersion feature.Version `json:"feature_version,omitempty"` // of the cluster
 
 	AddedGroups int  `json:"added_groups,omitempty"`
 	ReadReplica bool `json:"read_replica,omitempty"`

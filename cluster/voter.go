@@ -86,6 +86,9 @@ func (c *Cluster) promote(ctx context.Context) error {
 	case c.o.Log.DiskFull(): // as a voter it could stop all writes
 		return errFull(c.o.Identity.Node)
 	}
+	if err := c.checkCompared(); err != nil {
+		return err
+	}
 	if err := c.files.complete(ctx, func([]file) {}); err != nil {
 		return err
 	}

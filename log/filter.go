@@ -100,6 +100,10 @@ func (g *group) admits(m *raftpb.Message) bool {
 		g.rolledBack.Store(true)
 		g.log.failure.Fail(err)
 	}
+	if err := g.saved.end.conflict(m); err != nil {
+		g.log.MarkDiverged(err.Error())
+		return false
+	}
 	applied := g.store.Applied()
 	return !g.rolledBack.Load() && g.saved.hasRoom(m, applied) && g.diskAdmission.Admits(m, applied)
 }

@@ -69,6 +69,9 @@ func (e errSnapshotSkipped) Is(target error) bool { return target.Error() == "sn
 // PrepareSnapshot implements statemachine.IOnDiskStateMachine. What fails is told by SaveSnapshot:
 // the follower would wait for ever for a snapshot that was not even prepared.
 func (m *machine) PrepareSnapshot() (any, error) {
+	if m.group.log.hasDiverged() {
+		return ErrDiverged, nil
+	}
 	v, err := m.replica.NewView()
 	if err != nil {
 		return err, nil //nolint:nilerr // it is the view

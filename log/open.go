@@ -52,11 +52,17 @@ func (l *Log) open(ctx context.Context) error {
 		}
 		g.run()
 	}
+	if l.hasDiverged() {
+		l.isLeaving.Store(true) // the monitor transfers the groups that it leads
+	}
 	m := &monitor{log: l}
 	defer m.endStart()
 	m.reportStart()
 	if l.options.Network != nil {
 		l.unwatch = m.start()
+	}
+	if l.hasDiverged() {
+		return l.voteUntilRemoved(ctx)
 	}
 	for _, g := range l.groups() {
 		if err := g.awaitLeader(ctx); err != nil {
@@ -153,7 +159,7 @@ func (l *Log) openStorage() (err error) {
 // fail is told the first failure of storage.
 func (l *Log) fail(err error) {
 	returnedByOpen := !l.opened.Load() && problem.Is(err, problem.DiskFull)
-	if !returnedByOpen && !errors.Is(err, ErrRemoved) {
+	if !returnedByOpen && !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrDiverged) {
 		l.options.Logger.Error("storage failed: nothing more is acknowledged, restart the process", "error", err)
 	}
 	l.groups().end(errFailed(err))

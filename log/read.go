@@ -110,6 +110,16 @@ func (l *Log) Check(ctx context.Context, id Partition) error {
 	return p.Check(ctx)
 }
 
+// Digest summarizes the changes of a partition from an offset up to, but not including, end. Its
+// errors are those of Read. It may run beside writes, retention and compaction.
+func (l *Log) Digest(ctx context.Context, id Partition, from, end Offset) (Digest, error) {
+	p, err := l.groups().partition(id)
+	if err != nil {
+		return Digest{}, err
+	}
+	return p.Digest(ctx, from, end)
+}
+
 // Tail starts a Tail of the partitions 0 to partitions-1 of a table, which lie in one group, behind
 // from, whose Seen is honoured. A position beyond Log.Position gives *problem.Error
 // PositionInvalid: Wait for it first. One that retention has passed, or that is Lost, gives

@@ -47,6 +47,7 @@ type (
 	Scan            = segment.Scan
 	Tail            = segment.Tail
 	SegmentInfo     = segment.Info
+	Digest          = segment.Digest
 	Identity        = datadir.Identity
 	DataFiles       = transfer.DataFiles
 	CorruptionError = fileio.CorruptionError

@@ -39,7 +39,12 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 		s.core, err = openCore(ctx, s.config, s.peers, s.clock, s.logger, s.metrics)
 		return err
 	}
-	err = s.peers.whileProbing(ctx, func(ctx context.Context) error { return s.peers.contacts.WhileMember(ctx, open) })
+	err = s.peers.whileProbing(ctx, func(ctx context.Context) error {
+		if s.peers.identity.Diverged != "" {
+			return s.peers.contacts.WhileReplaced(ctx, s.config.Server.Data, s.peers.identity, open)
+		}
+		return s.peers.contacts.WhileMember(ctx, open)
+	})
 	if errors.Is(err, log.ErrRemoved) {
 		err = errRemoved
 	}

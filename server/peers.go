@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/materializer/manifest"
 )
 
 // peers holds the node's identity and its connections to the other nodes. It is opened before the
@@ -74,6 +75,7 @@ func openPeers(ctx context.Context, c config.Config, l net.Listener, certificate
 	node := log.NodeID(c.Cluster.NodeID)
 	find := cluster.FindOptions{Dir: c.Server.Data, Node: node, Peers: make(map[log.NodeID]string), Groups: c.Cluster.Groups, Book: p.book, Logger: logger, NotReady: notReady}
 	find.AwaitInit, find.ReadReplica = !c.Cluster.AutoInit, c.Cluster.ReadReplica
+	find.Derived = []string{stateFolder, manifest.DataFolder}
 	for id, address := range c.Cluster.Members() {
 		find.Peers[log.NodeID(id)] = address
 	}

@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/api/kafka"
 	"kalamlog.dev/kalam/api/postgres"
 	"kalamlog.dev/kalam/api/schemaregistry"
-	"kalamlog.dev/kalam/cluster/compare"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -25,10 +24,6 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		return fmt.Errorf("server.trusted_proxies: %w", err)
 	}
 	proxies.Headers = remote.Headers(s.config.Server.ProxyHeaders)
-	comparer := compare.New(compare.Options{
-		Node: s.peers.identity.Node, Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Net: s.peers.net,
-	})
-	s.stores.add(comparer.Close)
 	s.http, err = httpapi.New(httpapi.Options{
 		Auth:         s.auth,
 		Audit:        s.audit,
@@ -43,7 +38,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Registerer:   s.metrics,
 		Gatherer:     s.metrics,
 		Cluster:      httpCluster{s.cluster, s.expiry},
-		Comparer:     clusterVerifier{comparer, s.cluster, s.store, &s.repairs},
+		Comparer:     s.openVerifier(),
 		Backups:      httpBackups{s.backups},
 		Schemas:      s.schemas,
 		Iceberg:      s.newIcebergCatalog(),

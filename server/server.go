@@ -112,6 +112,8 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	if err := s.open(ctx); err != nil {
 		if cause := ctx.Err(); cause != nil {
 			err = fmt.Errorf("stopped while starting: %w", cause)
+		} else if s.core != nil && errors.Is(s.core.log.Err(), log.ErrDiverged) {
+			err = s.core.log.Err()
 		}
 		s.stop()
 		return nil, errors.Join(err, s.listeners.close(), s.stores.close())
@@ -282,6 +284,8 @@ func (s *Server) logFailure() error {
 		return nil
 	case errors.Is(err, log.ErrRemoved):
 		return errRemoved
+	case errors.Is(err, log.ErrDiverged):
+		return err
 	default:
 		return fmt.Errorf("the log failed, nothing more can be stored: %w", err)
 	}

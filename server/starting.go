@@ -7,9 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
 	httpapi "kalamlog.dev/kalam/api/http"
+	"kalamlog.dev/kalam/log/datadir"
 )
 
 // startGrace is how long connections wait in the backlog for startup to finish. Startup is usually
@@ -25,13 +27,26 @@ func (s *Server) answerWhileStarting() (finish func()) {
 	})
 	starting.Set(1)
 	public := prometheus.NewRegistry()
-	public.MustRegister(starting)
-	s.metrics.MustRegister(starting)
+	diverged := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "kalam_node_diverged", Help: "1 while the data directory has a replica that has diverged, even a replaced one.",
+	}, s.divergedGauge)
+	public.MustRegister(starting, diverged)
+	s.metrics.MustRegister(starting, diverged)
 	stop := s.answerWith(httpapi.StartingHandler(&s.notReady, public, s.config.Server.CORSOrigins), startGrace)
 	return func() {
 		starting.Set(0)
 		stop()
 	}
+}
+
+// divergedGauge returns the value of kalam_node_diverged.
+func (s *Server) divergedGauge() float64 {
+	dir := s.config.Server.Data
+	id, _ := datadir.ReadIdentity(vfs.Default, dir) // a new node has none
+	if id.Diverged != "" || len(datadir.DivergedCopies(vfs.Default, dir)) > 0 {
+		return 1
+	}
+	return 0
 }
 
 // answerWith serves HTTP requests with h, from the end of delay until stop is called.

@@ -129,12 +129,22 @@ type clusterVerifier struct {
 	repairs  *autorepair.Trigger
 }
 
+func (s *Server) openVerifier() clusterVerifier {
+	comparer := compare.New(compare.Options{
+		Dir: s.config.Server.Data, Identity: s.peers.identity, Features: s.peers.features,
+		Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Net: s.peers.net,
+		Logger: s.logger.With("part", "cluster"), Diverged: s.cluster.ReportDiverged,
+	})
+	s.stores.add(comparer.Close)
+	return clusterVerifier{comparer, s.cluster, s.store, &s.repairs}
+}
+
 // Compare compares the replicas, and then checks the files on the nodes and in storages. It waits
-// for the repairs that this starts.
+// for the repairs of data files that this starts, but not for replicas to be rebuilt.
 func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 	result, err := v.replicas.Compare(ctx)
 	if err != nil {
-		return result, err
+		return wire.Comparison{}, err
 	}
 	var faults []string
 	outcomes := v.repairs.During(ctx, func() {
@@ -144,5 +154,6 @@ func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 	if len(faults) > 0 {
 		result.Problems = slices.Concat(result.Problems, faults, outcomes)
 	}
-	return result, err
+	result.Problems = append(result.Problems, v.replicas.Rebuild(ctx, result)...)
+	return result.Comparison, err
 }

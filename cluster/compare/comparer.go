@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"sync"
 
 	"github.com/google/uuid"
 
-	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -21,11 +22,17 @@ import (
 
 // Options configures a Comparer. Everything but Net is required.
 type Options struct {
-	Node   log.NodeID
-	Log    *log.Log
-	State  *materializer.Materializer
-	Writer *materializer.Writer
-	Net    *peer.Net // nil: the node is alone
+	Dir      string // the data directory
+	Identity log.Identity
+	Features *feature.State
+	Logger   *slog.Logger
+	Log      *log.Log
+	State    *materializer.Materializer
+	Writer   *materializer.Writer
+	Net      *peer.Net // nil: the node is alone
+
+	// Diverged tells a member that its replica has diverged.
+	Diverged func(ctx context.Context, m log.Member, reason string) error
 }
 
 // Comparer compares the replicas, and sends this node's digests to another node that does. It is
@@ -40,13 +47,18 @@ type Comparer struct {
 	running sync.WaitGroup
 }
 
-// New returns a Comparer that answers the other nodes.
+// New returns a Comparer that answers the other nodes. If this replica joined under an earlier
+// release, the Comparer compares it with the voters in the background, once.
 func New(o Options) *Comparer {
 	c := &Comparer{o: o}
 	c.life, c.stop = context.WithCancel(context.Background())
 	if o.Net != nil {
 		c.client = o.Net.Client()
-		o.Net.Route(pathDigests, http.HandlerFunc(c.serve))
+		o.Net.Route(pathDigests, handlerOf(c.send))
+		o.Net.Route(pathSegments, handlerOf(c.sendSpans))
+		if o.Identity.Uncompared() {
+			c.running.Go(func() { c.audit(c.life) })
+		}
 	}
 	return c
 }
@@ -73,30 +85,44 @@ func (c *Comparer) enter(ctx context.Context) (_ context.Context, leave func(), 
 	return ctx, func() { unlink(); cancel(); c.running.Done() }, nil
 }
 
-// Compare compares the state of all members. It needs a majority. Differences and members that
-// cannot be compared are part of the result, not errors.
-func (c *Comparer) Compare(ctx context.Context) (wire.Comparison, error) {
+// Compare compares the state and the changes of all members. It needs a majority. Differences and
+// members that cannot be compared are part of the result, not errors. While a node runs an earlier
+// release, it compares only the state, and finds no member diverged.
+func (c *Comparer) Compare(ctx context.Context) (Result, error) {
 	ctx, leave, err := c.enter(ctx)
 	if err != nil {
-		return wire.Comparison{}, err
+		return Result{}, err
 	}
 	defer leave()
+	return c.compare(ctx, func(log.Member) bool { return true })
+}
+
+// compare compares the chosen members, which include the voters.
+func (c *Comparer) compare(ctx context.Context, chosen func(log.Member) bool) (Result, error) {
 	members, err := c.o.Log.Members(ctx)
 	if err != nil {
-		return wire.Comparison{}, err
+		return Result{}, err
 	}
-	r := &report{members: slices.Clone(members.List), listed: map[string]int{}, catalog: c.o.State.Catalog}
-	for _, m := range members.List {
+	list := slices.DeleteFunc(members.List, func(m log.Member) bool { return !chosen(m) })
+	r := newReport(list, c.o.State.Catalog)
+	for _, m := range list {
 		if m.Partly {
 			r.exclude(m.Replica.Node(), errors.New(`its addition or removal has not finished; see "kalam cluster status"`))
 		}
 	}
 	for group := range c.o.State.Catalog().Groups() {
 		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, log.GroupID(group+1), r) }); err != nil {
-			return wire.Comparison{}, err
+			return Result{}, err
 		}
 	}
-	return r.finish(), nil
+	if c.o.Features.Active() < feature.Conversions {
+		return Result{Comparison: r.finish()}, nil
+	}
+	if err := c.compareSegments(ctx, r); err != nil {
+		return Result{}, err
+	}
+	diverged, decided := r.decide()
+	return Result{Comparison: r.finish(), decided: decided, diverged: diverged}, nil
 }
 
 // markAttempts is how often the marker of a group is written before the comparison fails.

@@ -25,6 +25,30 @@ type report struct {
 	members  []log.Member   // those that are still compared
 	listed   map[string]int // differences by table
 	catalog  func() *catalog.Catalog
+
+	voters    int // of the cluster, compared or not
+	founders  map[log.NodeID]bool
+	conflicts map[[2]log.NodeID]entry // the first entry in which two nodes differ
+	abstained map[log.NodeID]bool     // could not read an entry in which others differ
+}
+
+// entry is a unit of comparison: a key of the state, or a range of changes.
+type entry interface {
+	IsOffset() bool
+	Describe(*catalog.Catalog) (table, entry string)
+}
+
+func newReport(members []log.Member, current func() *catalog.Catalog) *report {
+	r := &report{
+		members: slices.Clone(members), listed: map[string]int{}, catalog: current,
+		founders: map[log.NodeID]bool{}, conflicts: map[[2]log.NodeID]entry{}, abstained: map[log.NodeID]bool{},
+	}
+	for _, m := range members {
+		if m.Voter {
+			r.voters++
+		}
+	}
+	return r
 }
 
 func (r *report) exclude(node log.NodeID, why error) {
@@ -61,10 +85,7 @@ func (r *report) merge(replicas []*replica) {
 				nodes, values = append(nodes, one.node), append(values, v)
 			}
 		}
-		r.result.Entries++
-		if slices.ContainsFunc(values, func(v value) bool { return v != values[0] }) {
-			r.differs(key, nodes, values)
-		}
+		r.compare(key, nodes, values)
 	}
 	for _, one := range replicas {
 		if one.err != nil {
@@ -87,8 +108,14 @@ func first(replicas []*replica) (lowest catalog.Digest, found bool) {
 	return lowest, found
 }
 
-func (r *report) differs(key catalog.Digest, nodes []log.NodeID, values []value) {
+// compare records the values that nodes have for an entry.
+func (r *report) compare(key entry, nodes []log.NodeID, values []value) {
+	r.result.Entries++
+	if !slices.ContainsFunc(values, func(v value) bool { return v != values[0] }) {
+		return
+	}
 	r.result.DifferenceCount++
+	r.noteConflicts(key, nodes, values)
 	if len(r.result.Differences) >= maxListed {
 		return
 	}
@@ -99,7 +126,7 @@ func (r *report) differs(key catalog.Digest, nodes []log.NodeID, values []value)
 }
 
 // detail says which nodes agree with each other.
-func detail(key catalog.Digest, nodes []log.NodeID, values []value) string {
+func detail(key entry, nodes []log.NodeID, values []value) string {
 	var parts []string
 	label := "one value"
 	for i, v := range values {

@@ -39,7 +39,7 @@ func TestMerge(t *testing.T) {
 	for i := range 20 {
 		extra = append(extra, catalog.Digest{Partition: "t/2000/0", Key: string(rune('a' + i))})
 	}
-	r := &report{members: []log.Member{{Replica: 1}, {Replica: 2}, {Replica: 3}, {Replica: 4}}, listed: map[string]int{}, catalog: m.Catalog}
+	r := newReport([]log.Member{{Replica: 1}, {Replica: 2}, {Replica: 3}, {Replica: 4}}, m.Catalog)
 	r.merge([]*replica{
 		sending(1, nil, extra...),
 		sending(2, nil, end(2), role("ann", 1), role("eve", 2)),

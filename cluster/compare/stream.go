@@ -29,6 +29,8 @@ const (
 	stallTimeout   = 30 * time.Second // for the marker, and for each chunk
 )
 
+var errBehind = errors.New("it has not caught up in time")
+
 // chunk is a piece of one replica's digests.
 type chunk struct {
 	Index   log.Index // of the capture
@@ -40,7 +42,7 @@ type chunk struct {
 // chunks waits until the capture is taken and yields its digests.
 func chunks(ctx context.Context, capture *materializer.Capture) iter.Seq[chunk] {
 	return func(yield func(chunk) bool) {
-		waiting, cancel := context.WithTimeoutCause(ctx, stallTimeout, errors.New("it has not caught up in time"))
+		waiting, cancel := context.WithTimeoutCause(ctx, stallTimeout, errBehind)
 		defer cancel()
 		index, err := capture.Wait(waiting)
 		if err != nil {
@@ -66,14 +68,16 @@ func chunks(ctx context.Context, capture *materializer.Capture) iter.Seq[chunk] 
 	}
 }
 
-// serve answers pathDigests.
-func (c *Comparer) serve(w http.ResponseWriter, r *http.Request) {
-	if err := c.send(w, r); err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	}
+// handlerOf returns a handler that answers with the error of send.
+func handlerOf(send func(http.ResponseWriter, *http.Request) error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := send(w, r); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
 }
 
-// send returns an error only if it has sent nothing.
+// send answers pathDigests. It returns an error only if it has sent nothing.
 func (c *Comparer) send(w http.ResponseWriter, r *http.Request) error {
 	if err := identity.Require(r.Context(), identity.Peer); err != nil {
 		return err
@@ -126,7 +130,7 @@ func (r *replica) head() (catalog.Digest, bool) {
 
 // open returns when the member expects the marker with an id.
 func (c *Comparer) open(ctx context.Context, m log.Member, group log.GroupID, id string) (*replica, error) {
-	if m.Replica.Node() != c.o.Node {
+	if m.Replica.Node() != c.o.Identity.Node {
 		return c.openRemote(ctx, m, group, id)
 	}
 	capture, err := c.o.State.ExpectCapture(group, id)
@@ -141,7 +145,7 @@ func (c *Comparer) open(ctx context.Context, m log.Member, group log.GroupID, id
 		}
 		return one, nil
 	}
-	return &replica{node: c.o.Node, next: next, close: func() { stop(); _ = capture.Close() }}, nil
+	return &replica{node: c.o.Identity.Node, next: next, close: func() { stop(); _ = capture.Close() }}, nil
 }
 
 func (c *Comparer) openRemote(ctx context.Context, m log.Member, group log.GroupID, id string) (*replica, error) {
@@ -151,7 +155,7 @@ func (c *Comparer) openRemote(ctx context.Context, m log.Member, group log.Group
 	ctx, cancel := context.WithCancelCause(ctx)
 	stalled := time.AfterFunc(connectTimeout, func() { cancel(errors.New("it does not answer in time")) })
 	defer stalled.Stop()
-	body, err := c.request(ctx, fmt.Sprintf("http://%s%s?group=%d&id=%s", m.Target, pathDigests, group, id))
+	body, err := c.request(ctx, http.MethodGet, fmt.Sprintf("http://%s%s?group=%d&id=%s", m.Target, pathDigests, group, id), http.NoBody)
 	if err != nil {
 		cancel(nil)
 		return nil, err
@@ -166,8 +170,8 @@ func (c *Comparer) openRemote(ctx context.Context, m log.Member, group log.Group
 	return &replica{node: m.Replica.Node(), next: next, close: func() { cancel(nil); _ = body.Close() }}, nil
 }
 
-func (c *Comparer) request(ctx context.Context, address string) (io.ReadCloser, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
+func (c *Comparer) request(ctx context.Context, method, address string, body io.Reader) (io.ReadCloser, error) {
+	r, err := http.NewRequestWithContext(ctx, method, address, body)
 	if err != nil {
 		return nil, err
 	}

@@ -76,6 +76,16 @@ func (p Program) Serve(ctx context.Context, c config.Config, stderr io.Writer, s
 	}
 	ctx, stop := untilSignal(ctx, signals)
 	defer stop()
+	for {
+		err := p.serveOnce(ctx, c, stderr, now)
+		if !errors.Is(err, kalam.ErrDiverged) || ctx.Err() != nil {
+			return err
+		}
+		fmt.Fprintln(stderr, "kalam: starting again:", err)
+	}
+}
+
+func (p Program) serveOnce(ctx context.Context, c config.Config, stderr io.Writer, now func() time.Time) error {
 	program, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("find this program: %w", err)

@@ -41,6 +41,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a damaged file: replace the node"
+      - alert: KalamNodeDiverged
+        expr: kalam_node_diverged == 1 or increase(kalam_log_partitions_diverged_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the data of {{ $labels.instance }} differed from those of the other nodes: see kalam cluster status"
       - alert: KalamWritesSlow
         expr: histogram_quantile(0.99, sum by (le, job, instance) (rate(kalam_log_commit_seconds_bucket[5m]))) > 0.5
         for: 10m

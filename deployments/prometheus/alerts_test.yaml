@@ -35,7 +35,13 @@ tests:
       - {series: 'kalam_log_disk_free_bytes{job="kalam", instance="filling"}', values: "100000000000-100000000x300"}
       - {series: 'kalam_log_sync_errors_total{job="kalam", instance="broken"}', values: "0 1"}
       - {series: 'kalam_log_replicas_unsent_total{job="kalam", instance="broken"}', values: "0x10 1x290"}
+      - {series: 'kalam_node_diverged{job="kalam", instance="broken"}', values: "1x300"}
     alert_rule_test:
+      - alertname: KalamNodeDiverged
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: broken}
+            exp_annotations: {summary: "the data of broken differed from those of the other nodes: see kalam cluster status"}
       - alertname: KalamDiskFull
         eval_time: 0m
         exp_alerts:

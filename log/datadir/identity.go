@@ -53,6 +53,12 @@ type Identity struct {
 	// the groups after those, in order; they need feature.Growth
 	Added []AddedGroup `json:"added,omitempty"`
 
+	// Compared is set for a replica that joined a cluster of feature.Conversions or later, or whose
+	// data have been found equal to the voters' since.
+	Compared bool `json:"compared,omitempty"`
+	// Diverged says how the replica differs from those of the other nodes, if that is known.
+	Diverged string `json:"diverged,omitempty"`
+
 	Former   string    `json:"former,omitempty"`   // id of the cluster that this one was recovered from
 	Recovery *Recovery `json:"recovery,omitempty"` // set while that recovery is unfinished
 }
@@ -77,6 +83,12 @@ func JoiningIdentity(replica types.ReplicaID, cluster string) Identity {
 	return Identity{Node: replica.Node(), Replica: replica, Target: TargetOf(replica.Node()), Cluster: cluster}
 }
 
+// IsFounder reports whether the replica is one of those with which its cluster began.
+func (id Identity) IsFounder() bool { return len(id.Members) > 0 }
+
+// Uncompared reports whether the replica may have diverged unnoticed under an earlier release.
+func (id Identity) Uncompared() bool { return !id.IsFounder() && !id.Compared }
+
 // GroupCount returns how many Raft groups the cluster has.
 func (id Identity) GroupCount() int { return id.InitialGroups() + len(id.Added) }
 
@@ -86,6 +98,7 @@ func (id Identity) InitialGroups() int { return max(id.Groups, 1) }
 // AloneIn returns id as the only initial member of a number of groups, which includes the initial ones.
 func (id Identity) AloneIn(groups int) Identity {
 	id.Members, id.Voter = map[types.ReplicaID]string{id.Replica: id.Target}, true
+	id.Diverged = ""
 	id.Added = append([]AddedGroup(nil), slices.Repeat([]AddedGroup{{Members: id.Members}}, groups-id.InitialGroups())...)
 	return id
 }

@@ -15,6 +15,9 @@ const (
 	SpoolsDir   = "spools"
 )
 
+// DivergedPrefix and a replica's number name the directory to which a diverged replica was moved.
+const DivergedPrefix = "diverged."
+
 // Suffixes of SegmentsDir for the files and directories that exist while a replica is replaced.
 const (
 	IncomingSuffix = ".incoming" // a replica that is being received

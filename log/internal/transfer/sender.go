@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/replica"
 	"kalamlog.dev/kalam/log/internal/segment"
 	"kalamlog.dev/kalam/log/internal/types"
@@ -245,7 +246,7 @@ func (t *outgoing) sendOffer(ctx context.Context, o *offer) (want offerReply, _ 
 // reads only as much for the checksums as the follower has.
 func (t *outgoing) negotiate(ctx context.Context) (offerReply, error) {
 	want, err := t.sendOffer(ctx, &t.offer)
-	if err != nil || len(want.Uncompared) == 0 {
+	if err != nil || len(want.Uncompared) == 0 || t.mayHaveDiverged() {
 		return want, err
 	}
 	again := t.offer
@@ -259,6 +260,16 @@ func (t *outgoing) negotiate(ctx context.Context) (offerReply, error) {
 		return want, errOtherOffer // the follower has restarted
 	}
 	return want, err
+}
+
+// mayHaveDiverged reports whether this replica has yet to be compared with the voters after an
+// upgrade. Its changes must not replace those of a follower until then.
+func (t *outgoing) mayHaveDiverged() bool {
+	if !t.Identity.Uncompared() {
+		return false
+	}
+	now, err := datadir.ReadIdentity(t.FS, t.Dir)
+	return err != nil || now.Uncompared()
 }
 
 // attempt sends the offer and then what the follower lacks.
