@@ -121,17 +121,21 @@ bench: build data s3 sysbench $(JUDGES) ## run the benchmarks in docs/internals/
 
 # SHORT=1 runs fewer faults, in about five minutes. ONLY=kill-leader,... selects faults. SEED=
 # reproduces the random choices of a run. NODES=1 runs one server. GROUPS=3 distributes the tables
-# over Raft groups. LIST=1 only prints the selected faults.
-NODES  ?= 3
-GROUPS ?= 1
-SEED   ?= 0
+# over Raft groups. LIST=1 only prints the selected faults. REPLICAS=1 runs one voter with a read
+# replica; without NODES and ONLY, such a run follows the other one.
+REPLICAS ?= 0
+NODES    ?= $(if $(filter 0,$(REPLICAS)),3,1)
+GROUPS   ?= 1
+SEED     ?= 0
+CHAOS     = bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list)
 
 .PHONY: chaos
 chaos: build kcat $(if $(SHORT)$(LIST),,$(PREVIOUS) s3) ## inject server, network and disk faults under load and check responses; needs root
 	$(call need,ip,iproute2)
 	$(call need,nft,nftables)
 	$(GO) build -p $(JOBS) -o bin/kalam-chaos ./test/chaos
-	bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -nodes $(NODES) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list) $(if $(ONLY),-only $(ONLY))
+	$(CHAOS) -nodes $(NODES) -replicas $(REPLICAS) $(if $(ONLY),-only $(ONLY))
+	$(if $(ONLY)$(filter-out 3,$(NODES)),,$(CHAOS) -nodes 1 -replicas 1)
 
 DOCKER ?= docker
 COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null || echo unknown)

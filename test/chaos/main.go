@@ -34,7 +34,8 @@ func run() (code int, err error) {
 	o := faults.Options{Out: os.Stdout}
 	flag.StringVar(&o.Binary, "binary", "bin/kalam", "the kalam binary to run")
 	flag.StringVar(&o.Previous, "previous", "", "the binary of the previous release")
-	flag.IntVar(&o.Nodes, "nodes", 3, "servers")
+	flag.IntVar(&o.Nodes, "nodes", 3, "servers that vote")
+	flag.IntVar(&o.Replicas, "replicas", 0, "read replicas, in addition to one voter")
 	flag.IntVar(&o.Groups, "groups", 1, "Raft groups over which the tables are spread")
 	flag.Uint64Var(&o.Seed, "seed", 0, "of what is drawn at random; 0: a new one")
 	flag.BoolVar(&o.Short, "short", false, "fewer faults, for less time")

@@ -21,6 +21,7 @@ type Options struct {
 	Previous string // path of the previous release
 	Dir      string // directory for data, configuration and logs; must exist
 	Nodes    int
+	Replicas int  // how many of the Nodes, the last ones, are read replicas
 	Groups   int  // number of Raft groups; 0 means 1
 	Flush    bool // flush changes to Parquet every few seconds
 }
@@ -150,6 +151,9 @@ func (c *Cluster) config(n *Node) (string, error) {
 	fmt.Fprintf(&b, "[server]\ninsecure = true\n[cluster]\nnode_id = %d\ngroups = %d\n", n.ID, max(c.options.Groups, 1))
 	if c.options.Nodes > 1 {
 		fmt.Fprintf(&b, "raft = %q\npeers = %s\n", n.raft(), c.peers(n))
+	}
+	if n.isReadReplica() {
+		b.WriteString("join = true\nread_replica = true\n")
 	}
 	if !n.Setup.Previous {
 		b.WriteString("spread_tables = true\n")

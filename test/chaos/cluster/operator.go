@@ -74,11 +74,22 @@ func (n *Node) ClockOffset(ctx context.Context) (time.Duration, error) {
 	return time.Duration(metrics["kalam_clock_offset_seconds"] * float64(time.Second)), err
 }
 
+// HasDiverged reports whether the node has found, since it was last wiped, that it had diverged, or
+// a transfer has found that since its last start.
+func (n *Node) HasDiverged(ctx context.Context) (bool, error) {
+	metrics, err := n.metrics(ctx)
+	return metrics["kalam_node_diverged"]+metrics["kalam_log_partitions_diverged_total"] > 0, err
+}
+
+func (n *Node) isReadReplica() bool {
+	return n.Place > n.cluster.options.Nodes-n.cluster.options.Replicas
+}
+
 // peers returns the value of cluster.peers for a node.
 func (c *Cluster) peers(n *Node) string {
 	var peers []string
 	for _, peer := range c.nodes {
-		if peer == n || !n.Setup.Alone {
+		if (peer == n || !n.Setup.Alone) && !peer.isReadReplica() {
 			peers = append(peers, fmt.Sprintf(`"%d=%s"`, peer.ID, peer.raft()))
 		}
 	}

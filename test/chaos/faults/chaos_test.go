@@ -23,7 +23,11 @@ func TestFaultsAreChosen(t *testing.T) {
 		}
 		return strings.Join(all, " ")
 	}
-	if all := names(Options{Nodes: 3, Groups: 3}); all != strings.ReplaceAll(strings.Join(Names(), " "), " lying-disks", "") {
+	replicas := names(Options{Nodes: 1, Replicas: 1})
+	if replicas != "power-loss-voter power-loss-voter-and-replicas" {
+		t.Errorf("with a read replica: %s", replicas)
+	}
+	if all := names(Options{Nodes: 3, Groups: 3}); all != strings.ReplaceAll(strings.Join(Names(), " "), " lying-disks "+replicas, "") {
 		t.Errorf("all faults: %s", all)
 	}
 	one := names(Options{Nodes: 1})
@@ -36,7 +40,12 @@ func TestFaultsAreChosen(t *testing.T) {
 	if only := names(Options{Nodes: 3, Short: true, Only: []string{"slow-sync", "kill-all"}}); only != "kill-all slow-sync" {
 		t.Errorf("those asked for: %s", only)
 	}
-	for _, wrong := range []Options{{Nodes: 3, Only: []string{"kil-all"}}, {Nodes: 1, Only: []string{"isolate-leader"}}} {
+	for _, wrong := range []Options{
+		{Nodes: 3, Only: []string{"kil-all"}},
+		{Nodes: 1, Only: []string{"isolate-leader"}},
+		{Nodes: 1, Only: []string{"power-loss-voter"}},
+		{Nodes: 3, Replicas: 1},
+	} {
 		if _, err := wrong.choose(); err == nil {
 			t.Errorf("%v is accepted", wrong.Only)
 		}

@@ -14,6 +14,7 @@ type fault struct {
 	name     string
 	nodes    int           // minimum number of nodes
 	groups   int           // minimum number of Raft groups
+	replicas bool          // runs with one voter and read replicas, where no other fault does
 	majority bool          // with three nodes, writes continue except during an election
 	single   bool          // writes continue even with a single node
 	short    bool          // included in short runs
@@ -90,6 +91,7 @@ func faults() []*fault {
 	all = append(append(all, growthFault()), processFaults()...)
 	all = append(all, networkFaults()...)
 	all = append(all, diskFaults()...)
+	all = append(all, replicaFaults()...)
 	all = append(all, storeFaults()...)
 	all = append(all, memberFaults()...)
 	return append(all, operatorFaults()...)

@@ -11,12 +11,11 @@ import (
 )
 
 // previousFeatureVersion is the highest feature version of the previous release.
-const previousFeatureVersion = 5
+const previousFeatureVersion = 11
 
 // gatedStatements need a higher one.
 var gatedStatements = []string{
-	"CREATE TABLE gated (id INT PRIMARY KEY) WITH (private_history = true)",
-	"CREATE FUNCTION gated() RETURNS INT LANGUAGE sql AS 'SELECT 1'",
+	"SELECT cron.schedule('gated', '@reboot', 'SELECT 1')",
 }
 
 // upgradeFaults returns the faults that need a cluster that has not been upgraded yet. They run
@@ -48,7 +47,15 @@ func upgradeFromPrevious(ctx context.Context, s *scene) (func(context.Context) e
 		}
 		wait(ctx, s.hold/4)
 	}
-	return nothing, errors.Join(append(errs, tables.check(ctx))...)
+	return s.compareReplicas, errors.Join(append(errs, tables.check(ctx))...)
+}
+
+// compareReplicas checks that the nodes have stored the same bytes during an upgrade.
+func (s *scene) compareReplicas(ctx context.Context) error {
+	if _, err := s.Node(1).Run(ctx, "verify"); err != nil {
+		s.violation("replica consistency", "%v", err)
+	}
+	return ctx.Err()
 }
 
 // rollingUpgrade removes the feature version limit one node at a time. Until the last node is
@@ -76,7 +83,7 @@ func rollingUpgrade(ctx context.Context, s *scene) (func(context.Context) error,
 	if err == nil {
 		_, err = nodes[0].Client.SQL(ctx, strings.Join(gatedStatements, "; "))
 	}
-	return nothing, err
+	return s.compareReplicas, err
 }
 
 // oldBinary starts the previous release on the data of a follower.

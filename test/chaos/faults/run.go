@@ -22,7 +22,8 @@ type Options struct {
 	Binary   string    // path of the kalam binary
 	Previous string    // path of the previous release, for the faults that run it
 	Dir      string    // empty directory for all files; kept if there are violations
-	Nodes    int       // 1 or 3
+	Nodes    int       // voters: 1 or 3
+	Replicas int       // read replicas, in addition to one voter
 	Groups   int       // number of Raft groups
 	Seed     uint64    // seed for all random choices
 	Only     []string  // names of the faults to run; empty: all that apply
@@ -43,6 +44,9 @@ func Names() []string {
 
 // choose returns the faults to run.
 func (o *Options) choose() ([]*fault, error) {
+	if o.Replicas > 0 && o.Nodes != 1 {
+		return nil, errors.New("read replicas are tested with one voter")
+	}
 	var chosen []*fault
 	for _, name := range o.Only {
 		if !slices.Contains(Names(), name) {
@@ -51,6 +55,12 @@ func (o *Options) choose() ([]*fault, error) {
 	}
 	for _, f := range faults() {
 		asked := slices.Contains(o.Only, f.name)
+		if f.replicas != (o.Replicas > 0) {
+			if asked {
+				return nil, fmt.Errorf("%s does not run with %d read replicas", f.name, o.Replicas)
+			}
+			continue
+		}
 		if f.nodes > o.Nodes || f.groups > max(o.Groups, 1) {
 			if asked {
 				return nil, fmt.Errorf("%s needs %d nodes and at least %d groups", f.name, f.nodes, max(f.groups, 1))
@@ -101,8 +111,12 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 			return nil, fmt.Errorf("%s needs the previous release, which -previous names: %w", chosen[i].name, err)
 		}
 	}
-	r := &run{Options: o, rnd: rand.New(rand.NewPCG(o.Seed, 0)), suspects: suspects{}, report: &Report{Seed: o.Seed, Nodes: o.Nodes}}
-	if r.cluster, err = cluster.New(cluster.Options{Binary: o.Binary, Previous: o.Previous, Dir: o.Dir, Nodes: o.Nodes, Groups: o.Groups, Flush: o.Flush}); err != nil {
+	r := &run{Options: o, rnd: rand.New(rand.NewPCG(o.Seed, 0)), suspects: suspects{}, report: &Report{Seed: o.Seed, Nodes: o.Nodes + o.Replicas}}
+	r.cluster, err = cluster.New(cluster.Options{
+		Binary: o.Binary, Previous: o.Previous, Dir: o.Dir,
+		Nodes: o.Nodes + o.Replicas, Replicas: o.Replicas, Groups: o.Groups, Flush: o.Flush,
+	})
+	if err != nil {
 		return nil, err
 	}
 	r.store.dir = filepath.Join(o.Dir, "store")
@@ -251,6 +265,7 @@ func (r *run) finish(ctx context.Context, before []check.Usage) error {
 		wait(ctx, time.Second)
 	}
 	r.report.checkCoverage(&result)
+	r.checkNoneDiverged(ctx, &result)
 	if err := r.cluster.Stop(ctx); err != nil {
 		result.violate("clean exit", "%v", err)
 	}
