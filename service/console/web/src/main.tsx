@@ -15,7 +15,9 @@ async function identify(): Promise<Me | null> {
     const me = await request<Me>('/v1/auth/me', { signal: AbortSignal.timeout(10_000) });
     return me.user === 'anonymous' || !me.user ? null : me;
   } catch (error) {
-    if (problemOf(error).code === 'unauthorized') return null;
+    // A visitor gets `forbidden` if the role `anonymous` exists but has no privileges.
+    const { code } = problemOf(error);
+    if (code === 'unauthorized' || (code === 'forbidden' && !token)) return null;
     throw error;
   }
 }

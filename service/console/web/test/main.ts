@@ -6,6 +6,7 @@ import './pages';
 import './session';
 import './editor';
 import './tables';
+import './userrows';
 import './streaming';
 import './access';
 import './locks';

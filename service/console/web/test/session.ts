@@ -123,3 +123,19 @@ scenario('the setup link sets the first password', { signedIn: false }, async (t
   assert.deepEqual(bodies, [{ token: 'SECRET', password }]);
   assert.doesNotMatch(tab.page.url(), /SECRET/);
 });
+
+scenario(
+  'a role for visitors without privileges leaves the sign-in form',
+  { signedIn: false, provokes: /status of 403/ },
+  async (tab) => {
+    await sql('CREATE ROLE anonymous');
+    try {
+      await tab.go('/');
+      await tab.fill({ User: 'root', Password: password });
+      await tab.click('Sign in');
+      await tab.button('Sign out').waitFor();
+    } finally {
+      await sql('DROP ROLE anonymous');
+    }
+  },
+);

@@ -19,3 +19,17 @@ scenario('a statement is stopped, and a missing index is named', {}, async (tab)
     await stopped;
   });
 });
+
+scenario('a long statement leaves room for its figures, and a waiting TAKE ranks last', {}, async (tab) => {
+  await sql('CREATE QUEUE idle AS SELECT id FROM tickets WHERE id < 0; CLEAR STATISTICS');
+  await sql("TAKE 1 FROM idle WAIT '2 seconds'");
+  await sql(`SELECT ${Array.from({ length: 200 }, (_, i) => `id AS column_${i}`).join(', ')} FROM tickets`);
+  await tab.go('/statements');
+  const long = tab.row('column_199');
+  const [row, figure] = [await long.boundingBox(), await long.locator('[data-label=Mean]').boundingBox()];
+  assert.ok(figure && figure.x + figure.width <= (tab.page.viewportSize()?.width ?? 0), JSON.stringify(figure));
+  assert.ok(row && row.height < 300, JSON.stringify(row));
+  assert.match(await tab.top.locator('tbody tr').last().innerText(), /^take/i);
+  await tab.audit('long-statement');
+  await sql('DROP QUEUE idle');
+});

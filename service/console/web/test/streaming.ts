@@ -73,3 +73,17 @@ scenario('parked jobs are retried, live queries ended and tables flushed', {}, a
   await tab.submit('Flush', { Table: 'shop.customers' });
   await tab.see('completed', tab.row('shop.customers'));
 });
+
+scenario('a purge that waits shows its reason', {}, async (tab) => {
+  await sql(`CREATE TABLE prompts (id INT PRIMARY KEY, body TEXT);
+    CREATE QUEUE replies WITH (attempts = 1) AS SELECT id, body FROM prompts;
+    INSERT INTO prompts VALUES (1, 'secret')`);
+  await sql("TAKE 1 FROM replies WAIT '1 minute'");
+  await sql('PURGE FROM prompts WHERE id = 1');
+  await tab.go('/jobs');
+  const job = tab.row(/default.prompts\s*purge/);
+  await tab.see(/replies/, job);
+  await job.getByRole('progressbar').waitFor();
+  await sql('DROP QUEUE replies');
+  await tab.see('completed', job);
+});

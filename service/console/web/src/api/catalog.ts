@@ -17,6 +17,9 @@ export interface TableColumn extends Column {
   check: string | null;
 }
 
+/** The hidden column of a user table, which leads its primary key. */
+export const owner: TableColumn = { name: '_user', type: 'TEXT', nullable: false, key: 1, default: null, check: null };
+
 const kinds: Record<string, Kind> = { shared: 'table', user: 'user table', events: 'event table' };
 
 /** The tables, views, topics and queues that the user may know. */

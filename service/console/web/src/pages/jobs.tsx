@@ -75,14 +75,13 @@ export default function Jobs(): ReactNode {
                   ),
                   Type: (job) => job.kind,
                   State: (job) => (
-                    <p>
-                      <Badge>{job.state}</Badge>{' '}
-                      {job.state === 'running' ? (
-                        <progress aria-label="Progress" value={job.progress ?? 0} />
-                      ) : (
-                        job.error
-                      )}
-                    </p>
+                    <>
+                      <p>
+                        <Badge>{job.state}</Badge>{' '}
+                        {job.state === 'running' && <progress aria-label="Progress" value={job.progress ?? 0} />}
+                      </p>
+                      {job.error && <p>{job.error}</p>}
+                    </>
                   ),
                   'Created (UTC)': (job) => time(job.created),
                   Rows: (job) => count(job.rows ?? 0),

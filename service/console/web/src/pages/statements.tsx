@@ -36,6 +36,9 @@ interface Total {
 /** Omits the queries of this page. */
 const others = "NOT starts_with(query, 'SELECT console.* FROM system.')";
 
+/** The time of a TAKE is mostly its wait for jobs, so it ranks after the other statements. */
+const slowestFirst = "query ILIKE 'take %', total_ms DESC";
+
 const milliseconds = (n: number): string => duration(n / 1000);
 
 function stop({ id, user }: Running): void {
@@ -56,6 +59,15 @@ function clear(): void {
   });
 }
 
+/** Shows the first lines of a statement. Its tooltip has the rest. */
+function Excerpt({ query }: { query: string }): ReactNode {
+  return (
+    <code className="excerpt" title={query}>
+      {query}
+    </code>
+  );
+}
+
 function RunningStatements(): ReactNode {
   const running = useRows<Running>(
     `SELECT console.* FROM system.running_statements console WHERE ${others} ORDER BY started`,
@@ -68,7 +80,7 @@ function RunningStatements(): ReactNode {
             rows={rows}
             numeric={['Duration']}
             columns={{
-              Statement: (s) => <code>{s.query}</code>,
+              Statement: (s) => <Excerpt query={s.query} />,
               User: (s) => s.user,
               Interface: (s) => s.interface,
               Progress: (s) => (s.rows === null ? '–' : `${s.phase}, ${count(s.rows)} rows`),
@@ -85,8 +97,8 @@ function RunningStatements(): ReactNode {
 
 function Diagnosis({ query, scan_reason, missing_index }: Total): ReactNode {
   return (
-    <div>
-      <code>{query}</code>
+    <div className="diagnosis">
+      <Excerpt query={query} />
       {scan_reason && <p className="muted">Reason for the scan: {scan_reason}</p>}
       {missing_index && (
         <>
@@ -101,7 +113,7 @@ function Diagnosis({ query, scan_reason, missing_index }: Total): ReactNode {
 function SlowestStatements(): ReactNode {
   const { superuser } = useMe();
   const totals = useRows<Total>(
-    `SELECT console.* FROM system.statement_statistics console WHERE ${others} ORDER BY total_ms DESC LIMIT 200`,
+    `SELECT console.* FROM system.statement_statistics console WHERE ${others} ORDER BY ${slowestFirst} LIMIT 200`,
   );
   return (
     <Card title="Slowest, by total time" action={superuser && <Button onClick={clear}>Clear</Button>}>

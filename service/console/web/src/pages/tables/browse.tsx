@@ -1,6 +1,6 @@
 import { Clock, ListFilter, Plus, Table2, UserRound, X } from 'lucide-react';
 import type { ReactNode } from 'react';
-import type { Relation, TableColumn } from '../../api/catalog';
+import { owner, type Relation, type TableColumn } from '../../api/catalog';
 import { problemOf } from '../../api/http';
 import { query, usePoll } from '../../api/poll';
 import type { Cell } from '../../api/reply';
@@ -175,6 +175,12 @@ function Chip({ text, onRemove }: { text: string; onRemove: () => void }): React
 /** Identifies the rows of a table that was created without a primary key. */
 const hiddenKey: TableColumn = { name: '_key', type: 'UUID', nullable: false, key: 1, default: null, check: null };
 
+/** Puts the owner before the columns of a user table, and before its key. */
+const withOwner = (columns: TableColumn[]): TableColumn[] => [
+  owner,
+  ...columns.map((column) => ({ ...column, key: column.key && column.key + 1 })),
+];
+
 export function Browse({ table, columns }: TableProps): ReactNode {
   const me = useMe();
   const [{ user, at, where }, change] = useView(table);
@@ -188,9 +194,12 @@ export function Browse({ table, columns }: TableProps): ReactNode {
   const visible = columns.filter(({ name }) => allowed.data?.includes(name) ?? true);
   if (table.kind.endsWith('table') && !columns.some((column) => column.key)) visible.push(hiddenKey);
   // A part of the key does not identify a row.
-  const shown = columns.every((column) => !column.key || visible.includes(column))
+  const keyed = columns.every((column) => !column.key || visible.includes(column))
     ? visible
     : visible.map((column) => ({ ...column, key: 0 }));
+  const hasOwner = table.kind === 'user table' && !allowed.data;
+  const shown = hasOwner ? withOwner(keyed) : keyed;
+  const inserted = hasOwner ? [{ ...owner, default: me.user }, ...columns] : columns;
   return (
     <>
       <div className="toolbar">
@@ -232,7 +241,11 @@ export function Browse({ table, columns }: TableProps): ReactNode {
           <span className="muted">Read-only</span>
         ) : (
           allowedWrites(me, table).includes('INSERT') && (
-            <Button icon={Plus} className="primary" onClick={() => open(<InsertRow table={table} columns={columns} />)}>
+            <Button
+              icon={Plus}
+              className="primary"
+              onClick={() => open(<InsertRow table={table} columns={inserted} />)}
+            >
               Insert row
             </Button>
           )

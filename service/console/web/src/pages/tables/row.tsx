@@ -1,6 +1,6 @@
 import { Trash2 } from 'lucide-react';
 import { type ReactNode, useId, useState } from 'react';
-import type { Kind, Relation, TableColumn } from '../../api/catalog';
+import { type Kind, owner, type Relation, type TableColumn } from '../../api/catalog';
 import { encodeRow, select, writeRows } from '../../api/data';
 import { problemOf, Refusal } from '../../api/http';
 import { refresh } from '../../api/poll';
@@ -96,15 +96,18 @@ function ValueField({
 /** Only text and bytes have an empty value. In other columns, an empty field means no value. */
 const isBlank = ({ type }: TableColumn, value: Cell): boolean => value === '' && !isText(type) && type !== 'BLOB';
 
+/** Omits the owner if that is the default. Only users who see all rows may send one. */
+const withoutSelf = (me: Me, values: [TableColumn, Cell][]): [TableColumn, Cell][] =>
+  values.filter(([{ name }, value]) => name !== owner.name || (value !== '' && value !== me.user));
+
 export function InsertRow({ table, columns }: TableProps): ReactNode {
+  const me = useMe();
   const [values, setValues] = useState(new Map<TableColumn, Cell>());
-  const insert = async ({ idempotencyKey }: Fields): Promise<void> =>
-    toast(
-      'Row inserted',
-      ...(await writeRows(table, 'insert', [encodeRow([...values].filter((entry) => !isBlank(...entry)))], {
-        idempotencyKey,
-      })),
-    );
+  async function insert({ idempotencyKey }: Fields): Promise<void> {
+    const given = [...values].filter((entry) => !isBlank(...entry));
+    const row = encodeRow(withoutSelf(me, given));
+    toast('Row inserted', ...(await writeRows(table, 'insert', [row], { idempotencyKey })));
+  }
   return (
     <FormDialog title={`New row in ${table.name}`} shape="drawer" action="Insert" run={insert}>
       {columns.map((column) => (
@@ -151,9 +154,10 @@ export function RowDialog({ table, columns, row, version, written, hasHistory }:
       // Versions start again in a table that is dropped and recreated.
       const [now] = (await select(`SELECT _offset, _timestamp FROM ${qualified(table)} WHERE ${hasKey(key)}`)).rows;
       if (now && now[0] === version && now[1] !== written) throw new Refusal(conflict);
+      const encoded = encodeRow([...withoutSelf(me, key), ...changes], version);
       toast(
         mode === 'patch' ? 'Row saved' : 'Row deleted',
-        ...(await writeRows(table, mode, [encodeRow([...key, ...changes], version)], { idempotencyKey })),
+        ...(await writeRows(table, mode, [encoded], { idempotencyKey })),
       );
     } catch (error) {
       throw problemOf(error).code === 'version_conflict' ? new Refusal(conflict) : error;
