@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/gzip"
@@ -20,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cmd/internal/export"
 	"kalamlog.dev/kalam/cmd/internal/shell"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
 )
 
@@ -103,35 +106,29 @@ func (e *exporting) query(cmd *cobra.Command, sql, media string) (*http.Response
 	if err := checkUTF8("the query", sql); err != nil {
 		return nil, err
 	}
-	if sql = strings.TrimSpace(sql); tableName.MatchString(sql) {
-		sql = "SELECT * FROM " + sql
-	}
-	if !query.ReadsOnly(sql) {
+	sql = strings.TrimSpace(sql)
+	isTable := tableName.MatchString(sql)
+	if !isTable && !query.ReadsOnly(sql) {
 		return nil, errors.New("kalam export runs only queries: use kalam sql for other statements")
-	}
-	body, err := json.Marshal(wire.SQLRequest{SQL: sql, Params: jsonParams(e.params), AtLeast: "latest"})
-	if err != nil {
-		return nil, err
 	}
 	server, err := connect(cmd)
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(cmd.Context(), http.MethodPost, server.URL+"/v1/sql", bytes.NewReader(body))
-	if err != nil {
-		return nil, err
+	post := func(r wire.SQLRequest, media string) (*http.Response, error) {
+		return postQuery(cmd.Context(), server.HTTP, server.URL, r, media)
 	}
-	req.Header.Set("Content-Type", "application/json")
+	if isTable {
+		if sql, err = queryOfTable(post, sql); err != nil {
+			return nil, err
+		}
+	}
 	if e.spreadsheets {
 		media += "; formulas=escaped" // formats without formulas ignore it
 	}
-	req.Header.Set("Accept", media)
-	reply, err := server.HTTP.Do(req)
-	if err != nil {
-		return nil, fmt.Errorf("send the query: %w", err)
-	}
-	if reply.StatusCode == http.StatusOK {
-		return reply, nil
+	reply, err := post(wire.SQLRequest{SQL: sql, Params: jsonParams(e.params)}, media)
+	if err != nil || reply.StatusCode == http.StatusOK {
+		return reply, err
 	}
 	defer reply.Body.Close()
 	var refused wire.ErrorReply
@@ -140,6 +137,55 @@ func (e *exporting) query(cmd *cobra.Command, sql, media string) (*http.Response
 	}
 	shell.PrintError(cmd.ErrOrStderr(), &refused.Error)
 	return nil, errSilent
+}
+
+// queryOfTable returns the query that exports a table. If the caller sees rows of other users in it, the
+// first column is their owner. Otherwise the file has no owners, so that any user can load it.
+func queryOfTable(post func(wire.SQLRequest, string) (*http.Response, error), table string) (string, error) {
+	all := "SELECT * FROM " + table
+	reply, err := post(wire.SQLRequest{SQL: all + " WHERE _user <> current_user_id() LIMIT 1"}, "application/json")
+	if err != nil {
+		return "", err
+	}
+	defer reply.Body.Close()
+	var others struct {
+		Results []wire.Result `json:"results"`
+		Error   *wire.Error   `json:"error"`
+	}
+	if err := json.NewDecoder(reply.Body).Decode(&others); err != nil {
+		return "", fmt.Errorf("the reply is no result, is this a Kalam server? %w", err)
+	}
+	isOwner := func(c wire.Column) bool { return c.Name == "_user" }
+	switch {
+	case others.Error != nil && others.Error.Code == string(problem.UnknownColumn):
+		return all, nil
+	case others.Error != nil || len(others.Results) == 0: // the export reports the error, or has the owners
+	case slices.ContainsFunc(others.Results[0].Columns, isOwner): // a view shows it
+		return all, nil
+	case len(others.Results[0].Rows) == 0:
+		return all + " WHERE _user = current_user_id()", nil // another user may write meanwhile
+	}
+	return "SELECT _user, * FROM " + table, nil
+}
+
+// postQuery sends a query that includes all acknowledged writes.
+func postQuery(ctx context.Context, client *http.Client, url string, r wire.SQLRequest, media string) (*http.Response, error) {
+	r.AtLeast = "latest"
+	body, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/sql", bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Accept", media)
+	reply, err := client.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("send the query: %w", err)
+	}
+	return reply, nil
 }
 
 // writeExport writes a temporary file next to file, and renames it when it is complete. A file that

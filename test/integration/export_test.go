@@ -225,3 +225,48 @@ func TestExportOverwritesOnlyTheContent(t *testing.T) {
 		t.Errorf("the pipe has %q, %v", got, err)
 	}
 }
+
+func TestExportAndLoadKeepOwners(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, nil)
+	s.sql(`CREATE USER ann PASSWORD 'correct horse';
+		CREATE TABLE notes (id INT PRIMARY KEY, body TEXT) WITH (type = 'user'); GRANT SELECT ON notes TO ann;
+		CREATE VIEW owned AS SELECT id, _user FROM notes WHERE id = 2;
+		INSERT INTO notes (_user, id, body) VALUES ('ann', 1, 'a'), ('007', 1, 'b'), ('root', 1, 'r'), ('ann', 2, 'c')`)
+	export := func(url string, args ...string) string {
+		t.Helper()
+		out, errs, code := command(t, "", append([]string{"export", "--url", url}, args...)...)
+		if code != 0 {
+			t.Fatalf("export %v: %s", args, errs)
+		}
+		return out
+	}
+	rowsOf := func(table string) string {
+		return s.cell(`SELECT string_agg(_user || id || body, ' ' ORDER BY _user, id) FROM ` + table)
+	}
+	const want = "0071b ann1a ann2c root1r"
+	for _, format := range []string{"csv", "tsv", "ndjson", "parquet", "arrow", "xlsx"} {
+		file := filepath.Join(t.TempDir(), "notes."+format)
+		export(s.url, "notes", file)
+		s.sql(`CREATE TABLE old_` + format + ` (id INT PRIMARY KEY, body TEXT) WITH (type = 'user')`)
+		s.load(file, "--table", "old_"+format)
+		s.load(file, "--table", "new_"+format)
+		s.load(file, "--table", "keyed_"+format, "--key", "_user,id")
+		for _, table := range []string{"old_", "new_", "keyed_"} {
+			if got := rowsOf(table + format); got != want {
+				t.Errorf("%s has %s, want %s", table+format, got, want)
+			}
+		}
+	}
+
+	if got := export(s.url, "owned"); got != "id,_user\n2,ann\n" {
+		t.Errorf("the export of a view is %q", got)
+	}
+	if got := export(s.as("ann:correct%20horse"), "notes"); !strings.HasPrefix(got, "id,body\n") || strings.Count(got, "\n") != 3 {
+		t.Errorf("the export of a user's own rows is %q", got)
+	}
+
+	// Elsewhere in a file, as in the documents of other databases, the name is an ordinary one.
+	s.load(fileOf(t, "documents.csv", []byte("id,_user\n1,ann\n")))
+	s.want(s.cell(`SELECT "user" FROM documents`), "ann")
+}

@@ -17,18 +17,20 @@ type definition struct {
 	columns         []string // names, in the order of the file's
 	types           []string
 	key             []string // names
-	stream          bool
+	stream, perUser bool
 }
 
 // define returns the definition of a table for the fields of a file.
 func (j *job) define(found *survey) (*definition, error) {
 	d := &definition{namespace: j.namespace, name: j.name, stream: j.Stream}
 	for i := range j.fields {
-		if f := &j.fields[i]; f.name != "" {
+		if f := &j.fields[i]; f.name == ownerColumn.name {
+			d.perUser = true
+		} else if f.name != "" {
 			d.columns, d.types = append(d.columns, f.name), append(d.types, f.typ.Declared())
 		}
 	}
-	for _, column := range j.Key {
+	for _, column := range j.ownKey() {
 		f, err := j.fieldNamed(column)
 		if err != nil {
 			return nil, err
@@ -70,6 +72,9 @@ func (d *definition) String() string {
 	b.WriteString("\n)")
 	if d.stream {
 		b.WriteString(" WITH (type = 'stream')")
+	}
+	if d.perUser {
+		b.WriteString(" WITH (type = 'user')")
 	}
 	return b.String()
 }

@@ -49,6 +49,10 @@ func (j *job) nameFields(found *survey) {
 	var renamed []string
 	for i, name := range columnNames(given) {
 		c := found.columns[i]
+		if i == 0 && j.createsUserTable(c) {
+			j.fields = append(j.fields, field{column: c, name: ownerColumn.name, typ: ownerColumn.typ})
+			continue
+		}
 		if layout := j.source.layout; layout != nil && c.name == "" && c.filled == 0 && (layout.header != nil || j.source.sheet != nil) {
 			name = "" // a margin, or a separator at the end of each line
 		} else if name != c.name && (layout == nil || layout.header != nil) {
@@ -59,6 +63,20 @@ func (j *job) nameFields(found *survey) {
 	if len(renamed) > 0 && j.table == nil {
 		j.notes.add("renamed %s", listed(renamed))
 	}
+}
+
+// createsUserTable reports whether the first column of a file has the owners of its rows, as in the
+// export of a user table, and the table is new. A preview has no server, and creates no table.
+func (j *job) createsUserTable(first *column) bool {
+	return first.name == ownerColumn.name && j.table == nil && j.URL != "" && !j.Stream
+}
+
+// ownKey returns the columns of --key without the owner, with which the key of a user table always begins.
+func (j *job) ownKey() []string {
+	if !slices.ContainsFunc(j.fields, func(f field) bool { return f.name == ownerColumn.name }) {
+		return j.Key
+	}
+	return slices.DeleteFunc(slices.Clone(j.Key), func(name string) bool { return name == ownerColumn.name })
 }
 
 // listed joins the first few of a list.
@@ -231,7 +249,7 @@ func (j *job) checkDefinition() error {
 		}
 	}
 	key := j.table.names(func(c tableColumn) bool { return c.key })
-	if len(j.Key) > 0 && (len(key) != len(j.Key) || slices.ContainsFunc(j.Key, func(name string) bool { c := column(name); return c == nil || !c.key })) {
+	if given := j.ownKey(); len(given) > 0 && (len(key) != len(given) || slices.ContainsFunc(given, func(name string) bool { c := column(name); return c == nil || !c.key })) {
 		exists("its key is (%s), not what --key says", strings.Join(key, ", "))
 	}
 	if j.Stream && j.table.kind != "stream" {

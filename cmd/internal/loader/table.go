@@ -28,6 +28,9 @@ type tableColumn struct {
 	defaulted bool
 }
 
+// ownerColumn is the hidden column of a user table.
+var ownerColumn = tableColumn{name: "_user", typ: textType}
+
 // describe returns a table, or nil if there is none of that name.
 func (s *Server) describe(ctx context.Context, namespace, name string) (*table, error) {
 	found, err := s.sql(ctx, `SELECT id, created, current_user_id(), kind FROM system.tables WHERE namespace = $1 AND name = $2`, namespace, name)
@@ -89,6 +92,9 @@ func (t *table) column(name string) *tableColumn {
 	if t == nil {
 		return nil
 	}
+	if t.kind == "user" && name == ownerColumn.name {
+		return &ownerColumn
+	}
 	i := slices.IndexFunc(t.columns, func(c tableColumn) bool { return c.name == name })
 	if i < 0 {
 		i = slices.IndexFunc(t.columns, func(c tableColumn) bool { return strings.EqualFold(c.name, name) })
@@ -109,11 +115,16 @@ func (t *table) unclaimed(name string, claimed map[string]bool) *tableColumn {
 	return c
 }
 
+// hasColumnFor reports whether the heading at a place of a file names a column.
+func (t *table) hasColumnFor(heading string, place int) bool {
+	return t.column(heading) != nil || t.column(validName(heading, place)) != nil
+}
+
 // namedBy reports whether most cells of a record are names of columns.
 func (t *table) namedBy(r *record) bool {
 	named := 0
 	for i, name := range r.names() {
-		if name != "" && t.column(validName(name, i)) != nil {
+		if name != "" && t.hasColumnFor(name, i) {
 			named++
 		}
 	}
@@ -124,7 +135,7 @@ func (t *table) namedBy(r *record) bool {
 // wider header.
 func (t *table) headedBy(first *record, others []*record) bool {
 	for i, name := range first.names() {
-		if t.column(validName(name, i)) == nil {
+		if !t.hasColumnFor(name, i) {
 			return false
 		}
 	}
