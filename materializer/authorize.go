@@ -42,6 +42,9 @@ func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.
 		if w.skipsTriggers(b) {
 			return ErrTriggers
 		}
+		if err := w.checkOwners(ctx, b.Mutations); err != nil {
+			return err
+		}
 		return propose(revision)
 	}
 	if !w.Has(feature.Safeguards) {

@@ -29,6 +29,9 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	b.IdempotencyKey = cmp.Or(b.IdempotencyKey, "large "+rand.Text()) // settles an unknown outcome
 	complete := *tx
 	complete.Journal = w.journalWithEvents(ctx, tx.Journal)
+	if b.Authorize != nil {
+		complete.Journal = w.journalOfOwners(ctx, complete.Journal)
+	}
 	err = w.committer().Commit(ctx, group, &complete, func(ctx context.Context, ms []mutation.Mutation) (err error) {
 		b.Mutations = ms
 		if guarded = guarded || w.needsAccessFences(&b); guarded {

@@ -201,7 +201,7 @@ type Written struct {
 func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.ProposeOptions) []Written {
 	all := make([]Written, len(batches))
 	alone := func(b *mutation.Batch) bool {
-		return hasLongKey(b) || w.checkKnown(ctx, b) != nil || w.mayRecall(b.Mutations)
+		return hasLongKey(b) || w.checkKnown(ctx, b) != nil || w.mayRecall(b.Mutations) || w.checkOwners(ctx, b.Mutations) != nil
 	}
 	if slices.ContainsFunc(batches, alone) {
 		for i, b := range batches {

@@ -46,6 +46,7 @@ import (
 	"kalamlog.dev/kalam/query/prepare"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/routine"
+	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/schedule"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/spool"
@@ -275,6 +276,7 @@ func New(o Options) (*Engine, error) {
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Clock: o.Clock, Logger: o.Logger, Registerer: o.Registerer, Execute: e.runScheduled,
 	})
 	policy.WarnOfLegacy(o.Materializer.Catalog(), o.Logger)
+	routinedef.WarnOfLegacy(o.Materializer.Catalog(), o.Logger)
 	if o.Jobs != nil {
 		e.SetJobs(o.Jobs)
 	}

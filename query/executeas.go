@@ -15,6 +15,9 @@ import (
 
 // executeAs runs the statements of EXECUTE AS USER on that user's behalf.
 func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.Terms, x parse.ExecuteAs, out Sink) error {
+	if terms.Transaction != nil && terms.Interactive() == nil { // a script has one caller
+		return write.ErrNeedsTransaction
+	}
 	if err := e.Materializer.AwaitAccess(ctx, e.Log, &identity.Caller{Name: x.User}); err != nil {
 		return err
 	}
@@ -36,8 +39,28 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 	if err := e.check(ctx, &c, nil, pieces); err != nil {
 		return within(st, x, pieces, err)
 	}
-	err = e.runAll(identity.NewContext(ctx, caller), &c, nil, pieces, terms, nil, out)
-	return within(st, x, pieces, err)
+	ctx = identity.NewContext(ctx, caller)
+	if terms.Transaction != nil {
+		return within(st, x, pieces, e.runWithin(ctx, &c, pieces, out))
+	}
+	return within(st, x, pieces, e.runAll(ctx, &c, nil, pieces, terms, nil, out))
+}
+
+// runWithin runs the statements of EXECUTE AS USER as a part of the enclosing transaction.
+func (e *Engine) runWithin(ctx context.Context, c *call.Call, pieces []parse.Piece, out Sink) error {
+	b, x := e.sqlSessions.BlockOf(c), transaction{pieces: pieces}
+	for i, piece := range pieces {
+		if parse.TransactionWord(piece) != "" {
+			return x.blame(ctx, i, problem.New(problem.Unsupported, "EXECUTE AS USER cannot control the transaction that it is part of").At(1))
+		}
+		err := b.Nest(ctx, *c, nil, piece, func(c *call.Call, terms write.Terms) error {
+			return e.run(ctx, c, piece, terms, out)
+		})
+		if err != nil {
+			return x.blame(ctx, i, err)
+		}
+	}
+	return nil
 }
 
 // actFor returns the caller for whom another one acts. It never may more than the other: a limited

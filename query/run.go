@@ -247,7 +247,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil {
 		return err
 	}
-	terms.Interactive().ActAs(&c.Caller)
+	terms.Interactive().ActAs(c)
 	if !c.Translated && (piece.IsPostgres() || !c.Postgres && e.postgres.DefinesCall(c, piece)) {
 		c = new(*c)
 		c.Postgres, c.Native = true, !c.Postgres

@@ -84,7 +84,7 @@ func (x transaction) blame(ctx context.Context, i int, err error) error {
 
 // needsLocks reports whether a statement requires an interactive transaction.
 func needsLocks(p parse.Piece) bool {
-	return parse.TransactionWord(p) != "" || p.Locks() || classify.IsDDL(p)
+	return parse.TransactionWord(p) != "" || p.Locks() || classify.IsDDL(p) || p.FirstWord() == "execute"
 }
 
 // transact runs the statements of a transaction. They are one entry of the log if they fit.

@@ -247,7 +247,7 @@ func (k *Checker) PoliciesFor(t *catalog.Table, a identity.Access) (mine []*righ
 // policies or because they belong to other users of a user table. If not, the caller may not see
 // data that covers the whole table, such as its statistics and its topic.
 func (k *Checker) ShowsAllRows(t *catalog.Table) bool {
-	return (t.Kind != catalog.User || k.caller.AllRows) && !k.HasPoliciesFor(t) && (k.caller.AllRows || !k.deniesDeadLetters(t))
+	return (t.Kind != catalog.User || k.caller.SeesAllUsers()) && !k.HasPoliciesFor(t) && (k.caller.AllRows || !k.deniesDeadLetters(t))
 }
 
 // VisibleNames returns the names of derived tables, with one placeholder for all that are hidden.

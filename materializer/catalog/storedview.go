@@ -58,7 +58,7 @@ func (u ViewUse) String() string { return u.Namespace + "." + u.Name }
 // NamesCaller reports whether the view's own query may call a function that depends on the caller.
 func (v *StoredView) NamesCaller() bool { return callerFunction.MatchString(v.Query) }
 
-var callerFunction = regexp.MustCompile(`(?i)\b(current_user(_id)?|current_role|(pg_)?session_user|pg_current_setting|jwt)\b|[^\w."']user\b`)
+var callerFunction = regexp.MustCompile(`(?i)\b((pg_)?current_user|current_user_id|current_role|(pg_)?session_user|pg_current_setting|jwt)\b|[^\w."']user\b`)
 
 // Options returns the options that are set, as name=value.
 func (v *StoredView) Options() (all []string) {

@@ -169,7 +169,7 @@ func (d *Drafter) Locate(values []datum.Value, set []bool) (log.Partition, []byt
 		c := d.schema.Columns[i]
 		v, given := values[i], set[i]
 		if !given && c.Name == catalog.UserColumn {
-			v, given = datum.TextOf(d.caller.Name), true
+			v, given = datum.TextOf(d.caller.RowOwner()), true
 		}
 		if !given {
 			return log.Partition{}, nil, problem.New(problem.BadRequest, "key column %q of %s is missing", c.Name, d.table.QualifiedName())
@@ -253,7 +253,7 @@ func (d *Drafter) columnValue(c *row.Column, v datum.Value, given bool) (datum.V
 		return AssignInput(*c, v)
 	}
 	if c.Name == catalog.UserColumn && d.table.Kind == catalog.User {
-		return datum.TextOf(d.caller.Name), nil
+		return datum.TextOf(d.caller.RowOwner()), nil
 	}
 	if c.Default == nil {
 		return datum.Value{}, nil
@@ -280,7 +280,7 @@ func (d *Drafter) defaultValue(c *row.Column) (datum.Value, error) {
 	if def.Sequence != "" {
 		return d.Numbers.Next(def.Sequence)
 	}
-	s := expr.Session{User: d.caller.Name, Role: d.caller.Role()}
+	s := expr.Session{User: d.caller.Name, UserID: d.caller.ID(), Role: d.caller.Role()}
 	if def.Func == builtin.ClaimFunction || def.Func == row.Expression {
 		s = expr.SessionOf(&d.caller) // which allocates
 	}

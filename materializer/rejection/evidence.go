@@ -121,7 +121,7 @@ func Disclose(c *catalog.Catalog, caller identity.Caller, err error) error {
 }
 
 func showsRowOf(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, e *Evidence) bool {
-	ownRow := t.Kind == catalog.User && e.Owner != "" && e.Owner == caller.Name
+	ownRow := t.Kind == catalog.User && e.Owner != "" && e.Owner == caller.RowOwner()
 	return authorize.For(c, caller).ShowsAllRows(t) || ownRow && !authorize.For(c, caller).HasPoliciesFor(t)
 }
 

@@ -113,7 +113,7 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	if q.Match, err = purgeCondition(st, t, x.Where); err != nil {
 		return q, nil, err
 	}
-	if t.Kind == catalog.User && !st.Caller.AllRows {
+	if t.Kind == catalog.User && !st.Caller.SeesAllUsers() {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
 	if x.History {
@@ -207,7 +207,7 @@ func purgeCondition(st call.Statement, t *catalog.Table, where expr.Node) (func(
 		err = filter.Misread()
 	}
 	return func(r datum.Row) (bool, error) {
-		if t.Kind == catalog.User && !st.Caller.AllRows && r.Column(t.Schema().Key[0]).Str() != st.Caller.Name {
+		if t.Kind == catalog.User && !st.Caller.SeesAllUsers() && r.Column(t.Schema().Key[0]).Str() != st.Caller.RowOwner() {
 			return false, nil
 		}
 		return filter.Match(r)

@@ -106,10 +106,10 @@ type Statement struct {
 // Restricted returns the name of the user whose rows alone the caller may see in user tables. It is
 // empty if the caller may see all rows.
 func (c *Call) Restricted() string {
-	if c.Caller.AllRows {
+	if c.Caller.SeesAllUsers() {
 		return ""
 	}
-	return c.Caller.Name
+	return c.Caller.RowOwner()
 }
 
 // NamespaceOf returns the namespace of a name.

@@ -19,10 +19,21 @@ func (c *Call) Current(r *rights.Rights) (*Call, error) {
 	if s.SessionUser == "" && s.Role == "" && !c.Caller.Login.Assumed() || c.HasFixedRole() {
 		return c, nil
 	}
-	return c.as(r.Assume(&c.Caller, s.SessionUser, s.Role))
+	caller, err := r.Assume(&c.Caller, s.SessionUser, s.Role)
+	caller.Behalf = c.Caller.Behalf
+	return c.as(caller, err)
 }
 
-// AsOwner returns the call for the body of a SECURITY DEFINER routine.
+// OnBehalf returns the call with the same privileges, but with another user's ID or rows.
+func (c *Call) OnBehalf(b identity.Behalf) *Call {
+	if c.Caller.Behalf != b {
+		c = new(*c)
+		c.Caller.Behalf = b
+	}
+	return c
+}
+
+// AsOwner returns the call with the privileges, the ID and the rows of the owner of a definition.
 func (c *Call) AsOwner(r *rights.Rights, owner string) (*Call, error) {
 	return c.as(r.AsOwner(&c.Caller, owner))
 }
@@ -53,6 +64,6 @@ func (c *Call) Renew(committed Definitions) (identity.Caller, error) {
 	if err == nil && c.Caller.Login.Assumed() {
 		return c.Caller, committed.Catalog().Rights().Confirm(&c.Caller, c.Now)
 	}
-	caller.Login.Settings, caller.Maintains = c.Caller.Login.Settings, c.Caller.Maintains
+	caller.Login.Settings, caller.Maintains, caller.Behalf = c.Caller.Login.Settings, c.Caller.Maintains, c.Caller.Behalf
 	return caller, err
 }

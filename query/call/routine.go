@@ -49,6 +49,9 @@ type Trigger struct {
 	Args                  []string
 	Row                   pgvalue.Type  // its Fields describe New and Old
 	New, Old              []datum.Value // nil if the event has no such row
+	// Owner is the value of NEW._user and OLD._user, which are not among the fields of Row. It is the
+	// zero value unless the table is a user table.
+	Owner Typed
 }
 
 // Notice is a message to the client that does not end its statement.
@@ -83,7 +86,8 @@ func (c *Call) Nested() *Call {
 		CatchUp: c.CatchUp, Definitions: c.Definitions, Isolation: c.Isolation, Block: c.Block, Routines: c.Routines, OnNotice: c.OnNotice,
 		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Usage: c.Usage, Progress: c.Progress,
 	}
-	if n.Caller.Maintains = false; n.Local == nil {
+	n.Caller.Maintains, n.Caller.Behalf.NamesUser = false, false
+	if n.Local == nil {
 		n.Local = new(Local)
 		n.Drawn = &n.Local.Drawn
 	}

@@ -48,7 +48,7 @@ func IsTransactionalDDL(st parse.Statement) bool {
 func MayBeInTransaction(st parse.Statement) bool {
 	switch st.(type) {
 	case parse.Select, parse.Decode, parse.Insert, parse.Update, parse.Delete, parse.Merge, parse.Truncate, parse.Explain, parse.Show, parse.ShowCreate, parse.Describe,
-		parse.KillQuery:
+		parse.KillQuery, parse.ExecuteAs:
 		return true
 	}
 	return false

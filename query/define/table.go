@@ -239,6 +239,9 @@ func (s *statement) ownDefault(c parse.ColumnDef) (*row.Default, error) {
 		return nil, nil //nolint:nilnil // no default is not an error
 	}
 	if d := cmp.Or(functionDefault(c), s.expressionDefault(c)); d != nil {
+		if d.Func == builtin.CurrentUserFunction && !s.Writer.Has(feature.Conversions) {
+			d.Func = "current_user_id" // earlier releases have one function for both
+		}
 		d.Source = s.source(c.Source)
 		return d, nil
 	}

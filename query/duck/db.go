@@ -251,7 +251,8 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		"SET enable_external_access = false",
 		"ATTACH ':memory:' AS " + Catalog,
 		"CREATE SCHEMA " + Catalog + "." + Internal,
-		"CREATE MACRO current_user_id() AS getvariable('" + userVariable + "')",
+		"CREATE MACRO current_user_id() AS getvariable('" + idVariable + "')",
+		"CREATE MACRO pg_current_user() AS getvariable('" + userVariable + "')",
 		// DuckDB's own current_user() always returns duckdb.
 		"CREATE MACRO current_user() AS getvariable('" + userVariable + "')",
 		"CREATE MACRO session_user() AS getvariable('" + sessionUserVariable + "')",

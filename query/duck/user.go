@@ -18,6 +18,8 @@ import (
 // functions about the caller their values.
 const (
 	userVariable   = "kalam_user"
+	idVariable     = "kalam_user_id"
+	ownerVariable  = "kalam_row_owner"
 	allVariable    = "kalam_all_users"
 	roleVariable   = "kalam_role"
 	claimsVariable = "kalam_claims"
@@ -29,6 +31,7 @@ const (
 // user is what the variables tell of a caller.
 type user struct {
 	name, role, claims string
+	id, owner          string
 	sessionUser        string
 	allRows            bool
 	session            identity.Session
@@ -38,7 +41,10 @@ type user struct {
 // caller's rows alone, or those of every user if it may see all. Before the first call they show no
 // rows.
 func (c *Conn) SetCaller(by *identity.Caller) error {
-	u := user{name: by.Name, role: by.Role(), claims: by.Login.Claims, allRows: by.AllRows, sessionUser: by.SessionUser(), session: by.Login.Session()}
+	u := user{
+		name: by.Name, role: by.Role(), claims: by.Login.Claims, id: by.ID(), owner: by.RowOwner(),
+		allRows: by.SeesAllUsers(), sessionUser: by.SessionUser(), session: by.Login.Session(),
+	}
 	if c.user != nil && *c.user == u {
 		return nil
 	}
@@ -51,6 +57,8 @@ func (c *Conn) SetCaller(by *identity.Caller) error {
 	}
 	set(old.allRows != u.allRows, allVariable, strconv.FormatBool(u.allRows))
 	set(old.name != u.name, userVariable, literal(u.name))
+	set(old.id != u.id, idVariable, literal(u.id))
+	set(old.owner != u.owner, ownerVariable, literal(u.owner))
 	set(old.role != u.role, roleVariable, literal(u.role))
 	set(old.claims != u.claims, claimsVariable, textMap(by.Login.AllClaims()))
 	set(old.sessionUser != u.sessionUser, sessionUserVariable, literal(u.sessionUser))

@@ -104,7 +104,7 @@ func (s *step) where(conditions []string) string {
 // ownRows returns the SQL condition that hides the rows of other users. column holds the name of a
 // row's user.
 func ownRows(column string) string {
-	return fmt.Sprintf("(getvariable('%s') OR %s = getvariable('%s'))", allVariable, sqlquote.Ident(column), userVariable)
+	return fmt.Sprintf("(getvariable('%s') OR %s = getvariable('%s'))", allVariable, sqlquote.Ident(column), ownerVariable)
 }
 
 // filePart is a group of data files that one SELECT reads.

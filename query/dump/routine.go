@@ -23,6 +23,14 @@ func (s *Script) routine(o *catalog.Object) (name string, _ error) {
 	return name, nil
 }
 
+// warnOfLegacyRoutines names the routines whose behavior no statement can restore.
+func (s *Script) warnOfLegacyRoutines() {
+	for _, r := range routinedef.Legacy(s.Catalog) {
+		s.warnf("%s %s is from an earlier release; once it is restored, it reaches the rows of only one user unless a statement names %s",
+			r.Noun(), r.QualifiedName(), catalog.UserColumn)
+	}
+}
+
 func (s *Script) routineGrants(o *catalog.Object, name string) {
 	if !slices.Contains(o.Grantees, rights.Everybody) {
 		s.addf("REVOKE EXECUTE ON %s FROM PUBLIC", name)

@@ -47,6 +47,7 @@ func (s *Script) warnf(format string, args ...any) {
 // follow policies, so a script that stops early leaves no table unprotected.
 func (s *Script) All(ctx context.Context) error {
 	s.complete, s.Catalog = true, s.Catalog.WithoutTemporary()
+	s.warnOfLegacyRoutines()
 	s.roles()
 	s.storages()
 	for _, name := range s.schemas() {

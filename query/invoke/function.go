@@ -40,7 +40,7 @@ type functionCache struct {
 func (s *Statement) knownFunctions() map[string]*function {
 	const most = 64
 	current, caller := weak.Make(s.Call.Catalog(s.Writes.Materializer)), s.Call.Caller
-	caller.Login.Settings = nil
+	caller.Login.Settings, caller.Behalf = nil, identity.Behalf{}
 	c, _ := s.Call.Local.Functions.(*functionCache)
 	if c == nil || c.catalog != current || c.caller != caller || len(c.bySubject) > most {
 		c = &functionCache{current, caller, map[string]*function{}}

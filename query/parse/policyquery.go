@@ -210,15 +210,32 @@ func (t *translator) checkSubquery(l *pg.SubLink, q *pg.SelectStmt, stored bool)
 	return nil
 }
 
-const definerPrefix = "pg_as:"
+// Definer tells how an inlined SECURITY DEFINER function reads a table in a policy.
+type Definer struct {
+	Role       string // whose privileges apply; empty for the caller
+	CallerRows bool   // of a user table, it reads only the rows of the caller
+}
 
-// DefinerAlias returns an alias that makes a policy read a table as a role. name makes it unique.
-func DefinerAlias(role, name string) string { return definerPrefix + name + ":" + role }
+// These are parts of the aliases that policies store.
+const (
+	definerPrefix    = "pg_as:"
+	callerRowsSuffix = "+caller"
+)
 
-// DefinerOf returns the role in a DefinerAlias, or "".
-func DefinerOf(alias string) (role string) {
-	if rest, ok := strings.CutPrefix(alias, definerPrefix); ok {
-		_, role, _ = strings.Cut(rest, ":")
+// Alias returns an alias that makes a policy read a table as d. name makes it unique.
+func (d Definer) Alias(name string) string {
+	if d.CallerRows {
+		name += callerRowsSuffix
 	}
-	return role
+	return definerPrefix + name + ":" + d.Role
+}
+
+// DefinerOf is the inverse of Definer.Alias. It returns the zero value for any other alias.
+func DefinerOf(alias string) Definer {
+	rest, ok := strings.CutPrefix(alias, definerPrefix)
+	if !ok {
+		return Definer{}
+	}
+	name, role, _ := strings.Cut(rest, ":")
+	return Definer{Role: role, CallerRows: strings.HasSuffix(name, callerRowsSuffix)}
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 )
@@ -27,7 +28,18 @@ func pgAttribute(s *snapshot, r *rows) {
 				"attidentity", when(stored.Identity() != "", either(stored.Identity() == "ALWAYS", "a", "d")),
 				"attgenerated", when(stored.Generated != nil, "s"), "attislocal", true, "attcollation", collation(d), "attacl", s.columnACL(c, stored))
 		}
+		if s.dumpsOwners(c.table) {
+			d := pgvalue.Builtin(pgvalue.Text).Definition()
+			r.add("attrelid", c.oid, "attname", catalog.UserColumn, "atttypid", d.OID, "attstattarget", -1, "attlen", d.Length, "attnum", next,
+				"attcacheoff", -1, "atttypmod", -1, "attalign", alignment(d), "attstorage", storage(d), "attcollation", collation(d))
+		}
 	}
+}
+
+// dumpsOwners reports whether pg_dump sees the column _user of t, which may be nil. The column is not
+// attislocal, so pg_dump copies its values but omits it from CREATE TABLE.
+func (s *snapshot) dumpsOwners(t *catalog.Table) bool {
+	return s.Dumping && !s.HidesOptions && t != nil && t.Kind == catalog.User && t.Derived == nil && s.Caller.SeesAllUsers()
 }
 
 // hasDefault reports whether a column has a row in pg_attrdef.

@@ -25,7 +25,7 @@ func checkExport(text string, v *pgcatalog.View) error {
 	}
 	if t, err := v.Catalog.Table(v.Find(r.Schemaname, r.Relname), r.Relname); err == nil && t.Kind == catalog.User && authorize.For(v.Catalog, v.Caller).Sees(t) {
 		return problem.New(problem.Unsupported, "a dump of the user table %q would lose the owners of its rows", t.Name).
-			WithHint("run pg_dump with --exclude-table-data, and COPY the table with the column _user; or set row_security to on")
+			WithHint("run pg_dump as a user who sees all rows, and with the options of tables; or pass --exclude-table-data")
 	}
 	return nil
 }

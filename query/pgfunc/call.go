@@ -148,7 +148,7 @@ func IsVolatile(x Expr) bool {
 
 func systemSignatures() []Signature {
 	var o overloadSet
-	o.template("current_user user current_role", "", "() name", "current_user_id()")
+	o.template("current_user user current_role", "", "() name", "pg_current_user()")
 	o.template("session_user", "", "() name", "pg_session_user()")
 	o.template("current_user_id ulid", "", "() text", "$n()")
 	o.template("gen_random_uuid", "", "() uuid", "pg_$n()")

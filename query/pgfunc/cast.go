@@ -350,7 +350,7 @@ func (e *Env) recordText(x Expr) (Expr, error) {
 
 // isCallerCall recognizes the calls that may be a column's default if they have a plain cast.
 func isCallerCall(n *sqltree.Node) bool {
-	return n.IsCall("current_user_id") || n.IsCall("jwt") && n.Arg(0).Is(sqltree.String)
+	return n.IsCall("current_user_id") || n.IsCall("pg_current_user") || n.IsCall("jwt") && n.Arg(0).Is(sqltree.String)
 }
 
 func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {

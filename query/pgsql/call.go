@@ -6,6 +6,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -108,7 +109,11 @@ func filtered(x typed, n *pg.Node, filter *sqltree.Node) typed {
 // valueFunction translates CURRENT_DATE and the other functions without parentheses.
 func (a *analyzer) valueFunction(name string, f *pg.SQLValueFunction) typed {
 	r, err := a.env.Call(pgfunc.Call{Name: name})
-	if a.check(f.Location, err); f.Typmod < 0 {
+	a.check(f.Location, err)
+	if a.LacksCurrentUser && r.Node.IsCall(builtin.CurrentUserFunction) {
+		r.Node = sqltree.Call.With("current_user_id")
+	}
+	if f.Typmod < 0 {
 		return r.Expr
 	}
 	t, err := pgfunc.WithModifiers(r.Type, []int{int(f.Typmod)})

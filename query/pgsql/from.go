@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -115,8 +114,11 @@ func (a *analyzer) checkDatabase(r *pg.RangeVar) {
 func (a *analyzer) table(r *pg.RangeVar) from {
 	rel := fromTranslator{a}.relation(r)
 	src := a.newSource(r.Relname, r.Alias)
-	if a.definer != "" {
-		src.alias = sqltree.Name.With(parse.DefinerAlias(a.definer, a.names.add("t")))
+	if a.definer.Role != "" {
+		src.alias = sqltree.Name.With(a.definer.Alias(a.names.add("t")))
+	}
+	if t := a.Catalog.Catalog.TableNamed(rel.Namespace, rel.Name); t == nil || t.Kind == catalog.User {
+		a.staging.perUser++
 	}
 	src.relation = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}
 	if r.Alias == nil {

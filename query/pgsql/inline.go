@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/routinedef"
@@ -34,8 +35,10 @@ func (a caller) nested(text string, v *pgcatalog.View) *analyzer {
 	}
 	inner := newAnalyzer(text, Options{
 		Catalog: v, Zone: a.env.Zone, Notation: a.env.Notation, Functions: a.Functions, Effects: a.Effects, Standing: a.Standing, ordered: a.ordered,
+		LacksCurrentUser: a.LacksCurrentUser,
 	})
-	inner.names, inner.staging, inner.depth, inner.definer = a.names, a.staging, a.depth+1, a.definer
+	inner.names, inner.staging, inner.depth = a.names, a.staging, a.depth+1
+	inner.definer, inner.keepsCaller = a.definer, a.keepsCaller
 	inner.defines, inner.stores, inner.materializes = a.defines, a.stores, a.materializes
 	return inner
 }
@@ -58,12 +61,13 @@ func (a caller) inlined(r *pgfunc.RoutineCall, at int32) (x typed, ok bool) {
 // asSubquery returns the body of a function in FROM, so that the conditions of its caller reach its tables.
 // It returns nil if that could change the meaning or the order of the rows.
 func (a caller) asSubquery(r *pgfunc.RoutineCall, columns []pgvalue.Column) (q *query) {
-	steps := len(a.staging.steps)
+	steps, perUser := len(a.staging.steps), a.staging.perUser
 	ok := r.Set && r.Volatility != routinedef.Volatile && a.tryInline(r, func(in inliner) {
 		visit(in.tree, func(st *pg.SelectStmt) {
 			require(len(st.SortClause)+len(st.LockingClause) == 0 && st.WithClause == nil)
 		})
 		q = in.rows(columns)
+		require(!a.staging.embedded || a.staging.perUser == perUser) // naming _user applies to one statement
 		body := typed{Node: q.nested()}
 		require(len(a.staging.steps) == steps && !body.Node.HasEffects() && !pgfunc.IsVolatile(body))
 	})
@@ -166,9 +170,10 @@ func (a caller) newInliner(r *pgfunc.RoutineCall) inliner {
 		}
 	}
 	if r.Definer {
-		in.definer = r.Owner
+		in.keepsCaller = r.CallerRows && (in.keepsCaller || in.definer.Role == "")
+		in.definer.Role = r.Owner
 	}
-	in.checkDefiner()
+	in.checkDefiner(false)
 	in.declareParams()
 	return in
 }
@@ -179,16 +184,34 @@ func (in inliner) need(condition bool, otherwise string) {
 	}
 }
 
-// checkDefiner refuses what would need the identity of the owner. Only a policy can read tables with it.
-func (in inliner) checkDefiner() {
-	if in.definer == "" || in.tree == nil {
+// checkDefiner precedes each statement of a body. It refuses what would need the identity of the owner,
+// with which only a policy can read tables. shadowed tells that a variable is called _user.
+func (in inliner) checkDefiner(shadowed bool) {
+	if in.definer.Role == "" || in.tree == nil {
 		return
+	}
+	in.definer.CallerRows = in.keepsCaller && !in.namesUserColumn(shadowed)
+	ofOwner := []string{"current_user", "current_role", "user"}
+	if !in.keepsCaller {
+		ofOwner = append(ofOwner, "current_user_id")
 	}
 	visit(in.tree, func(n *pg.Node) {
 		isCall := n.GetSqlvalueFunction() != nil || n.GetFuncCall() != nil && caller{in.analyzer}.candidates(n.GetFuncCall()) == nil
-		in.need(!isCall || !slices.Contains([]string{"current_user", "current_role", "user", "current_user_id"}, ownName(n)), "it reads current_user under SECURITY DEFINER")
+		in.need(!isCall || !slices.Contains(ofOwner, ownName(n)), "it reads current_user under SECURITY DEFINER")
 		in.need(n.GetRangeVar() == nil || !in.Standing && !in.stores, "it reads a table under SECURITY DEFINER")
 	})
+}
+
+// namesUserColumn is Statement.NamesUser for a statement that has not been analyzed yet.
+func (in inliner) namesUserColumn(shadowed bool) (found bool) {
+	visit(in.tree, func(n *pg.Node) {
+		if names := words(n.GetColumnRef().GetFields()); len(names) > 0 && names[len(names)-1] == catalog.UserColumn {
+			isVariable := len(names) == 1 && shadowed || len(names) == 2 && names[0] == in.called.Name
+			found = found || !isVariable
+		}
+		found = found || slices.Contains(words(n.GetJoinExpr().GetUsingClause()), catalog.UserColumn)
+	})
+	return found
 }
 
 // declareParams makes the arguments available by name and number. They keep their constants.

@@ -7,6 +7,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -125,7 +126,8 @@ func (r *reducer) evaluate(sql *syntax.SQL, to pgvalue.Type) typed {
 	if sql != nil {
 		r.text, r.seen = sql.Text, sql.Scope
 		r.need(succeeds(func() { r.tree = queryTree(sql.Text) }), "it runs an SQL statement")
-		r.checkDefiner()
+		variable, _ := sql.Scope.Find([]string{catalog.UserColumn})
+		r.checkDefiner(variable != nil)
 		if r.isExpression() {
 			x = r.expr(firstItem(r.tree), r.outer)
 		} else {

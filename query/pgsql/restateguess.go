@@ -31,7 +31,7 @@ var origins = map[string]string{
 
 // valueFunctions has the keywords for functions without arguments.
 var valueFunctions = map[string]string{
-	"current_user_id": "current_user", "current_user": "current_user", "session_user": "session_user", "current_date": "current_date",
+	"pg_current_user": "current_user", "current_user": "current_user", "session_user": "session_user", "current_date": "current_date",
 }
 
 // guesses returns expressions that might be translated to n, the more familiar ones first.

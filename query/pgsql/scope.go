@@ -89,6 +89,9 @@ func (a *analyzer) pick(columns []*column, name string, at int32) (found *column
 			found = c
 		}
 	}
+	if found != nil && found.field == catalog.UserColumn {
+		a.staging.namesUser = true
+	}
 	return found
 }
 

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -47,6 +48,9 @@ type Options struct {
 	JSONAsText bool
 	// ExactNumbers tells that all replicas have the functions with which a write avoids rounding.
 	ExactNumbers bool
+	// LacksCurrentUser tells that a replica does not have builtin.CurrentUserFunction. No routine then
+	// keeps its caller's ID, so current_user_id() has the same result.
+	LacksCurrentUser bool
 	// Grown has the types that ALTER TABLE gives to plain numeric columns whose values need more places.
 	Grown map[string]datum.Type
 	// Embedding is set for a statement of a routine.
@@ -82,6 +86,8 @@ type Statement struct {
 	Stable    bool              // it calls a STABLE routine
 	Transacts bool              // it needs an interactive transaction
 	Modifies  bool              // it has a write in WITH
+	// NamesUser reports that the statement names the column _user of a table or view.
+	NamesUser bool
 	// PlanAsJSON is set for EXPLAIN (FORMAT JSON), whose SQL returns the plan as rows.
 	PlanAsJSON bool
 	// Procedure is set for CALL.
@@ -124,9 +130,10 @@ type analyzer struct {
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
 
-	staging *staging
-	depth   int    // of inlining
-	definer string // the owner of the inlined SECURITY DEFINER function
+	staging     *staging
+	depth       int           // of inlining
+	definer     parse.Definer // for the current statement of an inlined SECURITY DEFINER function
+	keepsCaller bool          // that function has the ID and the rows of its caller
 
 	groupedKeys []catalog.ViewUse // see Grouping
 
@@ -179,6 +186,7 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 		return translate(text, o, reserved)
 	}
 	a.staging.finish(&a.out)
+	a.out.NamesUser = a.staging.namesUser
 	if len(reserved) == 0 && slices.ContainsFunc(a.documents, func(name string) bool { return a.names[strings.ToLower(name)] > 0 }) {
 		each(a.documents, reserved.add)
 		return translate(text, o, reserved)

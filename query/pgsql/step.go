@@ -64,6 +64,10 @@ type staging struct {
 
 	guard digits.Guard
 
+	embedded  bool // the statement belongs to a routine
+	namesUser bool // see Statement.NamesUser
+	perUser   int  // counts the user tables and the views that it reads
+
 	onlyIndexed bool // no other functions are inlined
 	inlinings   int
 	inlined     []*routinedef.Routine // where that was required
@@ -72,6 +76,7 @@ type staging struct {
 
 // begin prepares for the statement n.
 func (g *staging) begin(n *pg.Node, o Options) {
+	g.embedded = o.Embedding != nil
 	if t := n.GetCreateTableAsStmt(); t.GetObjtype() == pg.ObjectType_OBJECT_TABLE && !t.Into.SkipData {
 		n = t.Query
 	}
@@ -186,7 +191,11 @@ func (a stager) given(r *pg.RangeVar) (_ from, ok bool) {
 		return from{}, false
 	}
 	q := a.rows(r.Relname, a.all(r.Relname), a.Relations[i].Columns)
-	return a.derived(q.nested(), r.Relname, q, r.Alias), true
+	f := a.derived(q.nested(), r.Relname, q, r.Alias)
+	for _, c := range f.columns {
+		c.hidden = c.Name == catalog.UserColumn
+	}
+	return f, true
 }
 
 // complete adds the outer WITH queries that a query or a write reads. It returns nil if one of them is

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
@@ -75,6 +76,11 @@ func (w writer) inserted(named []*pg.Node, n int) []*column {
 	columns := each(named, w.column)
 	if len(named) == 0 {
 		columns = visible(w.table.columns)
+		if n == len(columns)+1 && w.Catalog.Dumping { // pg_dump --inserts writes the owner of a row last
+			if owner := w.pick(w.table.columns, catalog.UserColumn, -1); owner != nil && owner.hidden {
+				columns = append(columns, owner)
+			}
+		}
 	} else if n < len(named) {
 		w.fail(location(named[n]), problem.SyntaxError, "INSERT has more target columns than expressions")
 	}

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 )
@@ -19,6 +20,8 @@ type Activation struct {
 	Result    pgvalue.Type
 	// Emit takes the result, or each element of a set.
 	Emit func(Value) error
+	// RowOwner is call.Trigger.Owner in a trigger function.
+	RowOwner call.Typed
 
 	ctx   context.Context // of Run; nearly every method would pass it on
 	slots []slot

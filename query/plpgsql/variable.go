@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/jsonb"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 )
@@ -27,6 +28,12 @@ func (a *Activation) Lookup(scope *syntax.Scope, path []string) (none call.Typed
 	if len(fields) == 0 {
 		return s.Packed(), true, nil
 	}
+	if a.isRowOwner(v, fields[0]) {
+		if s.IsNull() {
+			return call.Typed{Type: a.RowOwner.Type}, true, nil
+		}
+		return a.RowOwner, true, nil
+	}
 	i, err := fieldIndex(v, s, fields[0])
 	if err != nil {
 		return none, false, err
@@ -38,6 +45,11 @@ func (a *Activation) Lookup(scope *syntax.Scope, path []string) (none call.Typed
 		return none, false, err
 	}
 	return call.Typed{Type: s.Type.Fields[i].Type, Value: s.Fields[i]}, true, nil
+}
+
+// isRowOwner reports whether a field is NEW._user or OLD._user. As in a table, it is no part of the row.
+func (a *Activation) isRowOwner(v *syntax.Variable, field string) bool {
+	return field == catalog.UserColumn && a.RowOwner.Type.OID != 0 && (v.Name == "new" || v.Name == "old")
 }
 
 func fieldIndex(v *syntax.Variable, row *Value, name string) (int, error) {
@@ -123,6 +135,9 @@ func (a *Activation) replaced(v *syntax.Variable, whole Value, steps []syntax.St
 			fail("42804", "cannot subscript type %s because it does not support subscripting", whole.Type)
 		}
 		return a.replacedElement(v, whole, a.subscript(steps[0]), steps, value)
+	}
+	if a.isRowOwner(v, steps[0].Field) {
+		fail("0A000", "a trigger cannot give its row to another user")
 	}
 	i := must(fieldIndex(v, &whole, steps[0].Field))
 	row := Value{Type: whole.Type, Fields: slices.Clone(must(whole.Unpacked()))}

@@ -93,7 +93,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 	}
 	out.Limited, out.Sets, out.values = true, b.sets, b.values
 	out.Using, out.Check = all(using), all(check)
-	out.paths = &boundPaths{catalog: b.catalog, user: caller.Name}
+	out.paths = &boundPaths{catalog: b.catalog, user: caller.RowOwner()}
 	if out.using, err = expr.CompileWhere(out.Using, t.Fields()); err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (b *binding) withOwner(t *catalog.Table, n expr.Node) expr.Node {
 	}
 	return safe(t, expr.Rewrite(n, func(n expr.Node) expr.Node {
 		if c, ok := n.(expr.Column); ok && strings.EqualFold(c.Name, catalog.UserColumn) {
-			return expr.Cast{X: expr.Literal{Value: datum.TextOf(b.caller.Name)}, Type: datum.Type{Kind: datum.Text}}
+			return expr.Cast{X: expr.Literal{Value: datum.TextOf(b.caller.RowOwner())}, Type: datum.Type{Kind: datum.Text}}
 		}
 		return n
 	}))

@@ -85,7 +85,7 @@ func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (da
 	if err := k.mayReadAll(of); err != nil {
 		return result, err
 	}
-	if m.definer != "" {
+	if m.definer.Role != "" {
 		if err := checkDefiner(k.catalog, m.definer, of); err != nil {
 			return result, err
 		}

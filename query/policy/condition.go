@@ -32,9 +32,9 @@ type membership struct {
 	// The answer is the value of the one column in the one row that satisfies Where, or NULL.
 	Scalar bool
 
-	definer string    // the role whose rows it reads, or empty for the caller
-	first   *firstRow // not nil if a Scalar has LIMIT 1, which allows several rows and more columns
-	wasIn   bool      // a correlated IN has become EXISTS, which is false where IN is NULL
+	definer parse.Definer // zero if it reads as the caller
+	first   *firstRow     // not nil if a Scalar has LIMIT 1, which allows several rows and more columns
+	wasIn   bool          // a correlated IN has become EXISTS, which is false where IN is NULL
 }
 
 // lowering converts a plan to a condition whose subqueries are not correlated.

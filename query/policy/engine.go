@@ -64,6 +64,7 @@ type boundKey struct {
 	foreign    bool
 	claims     string
 	session    identity.Session
+	behalf     identity.Behalf
 	maintains  bool
 	// of a limited token, which decides whether the caller counts as the owner of a table
 	privileges identity.Access
@@ -102,7 +103,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		return Bound{}, nil
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
-	key.session, key.maintains = caller.Login.Session(), caller.Maintains
+	key.session, key.behalf, key.maintains = caller.Login.Session(), caller.Behalf, caller.Maintains
 	key.complete, key.live, key.among = e.complete, e.live, e.amongDigest
 	if e.owner != nil {
 		key.owner = e.owner.Name

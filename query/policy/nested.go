@@ -17,8 +17,11 @@ import (
 
 // visibleIn returns the condition for the rows of t that a subquery of the current policy sees.
 // These are the rows that the caller would see with a grant on t.
-func (b *binding) visibleIn(t *catalog.Table, definer string) (expr.Node, error) {
-	if definer != "" {
+func (b *binding) visibleIn(t *catalog.Table, definer parse.Definer) (expr.Node, error) {
+	if definer.CallerRows && t.Kind == catalog.User && !b.caller.SeesAllUsers() {
+		return b.ownRows(), checkDefiner(b.catalog, definer, t)
+	}
+	if definer.Role != "" {
 		return truth(true), checkDefiner(b.catalog, definer, t)
 	}
 	if authorize.For(b.catalog, b.subject(b.caller)).ShowsAllRows(t) || readsWhole(b.catalog, b.policy, t) {
@@ -26,8 +29,7 @@ func (b *binding) visibleIn(t *catalog.Table, definer string) (expr.Node, error)
 	}
 	var parts []expr.Node
 	if t.Kind == catalog.User {
-		name := expr.Literal{Value: datum.TextOf(b.caller.Name)}
-		parts = append(parts, expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: name})
+		parts = append(parts, b.ownRows())
 	}
 	if authorize.For(b.catalog, b.subject(b.caller)).HasPoliciesFor(t) {
 		using, _, err := b.command(t, identity.Select)
@@ -39,9 +41,16 @@ func (b *binding) visibleIn(t *catalog.Table, definer string) (expr.Node, error)
 	return all(parts), nil
 }
 
-// checkDefiner fails unless the owner of an inlined SECURITY DEFINER function sees all rows of t.
-func checkDefiner(c *catalog.Catalog, owner string, t *catalog.Table) error {
-	caller, err := c.Rights().AsOwner(&identity.Root, owner)
+// ownRows returns the condition for the caller's rows in a user table.
+func (b *binding) ownRows() expr.Node {
+	return expr.Binary{Op: "=", L: expr.Column{Name: catalog.UserColumn}, R: expr.Literal{Value: datum.TextOf(b.caller.RowOwner())}}
+}
+
+// checkDefiner fails unless the owner of an inlined SECURITY DEFINER function sees all rows of t that
+// the function reads.
+func checkDefiner(c *catalog.Catalog, definer parse.Definer, t *catalog.Table) error {
+	caller, err := c.Rights().AsOwner(&identity.Root, definer.Role)
+	caller.Behalf.AllUsers = definer.CallerRows // any caller lends its rows
 	if may := authorize.For(c, caller); err != nil || may.Require(identity.Select, t) != nil || !may.ShowsAllRows(t) {
 		return problem.New(problem.Forbidden, "the owner of a SECURITY DEFINER function in a policy must see all rows of the tables that it reads")
 	}
@@ -104,7 +113,7 @@ func tablesIn(c *catalog.Catalog, p *rights.Policy, conditions ...string) (table
 			continue
 		}
 		for _, s := range parsed.sources {
-			if !slices.Contains(tables, s.Table) && parse.DefinerOf(s.Written.Alias) == "" {
+			if !slices.Contains(tables, s.Table) && parse.DefinerOf(s.Written.Alias).Role == "" {
 				tables = append(tables, s.Table)
 			}
 		}

@@ -32,7 +32,7 @@ func (e *Engine) Permit(c *catalog.Catalog, caller identity.Caller, t *catalog.T
 	if c.IsPrivate() { // only the changes of others outdate a permit
 		c, t = c.Committed(), c.Committed().TableByID(t.ID)
 	}
-	caller.Login.Settings = nil // they would make equal permits differ
+	caller.Login.Settings, caller.Behalf = nil, identity.Behalf{} // they would make equal permits differ
 	return &Permit{engine: e, catalog: c, caller: caller, table: t, access: a, revisions: e.state.ChecksRevisions()}
 }
 

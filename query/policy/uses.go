@@ -21,7 +21,7 @@ type use struct {
 	free  bool
 	keyed []block // the subqueries of the condition that need a unique key
 
-	definer string // the owner of the SECURITY DEFINER function that reads the table, if any
+	definer parse.Definer // zero unless a SECURITY DEFINER function reads the table
 }
 
 // uses returns what the policies need of a table.
@@ -177,7 +177,7 @@ func Dependents(c *catalog.Catalog, tables ...log.TableID) (all []*rights.Policy
 // whose owner does not see all of its rows.
 func Blocked(c *catalog.Catalog, table log.TableID) (all []*rights.Policy) {
 	for _, u := range uses(c, table) {
-		if u.definer != "" && checkDefiner(c, u.definer, c.TableByID(table)) != nil && !slices.Contains(all, u.policy) {
+		if u.definer.Role != "" && checkDefiner(c, u.definer, c.TableByID(table)) != nil && !slices.Contains(all, u.policy) {
 			all = append(all, u.policy)
 		}
 	}

@@ -37,6 +37,8 @@ type frame struct {
 
 	snapshot *isolation.Transaction // of the calling statement, if the routine is not volatile; may be nil
 
+	rowOwner call.Typed // see call.Trigger.Owner
+
 	readOnly  bool
 	mayFinish bool // COMMIT and ROLLBACK are allowed
 
@@ -82,9 +84,7 @@ func (f *frame) as(o *catalog.Object, run func() error) error {
 	f.base.InStoredRoutine, f.call.InStoredRoutine = true, true // both are its own copies
 	d, err := catalog.DefinitionOf[routinedef.Definition](o)
 	if err == nil && d.Definer {
-		if f.base, err = f.call.AsOwner(f.catalog().Rights(), o.Owner); err == nil {
-			err = f.refresh()
-		}
+		err = f.becomeOwner(o.Owner, d.CallerRows)
 	}
 	if err != nil {
 		return err
@@ -94,6 +94,19 @@ func (f *frame) as(o *catalog.Object, run func() error) error {
 	}
 	f.readOnly = d.Volatility != routinedef.Volatile && !d.Procedure
 	return f.withSettings(d.Settings, run)
+}
+
+// becomeOwner applies SECURITY DEFINER.
+func (f *frame) becomeOwner(owner string, keepsCaller bool) error {
+	c, err := f.call.AsOwner(f.catalog().Rights(), owner)
+	if err != nil {
+		return err
+	}
+	if keepsCaller {
+		c = c.OnBehalf(f.call.Caller.Delegate())
+	}
+	f.base = c
+	return f.refresh()
 }
 
 func (f *frame) withSettings(all []routinedef.Setting, run func() error) error {
@@ -121,7 +134,7 @@ func (f *frame) allowFinish() {
 }
 
 func (f *frame) interpret(ctx context.Context, kind string, p *program, args []plpgsql.Value, emit func(plpgsql.Value) error) error {
-	f.activation = &plpgsql.Activation{Function: p.Function, Signature: p.signature, Host: f, Result: p.result, Emit: emit}
+	f.activation = &plpgsql.Activation{Function: p.Function, Signature: p.signature, Host: f, Result: p.result, Emit: emit, RowOwner: f.rowOwner}
 	err := f.activation.Run(ctx, args)
 	if f.impure {
 		return call.ErrNotPure

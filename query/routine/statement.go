@@ -7,10 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	pg "github.com/pganalyze/pg_query_go/v6"
+
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -36,6 +40,7 @@ type statement struct {
 	*pgdriver.Nested // nil if it cannot have variables
 	piece            parse.Piece
 	queries, writes  bool  // see pgsql.Embedding
+	defines          bool  // it changes definitions, and copies no rows
 	uses             []use // of $1, $2 and so on
 	operands         operands
 }
@@ -83,7 +88,7 @@ func (f *frame) prepare(key form, vars plpgsql.Variables) (*statement, error) {
 	if err != nil || len(pieces) != 1 {
 		return nil, cmp.Or[error](err, problem.New(problem.SyntaxError, "expected one statement"))
 	}
-	s := &statement{piece: pieces[0]}
+	s := &statement{piece: pieces[0], defines: isDefinition(pieces[0])}
 	if !takesVariables(s.piece) {
 		if key.readOnly {
 			return nil, pgsql.ErrNotReadOnly(strings.ToUpper(s.piece.FirstWord()))
@@ -113,6 +118,24 @@ func takesVariables(p parse.Piece) bool {
 	return slices.Contains([]string{"", "select", "with", "values", "table", "insert", "update", "delete", "merge", "explain", "call"}, p.FirstWord())
 }
 
+func isDefinition(p parse.Piece) bool {
+	if p.FirstWord() == "create" {
+		tree, _ := pgsql.Parse(p.Text()) // running the statement reports the error
+		return tree.GetCreateTableAsStmt().GetObjtype() != pg.ObjectType_OBJECT_TABLE
+	}
+	return classify.IsDDL(p) && p.FirstWord() != "truncate"
+}
+
+// behalf returns the rows that s reaches in a routine that acts for a user. A definition concerns the
+// rows of all users, so it depends on the privileges alone.
+func (s *statement) behalf(b identity.Behalf) identity.Behalf {
+	if s.defines {
+		return identity.Behalf{ID: b.ID}
+	}
+	b.NamesUser = b.Owner != "" && s.Nested != nil && s.NamesUser
+	return b
+}
+
 func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value, out result.Sink) error {
 	if err := s.operands.check(params, f.base.RowLimit()); err != nil {
 		return err
@@ -128,7 +151,8 @@ func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value,
 	}
 	ctx = pgdriver.WithTask(ctx, nil)
 	err := f.block.Nest(ctx, *f.call, f.snapshot, s.piece, func(c *call.Call, terms write.Terms) error {
-		if c.Params = params; s.Nested == nil {
+		c.Params, c.Caller.Behalf = params, s.behalf(c.Caller.Behalf)
+		if s.Nested == nil {
 			return f.driver.Sessions.Run(ctx, c, s.piece, terms, out)
 		}
 		return f.driver.RunNested(ctx, c, s.Nested, terms, out)

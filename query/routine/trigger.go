@@ -83,6 +83,7 @@ func (r *Runner) Fire(ctx context.Context, c *call.Call, o *catalog.Object, t *c
 	if err != nil {
 		return nil, err
 	}
+	f.rowOwner = t.Owner
 	key := programKey{routine: o, trigger: t.Name, table: t.RelID, fields: len(t.Row.Fields), relations: len(c.Relations)}
 	err = f.as(o, func() error {
 		p, err := f.program(key, func(d *routinedef.Routine, p *program) (syntax.Header, error) {
@@ -139,6 +140,8 @@ func (t triggerRows) Lookup(_ *syntax.Scope, path []string) (v call.Typed, found
 		return v, false, nil
 	case len(path) == 1:
 		return row.Packed(), true, nil
+	case path[1] == catalog.UserColumn && t.Owner.Type.OID != 0:
+		return t.Owner, true, nil
 	case i < 0:
 		return v, false, problem.New(problem.UnknownColumn, "column %s.%s does not exist", path[0], path[1])
 	case row.IsNull():

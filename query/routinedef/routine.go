@@ -30,6 +30,9 @@ type Definition struct {
 	Strict     bool       `json:"strict,omitempty"`
 	Definer    bool       `json:"definer,omitempty"` // SECURITY DEFINER
 	Settings   []Setting  `json:"settings,omitempty"`
+	// CallerRows makes a routine with Definer keep the ID and the rows of its caller, and confines a
+	// trigger function to the user whose row has fired it. Before feature.Conversions, it was never set.
+	CallerRows bool `json:"caller_rows,omitempty"`
 
 	// These are only recorded.
 	Leakproof bool    `json:"leakproof,omitempty"`

@@ -3,6 +3,9 @@ package trigger
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/spool"
@@ -46,21 +49,37 @@ func (s *Statement) changesOf(t *target, op triggerdef.Events) *changes {
 
 func (c *changes) add(o *occasion) (err error) {
 	if c.old != nil {
-		err = c.old.Add(c.fields(o.old))
+		err = c.old.Add(c.transitionRow(o.old))
 	}
 	if c.next != nil && err == nil {
-		err = c.next.Add(c.fields(o.next))
+		err = c.next.Add(c.transitionRow(o.next))
 	}
 	return err
+}
+
+// transitionColumns returns the columns of a transition table. The last one of a user table is hidden.
+func (t *target) transitionColumns() []pgvalue.Column {
+	if t.table.Kind == catalog.User {
+		return append(slices.Clip(t.rowType.Fields), ownerColumn)
+	}
+	return t.rowType.Fields
+}
+
+// transitionRow returns the values of a row for transitionColumns.
+func (t *target) transitionRow(values []datum.Value) []datum.Value {
+	if t.table.Kind == catalog.User {
+		return append(t.fields(values), values[0])
+	}
+	return t.fields(values)
 }
 
 // relations returns the transition tables of a trigger that is about to fire.
 func (c *changes) relations(a *action) (all []call.Relation) {
 	if a.OldTable != "" {
-		all = append(all, call.Relation{Name: a.OldTable, Columns: c.rowType.Fields, Rows: c.old})
+		all = append(all, call.Relation{Name: a.OldTable, Columns: c.transitionColumns(), Rows: c.old})
 	}
 	if a.NewTable != "" {
-		all = append(all, call.Relation{Name: a.NewTable, Columns: c.rowType.Fields, Rows: c.next})
+		all = append(all, call.Relation{Name: a.NewTable, Columns: c.transitionColumns(), Rows: c.next})
 	}
 	c.seen = c.seen || all != nil
 	return all

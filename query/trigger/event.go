@@ -12,13 +12,14 @@ type event struct {
 	changes int // position in Statement.changes
 	action  int // position in the actions of their target, or in State.deferrer
 	tag     int // Row.Tag, or for a statement trigger changes.ends
+	origin  int // of a deferred trigger; see State.originOf
 
 	before, after []byte // the encoded rows, or empty
 }
 
 func (e *event) encode(dst []byte) []byte {
 	dst = append(dst, e.op)
-	for _, n := range [...]int{e.changes, e.action, e.tag, len(e.before), len(e.after)} {
+	for _, n := range [...]int{e.changes, e.action, e.tag, e.origin, len(e.before), len(e.after)} {
 		dst = binary.AppendUvarint(dst, uint64(n))
 	}
 	return append(append(dst, e.before...), e.after...)
@@ -28,7 +29,7 @@ func (e *event) encode(dst []byte) []byte {
 func (e *event) decode(src []byte) (rest []byte) {
 	var before, after int
 	e.op, src = src[0], src[1:]
-	for _, field := range [...]*int{&e.changes, &e.action, &e.tag, &before, &after} {
+	for _, field := range [...]*int{&e.changes, &e.action, &e.tag, &e.origin, &before, &after} {
 		n, size := binary.Uvarint(src)
 		*field, src = int(n), src[size:]
 	}

@@ -84,6 +84,14 @@ func (s *Statement) newPass(c *call.Call, table *catalog.Table, events triggerde
 
 func (p *pass) changesRows() bool { return p.events&(triggerdef.Update|triggerdef.Delete) != 0 }
 
+// writer returns occasion.writer for the triggers that run with p.call.
+func (p *pass) writer() *identity.Caller {
+	if p.call == p.statement.Call {
+		return nil
+	}
+	return &p.statement.Call.Caller
+}
+
 // begin fires the BEFORE STATEMENT triggers.
 func (p *pass) begin(ctx context.Context) error {
 	s := p.statement
@@ -117,6 +125,7 @@ func (p *pass) end(ctx context.Context) error {
 // fireBefore fires the BEFORE triggers of an occasion, which may change its new row. It reports false if
 // one of them skips the row.
 func (p *pass) fireBefore(ctx context.Context, o *occasion) (bool, error) {
+	o.writer = p.writer()
 	for _, a := range p.actions {
 		fields, due, err := p.callBefore(ctx, a, o)
 		if err != nil {
@@ -170,6 +179,7 @@ func (p *pass) callBefore(ctx context.Context, a *action, o *occasion) (fields [
 
 // queueAfter queues e for the actions that follow an occasion.
 func (p *pass) queueAfter(ctx context.Context, o *occasion, e event) error {
+	o.writer = p.writer()
 	for i, a := range p.actions {
 		due, err := a.isDue(ctx, p.call, o)
 		if due && a.Trigger == referential {

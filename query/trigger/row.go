@@ -240,7 +240,7 @@ func (p *pass) update(ctx context.Context, r *Row, old *materializer.KeyedRow, n
 
 // checkOwner refuses to give a row of a user table to another user.
 func (p *pass) checkOwner(o *occasion) error {
-	if p.table.Kind != catalog.User || p.key != nil || p.call.Caller.AllRows || o.next[0].String() == p.call.Caller.Name {
+	if p.table.Kind != catalog.User || p.key != nil || p.call.Caller.SeesAllUsers() || o.next[0].String() == p.call.Caller.RowOwner() {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "these are the rows of another user")

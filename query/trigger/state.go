@@ -28,6 +28,9 @@ type State struct {
 
 	file     *spill.File // of deferred; nil until it is needed
 	deferrer []*action   // the triggers to which deferred refers
+
+	origins      []origin // likewise
+	originPlaces map[origin]int
 }
 
 // Mark is the part of a State that a savepoint copies.
@@ -150,7 +153,7 @@ func (s *State) firePage(ctx context.Context, c *call.Call, page []byte, commits
 		case !commits && s.defers(a):
 			err = s.postpone(a, e)
 		default:
-			if err = a.fireAfter(ctx, c, &e, nil); err != nil && commits {
+			if err = a.fireAfter(ctx, s.resume(c, &e), &e, nil); err != nil && commits {
 				s.Failed = e.tag
 			}
 		}

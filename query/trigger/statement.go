@@ -184,6 +184,7 @@ func (s *Statement) run(ctx context.Context, e *event) error {
 		}
 		return s.release(ctx)
 	case s.state.defers(a):
+		e.origin = s.state.originOf(s.Call)
 		return s.state.postpone(a, *e)
 	case a.EachRow:
 		return s.blame(e.tag, a.fireAfter(ctx, s.Call, e, of.relations(a)))

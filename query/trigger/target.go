@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -36,6 +37,8 @@ type action struct {
 	columns   []int // of UPDATE OF
 	condition string
 	child     catalog.TableKey // zero for a trigger
+
+	callerRows bool // see routinedef.Definition
 }
 
 // referential describes when referential actions run.
@@ -56,7 +59,10 @@ func newTarget(c *catalog.Catalog, table *catalog.Table, replica bool) (*target,
 	triggers, err := triggerdef.On(c, table.ID)
 	for _, g := range triggers {
 		if g.Fires(replica) {
-			t.actions = append(t.actions, &action{target: t, Trigger: g, name: g.Object.Name, columns: g.Places(table), condition: g.Condition(table, sqlquote.Ident)})
+			t.actions = append(t.actions, &action{
+				target: t, Trigger: g, name: g.Object.Name, columns: g.Places(table), condition: g.Condition(table, sqlquote.Ident),
+				callerRows: keepsCallerRows(c, g),
+			})
 		}
 	}
 	for _, child := range c.Referrers(table.ID) {
@@ -113,6 +119,8 @@ type occasion struct {
 	before, eachRow bool
 	assigned        []int
 	old, next       []datum.Value // all columns
+
+	writer *identity.Caller // nil unless the trigger has the privileges of its table's owner instead
 }
 
 // concerns reports whether a fires on an occasion for which its condition holds.
@@ -129,14 +137,18 @@ func (a *action) isDue(ctx context.Context, c *call.Call, o *occasion) (bool, er
 	case a.condition == "":
 		return true, nil
 	}
-	return c.Routines.Holds(ctx, nested(c, nil), a.condition, a.data(o))
+	return c.Routines.Holds(ctx, nested(a.onBehalf(c, o), nil), a.condition, a.data(o))
 }
 
 func (a *action) data(o *occasion) *call.Trigger {
-	return &call.Trigger{
+	t := &call.Trigger{
 		Name: a.name, When: a.Timing(), Level: a.Level(), Op: triggerdef.Names(o.op)[0], Schema: a.schema, Table: a.table.Name,
 		RelID: pgcatalog.TableOID(a.table), Args: a.Args, Row: a.rowType, Old: a.fields(o.old), New: a.fields(o.next),
 	}
+	if a.table.Kind == catalog.User {
+		t.Owner = call.Typed{Type: ownerColumn.Type, Value: a.ownerOf(o)}
+	}
+	return t
 }
 
 // nested returns the call for a trigger of the write that c runs.
@@ -163,7 +175,7 @@ func (a *action) fire(ctx context.Context, c *call.Call, o *occasion, relations 
 	}
 	c.Local.TriggerDepth++
 	defer func() { c.Local.TriggerDepth-- }()
-	return c.Routines.Fire(ctx, nested(c, relations), f, a.data(o))
+	return c.Routines.Fire(ctx, nested(a.onBehalf(c, o), relations), f, a.data(o))
 }
 
 func (a *action) fireAfter(ctx context.Context, c *call.Call, e *event, relations []call.Relation) (err error) {

@@ -101,12 +101,13 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 func (x *Interactive) Terms(c *call.Call) Terms {
 	now := x.tx.state.Catalog().Rights() // before the check, so that the next one sees a concurrent revocation
 	user := &c.Caller
-	if user.Login.Assumed() { // a change of role is no demotion
+	if x.isOtherRole(c) { // a change of role is no demotion
 		user = &x.tx.caller
 	}
 	x.demoted = !x.tx.changes.IsEmpty() && x.isDemoted(user, x.Catalog().IsPrivate())
 	x.rights, x.account.UserLimit = now, c.UserMemory
 	x.tx.caller, x.tx.catchUp, x.progress = *user, c.CatchUp, c.Progress
+	x.tx.caller.Behalf = identity.Behalf{}
 	return Terms{Transaction: x.tx}
 }
 
@@ -127,13 +128,19 @@ func (x *Interactive) isDemoted(caller *identity.Caller, defines bool) bool {
 	return disowned(caller)
 }
 
-// ActAs makes the commit depend on the role of a statement, if that is assumed. x may be nil.
-func (x *Interactive) ActAs(c *identity.Caller) {
-	if x == nil || !c.Login.Assumed() {
+// isOtherRole reports whether a statement has assumed a role, or is part of an EXECUTE AS USER within
+// the transaction.
+func (x *Interactive) isOtherRole(c *call.Call) bool {
+	return c.Caller.Login.Assumed() || c.Actor != nil && c.Caller.Name != x.tx.caller.Name
+}
+
+// ActAs makes the commit depend on the role of a statement, if that is not the transaction's. x may be nil.
+func (x *Interactive) ActAs(c *call.Call) {
+	if x == nil || !x.isOtherRole(c) {
 		return
 	}
-	role := *c
-	role.Login.Settings = nil
+	role := c.Caller
+	role.Login.Settings, role.Behalf = nil, identity.Behalf{}
 	if !slices.Contains(x.roles, role) {
 		x.roles = append(x.roles, role)
 	}
@@ -216,6 +223,12 @@ func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *cata
 // evaluate adds the mutations of b, which it does not modify, or nothing if it fails.
 func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, returns, searched bool) error {
 	if err := x.checkTriggers(s, b.Mutations); err != nil {
+		return err
+	}
+	if err := s.Materializer.CheckOwners(ctx, x.Catalog(), b.Mutations); err != nil {
+		if refusal, ok := errors.AsType[*rejection.Refusal](err); ok && b.chunk == nil {
+			refusal.Mutation += len(x.tx.changes.Batch.Mutations)
+		}
 		return err
 	}
 	defer x.detectConflicts(s)()

@@ -60,7 +60,7 @@ func (s *statement) propose(ctx context.Context, t *catalog.Table, b *proposal, 
 // rows hide those of other users already. This check is needed too, because a part of their text
 // comes from the caller.
 func (s *statement) checkOwner(t *catalog.Table, owner datum.Value) error {
-	if t.Kind != catalog.User || s.Caller.AllRows || owner.String() == s.Caller.Name {
+	if t.Kind != catalog.User || s.Caller.SeesAllUsers() || owner.String() == s.Caller.RowOwner() {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "these are the rows of another user")

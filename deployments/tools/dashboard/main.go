@@ -88,8 +88,9 @@ func rows() []row {
 				{"{{view}} rows", byView("kalam_view_rows")}, {"{{view}} state entries", byView("kalam_view_state_entries")},
 			}},
 			{"Errors", "short", [][2]string{
-				{"{{view}} rows left out", byView("kalam_view_errors")}, {"{{view}} failed", byView("kalam_view_failed")},
-{"{{view}} late events", byView("kalam_view_late_events")},
+				{"{{view}} rows left out", byView("kalam_view_errors")},
+				{"{{view}} failed", byView("kalam_view_failed")},
+				{"{{view}} late events", byView("kalam_view_late_events")},
 			}},
 		}},
 	}

@@ -13,13 +13,14 @@ import (
 
 // Caller is the user of a request. The rights package makes callers; it is immutable.
 type Caller struct {
-	Name  string // unique user name; the value of current_user_id()
+	Name  string // unique user name; the value of current_user
 	Admin bool   // may do everything, and may change the catalog
 	// sees and changes the rows of all users, whatever the policies of a table say
 	AllRows bool
 	// what else the caller may do at least somewhere; the rights package decides for which tables
 	Access Access
-	Login  Login // how the caller has signed in; zero for the server's own work
+	Login  Login  // how the caller has signed in; zero for the server's own work
+	Behalf Behalf // zero outside routines and triggers
 
 	Subscribes bool // it runs a live query
 	Maintains  bool // it alters or truncates a table, which FORCE ROW LEVEL SECURITY does not restrict

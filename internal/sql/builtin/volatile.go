@@ -26,19 +26,22 @@ type volatile struct {
 // ClaimFunction is the name of the function that returns a claim of the user's token.
 const ClaimFunction = "jwt"
 
-// The names of current_setting for custom settings, and of session_user. DuckDB has its own of both.
+// The names of current_setting for custom settings, of session_user and of current_user. DuckDB has
+// functions of its own for these.
 const (
 	SettingFunction     = "pg_current_setting"
 	SessionUserFunction = "pg_session_user"
+	CurrentUserFunction = "pg_current_user"
 )
 
 // Environment holds what the results of volatile functions depend on.
 type Environment struct {
-	Now   int64 // microseconds since 1970-01-01 UTC
-	User  string
-	Role  string
-	Claim func(path string) (string, bool) // of the user's token
-	IDs   interface {
+	Now    int64 // microseconds since 1970-01-01 UTC
+	User   string
+	UserID string // differs from User in a SECURITY DEFINER routine
+	Role   string
+	Claim  func(path string) (string, bool) // of the user's token
+	IDs    interface {
 		UUIDv7() (datum.Value, error)
 		ULID() datum.Value
 		Snowflake(now int64) int64
@@ -140,8 +143,12 @@ func volatileFunctions() []function {
 			}, column: "snowflake_id", fills: []datum.Kind{datum.BigInt}},
 		},
 		{
-			call: "current_user_id()", aliases: "current_user", about: "the name of the user", gives: "TEXT",
-			volatile: &volatile{kind: funckind.Caller, value: func(s Environment) (datum.Value, error) { return datum.TextOf(s.User), nil }, column: "current_user_id", fills: []datum.Kind{datum.Text, datum.UUID, datum.SmallInt, datum.Integer, datum.BigInt}},
+			call: "current_user_id()", about: "the name of the user, also within a `SECURITY DEFINER` routine", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, value: func(s Environment) (datum.Value, error) { return datum.TextOf(s.UserID), nil }, column: "current_user_id", fills: nameKinds},
+		},
+		{
+			call: "pg_current_user()", aliases: "current_user", about: "the name of the user, or of the owner within a `SECURITY DEFINER` routine", gives: "TEXT",
+			volatile: &volatile{kind: funckind.Caller, value: func(s Environment) (datum.Value, error) { return datum.TextOf(s.User), nil }, column: CurrentUserFunction, fills: nameKinds},
 		},
 		{
 			call: "current_role()", about: "the user's role if the token is from an external issuer, otherwise the name of the user", gives: "TEXT",
@@ -161,6 +168,9 @@ func volatileFunctions() []function {
 		},
 	}
 }
+
+// nameKinds has the kinds of the columns whose default can be the name of a user.
+var nameKinds = []datum.Kind{datum.Text, datum.UUID, datum.SmallInt, datum.Integer, datum.BigInt}
 
 // DefaultFunction returns the name under which the catalog stores the DEFAULT name(). It returns ""
 // if the function cannot be a DEFAULT.

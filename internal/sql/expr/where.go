@@ -69,7 +69,7 @@ type Session builtin.Environment
 func SessionOf(c *identity.Caller) Session {
 	claims := c.Login.Claims
 	return Session{
-		User: c.Name, Role: c.Role(), SessionUser: c.SessionUser(), Settings: c.Login.Settings.Values(),
+		User: c.Name, UserID: c.ID(), Role: c.Role(), SessionUser: c.SessionUser(), Settings: c.Login.Settings.Values(),
 		Claim: func(path string) (string, bool) { return identity.Login{Claims: claims}.Claim(path) },
 	}
 }

@@ -94,7 +94,7 @@ func meaningOf(o *catalog.Object) string {
 		parts = append(parts, p.Default)
 	}
 	if r.Definer {
-		parts = append(parts, r.Owner)
+		parts = append(parts, r.Owner, r.CallerRows)
 	}
 	return fmt.Sprintln(parts...)
 }

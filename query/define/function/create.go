@@ -8,6 +8,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -31,6 +32,7 @@ func (s definer) create(ctx context.Context, st *pg.CreateFunctionStmt) error {
 				return err
 			}
 		}
+		s.keepCallerRows(r)
 		if err := s.put(ctx, d, r); err != nil {
 			return err
 		}
@@ -44,12 +46,28 @@ func (s definer) alter(ctx context.Context, st *pg.AlterFunctionStmt) error {
 		if err != nil {
 			return err
 		}
+		wasDefiner := r.Definer
 		r.Object, s.Revokes = new(*r.Object), r.Definer
 		if err := cmp.Or(s.Checker().RequireObjectOwner(r.Object), s.setOptions(r, st.Actions)); err != nil {
 			return err
 		}
+		if r.Definer && !wasDefiner {
+			s.keepCallerRows(r)
+		}
 		return s.put(ctx, d, r)
 	})
+}
+
+// keepCallerRows sets CallerRows where that matters, once all nodes would obey it.
+func (s definer) keepCallerRows(r *routinedef.Routine) {
+	if !r.Definer && r.Result.Builtin != "trigger" {
+		return
+	}
+	r.CallerRows = s.Writer.Has(feature.Conversions)
+	isPerUser := func(t *catalog.Table) bool { return t.Kind == catalog.User }
+	if !r.CallerRows && slices.ContainsFunc(s.View().Catalog.Tables(), isPerUser) {
+		s.Noticef("%s may mix the rows of users in user tables; define it again when all nodes are upgraded", r.Name)
+	}
 }
 
 func (s definer) put(ctx context.Context, d *ddl.Editor, r *routinedef.Routine) error {

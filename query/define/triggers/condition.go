@@ -10,8 +10,10 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/proto"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
@@ -36,6 +38,11 @@ func (c *creation) setCondition(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.namesOwner {
+		if err := c.s.Writer.Require(ctx, feature.Conversions, "_user in the condition of a trigger"); err != nil {
+			return err
+		}
+	}
 	if c.When, err = fragmentsOf(tree); err != nil {
 		return err
 	}
@@ -44,6 +51,9 @@ func (c *creation) setCondition(ctx context.Context) error {
 		t.Row, t.RelID = c.s.View().ViewRowType(c.view)
 	} else {
 		t.Row = pgcatalog.RowType(c.table)
+	}
+	if c.namesOwner {
+		t.Owner.Type = pgvalue.Builtin(pgvalue.Text)
 	}
 	described.Describe = true
 	t.Old, t.New = make([]datum.Value, len(t.Row.Fields)), make([]datum.Value, len(t.Row.Fields))
@@ -106,6 +116,10 @@ func (c *creation) markColumn(n *pg.ColumnRef) error {
 		return invalid("the WHEN condition of a statement trigger cannot use columns")
 	case c.Events&without != 0:
 		return invalid("the WHEN condition of a trigger for %s cannot use %s", triggerdef.Names(without)[0], strings.ToUpper(record))
+	}
+	if c.table.Kind == catalog.User && len(n.Fields) == 2 && n.Fields[1].GetString_().GetSval() == catalog.UserColumn {
+		c.namesOwner = true // the column can be neither renamed nor dropped, so it needs no mark
+		return nil
 	}
 	generated := c.table.GeneratedColumns() != nil
 	if len(n.Fields) > 1 && n.Fields[1].GetAStar() == nil {

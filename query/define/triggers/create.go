@@ -30,6 +30,8 @@ type creation struct {
 	relation
 	s  *object.Statement
 	st *pg.CreateTrigStmt
+
+	namesOwner bool // WHEN has the column _user
 }
 
 func invalid(format string, args ...any) error {

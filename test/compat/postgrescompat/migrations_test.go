@@ -74,19 +74,25 @@ func TestDumpKeepsCharacters(t *testing.T) {
 func TestDumpKeepsRowOwners(t *testing.T) {
 	t.Parallel()
 	s := startKalam(t)
-	s.psql("CREATE USER ann PASSWORD '" + password + `'; CREATE TABLE t (id int PRIMARY KEY) WITH (type = 'user'); GRANT ALL ON t TO ann;
+	s.psql("CREATE USER ann PASSWORD '" + password + `';
+		CREATE TABLE t (id int PRIMARY KEY, old int, twice int GENERATED ALWAYS AS (2 * id) STORED) WITH (type = 'user');
+		CREATE TABLE child (parent int REFERENCES t) WITH (type = 'user');
+		ALTER TABLE t DROP old; GRANT ALL ON t, child TO ann;
 		INSERT INTO t VALUES (1);
 		\connect - ann
-		INSERT INTO t VALUES (1)`)
-	for _, option := range []string{"", "--inserts"} {
-		if got := s.run("sh", "-c", "! pg_dump -f dump.sql "+option+" 2>&1"); !strings.Contains(got, "owners of its rows") {
-			t.Errorf("pg_dump %s: %s", option, got)
+		INSERT INTO t VALUES (1), (2); INSERT INTO child VALUES (2)`)
+	const rows = `SELECT _user, id, twice, parent FROM public.t LEFT JOIN (SELECT _user, parent, parent AS id FROM public.child) c
+		USING (_user, id) ORDER BY 1, 2`
+	for _, option := range []string{"--no-sync", "--inserts", "--column-inserts"} {
+		s.psql("DROP TABLE child, t;\n" + s.dump(option))
+		s.equal(s.psql(rows), "ann|1|2|\nann|2|4|2\nroot|1|2|")
+	}
+	for _, command := range []string{"pg_dump -U ann", "pg_dump -d options=-ckalam.table_options=off"} {
+		if got := s.run("sh", "-c", "! "+command+" -f dump.sql 2>&1"); !strings.Contains(got, "owners of its rows") {
+			t.Errorf("%s: %s", command, got)
 		}
 	}
-	s.equal(s.psql(`\copy t (_user, id) TO rows
-		DROP TABLE t;`+s.dump("--exclude-table-data=t")+`
-		\copy public.t (_user, id) FROM rows
-		COPY (SELECT _user, id FROM ONLY public.t ORDER BY 1) TO STDOUT`), "ann\t1\nroot\t1")
+	s.equal(s.psql("SELECT count(*) FROM pg_attribute WHERE attname = '_user'"), "0")
 }
 
 func TestDumpDoesNotOpenAProtectedView(t *testing.T) {
