@@ -72,7 +72,11 @@ func (w *Writer) decide(ctx context.Context, group log.GroupID, b *mutation.Batc
 	if err := w.recallEvents(ctx, b.Mutations); err != nil {
 		return out, err
 	}
-	err := w.authorized(ctx, group, b, func(at log.Index) (err error) {
+	b, err := w.withCommitFence(b, group)
+	if err != nil {
+		return out, err
+	}
+	err = w.authorized(ctx, group, b, func(at log.Index) (err error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), large.Patience)
 		defer cancel()
 		if out, err = decodeReceipt(w.propose(ctx, group, b, at)); err == nil {

@@ -40,6 +40,9 @@ type Preview struct {
 	// Commits makes Add check the deferred constraints too.
 	Commits bool
 
+	// Screening, if set, postpones checks until Commits is set.
+	Screening *constraint.Screening
+
 	// Limit, unless it is 0, is the number of rows that all mutations together may cascade to or add to
 	// keys. Beyond it, or beyond what one batch may do, Add and Try stop with ErrOutgrown before Admit.
 	Limit int
@@ -150,6 +153,7 @@ func (p *Preview) prepare(b *mutation.Batch) error {
 		dropExactValues(s.catalog, b)
 	}
 	s.watched = nil // the catalog may have changed
+	s.constraints.Screening = p.Screening
 	return s.reader.Reset(mutation.EncodeBatch(b))
 }
 

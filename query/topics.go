@@ -5,9 +5,11 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/broker"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // CreateTopic makes a topic for the caller of ctx, who owns it. The errors of this and the next
@@ -37,6 +39,12 @@ func (e *Engine) DropTopic(ctx context.Context, name string) error {
 	}
 	err = e.definitions.DropTopic(ctx, st, name)
 	return explainDependent(e.Materializer.Catalog(), st.Caller, err)
+}
+
+// BeginScreened begins the commit of a large Kafka transaction for the caller of ctx.
+func (e *Engine) BeginScreened(ctx context.Context, tables []log.TableID) (*write.Screened, error) {
+	caller, _ := identity.FromContext(ctx)
+	return e.writes.BeginScreened(ctx, &call.Call{Caller: caller, Now: clock.Micros(e.Clock), IDs: e.IDs}, tables)
 }
 
 // topicStatement is a statement that no SQL says; its text is for the audit log.

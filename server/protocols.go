@@ -9,10 +9,12 @@ import (
 	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/api/http/fileprogram"
 	"kalamlog.dev/kalam/api/kafka"
+	"kalamlog.dev/kalam/api/kafka/produce"
 	"kalamlog.dev/kalam/api/postgres"
 	"kalamlog.dev/kalam/api/schemaregistry"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/tier"
 	"kalamlog.dev/kalam/query"
@@ -106,6 +108,9 @@ func (s *Server) openKafka(context.Context) error {
 		Callers:      s.registry.Callers(),
 		SQL: func(ctx context.Context, sql string) error {
 			return s.engine.Run(ctx, query.Request{SQL: sql, Renew: s.auth.Renew}, unseen{})
+		},
+		BeginLarge: func(ctx context.Context, tables []log.TableID) (produce.Destination, error) {
+			return s.engine.BeginScreened(ctx, tables)
 		},
 		Throttle: s.http.Quotas().Wait,
 		Connect:  s.http.Quotas().Connect,

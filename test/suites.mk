@@ -43,6 +43,10 @@ kafka-compat: build kcat $(JUDGES) ## print the feature matrix of Kafka clients,
 kafka-mirror: build $(JUDGES) ## mirror a topic of Apache Kafka while either side is killed 20 times
 	KALAM_BINARY=$(abspath $(BIN)) KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./test/system -run '^TestMirror' -count 1 -v -timeout 30m
 
+.PHONY: kafka-flink
+kafka-flink: build $(FLINK)/Flink.class ## write to a table with Flink's exactly-once sink while both sides restart
+	KALAM_BINARY=$(abspath $(BIN)) FLINK_JARS=$(abspath $(FLINK)) $(GO) test ./test/compat/kafkaflink -count 1 -v -timeout 15m
+
 .PHONY: kafka-scripts
 kafka-scripts: $(JUDGES) ## run the scripts of raw Kafka requests against Kalam and against Apache Kafka
 	KAFKA_JUDGES=$(CURDIR)/$(JUDGES) $(GO) test ./api/kafka ./test/compat/apachekafka -run '^TestScripts$$/$(ONLY)' -count 1 -v -timeout 15m

@@ -14,12 +14,11 @@ const (
 
 // The thresholds of fetch, produce and node, around which the tests choose their sizes.
 const (
-	minReadAhead        = 64 << 10
-	minSharedBatch      = 2 << 10
-	batchBytes          = 64 << 10
-	batchOffsets        = 512
-	rowsPerFetch        = 1 << 20
-	rereadAfter         = 100 * time.Millisecond
-	maxTransactionBytes = 15 << 20
-	eraBits             = 20
+	minReadAhead   = 64 << 10
+	minSharedBatch = 2 << 10
+	batchBytes     = 64 << 10
+	batchOffsets   = 512
+	rowsPerFetch   = 1 << 20
+	rereadAfter    = 100 * time.Millisecond
+	eraBits        = 20
 )

@@ -1,12 +1,9 @@
 package kafka
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 )
@@ -46,20 +43,11 @@ func TestDebeziumUpdateKeepsLargeValues(t *testing.T) {
 func TestDebeziumUpdateInTransaction(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
-	k.sensors(1)
-	commit := func(id string, batches ...string) error {
-		c := k.client(kgo.TransactionalID(id))
-		err := c.BeginTransaction()
-		for _, value := range batches {
-			err = errors.Join(err, c.ProduceSync(t.Context(), &kgo.Record{Topic: "iot.sensors", Value: []byte(value)}).FirstErr())
-		}
-		return errors.Join(err, c.EndTransaction(t.Context(), kgo.TryCommit))
-	}
-	if commit("first", debeziumNewKey) == nil {
-		t.Error("a placeholder without a stored row was committed")
-	}
-	if err := commit("second", debeziumUpdate, debeziumInsert, debeziumUpdate); err != nil {
-		t.Fatal(err)
-	}
+	table := k.sensors(1)
+	k.commitBatches("iot.sensors", []string{debeziumNewKey})
+	k.commitBatches("iot.sensors", []string{debeziumUpdate}, []string{debeziumInsert}, []string{debeziumUpdate})
 	k.wantLargeValueKept()
+	if got := k.deadLetters(table); !slices.Equal(got, []string{debeziumNewKey}) {
+		t.Errorf("the dead letters are %q, want the placeholder without a stored row", got)
+	}
 }

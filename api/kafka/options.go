@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/api/kafka/rowrecord"
 	"kalamlog.dev/kalam/api/kafka/security"
+	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -51,6 +52,7 @@ type Materializer interface {
 	fetch.Materializer
 	offsets.Materializer
 	produce.Materializer
+	txn.Materializer
 }
 
 // Definitions changes topics on behalf of the caller in ctx: *query.Engine.
@@ -85,6 +87,7 @@ type Options struct {
 	Callers      *callers.Watcher                     // reports ended logins; nil: only requests detect them
 	SQL          func(context.Context, string) error  // required: runs a statement for the caller of the context
 	Throttle     func(*identity.Caller) time.Duration // how long a client waits before its next request; nil: it does not
+	BeginLarge   produce.BeginLarge                   // nil: transactions of more than one log entry cannot commit
 	// counts a connection as its caller's until release is called, or says why there are too many;
 	// nil: there may be any number
 	Connect    func(*identity.Caller) (release func(), err error)

@@ -95,6 +95,7 @@ func (s *Server) assemble() {
 	s.produce, s.transactions = produce.New(produce.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, ACLs: s.acls, Log: o.Log, Materializer: o.Materializer,
 		Definitions: o.Definitions, Rows: o.Rows, Grower: o.Grower, Schemas: o.Schemas, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
+		BeginLarge: o.BeginLarge, Registerer: o.Registerer,
 	}, txn.Options{
 		Node: s.node, Groups: s.groups, Log: o.Log, Materializer: o.Materializer,
 		IDs: o.IDs, MaxTimeout: o.MaxTransactionTimeout, Clock: o.Clock, Logger: o.Logger,

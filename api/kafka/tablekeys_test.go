@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -45,7 +46,7 @@ func TestRecordsThatViolateKeys(t *testing.T) {
 }
 
 // A producer that moves a child and then deletes its old parent may send the two in either order.
-func TestReorderedCascadeFailsTheCommit(t *testing.T) {
+func TestReorderedCascadeIsSetAside(t *testing.T) {
 	t.Parallel()
 	k := startStack(t, nil)
 	table := k.createTable("a", "t", 1, 1, column("id", datum.BigInt), column("up", datum.BigInt))
@@ -53,20 +54,13 @@ func TestReorderedCascadeFailsTheCommit(t *testing.T) {
 	a.PutKey(catalog.Key{Name: "up", Parts: parts, References: &catalog.Reference{Order: []int{0}, OnDelete: catalog.Cascade}})
 	k.write(must(ddl.Edit(k.state.Catalog()).ReplaceTable(a.Table(), 1).Result())(t))
 	k.dial().produce("a.t", 0, rowBatch(7, 0, `{"id":1}`, `{"id":2,"up":1}`, `{"id":3,"up":2}`))
-	commit := func(records ...kgo.Record) error {
-		c := k.client(kgo.TransactionalID("id"))
-		err := c.BeginTransaction()
-		for _, r := range records {
-			err = errors.Join(err, c.ProduceSync(t.Context(), &r).FirstErr())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c.EndTransaction(t.Context(), kgo.TryCommit)
+	move, remove := []string{`{"id":2}`}, []string{"1"}
+	k.commitBatches("a.t", remove, move)
+	if changes, aside := k.changeCount(table), k.deadLetters(table); changes != 4 || !slices.Equal(aside, remove) {
+		t.Errorf("reordered: %d changes, want 4; dead letters %q", changes, aside)
 	}
-	move, remove := kgo.Record{Topic: "a.t", Value: []byte(`{"id":2}`)}, kgo.Record{Topic: "a.t", Key: []byte("1")}
-	reordered, ordered := commit(remove, move), commit(move, remove)
-	if changes := k.log.End(log.Partition{Table: table.ID}); reordered == nil || ordered != nil || changes != 5 {
-		t.Errorf("reordered: %v; ordered: %v; %d changes, want 5", reordered, ordered, changes)
+	k.commitBatches("a.t", move, remove)
+	if changes := k.changeCount(table); changes != 6 {
+		t.Errorf("ordered: %d changes, want 6", changes)
 	}
 }

@@ -67,7 +67,7 @@ func CheckDeadLetters(c *catalog.Catalog, t *catalog.Table, tableOwner string) e
 // the dead letters of another role's table.
 func CheckDeadLetterName(c *catalog.Catalog, topic *catalog.Table, owner string) error {
 	t := c.SourceOfDeadLetters(topic)
-	if t == nil || !t.Options.DeadLetters || MayOwnDeadLetters(c, owner, t, c.OwnerOf(t.Object())) {
+	if t == nil || !c.HasDeadLetters(t) || MayOwnDeadLetters(c, owner, t, c.OwnerOf(t.Object())) {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "the topic %q is reserved for the owner of table %s", topic.Name, t.QualifiedName())

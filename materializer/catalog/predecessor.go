@@ -53,6 +53,19 @@ func (t *Table) HasHadID(id log.TableID) bool {
 	return t.ID == id || slices.ContainsFunc(t.Predecessors, func(p Predecessor) bool { return p.Table == id })
 }
 
+// TableOrSuccessor is like TableByID, but also accepts the ID of a predecessor.
+func (c *Catalog) TableOrSuccessor(id log.TableID) *Table {
+	if t := c.TableByID(id); t != nil {
+		return t
+	}
+	for _, t := range c.AllTables() {
+		if t.HasHadID(id) {
+			return t
+		}
+	}
+	return nil
+}
+
 // FirstOffset returns Table.FirstOffset of a stored table, or 0.
 func (c *Catalog) FirstOffset(id log.TableID) log.Offset {
 	if t := c.StoredTable(id); t != nil {

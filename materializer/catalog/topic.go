@@ -79,14 +79,25 @@ func NewTopicTable(name string, t Topic) *Table {
 // StagingPrefix is the name prefix of staging topics; see Topic.Staging.
 const StagingPrefix = "__rows."
 
+func stagingName(id log.TableID) string { return StagingPrefix + strconv.FormatUint(uint64(id), 10) }
+
 // StagingTopic returns the definition of the staging topic for transactional writes to t.
 func (t *Table) StagingTopic() TopicChange {
-	return TopicChange{Name: StagingPrefix + strconv.FormatUint(uint64(t.ID), 10), Topic: Topic{Partitions: t.Partitions, Staging: true}}
+	return TopicChange{Name: stagingName(t.ID), Topic: Topic{Partitions: t.Partitions, Staging: true}}
 }
 
-// StagingOf returns the staging topic of t, or nil if no transaction has written to t.
+// StagingOf returns the staging topic of t, or nil if no transaction has written to t. A table inherits
+// that of a predecessor.
 func (c *Catalog) StagingOf(t *Table) *Table {
-	if topic := c.TopicNamed(t.StagingTopic().Name); topic != nil && topic.IsVisible() && topic.Topic.Staging {
+	topic := c.stagingFor(t.ID)
+	for i := len(t.Predecessors) - 1; i >= 0 && topic == nil; i-- {
+		topic = c.stagingFor(t.Predecessors[i].Table)
+	}
+	return topic
+}
+
+func (c *Catalog) stagingFor(id log.TableID) *Table {
+	if topic := c.TopicNamed(stagingName(id)); topic != nil && topic.IsVisible() && topic.Topic.Staging {
 		return topic
 	}
 	return nil

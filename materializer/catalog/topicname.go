@@ -55,8 +55,13 @@ func (c *Catalog) TopicNamed(name string) *Table {
 	return nil
 }
 
-// DeadLetterTopic returns the name of the topic that receives the invalid records of t if the table
-// has dead letters enabled.
+// HasDeadLetters reports whether records for t can go to its dead-letter topic. The commit of a Kafka
+// transaction uses that topic even without the table option.
+func (c *Catalog) HasDeadLetters(t *Table) bool {
+	return t.Options.DeadLetters || c.StagingOf(t) != nil
+}
+
+// DeadLetterTopic returns the name of the topic that receives the invalid records of t.
 func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + deadLetterSuffix }
 
 const deadLetterSuffix = ".dead_letters"

@@ -188,6 +188,9 @@ func (f *Enforcer) act(at catalog.TableKey, c child, o *Outcome) error {
 	if raw == nil {
 		return err
 	}
+	if err := f.Screening.checkAction(c.Address, f.blame(c.cause.place)); err != nil {
+		return err
+	}
 	o.add(raw)
 	f.cause = c.cause
 	if c.cause.kind == deleted && c.cause.action(at.Key) == catalog.Cascade {

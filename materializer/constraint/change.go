@@ -127,7 +127,7 @@ func (f *Enforcer) add(at catalog.TableKey, v catalog.KeyValue, entry storage.En
 	if e.entry = entry.Key; !at.Key.IsStrict() {
 		note(e)
 	} else if f.isTaken(at, entry) {
-		if at.Table.Options.DeadLetters { // the holder may be a record that is rejected itself
+		if at.Table.Options.DeadLetters && f.Screening == nil { // the holder may be a record that is rejected itself
 			all := f.takeEvents()
 			return cmp.Or[error](f.checkAll(&all), f.violation(at, &e))
 		}

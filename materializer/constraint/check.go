@@ -62,6 +62,9 @@ func (f *Enforcer) takeEvents() eventList {
 
 // postpone keeps the events that end defers, and returns the others.
 func (f *Enforcer) postpone(end End, events *eventList) (due eventList, err error) {
+	if f.Screening != nil {
+		return f.postponeUnsuspected(events)
+	}
 	earlier := end.Recheck || end.Release != 0
 	if !f.deferrable && !earlier && f.step.Candidate() == f.noted {
 		return *events, nil
@@ -103,11 +106,22 @@ func (f *Enforcer) link(moves []Move) error {
 	return nil
 }
 
-// maxSeenBytes bounds the memory with which checkAll avoids checking a value twice.
+// maxSeenBytes bounds the memory with which eachViolation avoids checking a value twice.
 const maxSeenBytes = 8 << 20
 
 // checkAll checks the values of the events.
 func (f *Enforcer) checkAll(events *eventList) error {
+	return f.eachViolation(events, func(at catalog.TableKey, e *event) error {
+		culprit, err := f.culprit(at, e, events)
+		if err != nil {
+			return err
+		}
+		return f.violation(at, culprit)
+	})
+}
+
+// eachViolation calls found for the events whose values violate their keys, until it fails.
+func (f *Enforcer) eachViolation(events *eventList, found func(catalog.TableKey, *event) error) error {
 	type subject struct {
 		key   keyID
 		kind  eventKind
@@ -131,11 +145,7 @@ func (f *Enforcer) checkAll(events *eventList) error {
 		if ok, err := f.holds(at, e); ok || err != nil {
 			return err
 		}
-		culprit, err := f.culprit(at, e, events)
-		if err != nil {
-			return err
-		}
-		return f.violation(at, culprit)
+		return found(at, e)
 	})
 }
 

@@ -136,7 +136,11 @@ func (f *Enforcer) Finish(commits bool) (*problem.Error, error) {
 	}
 	_, err := f.end(End{})
 	if err == nil && commits {
-		err = f.checkAll(&f.deferred)
+		check := f.checkAll
+		if f.Screening != nil {
+			check = f.findSuspects
+		}
+		err = check(&f.deferred)
 		f.deferred = eventList{}
 	}
 	return f.result(err)
@@ -198,7 +202,7 @@ func (f *Enforcer) Accept(log.Appender) error {
 
 // resolve returns the current definition of a key. Its Key is nil if it was dropped.
 func (f *Enforcer) resolve(id keyID) catalog.TableKey {
-	t := tableOrSuccessor(f.step.Candidate(), id.table)
+	t := f.step.Candidate().TableOrSuccessor(id.table)
 	return catalog.TableKey{Table: t, Key: t.KeyByID(id.key)}
 }
 
@@ -243,17 +247,4 @@ func decode(t *catalog.Table, raw []byte) (r *row.Row, err error) {
 		*r, err = t.DecodeRow(raw)
 	}
 	return r, err
-}
-
-// tableOrSuccessor is like TableByID, but also accepts the ID of a predecessor.
-func tableOrSuccessor(c *catalog.Catalog, id log.TableID) *catalog.Table {
-	if t := c.TableByID(id); t != nil {
-		return t
-	}
-	for _, t := range c.AllTables() {
-		if t.HasHadID(id) {
-			return t
-		}
-	}
-	return nil
 }

@@ -46,6 +46,9 @@ type mode struct {
 	// Partial omits all actions, and all checks that follow a statement.
 	Partial bool
 
+	// Screening, unless it is nil, decides when the checks that follow a statement run.
+	Screening *Screening
+
 	workspace Workspace   // nil in memory
 	file      *spill.File // likewise
 

@@ -15,6 +15,8 @@ type Substitution struct {
 	Next *catalog.Table // the final definition of the hidden copy
 
 	KeepsOld bool // as the history of Next
+	// KeepsStaging passes the records of open Kafka transactions to Next. It needs feature.Conversions.
+	KeepsStaging bool
 	// Continued are the derived tables that keep their state. The others are created again.
 	Continued []*catalog.Table
 	// Restart returns the definition with which a materialized view is created again in c.
@@ -94,7 +96,11 @@ func (e substituter) switchTables(s Substitution, now int64) error {
 	if s.KeepsOld {
 		e.KeepTable(before.TableByID(old.ID), catalog.Drop{At: now, Successor: next.ID})
 	}
-	if err := e.removeTable(old).Apply(); err != nil {
+	remove := e.removeTable
+	if s.KeepsStaging {
+		remove = e.removeWithoutStaging
+	}
+	if err := remove(old).Apply(); err != nil {
 		return err
 	}
 	if err := (substituter{e.RenameTable(next, old.Name, now)}).inherit(before, old, next, now); err != nil {

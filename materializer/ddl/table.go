@@ -104,11 +104,15 @@ func (e *Editor) DropUnusedTopic(t *catalog.Table) *Editor {
 
 // removeTable removes t, the privileges on it, and its staging topic.
 func (e *Editor) removeTable(t *catalog.Table) *Editor {
-	e.removeObjects(e.Catalog.Objects().On(t.ID)...).removeRightsOn(t.Object()).removeTableRow(t)
+	e.removeWithoutStaging(t)
 	if staging := e.Catalog.StagingOf(t); staging != nil {
 		e.removeTable(staging)
 	}
 	return e
+}
+
+func (e *Editor) removeWithoutStaging(t *catalog.Table) *Editor {
+	return e.removeObjects(e.Catalog.Objects().On(t.ID)...).removeRightsOn(t.Object()).removeTableRow(t)
 }
 
 func (e *Editor) removeTableRow(t *catalog.Table) *Editor {

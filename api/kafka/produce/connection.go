@@ -86,9 +86,6 @@ type producerMemory struct {
 
 	mu   sync.Mutex
 	next map[topicPartition]nextBatch
-
-	staging    stagingTransaction
-	stagedSize rowsSize
 }
 
 // topicPartition identifies a partition by the topic name that the producer used.
@@ -101,12 +98,6 @@ type topicPartition struct {
 type nextBatch struct {
 	producer txn.Producer
 	sequence int32
-}
-
-// stagingTransaction identifies the last transaction that has written to tables.
-type stagingTransaction struct {
-	producer txn.Producer
-	number   uint64
 }
 
 // maxRememberedPartitions bounds the memory of a connection.
@@ -132,15 +123,4 @@ func (m *producerMemory) resumes(at topicPartition, h *recordbatch.Header) bool 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.next[at] == nextBatch{producerOf(h), h.BaseSequence}
-}
-
-// stage adds to the size of the rows that t has staged through the connection, and returns it.
-func (m *producerMemory) stage(t *txn.Transaction, size rowsSize) rowsSize {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if id := (stagingTransaction{t.Producer(), t.History.Number}); m.staging != id {
-		m.staging, m.stagedSize = id, rowsSize{}
-	}
-	m.stagedSize = m.stagedSize.plus(size)
-	return m.stagedSize
 }

@@ -31,7 +31,7 @@ func (w *rowWrite) divertBad(ctx context.Context) error {
 		return nil
 	}
 	if !w.topic.Table.Options.DeadLetters && !w.decided {
-		slices.SortFunc(w.bad, func(a, b badRecord) int { return a.place - b.place })
+		w.bad.sort()
 		return w.bad
 	}
 	to, err := w.s.deadLettersOf(ctx, w.topic.Table)
@@ -42,35 +42,53 @@ func (w *rowWrite) divertBad(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishBatch(to.Table, 0, letters)}, Authorize: w.batch.Authorize}
-	if h := &w.header; h.ProducerID >= 0 { // a batch that comes again finds its letters there
-		digest := fnv.New64a() // a retry may have other bad records than the first attempt
-		if h.Transactional {   // batches for different names can have equal sequence numbers
-			_, _ = fmt.Fprintf(digest, "%d/", w.stagedAt)
-		} else {
-			_, _ = fmt.Fprintf(digest, "%q%d/", w.sentTo, w.topic.Table.NamedAt())
+	key := w.lettersKey()
+	for i, records := range letters {
+		m := kafkarecord.PublishBatch(to.Table, 0, recordbatch.New(records))
+		b := &mutation.Batch{Mutations: []mutation.Mutation{m}, Authorize: w.batch.Authorize, IdempotencyKey: key}
+		if key != "" && i > 0 {
+			b.IdempotencyKey = fmt.Sprint(key, "/", i)
 		}
-		for _, bad := range w.bad[w.diverted:] {
-			_, _ = digest.Write(binary.AppendUvarint(nil, uint64(bad.place)))
+		receipt, err := w.s.o.Node.Write(ctx, b)
+		if err != nil {
+			return fmt.Errorf("write the bad records to %s: %w", to.Name, err)
 		}
-		b.IdempotencyKey = fmt.Sprintf("kafka/%d/%d/%d/%d/%d/%x",
-			w.topic.Table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, digest.Sum64())
-	}
-	if _, err := w.s.o.Node.Write(ctx, b); err != nil {
-		return fmt.Errorf("write the bad records to %s: %w", to.Name, err)
+		if !receipt.Replayed {
+			w.s.deadLetters.Add(float64(len(records)))
+		}
 	}
 	w.diverted = len(w.bad)
 	return nil
 }
 
-// letters returns a batch of the invalid records, each with its reason in a header.
-func (w *rowWrite) letters(bad []badRecord) ([]byte, error) {
+// lettersKey returns the idempotency key with which a repeated batch finds its new dead letters, or "" if
+// its producer is not idempotent.
+func (w *rowWrite) lettersKey() string {
+	h := &w.header
+	if h.ProducerID < 0 {
+		return ""
+	}
+	digest := fnv.New64a() // a retry may have other bad records than the first attempt
+	if h.Transactional {   // batches for different names can have equal sequence numbers
+		_, _ = fmt.Fprintf(digest, "%d/", w.stagedAt)
+	} else {
+		_, _ = fmt.Fprintf(digest, "%q%d/", w.sentTo, w.topic.Table.NamedAt())
+	}
+	for _, bad := range w.bad[w.diverted:] {
+		_, _ = digest.Write(binary.AppendUvarint(nil, uint64(bad.place)))
+	}
+	return fmt.Sprintf("kafka/%d/%d/%d/%d/%d/%x",
+		w.topic.Table.ID, w.part.Partition, h.ProducerID, h.ProducerEpoch, h.BaseSequence, digest.Sum64())
+}
+
+// letters returns the invalid records, each with its reason in a header. It divides them so that each
+// part fits into a log entry.
+func (w *rowWrite) letters(bad []badRecord) (parts [][]recordbatch.Record, _ error) {
 	reasons := make(map[int]string, len(bad))
 	for i := range bad {
 		reasons[bad[i].place] = bad[i].reason()
 	}
-	var all []recordbatch.Record
-	place := -1
+	place, size := -1, 0
 	err := recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
 		reason, ok := reasons[place]
@@ -79,13 +97,23 @@ func (w *rowWrite) letters(bad []badRecord) ([]byte, error) {
 		}
 		letter := *r
 		letter.Headers = append(slices.Clone(r.Headers), recordbatch.RecordHeader{Key: reasonHeader, Value: []byte(reason)})
-		all = append(all, letter)
+		if size += recordSize(&letter); parts == nil || size > maxEntryBytes {
+			parts, size = append(parts, nil), recordSize(&letter)
+		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], letter)
 		return nil
 	})
-	if err != nil {
-		return nil, err
+	return parts, err
+}
+
+// recordSize returns an upper bound for the bytes of r in an uncompressed batch.
+func recordSize(r *recordbatch.Record) int {
+	const perRecord, perHeader = 36, 10
+	size := perRecord + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += perHeader + len(h.Key) + len(h.Value)
 	}
-	return recordbatch.New(all), nil
+	return size
 }
 
 // deadLettersOf returns the dead-letter topic of a table. It creates a missing one for the table's

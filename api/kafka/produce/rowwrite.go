@@ -37,10 +37,13 @@ type rowWrite struct {
 	batch    mutation.Batch
 	records  []int // by mutation, the place of its record; the first may have none, which is -1
 	bad      badRecords
-	diverted int  // of the bad records, those that the topic of dead letters has
-	decided  bool // see stagedRows.WriteEach: bad records cannot be refused any more
+	diverted int // of the bad records, those that the topic of dead letters has
 
-	stagedAt log.Offset // in the hidden topic, if the batch was read from there
+	// These are set if the batch was read from the hidden topic.
+	decided  bool // its transaction commits, so bad records cannot be refused any more
+	stagedAt log.Offset
+	omitted  []int32 // the places of the records that draft skips, in order
+	locked   bool    // the commit has locked the table, so no column can grow
 }
 
 // appendRows writes the batch to a table.
@@ -152,13 +155,19 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 	}
 	d.Limit(may)
-	if s.o.Grower != nil {
+	if s.o.Grower != nil && !w.locked {
 		d.GrowWith(s.o.Grower)
 	}
 	place := -1
 	err = recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++
-		if w.header.ProducerID >= 0 {
+		if _, omitted := slices.BinarySearch(w.omitted, int32(place)); omitted {
+			return nil
+		}
+		if w.header.Transactional && !w.decided && recordSize(r) > maxEntryBytes { // it could not become a dead letter
+			return errcode.New(errcode.RecordListTooLarge, fmt.Sprintf("a record has more than %d MiB", maxEntryBytes>>20))
+		}
+		if w.header.ProducerID >= 0 && !w.decided {
 			w.digest.add(r)
 		}
 		m, err := d.Draft(r)
@@ -170,7 +179,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 			return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 		}
 		if p := rowjson.Fault(err); p != nil {
-			w.bad = append(w.bad, badRecord{place, int(w.header.Records), p})
+			w.reject(place, p)
 			return nil //nolint:nilerr // the record is refused or diverted together with the other bad ones
 		}
 		w.add(place, m)
@@ -178,9 +187,6 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	})
 	if err != nil {
 		return err
-	}
-	if w.header.Transactional && drafting.NeedsTriggers(s.o.Materializer.Catalog(), w.batch.Mutations) {
-		return errcode.New(errcode.InvalidRecord, "a Kafka transaction cannot fire triggers or call functions; use an idempotent producer without transactions")
 	}
 	also := identity.Access(0)
 	if t.Kind != catalog.Stream && t.Kind != catalog.Events {
@@ -202,6 +208,11 @@ func (w *rowWrite) draft(ctx context.Context) error {
 func (w *rowWrite) add(place int, m mutation.Mutation) {
 	w.records = append(w.records, place)
 	w.batch.Mutations = append(w.batch.Mutations, m)
+}
+
+// reject notes that the record at a place is invalid.
+func (w *rowWrite) reject(place int, why *problem.Error) {
+	w.bad = append(w.bad, badRecord{place, int(w.header.Records), why})
 }
 
 // commit writes the rows and returns the offset that the producer is told.
@@ -267,8 +278,7 @@ func (w *rowWrite) removeRefused(err error) bool {
 		return false
 	default:
 	}
-	p = rowrecord.Explain(&w.batch.Mutations[r.Mutation], p)
-	w.bad = append(w.bad, badRecord{w.records[r.Mutation], int(w.header.Records), p})
+	w.reject(w.records[r.Mutation], rowrecord.Explain(&w.batch.Mutations[r.Mutation], p))
 	w.records = slices.Delete(w.records, r.Mutation, r.Mutation+1)
 	w.batch.Mutations = slices.Delete(w.batch.Mutations, r.Mutation, r.Mutation+1)
 	return true
@@ -290,6 +300,10 @@ func (b *badRecord) reason() string {
 
 // badRecords is the error of a batch that is refused because of them.
 type badRecords []badRecord
+
+func (b badRecords) sort() {
+	slices.SortFunc(b, func(x, y badRecord) int { return x.place - y.place })
+}
 
 func (b badRecords) Error() string {
 	more := ""

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/acl"
@@ -19,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -36,6 +38,7 @@ type Log interface {
 // Materializer is the part of *materializer.Materializer that this package uses.
 type Materializer interface {
 	Catalog() *catalog.Catalog
+	NewPreview(now int64) *materializer.Preview
 	Preview(b *mutation.Batch, now int64) (*materializer.Preview, error)
 	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
 	Held(p log.Partition, producer int64, f func(log.BatchAt)) error
@@ -46,6 +49,9 @@ type Definitions interface {
 	CreateTopic(ctx context.Context, t catalog.TopicChange) error
 }
 
+// BeginLarge locks tables for a commit of any size by the caller in ctx.
+type BeginLarge func(ctx context.Context, tables []log.TableID) (Destination, error)
+
 // Options configures a Service. Fields are required unless nil is documented.
 type Options struct {
 	Node         *node.Node
@@ -54,9 +60,11 @@ type Options struct {
 	ACLs         *acl.Authorizer
 	Log          Log
 	Materializer Materializer
-	Definitions  Definitions    // nil: topics cannot be created
-	Rows         node.Writer    // writes rows as the caller, subject to row policies
-	Grower       rowjson.Grower // nil: plain NUMERIC columns keep their scale
+	Definitions  Definitions           // nil: topics cannot be created
+	Rows         node.Writer           // writes rows as the caller, subject to row policies
+	Grower       rowjson.Grower        // nil: plain NUMERIC columns keep their scale
+	BeginLarge   BeginLarge            // nil: transactions of more than one log entry cannot commit
+	Registerer   prometheus.Registerer // may be nil
 	Schemas      rowrecord.Payloads
 	IDs          *drafting.IDs
 	Clock        clock.Clock
@@ -67,11 +75,14 @@ type Options struct {
 type Service struct {
 	o            Options
 	transactions *txn.Coordinator
+	deadLetters  prometheus.Counter
 }
 
 // New returns a Service and its transaction coordinator, which depend on each other. It sets t.Rows.
 func New(o Options, t txn.Options) (*Service, *txn.Coordinator) {
 	s := &Service{o: o}
+	s.deadLetters = metric.New(o.Registerer, "kalam_kafka_").
+		Counter("dead_letters_total", "Invalid records that were written to the dead-letter topics of tables.")
 	t.Rows = stagedRows{s}
 	s.transactions = txn.New(t)
 	return s, s.transactions

@@ -4,135 +4,92 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // stagedRows implements txn.Rows: it converts the batches that a transaction has staged to rows.
 type stagedRows struct{ s *Service }
 
-// Mutations returns the rows of t, and writes its dead letters.
-func (r stagedRows) Mutations(ctx context.Context, t *txn.Transaction) ([]mutation.Mutation, error) {
-	writes, err := r.draft(ctx, t)
+// entryAttempts is how often a commit may lose to concurrent writers before it locks its tables.
+const entryAttempts = 3
+
+// Commit implements txn.Rows.
+func (r stagedRows) Commit(ctx context.Context, c *txn.Commit) error {
+	screen := &screen{s: r.s, commit: c, diverted: map[stagedID][]int32{}, letters: map[string]int{}}
+	defer screen.logDiverted()
+	for range entryAttempts {
+		err := screen.write(ctx, &entry{s: r.s, table: c.Tables[0].ID})
+		if needsLarge(err) {
+			break
+		}
+		if !isOvertaken(err) {
+			return err
+		}
+	}
+	return r.commitLarge(ctx, screen)
+}
+
+func (r stagedRows) commitLarge(ctx context.Context, screen *screen) error {
+	if r.s.o.BeginLarge == nil {
+		return materializer.ErrOutgrown
+	}
+	var tables []log.TableID
+	for _, t := range screen.commit.Tables {
+		tables = append(tables, t.ID)
+	}
+	to, err := r.s.o.BeginLarge(ctx, tables)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var all []mutation.Mutation
-	for _, w := range writes {
-		if err := w.divertBad(ctx); err != nil {
-			return nil, err
-		}
-		all = append(all, w.batch.Mutations...)
-	}
-	return all, nil
+	defer to.Close(context.WithoutCancel(ctx))
+	screen.locked = true
+	return screen.write(ctx, to)
 }
 
-// Rejected reports whether the rows themselves caused err, so that a retry would also fail.
-func (stagedRows) Rejected(err error) bool {
-	if r, ok := errors.AsType[*errcode.Error](err); ok {
-		return r.Code != errcode.NotLeaderOrFollower
-	}
-	_, bad := errors.AsType[badRecords](err)
-	_, refused := errors.AsType[*rejection.Refusal](err)
-	return bad || refused && !problem.Is(err, problem.UnknownTable) ||
-		problem.Is(err, problem.NotAtomic) || problem.Is(err, problem.BodyTooLarge) || problem.Is(err, problem.TooExpensive)
+// needsLarge reports whether err shows that the rows exceed the limits of one log entry.
+func needsLarge(err error) bool {
+	return problem.Is(err, problem.NotAtomic) || problem.Is(err, problem.BodyTooLarge) || problem.Is(err, problem.TooExpensive)
 }
 
-// draft converts the staged batches of t to mutations, and checks them against the current
-// rows and definitions.
-func (r stagedRows) draft(ctx context.Context, t *txn.Transaction) (all []*rowWrite, err error) {
-	preview, err := r.s.newPreview()
-	if err != nil {
-		return nil, err
-	}
-	var size rowsSize
-	for w, err := range r.s.staged(t) {
-		if err == nil {
-			err = w.draft(ctx)
-		}
-		if err == nil {
-			size = size.plus(sizeOf(w.batch.Mutations))
-			err = size.check()
-		}
-		if err != nil {
-			return nil, err
-		}
-		if err := w.try(preview); err != nil {
-			return nil, fmt.Errorf("%s: %w", w.topic.Name, err)
-		}
-		all = append(all, w.rowWrite)
-	}
-	return all, r.checkKeys(all)
+// isOvertaken reports whether the entry of a commit was refused because of a concurrent change.
+func isOvertaken(err error) bool {
+	decided := problem.Is(err, kafkastate.CommittedBefore) || problem.Is(err, kafkastate.AbortedBefore)
+	return isRowFault(err) && !decided || errors.Is(err, materializer.ErrRedefined)
 }
 
-// checkKeys sets aside the records that violate a unique constraint or a foreign key. It fails if
-// their table has no dead letters.
-func (r stagedRows) checkKeys(all []*rowWrite) error {
-	c := r.s.o.Materializer.Catalog()
-	for slices.ContainsFunc(all, func(w *rowWrite) bool { return c.HasKeyConstraints(w.topic.Table.ID) }) {
-		var b mutation.Batch
-		p, err := r.s.o.Materializer.Preview(&b, clock.Micros(r.s.o.Clock))
-		if err != nil {
-			return err
-		}
-		for _, w := range all {
-			b.Mutations = append(b.Mutations, w.batch.Mutations...)
-		}
-		p.Commits = true
-		if err = p.Add(&b); err == nil && len(all) > 1 {
-			return checkCascades(p, b.Mutations)
-		}
-		refusal, ok := errors.AsType[*rejection.Refusal](err)
-		if !ok {
-			return err
-		}
-		i := 0
-		for ; refusal.Mutation >= len(all[i].batch.Mutations); i++ {
-			refusal.Mutation -= len(all[i].batch.Mutations)
-		}
-		if !all[i].topic.Table.Options.DeadLetters || !all[i].removeRefused(err) {
-			return err
-		}
+// isRowFault reports whether err refuses a row for a reason that would recur.
+func isRowFault(err error) bool {
+	p := problem.As(err)
+	if _, refused := errors.AsType[*rejection.Refusal](err); !refused || p == nil {
+		return false
 	}
-	return nil
-}
-
-// checkCascades refuses a transaction whose cascades change a row that its last record for that row
-// stores. Producers reorder the batches of different partitions, so the intended result is unknown.
-func checkCascades(p *materializer.Preview, mutations []mutation.Mutation) error {
-	stores := make(map[mutation.Address]bool, len(mutations))
-	for i := range mutations {
-		if m := &mutations[i]; m.Op.IsRowOp() && m.Op != mutation.Check {
-			stores[m.Address()] = m.Op != mutation.Remove
-		}
+	switch p.Code {
+	case problem.UnknownTable, problem.NotAtomic, problem.Serialization, problem.Overloaded:
+		return false
+	default:
+		return true
 	}
-	for i := range mutations {
-		for _, c := range p.Cascades(i) {
-			if stores[mutation.Address{Partition: c.Partition, Key: string(c.Key)}] {
-				return problem.New(problem.ForeignKey, "a foreign key would change a row that the transaction also writes").
-					WithHint("change the referenced row in a separate transaction").Because(&rejection.Refusal{Mutation: i})
-			}
-		}
-	}
-	return nil
 }
 
 // WriteEach completes a commit during which an older release was stopped. That release wrote each
 // batch separately, with an idempotency key, and may have written some of them.
 func (r stagedRows) WriteEach(ctx context.Context, t *txn.Transaction) error {
-	for w, err := range r.s.staged(t) {
+	all, err := r.s.staged(t)
+	if err != nil {
+		return err
+	}
+	for _, b := range all {
+		w, err := r.s.readStaged(b)
 		if err != nil {
 			return err
 		}
-		w.decided = true
-		w.batch.IdempotencyKey = fmt.Sprintf("kafka/rows/%d/%d/%d", w.staging, w.part.Partition, w.stagedAt)
+		w.batch.IdempotencyKey = fmt.Sprintf("kafka/rows/%d/%d/%d", b.at.Table, b.number, b.offset)
 		if _, err := w.write(ctx); err != nil {
 			return fmt.Errorf("write the rows of a transaction to %s: %w", w.topic.Name, err)
 		}

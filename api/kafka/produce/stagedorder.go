@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,49 +31,51 @@ func (a stagedPlace) compare(b stagedPlace) int {
 	return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.index, b.index), cmp.Compare(a.arrival, b.arrival))
 }
 
-// heldBatch locates a staged batch.
-type heldBatch struct {
-	to     *topic.Topic
-	number int32 // of the partition that the producer named
+// stagedID locates a batch in a hidden topic.
+type stagedID struct {
 	at     log.Partition
 	offset log.Offset
-	place  stagedPlace
 }
 
-// stagedBatch is a batch that waits in a hidden topic.
-type stagedBatch struct {
-	*rowWrite
-	staging log.TableID
-	index   log.Index
+// heldBatch describes a staged batch.
+type heldBatch struct {
+	stagedID
+	to      *topic.Topic
+	number  int32 // of the partition that the producer named
+	records int
+	place   stagedPlace
 }
 
-// staged yields the batches that t has staged, those of each table in the order of their arrival.
-func (s *Service) staged(t *txn.Transaction) iter.Seq2[stagedBatch, error] {
-	return func(yield func(stagedBatch, error) bool) {
-		var all []heldBatch
-		for _, p := range t.Writes.Partitions {
-			held, err := s.placeHeld(t, p)
-			if err != nil {
-				yield(stagedBatch{}, err)
-				return
-			}
-			all = append(all, held...)
-		}
-		slices.SortStableFunc(all, func(a, b heldBatch) int { return a.place.compare(b.place) })
-		for _, b := range all {
-			if w, err := s.readStaged(b); !yield(w, err) || err != nil {
-				return
-			}
-		}
+func countRecords(batches []heldBatch) (n int) {
+	for i := range batches {
+		n += batches[i].records
 	}
+	return n
+}
+
+// staged returns the batches that t has staged, those of each table in the order of their arrival.
+func (s *Service) staged(t *txn.Transaction) (all []heldBatch, _ error) {
+	for _, p := range t.Writes.Partitions {
+		held, err := s.placeHeld(t, p)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, held...)
+	}
+	slices.SortStableFunc(all, func(a, b heldBatch) int { return a.place.compare(b.place) })
+	return all, nil
 }
 
 // placeHeld returns the batches that t has staged for a partition, with places that never decrease.
-// It keeps no records, because their size has not been checked yet.
+// It keeps no records, because they may not fit into memory.
 func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldBatch, error) {
-	to, ok := s.o.Topics.Current().OfTable(p.Table)
-	if !ok || to.HoldsBatches() {
+	table := s.o.Materializer.Catalog().TableOrSuccessor(p.Table)
+	if table == nil || table.Topic != nil {
 		return nil, nil
+	}
+	to, ok := s.o.Topics.Current().OfTable(table.ID)
+	if !ok { // it was dropped or replaced just now
+		return nil, problem.New(problem.Serialization, "the table %s has changed", table.QualifiedName())
 	}
 	at, offsets, err := s.held(t, to.Table, p.Partition)
 	if err != nil {
@@ -83,12 +84,13 @@ func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldB
 	all := make([]heldBatch, len(offsets))
 	for i, offset := range offsets {
 		b := &all[i]
-		*b = heldBatch{to: to, number: p.Partition, at: at, offset: offset}
-		w, err := s.readStaged(*b)
+		*b = heldBatch{stagedID: stagedID{at, offset}, to: to, number: p.Partition}
+		record, header, err := s.readBatch(*b)
 		if err != nil {
 			return nil, err
 		}
-		b.place = stagedPlace{s.o.Materializer.Catalog().GroupOf(at), w.index, w.header.BaseOffset}
+		b.records = int(header.Records)
+		b.place = stagedPlace{s.o.Materializer.Catalog().GroupOf(at), record.Index, header.BaseOffset}
 		if i > 0 && b.place.compare(all[i-1].place) < 0 { // it came through another connection
 			b.place = all[i-1].place
 		}
@@ -113,16 +115,22 @@ func (s *Service) held(t *txn.Transaction, table *catalog.Table, number int32) (
 	return at, held, nil
 }
 
-func (s *Service) readStaged(b heldBatch) (stagedBatch, error) {
+func (s *Service) readBatch(b heldBatch) (r log.Record, h recordbatch.Header, _ error) {
 	found, err := s.o.Log.Read(b.at, b.offset, 1)
 	if err != nil {
-		return stagedBatch{}, err
+		return r, h, err
 	}
 	if len(found) == 0 || found[0].Offset != b.offset {
-		return stagedBatch{}, fmt.Errorf("the staged batch at offset %d for %s is missing", b.offset, b.to.Name)
+		return r, h, fmt.Errorf("the staged batch at offset %d for %s is missing", b.offset, b.to.Name)
 	}
-	part := &kmsg.ProduceRequestTopicPartition{Partition: b.number, Records: found[0].Data}
-	header, err := recordbatch.ReadHeader(part.Records)
+	h, err = recordbatch.ReadHeader(found[0].Data)
+	return found[0], h, err
+}
+
+// readStaged returns the write of a batch whose transaction commits.
+func (s *Service) readStaged(b heldBatch) (*rowWrite, error) {
+	record, header, err := s.readBatch(b)
+	part := &kmsg.ProduceRequestTopicPartition{Partition: b.number, Records: record.Data}
 	p := &produced{s: s, topic: b.to, part: part, header: header}
-	return stagedBatch{&rowWrite{produced: p, stagedAt: b.offset}, b.at.Table, found[0].Index}, err
+	return &rowWrite{produced: p, decided: true, stagedAt: b.offset}, err
 }

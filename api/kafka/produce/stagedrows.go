@@ -2,8 +2,6 @@ package produce
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/topic"
@@ -13,46 +11,15 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/rejection"
 )
 
 // The rows that a transaction writes to a table wait in a hidden topic, in the producer's batches.
-// At the commit the coordinator writes all of them in one log entry (txn/commitrows.go). It then aborts
-// the transaction in the hidden topic, whose records are no longer needed.
-
-// The most that one transaction can write to tables. A log entry has up to 16 MiB.
-const (
-	maxTransactionRows  = 100_000
-	maxTransactionBytes = 15 << 20
-)
-
-// rowsSize is how much of a log entry some rows take.
-type rowsSize struct{ rows, bytes int }
-
-func sizeOf(mutations []mutation.Mutation) rowsSize {
-	const framing = 8 // bytes of a mutation beside its key and row
-	size := rowsSize{rows: len(mutations)}
-	for i := range mutations {
-		size.bytes += framing + mutations[i].Size()
-	}
-	return size
-}
-
-func (a rowsSize) plus(b rowsSize) rowsSize { return rowsSize{a.rows + b.rows, a.bytes + b.bytes} }
-
-// check refuses more rows than a transaction can write.
-func (a rowsSize) check() error {
-	if a.rows <= maxTransactionRows && a.bytes <= maxTransactionBytes {
-		return nil
-	}
-	return errcode.New(errcode.RecordListTooLarge, fmt.Sprintf(
-		"a transaction can write up to %d rows and %d MiB to tables; commit more often",
-		maxTransactionRows, maxTransactionBytes>>20))
-}
+// The commit writes all of them atomically (stagedcommit.go). It then aborts the transaction in the
+// hidden topic, whose records are no longer needed.
 
 // stageRowsOf ensures that a table has a staging topic. The commit checks no row policies and does
 // not know the claims of the producer's token, so it rejects callers and defaults that depend on
@@ -76,7 +43,8 @@ func (s *Service) stageRowsOf(ctx context.Context, topics *topic.View, t *topic.
 	return errcode.None
 }
 
-// stage keeps the batch until its transaction ends. It refuses what could not be committed now.
+// stage keeps the batch until its transaction ends. It refuses the records that are invalid regardless of
+// the other batches.
 func (w *rowWrite) stage(ctx context.Context) error {
 	s, table := w.s, w.topic.Table
 	if code := s.stageRowsOf(ctx, s.o.Topics.For(ctx, identity.Produce), w.topic); code != errcode.None {
@@ -89,17 +57,16 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	if err := w.draft(ctx); err != nil {
 		return err
 	}
+	if drafting.NeedsTriggers(s.o.Materializer.Catalog(), w.batch.Mutations) {
+		return errcode.New(errcode.InvalidRecord, errTriggers.Message+"; "+errTriggers.Hint)
+	}
 	for i := range w.batch.Mutations {
 		// The row of a Patch may be in an earlier batch of the transaction, so only the commit checks it.
 		if m := &w.batch.Mutations[i]; m.Op == mutation.Patch {
 			m.Where, m.Miss = expr.Literal{Value: datum.BoolOf(false)}, mutation.Skip
 		}
 	}
-	if err := w.try(nil); err != nil {
-		return err
-	}
-	size := sizeOf(w.batch.Mutations)
-	if err := w.memory.stage(t, rowsSize{}).plus(size).check(); err != nil {
+	if err := w.try(); err != nil {
 		return err
 	}
 	staging := s.o.Materializer.Catalog().StagingOf(table)
@@ -113,7 +80,6 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	if _, err := w.publish(ctx, staging); err != nil {
 		return err
 	}
-	w.memory.stage(t, size)
 	return s.transactions.ConfirmStaged(ctx, t, transactionPartition(w.topic, w.part.Partition), staging)
 }
 
@@ -126,38 +92,23 @@ func codeOfProducer(code errcode.Code) errcode.Code {
 	return code
 }
 
-// try previews the rows after those of earlier, which may be nil, and sets the bad ones aside. It
-// refuses the batch if there are any and the table has no dead letters.
-func (w *rowWrite) try(earlier *materializer.Preview) (err error) {
-	if earlier == nil {
-		if earlier, err = w.s.newPreview(); err != nil {
+// try previews the rows, and refuses the batch if some are invalid and the table has no dead letters. It
+// ignores keys, which hold only for all rows of a transaction together.
+func (w *rowWrite) try() error {
+	if w.topic.Table.Options.DeadLetters {
+		return nil
+	}
+	preview := w.s.o.Materializer.NewPreview(clock.Micros(w.s.o.Clock))
+	preview.IgnoreKeys()
+	for {
+		err := preview.Add(&w.batch)
+		switch {
+		case err == nil && len(w.bad) > 0:
+			return w.bad
+		case err == nil || !w.removeRefused(err):
 			return err
 		}
 	}
-	for len(w.batch.Mutations) > 0 {
-		if err = earlier.Add(&w.batch); err == nil {
-			break
-		}
-		if r, ok := errors.AsType[*rejection.Refusal](err); ok {
-			r.Mutation -= len(earlier.Applied)
-		}
-		if !w.removeRefused(err) {
-			return err
-		}
-	}
-	if len(w.bad) > 0 && !w.topic.Table.Options.DeadLetters {
-		return w.bad
-	}
-	return nil
-}
-
-// newPreview ignores keys, which only hold for all rows of a transaction together.
-func (s *Service) newPreview() (*materializer.Preview, error) {
-	p, err := s.o.Materializer.Preview(new(mutation.Batch), clock.Micros(s.o.Clock))
-	if err == nil {
-		p.IgnoreKeys()
-	}
-	return p, err
 }
 
 // checkNoTransaction refuses a plain batch of a producer that has staged rows for the partition.

@@ -90,10 +90,10 @@ func (c *Coordinator) addGroup(ctx context.Context, t *Transaction, group string
 	})
 }
 
-// AddPartition adds a partition to t without storing t. The rows of a transaction are one log
-// entry, so all its SQL tables must be in one Raft group.
+// AddPartition adds a partition to t without storing t. The rows of a transaction are written
+// atomically, so all its SQL tables must be in one Raft group.
 func (t *Transaction) AddPartition(c *catalog.Catalog, p Partition) error {
-	if t.has(p.Table.ID, p.Number) {
+	if t.has(p) {
 		return nil
 	}
 	if p.Table.Topic == nil {
@@ -108,7 +108,7 @@ func (t *Transaction) AddPartition(c *catalog.Catalog, p Partition) error {
 // tables returns the SQL tables that t writes to and that still exist.
 func (t *Transaction) tables(c *catalog.Catalog) (all []*catalog.Table) {
 	for _, p := range t.Writes.Partitions {
-		if table := c.TableByID(p.Table); table != nil && table.Topic == nil && !slices.Contains(all, table) {
+		if table := c.TableOrSuccessor(p.Table); table != nil && table.Topic == nil && !slices.Contains(all, table) {
 			all = append(all, table)
 		}
 	}

@@ -52,7 +52,7 @@ func (c *Coordinator) ForBatch(ctx context.Context, b *Batch) (*Transaction, err
 
 // accepts reports whether t is ongoing and includes p.
 func (t *Transaction) accepts(p Partition) bool {
-	return t.State == Ongoing && t.has(p.Table.ID, p.Number)
+	return t.State == Ongoing && t.has(p)
 }
 
 // ConfirmStaged checks that t was still ongoing when a batch for p was written to the staging

@@ -2,26 +2,36 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-// A transaction that has written to tables commits with one log entry. The entry contains the
-// outcome for each table, all rows, and the markers of the topics in the same Raft group. If a
-// table rejects a row, the coordinator writes the outcome "aborted" instead. Tables accept only the
-// first outcome, so coordinators that retry or overlap agree, and the rows are written at most
-// once.
+// Commit describes the write of the rows that a transaction has staged for SQL tables.
+type Commit struct {
+	Transaction *Transaction
+	Tables      []*catalog.Table // at least one, all in one Raft group
 
-// CommitRows writes the rows of a transaction whose producer has requested a commit. If a table
-// rejects them, it aborts the transaction.
+	// Header must be written atomically with the rows. It has the outcome for each table, and the markers
+	// of the topics in the same Raft group. A table accepts only its first outcome, so the rows are
+	// written once even if coordinators retry or overlap.
+	Header *mutation.Batch
+
+	// CheckUndecided returns an error if the tables already have an outcome.
+	CheckUndecided func() error
+}
+
+// CommitRows writes the rows of a transaction whose producer has requested a commit. After an error, it
+// must be called again. It aborts the transaction only if an older release has begun to do so.
 func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	cat := c.o.Materializer.Catalog()
 	if !slices.ContainsFunc(t.Writes.Partitions, func(p WrittenPartition) bool {
@@ -42,45 +52,40 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	if t.History.Number == 0 {
 		return c.o.Rows.WriteEach(ctx, t)
 	}
-	reason := c.writeRows(ctx, t, tables)
-	if reason == nil || problem.Is(reason, kafkastate.CommittedBefore) {
-		return nil
+	err := c.writeRows(ctx, t, tables)
+	switch _, hasCode := errors.AsType[*errcode.Error](err); {
+	case problem.Is(err, kafkastate.CommittedBefore): // its rows may not be visible yet
+		return c.awaitRows(ctx, tables)
+	case problem.Is(err, kafkastate.AbortedBefore):
+		return c.failCommit(ctx, t, err)
+	case hasCode: // a code for producers would make the client give up
+		return errors.New("write its rows: " + err.Error())
 	}
-	if !c.o.Rows.Rejected(reason) {
-		return reason
-	}
-	_, err := c.write(ctx, c.outcomes(t, tables, false)...)
-	switch {
-	case problem.Is(err, kafkastate.CommittedBefore):
-		return nil
-	case err != nil && !problem.Is(err, kafkastate.AbortedBefore):
-		return err
-	}
-	return c.failCommit(ctx, t, reason)
-}
-
-// outcomes returns the mutations that record the outcome of t in its tables.
-func (c *Coordinator) outcomes(t *Transaction, tables []*catalog.Table, commit bool) []mutation.Mutation {
-	all := make([]mutation.Mutation, len(tables))
-	for i, table := range tables {
-		all[i] = kafkarecord.PublishOutcome(table, c.marker(t.Producer(), commit), t.History.Number)
-	}
-	return all
-}
-
-// writeRows proposes the entry that commits t.
-func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
-	b := &mutation.Batch{Caller: t.User, Mutations: c.outcomes(t, tables, true), Commits: true}
-	if _, err := c.o.Materializer.Preview(b, clock.Micros(c.o.Clock)); err != nil {
-		return err // an earlier attempt has recorded an outcome
-	}
-	rows, err := c.o.Rows.Mutations(ctx, t)
-	if err != nil {
-		return err
-	}
-	b.Mutations = append(b.Mutations, rows...)
-	group := groupOfTable(c.o.Materializer.Catalog(), tables[0])
-	b.Mutations = append(b.Mutations, c.markers(t)[group]...)
-	_, err = c.o.Node.Write(ctx, b)
 	return err
+}
+
+func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
+	outcomes := make([]mutation.Mutation, len(tables))
+	for i, table := range tables {
+		outcomes[i] = kafkarecord.PublishOutcome(table, c.marker(t.Producer(), true), t.History.Number)
+	}
+	checkUndecided := func() error {
+		_, err := c.o.Materializer.Preview(&mutation.Batch{Mutations: outcomes}, clock.Micros(c.o.Clock))
+		return err
+	}
+	if err := checkUndecided(); err != nil {
+		return err
+	}
+	markers := c.markers(t)[groupOfTable(c.o.Materializer.Catalog(), tables[0])]
+	header := &mutation.Batch{Caller: t.User, Mutations: slices.Concat(outcomes, markers), Commits: true}
+	return c.o.Rows.Commit(ctx, &Commit{Transaction: t, Tables: tables, Header: header, CheckUndecided: checkUndecided})
+}
+
+// awaitRows waits for a commit of several entries that another coordinator has decided.
+func (c *Coordinator) awaitRows(ctx context.Context, tables []*catalog.Table) error {
+	ids := make([]log.TableID, len(tables))
+	for i, t := range tables {
+		ids[i] = t.ID
+	}
+	return c.o.Materializer.AwaitLarge(ctx, ids...)
 }

@@ -26,16 +26,13 @@ type Groups interface {
 	EndPending(ctx context.Context, group string, t *coordinator.Transaction, commit bool) errcode.Code
 }
 
-// Rows provides the rows that a transaction has staged for SQL tables.
+// Rows writes the rows that a transaction has staged for SQL tables.
 type Rows interface {
-	// Mutations validates the rows of t against the current tables, writes its dead letters, and
-	// returns the mutations that write the remaining rows.
-	Mutations(ctx context.Context, t *Transaction) ([]mutation.Mutation, error)
+	// Commit writes the records that are invalid by now as dead letters, and then the others as rows.
+	Commit(ctx context.Context, c *Commit) error
 	// WriteEach writes each staged batch separately and idempotently. It completes a commit that
 	// an older release started.
 	WriteEach(ctx context.Context, t *Transaction) error
-	// Rejected reports whether the rows themselves caused err, so that a retry would also fail.
-	Rejected(err error) bool
 }
 
 // Log is the part of *log.Log that the coordinator uses.
@@ -50,6 +47,7 @@ type Materializer interface {
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
 	Preview(b *mutation.Batch, now int64) (*materializer.Preview, error)
+	AwaitLarge(ctx context.Context, tables ...log.TableID) error
 }
 
 // Options configures a Coordinator. All fields are required.

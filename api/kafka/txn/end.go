@@ -129,7 +129,7 @@ func (c *Coordinator) abortOrFinish(ctx context.Context, t *Transaction, previou
 }
 
 // Finish writes the outcome of t to each table, partition and group, and stores that t is complete.
-// It is idempotent. A commit becomes an abort if a table rejects its rows.
+// It is idempotent.
 func (c *Coordinator) Finish(ctx context.Context, t *Transaction) error {
 	if t.State == PrepareCommit {
 		if err := c.CommitRows(ctx, t); err != nil {
@@ -213,7 +213,7 @@ func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, marker
 // table: the table itself if it is a topic, otherwise its staging topic. It returns nil if that
 // topic no longer exists.
 func markedTopic(c *catalog.Catalog, id log.TableID) (topic *catalog.Table, rows bool) {
-	t := c.TableByID(id)
+	t := c.TableOrSuccessor(id)
 	if t == nil || t.Topic != nil {
 		return t, false
 	}

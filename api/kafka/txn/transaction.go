@@ -96,8 +96,10 @@ type WrittenPartition struct {
 	Partition int32       `json:"partition"`
 }
 
-func (t *Transaction) has(table log.TableID, partition int32) bool {
-	return slices.ContainsFunc(t.Writes.Partitions, func(p WrittenPartition) bool { return p.Table == table && p.Partition == partition })
+func (t *Transaction) has(p Partition) bool {
+	return slices.ContainsFunc(t.Writes.Partitions, func(w WrittenPartition) bool {
+		return w.Partition == p.Number && p.Table.HasHadID(w.Table)
+	})
 }
 
 // ending reports whether the outcome is decided but not yet written everywhere.

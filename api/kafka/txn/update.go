@@ -88,7 +88,8 @@ func lostRace(err error) bool {
 // transient reports whether a failed write may succeed when it is retried.
 func transient(err error) bool {
 	return problem.Is(err, problem.Timeout) || problem.Is(err, problem.Overloaded) ||
-		problem.Is(err, problem.ShuttingDown) || errors.Is(err, context.DeadlineExceeded)
+		problem.Is(err, problem.Deadlock) || problem.Is(err, problem.Serialization) ||
+		problem.Is(err, problem.ShuttingDown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // updateTransaction locks a transactional ID, checks that the caller may use it, and calls f with

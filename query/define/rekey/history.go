@@ -59,6 +59,7 @@ func (r *Change) succeed(s *ddl.Substitution, now int64) error {
 		p.Loaded = r.Lossless && !inherited && changes == changesUpTo(r.hidden, r.copied)
 		s.KeepsOld = needed || !r.Lossless || committed <= maxKeptLoad
 	}
+	s.KeepsStaging = r.Writer.Has(feature.Conversions)
 	ddl.Succeed(r.Old, s.Next, p)
 	return nil
 }

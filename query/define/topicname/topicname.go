@@ -80,7 +80,7 @@ func (s *Claimant) ClaimDeadLetters(ctx context.Context, c *catalog.Catalog, t *
 // if it belongs to the previous owner, who could not keep it.
 func (s *Claimant) MoveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	topic := c.TopicNamed(t.DeadLetterTopic())
-	if topic == nil || !t.Options.DeadLetters {
+	if topic == nil || !c.HasDeadLetters(t) {
 		return nil, nil
 	}
 	holder := c.OwnerOf(topic.Object())

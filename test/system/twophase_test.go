@@ -1,0 +1,244 @@
+package system
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"kalamlog.dev/kalam/api/wire"
+)
+
+// These tests take the steps of Flink's exactly-once sink, which test/compat/kafkaflink runs itself. It
+// flushes a transaction, stores the producer's ID in a checkpoint, and commits later from any client.
+// It cannot send the records again.
+
+const createAccounts = `CREATE TABLE teams (id INT PRIMARY KEY);
+	CREATE TABLE accounts (id INT PRIMARY KEY, mail TEXT UNIQUE, team INT REFERENCES teams);
+	INSERT INTO teams VALUES (1), (2);
+	INSERT INTO accounts VALUES (0, 'taken', 1)`
+
+const (
+	accountIDs     = `SELECT string_agg(id::TEXT, ' ' ORDER BY id) FROM accounts`
+	accountLetters = `kafka."default.accounts.dead_letters"`
+	asideIDs       = `SELECT string_agg(value::JSON->>'id', ' ' ORDER BY (value::JSON->>'id')::INT) FROM ` + accountLetters
+)
+
+// twoPhaseSink is one transaction of such a sink.
+type twoPhaseSink struct {
+	*clusterRig
+	client *kgo.Client
+}
+
+func (c *clusterRig) sinkClient(options ...kgo.Opt) *kgo.Client {
+	c.t.Helper()
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.kafka[1], c.kafka[2], c.kafka[3]),
+		kgo.MaxVersions(kversion.V3_5_0()), kgo.MetadataMinAge(100*time.Millisecond), kgo.AlwaysRetryEOF())...)
+	must(c.t, err)
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+func (c *clusterRig) beginSink() *twoPhaseSink {
+	c.t.Helper()
+	client := c.sinkClient(kgo.TransactionalID("sink"), kgo.TransactionTimeout(15*time.Minute))
+	must(c.t, client.BeginTransaction())
+	return &twoPhaseSink{c, client}
+}
+
+func startSinkNode(t *testing.T) *clusterRig {
+	t.Helper()
+	c := newClusterRig(t)
+	c.peers = nil
+	c.start(1)
+	c.sql(1, createAccounts)
+	return c
+}
+
+// flush returns when all values are acknowledged.
+func (s *twoPhaseSink) flush(table string, values ...string) {
+	s.t.Helper()
+	records := make([]*kgo.Record, len(values))
+	for i, v := range values {
+		records[i] = &kgo.Record{Topic: "default." + table, Value: []byte(v)}
+	}
+	must(s.t, s.client.ProduceSync(s.ctx, records...).FirstErr())
+}
+
+// checkpoint returns the request that commits the transaction.
+func (s *twoPhaseSink) checkpoint() *kmsg.EndTxnRequest {
+	s.t.Helper()
+	id, epoch, err := s.client.ProducerID(s.ctx)
+	must(s.t, err)
+	return &kmsg.EndTxnRequest{TransactionalID: "sink", ProducerID: id, ProducerEpoch: epoch, Commit: true}
+}
+
+// commit sends q from a new client until it gets a final response.
+func (c *clusterRig) commit(q *kmsg.EndTxnRequest) {
+	c.t.Helper()
+	client := c.sinkClient()
+	c.eventually("the commit is answered", func() bool {
+		r, err := q.RequestWith(c.ctx, client)
+		if err != nil {
+			return false
+		}
+		err = kerr.ErrorForCode(r.ErrorCode)
+		if err != nil && !kerr.IsRetriable(err) && r.ErrorCode != kerr.ConcurrentTransactions.Code {
+			c.t.Fatalf("the commit has failed: %v", err)
+		}
+		return err == nil
+	})
+}
+
+func (c *clusterRig) expectRows(node int, sql, want string) {
+	c.t.Helper()
+	if got := c.rows(node, sql); got != want {
+		c.t.Errorf("%s: got %s, want %s", sql, got, want)
+	}
+}
+
+func (c *clusterRig) metricsText(node int) string {
+	c.t.Helper()
+	req, err := http.NewRequestWithContext(c.ctx, http.MethodGet, c.servers[node].URL+"/metrics", nil)
+	must(c.t, err)
+	res, err := http.DefaultClient.Do(req)
+	must(c.t, err)
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	must(c.t, err)
+	return string(text)
+}
+
+func TestTwoPhaseCommitSetsAsideConflicts(t *testing.T) {
+	t.Parallel()
+	c := startSinkNode(t)
+	s := c.beginSink()
+	s.flush("accounts", `{"id": 1}`, `{"id": 2, "mail": "taken"}`, `{"id": 3, "mail": "contested"}`,
+		`{"id": 4, "team": 2}`, `{"id": 5, "team": 3}`, `{"id": 6, "mail": "x"}`, `{"id": 7, "team": 9}`)
+	s.flush("teams", `{"id": 3}`) // after its child
+	q := s.checkpoint()
+	c.sql(1, `INSERT INTO accounts VALUES (100, 'contested', 1); DELETE FROM teams WHERE id = 2`)
+	c.sql(1, `ALTER TABLE accounts ADD CHECK (length(mail) > 1)`)
+	c.kill(1)
+	c.start(1)
+	c.commit(q)
+	c.commit(q) // a restored job repeats the commits of its checkpoint
+	c.expectRows(1, accountIDs, `[["0 1 5 100"]]`)
+	c.expectRows(1, asideIDs, `[["2 3 4 6 7"]]`)
+	c.expectRows(1, `SELECT count(*) FROM `+accountLetters+` WHERE headers::TEXT LIKE '%kalam.reason%unique constraint%'`, "[[2]]")
+
+	if !strings.Contains(c.metricsText(1), "kalam_kafka_dead_letters_total 5\n") {
+		t.Error("the metric does not count five dead letters")
+	}
+	const line = "a commit has set aside invalid records"
+	c.eventually("the server logs the dead letters", func() bool { return strings.Contains(c.servers[1].Output(), line) })
+}
+
+func TestTwoPhaseCommitAfterAMigration(t *testing.T) {
+	t.Parallel()
+	for name, m := range map[string]struct{ sql, rows, aside string }{
+		"dropped column": {`ALTER TABLE accounts DROP team`, "0 1", "2"},
+		"new key":        {`BEGIN; ALTER TABLE accounts DROP CONSTRAINT accounts_pkey; ALTER TABLE accounts ADD PRIMARY KEY (mail); COMMIT`, "0 1", "2"},
+		"trigger": {`CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+			CREATE TRIGGER g BEFORE INSERT ON accounts FOR EACH ROW EXECUTE FUNCTION f()`, "0", "1 2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startSinkNode(t)
+			s := c.beginSink()
+			s.flush("accounts", `{"id": 1, "mail": "a"}`, `{"id": 2, "team": 1}`)
+			s.flush("teams", `{"id": 3}`)
+			c.request(1, wire.SQLRequest{SQL: m.sql, Dialect: "postgres"}, nil)
+			c.commit(s.checkpoint())
+			c.expectRows(1, accountIDs, fmt.Sprintf("[[%q]]", m.rows))
+			c.expectRows(1, asideIDs, fmt.Sprintf("[[%q]]", m.aside))
+			c.expectRows(1, `SELECT count(*) FROM teams`, "[[3]]")
+		})
+	}
+}
+
+// The records must neither go to another user's topic nor be lost.
+func TestTwoPhaseCommitWaitsForItsDeadLetterTopic(t *testing.T) {
+	t.Parallel()
+	c := startSinkNode(t)
+	c.sql(1, `CREATE USER ann; CREATE USER bob; CREATE USER eve; ALTER TABLE accounts OWNER TO ann;
+		CREATE TOPIC "default.accounts.dead_letters"; ALTER TABLE `+accountLetters+` OWNER TO eve`)
+	s := c.beginSink()
+	s.flush("accounts", `{"id": 1}`, `{"id": 2, "mail": "taken"}`)
+	q := s.checkpoint()
+	r, err := q.RequestWith(c.ctx, c.sinkClient(kgo.RequestRetries(0)))
+	if err != nil || !kerr.IsRetriable(kerr.ErrorForCode(r.ErrorCode)) {
+		t.Fatalf("the commit returns %+v, %v", r, err)
+	}
+	c.expectRows(1, `SELECT count(*) FROM `+accountLetters, "[[0]]")
+	c.sql(1, `DROP TOPIC "default.accounts.dead_letters"`)
+	c.commit(q)
+	c.expectRows(1, accountIDs, `[["0 1"]]`)
+
+	c.sql(1, `ALTER TABLE accounts OWNER TO bob`) // the topic passes to the new owner too
+	s = c.beginSink()
+	s.flush("accounts", `{"id": 3, "mail": "taken"}`)
+	c.commit(s.checkpoint())
+	c.expectRows(1, asideIDs, `[["2 3"]]`)
+}
+
+// accountRange returns accounts of the team 3. Two of each thousand violate a constraint.
+func accountRange(first, last int) (values []string) {
+	for id := first; id <= last; id++ {
+		mail, team := fmt.Sprint("mail", id), 3
+		switch id % 1000 {
+		case 100:
+			mail = "taken"
+		case 600:
+			team = 9
+		}
+		values = append(values, fmt.Sprintf(`{"id": %d, "mail": %q, "team": %d}`, id, mail, team))
+	}
+	return values
+}
+
+func TestTwoPhaseCommitOfManyRowsAcrossARestart(t *testing.T) {
+	t.Parallel()
+	c := startSinkNode(t)
+	s := c.beginSink()
+	s.flush("accounts", accountRange(1, 60_000)...)
+	c.kill(1)
+	c.start(1)
+	s.flush("accounts", accountRange(60_001, 120_000)...)
+	s.flush("teams", `{"id": 3}`)
+	c.commit(s.checkpoint())
+	c.expectRows(1, `SELECT count(*) FROM CHANGES(accounts) WHERE id > 0`, "[[119760]]")
+	c.expectRows(1, `SELECT count(*), count(DISTINCT value) FROM `+accountLetters, "[[240 240]]")
+}
+
+// The coordinator dies after it has written the dead letters of a commit that exceeds a log entry.
+func TestTwoPhaseCommitAcrossAChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, createAccounts+`; ALTER TABLE accounts ADD notes TEXT; CREATE TOPIC "default.accounts.dead_letters"`)
+	s, notes := c.beginSink(), strings.Repeat("x", 500_000)
+	s.flush("accounts", `{"id": 1, "mail": "taken"}`)
+	for id := 2; id <= 41; id++ {
+		s.flush("accounts", fmt.Sprintf(`{"id": %d, "notes": %q}`, id, notes))
+	}
+	q, leader := s.checkpoint(), c.leader(1)
+	survivor, first, answered := 1+leader%3, *q, make(chan struct{})
+	go func() {
+		defer close(answered)
+		_, _ = first.RequestWith(c.ctx, s.client) // it may fail with the leader
+	}()
+	c.eventually("the dead letter is written", func() bool { return c.rows(survivor, `SELECT count(*) FROM `+accountLetters) != "[[0]]" })
+	c.kill(leader)
+	c.commit(q)
+	<-answered
+	c.expectRows(survivor, `SELECT count(*) FROM CHANGES(accounts) WHERE id > 0`, "[[40]]")
+	c.expectRows(survivor, asideIDs, `[["1"]]`)
+}
