@@ -89,9 +89,9 @@ func TestOffsetsContinueAfterAChangeOfKey(t *testing.T) {
 	}
 	expect(`0{"id":5}`, `1{"id":6}`)
 	s.sql("ALTER TABLE d ADD PRIMARY KEY (id); DELETE FROM d WHERE id = 5")
-	expect(`2{"id":5}`, `3{"id":6}`, "4")
+	expect("2", "3", `4{"id":5}`, `5{"id":6}`, "6")
 	s.sql("ALTER TABLE d DROP CONSTRAINT d_pkey; INSERT INTO d VALUES (7)")
-	expect(`5{"id":6}`, `6{"id":7}`)
+	expect("8", `10{"id":6}`, `11{"id":7}`)
 }
 
 func TestConsumerGetsTheChangesBeforeAChangeOfKey(t *testing.T) {
@@ -111,8 +111,8 @@ func TestConsumerGetsTheChangesBeforeAChangeOfKey(t *testing.T) {
 		}
 		return got
 	}
-	s.want(read("d", 2), `2:3={"id":3,"v":9} 3:1= 4:2= 6:9={"id":3,"v":9}`)
-	s.want(read("d.changes", 6), `"offset":6`)
+	s.want(read("d", 2), `2:3={"id":3,"v":9} 3:1= 4:2= 7:3= 11:9={"id":3,"v":9}`)
+	s.want(read("d.changes", 5), `"offset":11`)
 }
 
 func TestPurgeAcrossAChangeOfKey(t *testing.T) {

@@ -118,6 +118,56 @@ func TestSinkGetsTheDeletionsAroundAChangeOfKey(t *testing.T) {
 	}
 }
 
+func TestSinkLosesTheFormerKeys(t *testing.T) {
+	t.Parallel()
+	const (
+		drop   = "ALTER TABLE d DROP CONSTRAINT d_pkey;"
+		newKey = "BEGIN;" + drop + "ALTER TABLE d ADD PRIMARY KEY (v); COMMIT;"
+	)
+	for name, sql := range map[string]string{
+		"other column":    newKey,
+		"two columns":     "BEGIN;" + drop + "ALTER TABLE d ADD PRIMARY KEY (id, v); COMMIT",
+		"no key":          drop,
+		"two changes":     drop + "UPDATE d SET w = 2; ALTER TABLE d ADD PRIMARY KEY (v)",
+		"from data files": newKey,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, testConfig(t.TempDir()))
+			s.sql(`CREATE TABLE d (id INT, v INT, w INT) WITH (partitions = 3); ALTER TABLE d ADD PRIMARY KEY (id);
+				INSERT INTO d SELECT i, i + 20, 0 FROM range(30) r(i); UPDATE d SET w = 1; DELETE FROM d WHERE id = 3`)
+			sinks := []*tableSink{{topic: "default.d", keys: map[string]bool{}}, {topic: "default.d.avro", keys: map[string]bool{}}}
+			for _, k := range sinks {
+				k.catchUp(s)
+			}
+			if name == "from data files" {
+				s.sql("ALTER TABLE d SET (retention = '1ms')")
+				s.trimLog("d", "61")
+			}
+			s.sql(sql)
+			for _, k := range sinks {
+				fresh := &tableSink{topic: k.topic, keys: map[string]bool{}}
+				k.catchUp(s)
+				fresh.catchUp(s)
+				if len(k.keys) != 29 || !maps.Equal(k.keys, fresh.keys) {
+					t.Errorf("%s: got %v, want %v", k.topic, k.keys, fresh.keys)
+				}
+			}
+		})
+	}
+}
+
+func TestKeysThatRemainGetNoTombstones(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v BIGINT) WITH (partitions = 1); ALTER TABLE d ADD PRIMARY KEY (id);
+		INSERT INTO d VALUES (1, 2), (2, 3), (3, 4); BEGIN; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v); COMMIT`)
+	read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: 3}, s.fetchAt("d", 0, 3), kgo.DefaultDecompressor(), nil)
+	if r := read.Records; len(r) != 1 || string(r[0].Key) != "1" || r[0].Value != nil {
+		t.Errorf("got %d records, want one tombstone for the key 1: %v", len(r), read.Err)
+	}
+}
+
 func TestConsumerReachesTheEndOfAnEmptyCopy(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))
@@ -125,7 +175,7 @@ func TestConsumerReachesTheEndOfAnEmptyCopy(t *testing.T) {
 		INSERT INTO d VALUES (1); DELETE FROM d; ALTER TABLE d DROP CONSTRAINT d_pkey`)
 	var batch kmsg.RecordBatch
 	p := s.fetchAt("d", 0, 0)
-	if err := batch.ReadFrom(p.RecordBatches); err != nil || batch.NumRecords != 0 || batch.FirstOffset != 1 || p.HighWatermark != 2 {
+	if err := batch.ReadFrom(p.RecordBatches); err != nil || batch.NumRecords != 0 || batch.FirstOffset != 3 || p.HighWatermark != 4 {
 		t.Errorf("got %+v before offset %d: %v", batch, p.HighWatermark, err)
 	}
 }

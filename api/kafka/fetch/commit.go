@@ -18,7 +18,7 @@ const commitHeader = "kalam.commit"
 // further changes, which invalidates the bytes of c.
 func (f *fetcher) passChange(p *fetchPartition, c *row.Change) (_ []recordbatch.RecordHeader, err error) {
 	p.scan.left = p.scan.left[1:]
-	if p.succession != nil && p.succession.interim { // the copy follows in the same commit
+	if p.succession != nil && !p.succession.endsCommits() {
 		return nil, nil
 	}
 	commit := c.Index

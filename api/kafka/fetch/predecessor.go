@@ -26,11 +26,17 @@ type stretch struct {
 	// reads all of its partitions in turn, and adds shift to their offsets so that they ascend.
 	interim bool
 	shift   log.Offset
+
+	removedAt int64 // the time of its tombstones if it is from formerKeysOf, or else 0
 }
 
-// stretchesOf returns the changes that precede t in a partition of its topic, without copied rows.
-func stretchesOf(t *catalog.Table, number log.PartitionID) (all []stretch) {
+// endsCommits reports whether records of s can end a commit. Otherwise the copy follows in the same one.
+func (s *stretch) endsCommits() bool { return !s.interim && s.removedAt == 0 }
+
+// stretchesOf returns the changes that precede the table in a partition of its topic, without copied rows.
+func stretchesOf(c *catalog.Catalog, of *topic.Topic, number log.PartitionID) (all []stretch) {
 	var keyed log.TableID
+	t := of.Table
 	starts := make([]log.Offset, t.Partitions)
 	for _, p := range t.Predecessors {
 		if p.Copied == nil {
@@ -49,6 +55,9 @@ func stretchesOf(t *catalog.Table, number log.PartitionID) (all []stretch) {
 				all = append(all, s)
 			}
 		}
+		if s, ok := formerKeysOf(c, &p, number); ok && !of.Changes {
+			all = append(all, s)
+		}
 		starts = p.Copied
 	}
 	return all
@@ -58,6 +67,7 @@ func stretchesOf(t *catalog.Table, number log.PartitionID) (all []stretch) {
 type succession struct {
 	stretch
 	latest    *topic.Topic
+	keyTable  *catalog.Table               // with the ID keyed
 	watermark int64                        // of latest
 	keys      *catalog.KeyMap              // if interim
 	writer    *schemaregistry.RecordWriter // if the topic has a format
@@ -70,7 +80,7 @@ func (f *fetcher) openPredecessor(p *fetchPartition) bool {
 	if asked == 0 || asked >= t.Table.FirstOffset {
 		return false
 	}
-	for _, s := range stretchesOf(t.Table, log.PartitionID(p.request.Partition)) {
+	for _, s := range stretchesOf(f.s.o.Materializer.Catalog(), t, log.PartitionID(p.request.Partition)) {
 		if s.from = max(s.from+s.shift, asked) - s.shift; s.from < s.end && f.openStretch(p, s) {
 			return true
 		}
@@ -95,7 +105,7 @@ func (f *fetcher) openStretch(p *fetchPartition, s stretch) bool {
 	if s.from >= s.end {
 		return false
 	}
-	next := &succession{stretch: s, latest: t, watermark: int64(max(visible, t.Table.FirstOffset))}
+	next := &succession{stretch: s, latest: t, keyTable: keyed, watermark: int64(max(visible, t.Table.FirstOffset))}
 	if t.Format != "" {
 		var err error
 		if next.writer, err = f.s.o.Schemas.FormerKeyWriter(f.s.ctx, t.Table, keyed, t.Format); err != nil {
@@ -125,11 +135,19 @@ func (p *fetchPartition) source() log.Partition {
 
 // delivers reports whether a change of a stretch has a record in this partition, and gives it its key. The
 // copy repeats all rows, so a topic of rows needs only the removals of keys.
-func (p *fetchPartition) delivers(c *row.Change) bool {
-	s, number := p.succession, log.PartitionID(p.request.Partition)
-	if !s.interim {
-		return s.writer == nil || c.Op == row.Deleted
+func (f *fetcher) delivers(p *fetchPartition, c *row.Change) (bool, error) {
+	switch s := p.succession; {
+	case s.removedAt != 0:
+		return f.toTombstone(p, c)
+	case s.interim:
+		return p.deliversInterim(c), nil
+	default:
+		return s.writer == nil || c.Op == row.Deleted, nil
 	}
+}
+
+func (p *fetchPartition) deliversInterim(c *row.Change) bool {
+	s, number := p.succession, log.PartitionID(p.request.Partition)
 	before, had := s.keys.Address(c.Old)
 	after, has := s.keys.Address(c.New)
 	at := cmp.Or(before, after, mutation.Address{Partition: c.Partition})

@@ -135,9 +135,15 @@ func (f *fetcher) encodeRows(t *topic.Topic, p *fetchPartition, b *rowBatches, r
 // addChange adds the record of a change, and reports whether it fitted. It then removes a change of the
 // log from the partition's scan. commit is from commitTimes for a change of a data file.
 func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c *row.Change, commit int64) (bool, error) {
-	if p.succession != nil && !p.delivers(c) {
-		p.skip(b, c)
-		return true, nil
+	if p.succession != nil {
+		delivered, err := f.delivers(p, c)
+		if err != nil {
+			return false, err
+		}
+		if !delivered {
+			p.skip(b, c)
+			return true, nil
+		}
 	}
 	key, value, err := f.encoder.encode(t, c)
 	if err != nil {
@@ -157,7 +163,7 @@ func (f *fetcher) addChange(t *topic.Topic, p *fetchPartition, b *rowBatches, c 
 			p.scan = partitionScan{}
 			return false, err
 		}
-	} else if commit != 0 {
+	} else if commit != 0 && (p.succession == nil || p.succession.endsCommits()) {
 		headers = f.timeHeader(commit)
 	}
 	before := b.size()

@@ -45,6 +45,7 @@ type Materializer interface {
 	AccessFence(caller *identity.Caller) (log.Position, bool)
 	AwaitAccess(ctx context.Context, l materializer.Progress, caller *identity.Caller) error
 	Readiness() *readiness.Tracker
+	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	End(p log.Partition) (log.Offset, error)
 	StableEnd(p log.Partition) (log.Offset, error)
 	Aborted(p log.Partition, from log.Offset, f func(kafkastate.EndedTransaction)) error

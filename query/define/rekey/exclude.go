@@ -32,7 +32,7 @@ func (r *Change) runAlone(ctx context.Context) (log.Position, error) {
 		if !errors.Is(err, errOvertaken) {
 			return at, err
 		}
-		r.margin = max(minMargin, 2*(r.margin+slices.Max(r.ends)-r.hidden.FirstOffset))
+		r.margin = max(minMargin, 2*(r.margin+r.afterTombstones(r.ends)-r.hidden.FirstOffset))
 		if err := r.step(ctx, func(d *ddl.Editor) error { return d.DropTable(r.hidden, false).Err() }); err != nil {
 			return at, err
 		}
@@ -56,7 +56,7 @@ func (r *Change) lockAndCopy(ctx context.Context) (none log.Position, _ error) {
 	if err == nil {
 		r.ends, err = r.endsOf(r.Old)
 	}
-	if err == nil && slices.Max(r.ends) > r.hidden.FirstOffset && r.Writer.Has(feature.Recovery) {
+	if err == nil && r.afterTombstones(r.ends) > r.hidden.FirstOffset && r.Writer.Has(feature.Recovery) {
 		err = errOvertaken
 	}
 	if err == nil {

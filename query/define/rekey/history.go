@@ -39,7 +39,13 @@ func (r *Change) firstOffset() (log.Offset, error) {
 	if copied := r.Old.Predecessor().Copied; r.isInterim() && r.pending != nil { // Kafka reads its partitions one after another
 		return slices.Max(copied) + sum(ends) - sum(copied), nil
 	}
-	return slices.Max(ends) + r.margin, nil
+	return r.afterTombstones(ends) + r.margin, nil
+}
+
+// afterTombstones returns the offset that follows those of the old table and of its tombstones. Kafka
+// reserves one for each change.
+func (r *Change) afterTombstones(ends []log.Offset) log.Offset {
+	return 2*slices.Max(ends) - r.Old.FirstOffset
 }
 
 // succeed makes the copy continue the history of the old table.

@@ -1,0 +1,79 @@
+package fetch
+
+import (
+	"bytes"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// After a change of the primary key, the copy repeats all rows with their new keys. A consumer must first
+// remove their former keys. These tombstones are not stored: the partition of the predecessor is read a
+// second time, at the offsets that follow its end, and the last change of each row gives one.
+
+// formerKeysOf returns the stretch with the tombstones of a predecessor. There is none if that is no longer
+// kept, or if an earlier release has left no offsets for it.
+func formerKeysOf(c *catalog.Catalog, p *catalog.Predecessor, number log.PartitionID) (stretch, bool) {
+	old := c.DroppedTable(p.Table)
+	if old == nil || p.Interim || int(number) >= len(p.Ends) {
+		return stretch{}, false
+	}
+	end := p.Ends[number]
+	s := stretch{
+		partition: log.Partition{Table: old.ID, ID: number}, from: old.FirstOffset, end: end, keyed: old.ID,
+		shift: end - old.FirstOffset, removedAt: p.Until,
+	}
+	return s, end > old.FirstOffset && end+s.shift <= c.FirstOffset(old.Dropped.Successor)
+}
+
+// toTombstone converts c to the removal of its key, and reports whether the consumer needs that.
+func (f *fetcher) toTombstone(p *fetchPartition, c *row.Change) (bool, error) {
+	if c.New == nil {
+		return false, nil
+	}
+	s := p.succession
+	last, _, err := f.s.o.Materializer.Row(s.keyTable, s.partition.ID, c.Key)
+	if err != nil || last.Version != c.Offset {
+		return false, exceptMissing(err)
+	}
+	// A tombstone for a key that remains could arrive after its row, which may be in another partition.
+	if at, valid := equalKey(s.keyTable, s.latest.Table, c.Key, s.latest.Format != ""); valid {
+		_, _, err := f.s.o.Materializer.Row(s.latest.Table, at.Partition.ID, []byte(at.Key))
+		if !problem.Is(err, problem.KeyNotFound) {
+			return false, err
+		}
+	}
+	c.New, c.Timestamp = nil, s.removedAt
+	return true, nil
+}
+
+func exceptMissing(err error) error {
+	if problem.Is(err, problem.KeyNotFound) {
+		return nil
+	}
+	return err
+}
+
+// equalKey returns the address in to whose record key equals that of an encoded key of from, if there can
+// be one. named tells that record keys have the names of their columns.
+func equalKey(from, to *catalog.Table, key []byte, named bool) (none mutation.Address, valid bool) {
+	old, s := from.Schema(), to.Schema()
+	values, err := row.DecodeKey(old, key)
+	if err != nil || len(values) != len(s.Key) {
+		return none, false
+	}
+	for i, v := range values {
+		column := &s.Columns[s.Key[i]]
+		values[i], err = datum.CastValue(v, column.Type.Plain())
+		if err != nil || named && column.Name != old.Columns[old.Key[i]].Name ||
+			!bytes.Equal(datum.AppendJSON(nil, v), datum.AppendJSON(nil, values[i])) {
+			return none, false
+		}
+	}
+	m, err := to.KeyMutation(mutation.Check, values)
+	return m.Address(), err == nil
+}
