@@ -287,6 +287,37 @@ func TestMirrorSkipsOnlyWhatItHasReported(t *testing.T) {
 	k.awaitText(connectorStatus, `"the source no longer has offset 1 of partition 1"`)
 }
 
+func TestMirrorNoticesAGapInANewPartition(t *testing.T) {
+	t.Parallel()
+	address, _ := startBroker(t)
+	source := brokerClient(t, address, kgo.DefaultProduceTopic("events"))
+	createEvents(t, source, 1)
+	must(t, source.ProduceSync(t.Context(), &kgo.Record{}).FirstErr())
+	k := newKillRig(t)
+	k.start()
+	defer k.server.Kill()
+	const count = `SELECT count(*)::INT FROM kafka.events`
+	k.sql(`CREATE MIRROR events WITH (brokers = '` + address + `')`)
+	k.awaitText(count, `[[1]]`)
+	k.sql(`ALTER MIRROR events DISABLE`)
+
+	grow := kmsg.NewPtrCreatePartitionsRequest()
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "events", Count: 2}}
+	request(t, source, grow)
+	source = brokerClient(t, address, kgo.DefaultProduceTopic("events"))
+	for range 10 {
+		must(t, source.ProduceSync(t.Context(), &kgo.Record{Partition: 1}).FirstErr())
+	}
+	remove := kmsg.NewPtrDeleteRecordsRequest()
+	remove.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "events", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 1, Offset: 7}}}}
+	request(t, source, remove)
+
+	k.sql(`ALTER MIRROR events ENABLE`)
+	k.awaitText(connectorStatus, `"stopped" "the source no longer has offset 0 of partition 1"`)
+	k.sql(`ALTER MIRROR events SKIP`)
+	k.awaitText(count, `[[4]]`)
+}
+
 func TestMirrorSignsIn(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

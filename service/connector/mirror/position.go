@@ -102,10 +102,14 @@ func (c *copier) restart(e *extent) {
 	c.at.Replaced = c.at.Topic != e.id
 }
 
-// extend adds the new partitions of the source, and lowers TombstoneLife to life, which may be nil.
+// extend adds the new partitions of the source, and lowers TombstoneLife to life, which may be nil. A mirror
+// begins with the records that remain, but must copy a later partition from its first offset, which is 0.
 func (p *position) extend(e *extent, life *int64) {
-	if known := len(p.Offsets); known < len(e.starts) {
-		p.Offsets = append(p.Offsets, e.starts[known:]...)
+	if len(p.Offsets) == 0 {
+		p.Offsets = slices.Clone(e.starts)
+	}
+	for len(p.Offsets) < len(e.starts) {
+		p.Offsets = append(p.Offsets, 0)
 	}
 	if p.Last == nil {
 		p.Last = map[int32]mark{}
