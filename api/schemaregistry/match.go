@@ -65,6 +65,9 @@ func (p *registryView) lookup(s subject, d *definition, deleted bool) (*version,
 			return v, nil
 		}
 	}
+	if err := c.schema.Validate(); err != nil { // not earlier, because older releases have stored such schemas
+		return nil, invalidSchema(err)
+	}
 	return nil, noSchema()
 }
 

@@ -150,3 +150,21 @@ func TestLenientAvro(t *testing.T) {
 		}
 	}
 }
+
+func TestLookupOfAnInvalidSchema(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	const flat = `{"type":"record","name":"r","fields":[{"name":"k","type":"array","items":"string"}]}`
+	r.add("s", &definition{Schema: `"int"`})
+	r.store("old", entry{kind: schema.Avro, text: flat})
+	lookup := func(name, text string) error {
+		p, err := r.view()
+		r.must(err)
+		_, err = p.lookup(subject{name: name}, &definition{Schema: text}, false)
+		return err
+	}
+	r.refuses(codeInvalidSchema, lookup("s", flat))
+	r.refuses(codeInvalidSchema, lookup("s", `{"type":`))
+	r.refuses(codeNoSchema, lookup("s", `"long"`))
+	r.must(lookup("old", flat))
+}
