@@ -94,3 +94,32 @@ func TestBatchesLeaveTheLog(t *testing.T) {
 		t.Errorf("%d mutations forget the rest, %v", len(forget), err)
 	}
 }
+
+func TestEmptyCleanupPolicyKeepsAllRecords(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, t.TempDir())
+	ms, err := ddl.Edit(n.m.Catalog()).CreateNamespace(catalog.TopicNamespace, 1).Result()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.write(ms...)
+	for policy, wantStart := range map[string]log.Offset{"delete": 1, "": 0} {
+		def := catalog.NewTopicTable("events"+policy, catalog.Topic{Partitions: 1, Config: map[string]string{catalog.CleanupPolicy: policy}})
+		def.Options.Retention = limit.Retention{Age: 1, Bytes: 1}
+		topic, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(def, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.write(ms...)
+		n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "a")))
+		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != job.Completed {
+			t.Fatalf("%+v, %v", s, err)
+		}
+		if err := n.flusher.newRetention().Enforce(t.Context(), topic); err != nil {
+			t.Fatal(err)
+		}
+		if got := n.log.Start(topic.BatchPartition(0)); got != wantStart {
+			t.Errorf("policy %q: the batches begin at %d, want %d", policy, got, wantStart)
+		}
+	}
+}

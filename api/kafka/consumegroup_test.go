@@ -314,6 +314,9 @@ func TestListDescribeAndDeleteGroups(t *testing.T) {
 	if len(got[0].Members) != 1 || got[0].Members[0].ClientHost != "/127.0.0.1" || got[1].State != "Empty" || got[2].State != "Dead" {
 		t.Errorf("describe: %+v", got)
 	}
+	k.mustRun(`
+DescribeGroups v6 Groups=past -> State=Empty
+DescribeGroups v6 Groups=never -> Error=GROUP_ID_NOT_FOUND`)
 	remove := kmsg.NewPtrDeleteGroupsRequest()
 	remove.Version, remove.Groups = 2, []string{"live", "past", "never", ""}
 	var codes []errcode.Code

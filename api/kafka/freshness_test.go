@@ -82,6 +82,7 @@ func TestNodeThatCannotCatchUpChangesNothing(t *testing.T) {
 		kmsg.DescribeConfigs, kmsg.DescribeLogDirs, kmsg.SASLAuthenticate, kmsg.ListPartitionReassignments,
 		kmsg.DescribeClientQuotas, kmsg.DescribeUserSCRAMCredentials, kmsg.DescribeQuorum, kmsg.DescribeCluster,
 		kmsg.DescribeProducers, kmsg.DescribeTransactions, kmsg.ListTransactions, kmsg.ConsumerGroupDescribe,
+		kmsg.ListConfigResources,
 		kmsg.Metadata, // Definitions catches up before it creates a topic
 	}
 	k := startStack(t, nil)

@@ -32,7 +32,7 @@ func newRegistry(s *Server) (*registry, error) {
 		"str v0-2:str v3:(str nstr v5:nstr)")
 	r.add("SyncGroup", 0, 5, read, direct(s.groups.Sync),
 		"str i32 str v3:nstr v5:nstr v5:nstr (str bytes)")
-	r.add("DescribeGroups", 0, 5, read|identity.Monitor, direct(s.admin.DescribeGroups),
+	r.add("DescribeGroups", 0, 6, read|identity.Monitor, direct(s.admin.DescribeGroups),
 		"[str] v3:bool")
 	r.add("ListGroups", 0, 5, read|identity.Monitor, direct(s.admin.ListGroups),
 		"v4:[str] v5:[str]")
@@ -103,12 +103,14 @@ func newRegistry(s *Server) (*registry, error) {
 		"(str [i32])")
 	r.add("DescribeTransactions", 0, 0, write|identity.Monitor, direct(s.admin.DescribeTransactions),
 		"[str]")
-	r.add("ListTransactions", 0, 1, write|identity.Monitor, direct(s.admin.ListTransactions),
-		"[str] [i64] v1:i64")
+	r.add("ListTransactions", 0, 2, write|identity.Monitor, direct(s.admin.ListTransactions),
+		"[str] [i64] v1:i64 v2:nstr")
 	// Clients use the consumer protocol from version 1, in which they choose their own member IDs.
 	r.add("ConsumerGroupHeartbeat", 0, 1, read, withClient(s.groups.ConsumerHeartbeat),
 		"str str i32 nstr nstr i32 [str] v1:nstr nstr (uuid [i32])")
 	r.add("ConsumerGroupDescribe", 0, 1, read|identity.Monitor, direct(s.admin.ConsumerGroupDescribe),
 		"[str] bool")
+	r.add("ListConfigResources", 0, 1, read|write|identity.Own, withAddress(s.admin.ListConfigResources),
+		"v1:[i8]")
 	return r, r.err
 }

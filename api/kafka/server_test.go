@@ -146,7 +146,7 @@ func TestAdvertisedVersions(t *testing.T) {
 		{12, 0, 4},
 		{13, 0, 5},
 		{14, 0, 5},
-		{15, 0, 5},
+		{15, 0, 6},
 		{16, 0, 5},
 		{17, 0, 1},
 		{18, 0, 4},
@@ -179,9 +179,10 @@ func TestAdvertisedVersions(t *testing.T) {
 		{60, 0, 1},
 		{61, 0, 0},
 		{65, 0, 0},
-		{66, 0, 1},
+		{66, 0, 2},
 		{68, 0, 1},
 		{69, 0, 1},
+		{74, 0, 1},
 	}
 	k := startStack(t, nil)
 	for version := range int16(5) {

@@ -179,6 +179,9 @@ func (r *Enforcer) TotalLimits(t *catalog.Table) limit.Retention {
 		return unflushedLimits()
 	}
 	own := t.Options.Retention
+	if t.Topic.KeepsAll() {
+		own = limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
+	}
 	l := own.Or(r.options.Retention)
 	l.Age = min(l.Age, TTL(t), history.Age(t), cmp.Or(t.Options.LocalRetention, limit.Unlimited))
 	if isCompacted(t) {

@@ -163,8 +163,13 @@ func (t *Topic) Compresses() bool {
 
 // Deletes reports whether the topic's records expire with age.
 func (t *Topic) Deletes() bool {
-	return !t.Compacts() || strings.Contains(t.Config[CleanupPolicy], "delete")
+	policy, set := t.Config[CleanupPolicy]
+	return !set || strings.Contains(policy, "delete")
 }
+
+// KeepsAll reports whether the cleanup policy is empty, so that no retention limit applies. That needs
+// feature.Conversions. t may be nil.
+func (t *Topic) KeepsAll() bool { return t != nil && !t.Deletes() && !t.Compacts() }
 
 // KeepsTombstones returns how long a record without a value is retained, so that consumers learn
 // that its key was deleted.

@@ -62,7 +62,7 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 	if err := s.engine.options.Require(ctx, &def.Options); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(validate.Group(c, def.Group), s.prepareTiering(ctx, c, nil, def)); err != nil {
+	if err := cmp.Or(validate.Group(c, def.Group), s.prepareTopic(ctx, c, nil, def)); err != nil {
 		return nil, err
 	}
 	s.place(c, def)

@@ -10,6 +10,16 @@ import (
 	"kalamlog.dev/kalam/query/broker"
 )
 
+// prepareTopic checks the settings of t that depend on the cluster. old is nil for a new topic.
+func (s *statement) prepareTopic(ctx context.Context, c *catalog.Catalog, old *catalog.Topic, t *catalog.Table) error {
+	if t.Topic.KeepsAll() { // older releases would delete its records
+		if err := s.Writer.Require(ctx, feature.Conversions, "an empty "+catalog.CleanupPolicy); err != nil {
+			return err
+		}
+	}
+	return s.prepareTiering(ctx, c, old, t)
+}
+
 // prepareTiering checks a change of remote.storage.enable from old, which is nil for a new topic. Kafka's
 // clients cannot name a storage, so a topic without one gets the only storage of the cluster.
 func (s *statement) prepareTiering(ctx context.Context, c *catalog.Catalog, old *catalog.Topic, t *catalog.Table) error {

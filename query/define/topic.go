@@ -145,7 +145,7 @@ func (e *Engine) AlterTopic(ctx context.Context, of call.Statement, name string,
 		}
 		altered := ddl.Alter(t).Table()
 		altered.Options, altered.Topic = next.Options, &next.Topic
-		if err := s.prepareTiering(ctx, c, t.Topic, altered); err != nil {
+		if err := s.prepareTopic(ctx, c, t.Topic, altered); err != nil {
 			return nil, err
 		}
 		return ddl.Edit(c).ReplaceTable(altered, s.Now).Result()

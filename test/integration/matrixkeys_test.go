@@ -29,7 +29,8 @@ func apiKeys() map[string]identity.Access {
 		"describeConfigs": consume | produce | identity.Own, "alterConfigs": identity.Own, "incrementalAlterConfigs": identity.Own,
 		"electLeaders": identity.Admin, "listPartitionReassignments": consume | produce | identity.Own, "initProducerID": produce,
 		"addPartitionsToTxn": produce, "addOffsetsToTxn": consume, "endTxn": produce, "txnOffsetCommit": consume,
-		"describeACLs": identity.Connect, "createACLs": identity.Own, "deleteACLs": identity.Own,
+		"listConfigResources": consume | produce | identity.Own,
+		"describeACLs":        identity.Connect, "createACLs": identity.Own, "deleteACLs": identity.Own,
 		"describeClientQuotas": watch, "describeUserSCRAMCredentials": watch, "alterUserSCRAMCredentials": identity.Admin, // that of somebody else
 	}
 }

@@ -114,7 +114,7 @@ func withoutRows() []string {
 		"describeGroups", "listGroups", "offsetForLeaderEpoch", "deleteGroups", "describeCluster",
 		"offsetDelete", "consumerGroupHeartbeat", "consumerGroupDescribe",
 		"describeLogDirs", "describeConfigs", "listPartitionReassignments", "initProducerID", "describeProducers", "describeTransactions", "listTransactions",
-		"addPartitionsToTxn", "addOffsetsToTxn", "endTxn", "txnOffsetCommit",
+		"addPartitionsToTxn", "addOffsetsToTxn", "endTxn", "txnOffsetCommit", "listConfigResources",
 	}
 }
 

@@ -48,6 +48,32 @@ func (s *Service) DescribeConfigs(ctx context.Context, local string, q *kmsg.Des
 	return r
 }
 
+// ListConfigResources lists the resources for DescribeConfigs: the brokers, and the topics that the caller
+// may describe. Version 0 asks only for subscriptions to client metrics, which do not exist here.
+func (s *Service) ListConfigResources(ctx context.Context, local string, q *kmsg.ListConfigResourcesRequest) *kmsg.ListConfigResourcesResponse {
+	r := kmsg.NewPtrListConfigResourcesResponse()
+	wants := func(kind kmsg.ConfigResourceType) bool {
+		return q.Version > 0 && (len(q.ResourceTypes) == 0 || slices.Contains(q.ResourceTypes, int8(kind)))
+	}
+	add := func(kind kmsg.ConfigResourceType, name string) {
+		r.ConfigResources = append(r.ConfigResources, kmsg.ListConfigResourcesResponseConfigResource{Name: name, Type: int8(kind)})
+	}
+	if wants(kmsg.ConfigResourceTypeBroker) {
+		for _, b := range s.o.Node.Brokers(local) {
+			add(kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.Node)))
+		}
+	}
+	if wants(kmsg.ConfigResourceTypeTopic) {
+		topics := s.o.Topics.For(ctx, identity.Consume|identity.Produce|identity.Own)
+		for _, t := range topics.Listed() {
+			if topics.May(t) {
+				add(kmsg.ConfigResourceTypeTopic, t.Name)
+			}
+		}
+	}
+	return r
+}
+
 // describeBroker lists what tools ask a broker for before they make topics.
 func (s *Service) describeBroker(local string) []kmsg.DescribeConfigsResponseResourceConfig {
 	replicas := strconv.Itoa(len(s.o.Node.Brokers(local)))
@@ -125,7 +151,16 @@ func (s *Service) alterConfig(
 	if code != errcode.None {
 		return orInvalid(code, name), nil
 	}
-	return protocol.ErrorFields(s.o.Definitions.AlterTopic(ctx, t.Name, dryRun, change))
+	var altered catalog.Topic
+	err := s.o.Definitions.AlterTopic(ctx, t.Name, dryRun, func(c *catalog.TopicChange) error {
+		err := change(c)
+		altered = c.Topic
+		return err
+	})
+	if err == nil && !dryRun {
+		s.warnOfFewerCopies(t.Name, 0, &altered)
+	}
+	return protocol.ErrorFields(err)
 }
 
 // DescribeClientQuotas lists none, because Kafka cannot express Kalam's limits on requests and

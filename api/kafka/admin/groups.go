@@ -105,11 +105,18 @@ func isAmong(what string, filter []string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(wanted string) bool { return strings.EqualFold(wanted, what) })
 }
 
+// describeNotFound is the first version of DescribeGroups in which an unknown group is an error.
+const describeNotFound = 6
+
 // DescribeGroups describes groups in the terms of the classic protocol.
 func (s *Service) DescribeGroups(ctx context.Context, q *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
 	r := kmsg.NewPtrDescribeGroupsResponse()
 	for _, id := range q.Groups {
-		r.Groups = append(r.Groups, s.o.Groups.Describe(ctx, id))
+		g := s.o.Groups.Describe(ctx, id)
+		if g.State == coordinator.Absent && q.Version >= describeNotFound {
+			g.ErrorCode, g.ErrorMessage = errcode.GroupIDNotFound, new("the group has no members and no offsets")
+		}
+		r.Groups = append(r.Groups, g)
 	}
 	return r
 }

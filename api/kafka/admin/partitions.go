@@ -40,7 +40,7 @@ func (s *Service) deleteRecords(ctx context.Context, t *topic.Topic, partition i
 	if !t.Has(partition) {
 		return -1, errcode.UnknownTopicOrPartition
 	}
-	if t.HoldsBatches() && !t.Table.Topic.Deletes() { // as in Kafka: it is to have the newest record of every key
+	if t.HoldsBatches() && t.Table.Topic.Compacts() && !t.Table.Topic.Deletes() { // as in Kafka: it is to have the newest record of every key
 		return -1, errcode.PolicyViolation
 	}
 	at := t.Partition(partition)

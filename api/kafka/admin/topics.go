@@ -39,9 +39,22 @@ func (s *Service) CreateTopics(ctx context.Context, local string, q *kmsg.Create
 		} else {
 			s.describeCreated(ctx, local, &change, &t)
 		}
+		if err == nil && !q.ValidateOnly {
+			s.warnOfFewerCopies(asked.Topic, int(asked.ReplicationFactor), &change.Topic)
+		}
 		r.Topics = append(r.Topics, t)
 	}
 	return r
+}
+
+// warnOfFewerCopies logs that a topic is less durable than its client has requested. Kafka refuses such a
+// topic, but frameworks request three replicas by default, and work with any number.
+func (s *Service) warnOfFewerCopies(name string, replicas int, t *catalog.Topic) {
+	nodes, inSync := len(s.o.Node.Members()), int(t.Number(topicconfig.MinInSync, 1))
+	if majority := nodes/2 + 1; replicas > nodes || inSync > majority {
+		s.o.Logger.Warn("kafka: a topic has fewer copies than its client has requested", "topic", name,
+			"replicas", nodes, "copies_before_acknowledgment", majority)
+	}
 }
 
 // topicOf validates a requested topic. It ignores the replicas, because every node has every

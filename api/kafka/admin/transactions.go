@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -59,6 +60,11 @@ func describeTransaction(t *txn.Transaction, r *kmsg.DescribeTransactionsRespons
 // ListTransactions lists the caller's transactional IDs that match the filters.
 func (s *Service) ListTransactions(ctx context.Context, q *kmsg.ListTransactionsRequest) *kmsg.ListTransactionsResponse {
 	r := kmsg.NewPtrListTransactionsResponse()
+	pattern, err := compilePattern(q.TransactionalIDPattern)
+	if err != nil {
+		r.ErrorCode = errcode.InvalidRegex
+		return r
+	}
 	all, err := s.o.Transactions.List()
 	if err != nil {
 		r.ErrorCode = errcode.CoordinatorNotAvailable
@@ -71,7 +77,8 @@ func (s *Service) ListTransactions(ctx context.Context, q *kmsg.ListTransactions
 	}
 	now := clock.Micros(s.o.Clock)
 	for _, t := range all {
-		wanted := (len(q.StateFilters) == 0 || slices.Contains(q.StateFilters, string(t.State))) &&
+		wanted := (pattern == nil || pattern.MatchString(t.ID)) &&
+			(len(q.StateFilters) == 0 || slices.Contains(q.StateFilters, string(t.State))) &&
 			(len(q.ProducerIDFilters) == 0 || slices.Contains(q.ProducerIDFilters, t.ProducerID)) &&
 			(q.Version < 1 || q.DurationFilterMillis < 0 || t.Duration(now) >= q.DurationFilterMillis)
 		ctx, may := s.o.ACLs.WithTransactionalID(ctx, t.ID, kmsg.ACLOperationDescribe)
@@ -83,4 +90,15 @@ func (s *Service) ListTransactions(ctx context.Context, q *kmsg.ListTransactions
 		r.TransactionStates = append(r.TransactionStates, one)
 	}
 	return r
+}
+
+// compilePattern returns an expression that must match a whole ID, or nil if all IDs match.
+func compilePattern(text *string) (none *regexp.Regexp, _ error) {
+	if text == nil || *text == "" {
+		return none, nil
+	}
+	if _, err := regexp.Compile(*text); err != nil { // an unmatched parenthesis would pair with those below
+		return none, err
+	}
+	return regexp.Compile(`^(?:` + *text + `)$`)
 }

@@ -10,6 +10,9 @@ import (
 	"kalamlog.dev/kalam/api/kafka/topic"
 )
 
+// Absent is the state with which Describe reports an unknown group.
+const Absent = string(groupDead)
+
 // Describe serves a DescribeGroups request for one group of either protocol.
 func (c *Coordinator) Describe(ctx context.Context, id string) kmsg.DescribeGroupsResponseGroup {
 	g := kmsg.NewDescribeGroupsResponseGroup()
@@ -68,7 +71,7 @@ func (c *Coordinator) describeAbsent(ctx context.Context, id string) (string, er
 	case len(stored) > 0:
 		return string(groupEmpty), errcode.None
 	}
-	return string(groupDead), errcode.None
+	return Absent, errcode.None
 }
 
 func (g *classicGroup) describe(r *kmsg.DescribeGroupsResponseGroup) {

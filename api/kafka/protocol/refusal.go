@@ -59,7 +59,8 @@ func AuthorizationCode(q kmsg.Request) errcode.Code {
 	case kmsg.GroupCoordinatorRequest, *kmsg.ListGroupsRequest, *kmsg.ConsumerGroupDescribeRequest:
 		return errcode.GroupAuthorization
 	case *kmsg.DescribeClusterRequest, *kmsg.DescribeClientQuotasRequest, *kmsg.DescribeLogDirsRequest, *kmsg.DescribeUserSCRAMCredentialsRequest,
-		*kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.ElectLeadersRequest, *kmsg.DescribeACLsRequest, *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest:
+		*kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.ElectLeadersRequest, *kmsg.DescribeACLsRequest, *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest,
+		*kmsg.ListConfigResourcesRequest:
 		return errcode.ClusterAuthorization
 	}
 	return errcode.TopicAuthorization

@@ -31,6 +31,9 @@ const (
 	LogAppendTime = "LogAppendTime"
 )
 
+// MinInSync has no effect, because a majority of the nodes acknowledges every write.
+const MinInSync = "min.insync.replicas"
+
 // topicSetting is a setting that Kafka's topics have.
 type topicSetting struct {
 	name  string
@@ -85,7 +88,7 @@ var topicSettings = []topicSetting{
 	{name: TimestampType, value: "CreateTime", kind: choiceSetting, choices: []string{"CreateTime", LogAppendTime}},
 	{name: "min.cleanable.dirty.ratio", value: "0.5", kind: fractionSetting, most: 1},
 	{name: catalog.MinCompactionLag, value: "0"},
-	{name: "min.insync.replicas", value: "1", least: 1, most: maxInt},
+	{name: MinInSync, value: "1", least: 1, most: maxInt},
 	{name: "preallocate", value: "false", kind: boolSetting},
 	{name: "remote.log.copy.disable", value: "false", kind: boolSetting},
 	{name: catalog.RemoteDeleteOnDisable, value: "false", kind: boolSetting},
@@ -150,6 +153,9 @@ func (s *topicSetting) allows(choice string) bool {
 
 // splitList returns the comma-separated elements of a value without their surrounding spaces.
 func splitList(value string) []string {
+	if value == "" {
+		return nil
+	}
 	list := strings.Split(value, ",")
 	for i := range list {
 		list[i] = strings.TrimSpace(list[i])
