@@ -39,7 +39,11 @@ type twoPhaseSink struct {
 
 func (c *clusterRig) sinkClient(options ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.kafka[1], c.kafka[2], c.kafka[3]),
+	var brokers []string
+	for node := range c.servers {
+		brokers = append(brokers, c.kafka[node])
+	}
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(brokers...),
 		kgo.MaxVersions(kversion.V3_5_0()), kgo.MetadataMinAge(100*time.Millisecond), kgo.AlwaysRetryEOF())...)
 	must(c.t, err)
 	c.t.Cleanup(client.Close)
