@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
 // These tests take the steps of Flink's exactly-once sink, which test/compat/kafkaflink runs itself. It
@@ -220,6 +222,33 @@ func TestTwoPhaseCommitOfManyRowsAcrossARestart(t *testing.T) {
 	c.commit(s.checkpoint())
 	c.expectRows(1, `SELECT count(*) FROM CHANGES(accounts) WHERE id > 0`, "[[119760]]")
 	c.expectRows(1, `SELECT count(*), count(DISTINCT value) FROM `+accountLetters, "[[240 240]]")
+}
+
+func TestTwoPhaseCommitOfOnlyInvalidRows(t *testing.T) {
+	suite.Exhaustive(t)
+	t.Parallel()
+	c := startSinkNode(t)
+	s := c.beginSink()
+	s.flush("accounts", slices.Repeat([]string{`{"id": 1, "mail": "taken"}`}, 100_001)...)
+	c.commit(s.checkpoint())
+	c.expectRows(1, accountIDs, `[["0"]]`)
+	c.expectRows(1, `SELECT count(*) FROM `+accountLetters, "[[100001]]")
+}
+
+// One record is enough to exceed a log entry.
+func TestTwoPhaseCommitOfALargeCascade(t *testing.T) {
+	t.Parallel()
+	c := startSinkNode(t)
+	c.sql(1, `CREATE TABLE scores (id INT PRIMARY KEY, team INT REFERENCES teams ON DELETE CASCADE);
+		INSERT INTO teams VALUES (3); INSERT INTO scores SELECT i, CASE i WHEN 0 THEN 3 ELSE 2 END FROM range(100002) r(i)`)
+	s := c.beginSink()
+	for _, key := range []string{"2", "3"} {
+		must(t, s.client.ProduceSync(c.ctx, &kgo.Record{Topic: "default.teams", Key: []byte(key)}).FirstErr())
+	}
+	s.flush("scores", `{"id": 0, "team": 1}`) // it may have been sent before the deletion of its team
+	c.commit(s.checkpoint())
+	c.expectRows(1, `SELECT id, team FROM scores`, "[[0 1]]")
+	c.expectRows(1, `SELECT decode(key) FROM kafka."default.teams.dead_letters"`, `[["3"]]`)
 }
 
 // The coordinator dies after it has written the dead letters of a commit that exceeds a log entry.
