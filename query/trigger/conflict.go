@@ -15,6 +15,8 @@ import (
 
 // Conflict is an ON CONFLICT clause.
 type Conflict struct {
+	// Check refuses a proposed row that breaks a constraint, whether it conflicts or not.
+	Check func(insert mutation.Mutation) error
 	// Unless returns the mutations that insert a row unless it conflicts.
 	Unless func(insert mutation.Mutation) []mutation.Mutation
 	// Holder returns insert with the address of the row with which it can conflict, if there is one.
@@ -30,6 +32,9 @@ type Conflict struct {
 // insertOrResolve applies ON CONFLICT to a row that its BEFORE INSERT triggers have completed.
 func (p *pass) insertOrResolve(ctx context.Context, r *Row, insert mutation.Mutation, values []datum.Value) error {
 	c, pending := p.statement.Conflict, pendingRow{Row: r, op: triggerdef.Insert}
+	if err := c.Check(insert); err != nil {
+		return err
+	}
 	if c.Patch == nil {
 		return p.put(ctx, pending, c.Unless(insert)...)
 	}

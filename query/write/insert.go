@@ -44,6 +44,7 @@ type inserter struct {
 	arbiter  constraint.Arbiter
 	targets  map[string]bool // the values of the conflict target that are not set aside
 	programs keyPrograms
+	checks   []*expr.Program      // see checkProposed
 	refused  error                // why a row of the query cannot be inserted
 	bytes    int                  // size of the batch's rows
 	records  *kafkarecord.Drafter // of a topic, else nil
@@ -304,6 +305,9 @@ func (in *inserter) add(row []datum.Value) error {
 		return err
 	}
 	m, complete, err := in.drafter.Put(mutation.Insert, in.values, in.set)
+	if err == nil && in.fires == nil { // otherwise BEFORE triggers can still change the row
+		err = in.checkProposed(m)
+	}
 	if err != nil {
 		return err
 	}

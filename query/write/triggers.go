@@ -353,6 +353,7 @@ func (in *inserter) conflictClause() *trigger.Conflict {
 		}
 		return []mutation.Mutation{constraint.Arbiter{Keys: in.arbiter.Keys}.Mutation(&insert), insert}
 	}}
+	c.Check = in.checkProposed
 	if in.update != nil {
 		c.Patch = in.update.patch
 	}

@@ -32,7 +32,7 @@ var schemaRules = map[string][]string{
 		"{insert}", "{insert} RETURNING *", "{insert} ON CONFLICT DO NOTHING", "{insert} ON CONFLICT ({target}) DO NOTHING",
 		"{insert} ON CONFLICT ({target}) DO UPDATE SET e = excluded.e, r = excluded.r RETURNING *",
 		"UPDATE @ SET {target} = {n} WHERE id = {n}", "UPDATE @ SET r = {null} WHERE id > {n}", "UPDATE @ SET e = {text} WHERE u = {n}",
-		"UPDATE @ SET e = 'c' WHERE id = {n}", // only PostgreSQL would check a row that ON CONFLICT discards
+		"UPDATE @ SET e = 'c' WHERE id = {n}", // Kalam's dialect does not check a row that ON CONFLICT discards
 		"DELETE FROM @ WHERE id = {n} RETURNING id", "DELETE FROM @ WHERE u > {n}",
 	},
 	"change": {"{unique}", "{foreign}", "{foreign}", "ALTER TABLE @ DROP CONSTRAINT fk"},
