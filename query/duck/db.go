@@ -263,6 +263,8 @@ func (d *DB) lockDown(tmp, spillLimit string) error {
 		settingMacro(),
 		hostMacro,
 		richMacros,
+		distanceMacros(),
+		quantifierMacros(),
 		"CREATE MACRO uuid_v7() AS uuidv7()",
 		// DuckDB's own read the machine's clock, when the transaction begins.
 		"CREATE MACRO now() AS " + now,

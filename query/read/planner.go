@@ -119,6 +119,7 @@ func (p *planner) rewrite(ctx context.Context) error {
 	p.matchCase()
 	p.listParameters()
 	p.connectCallbacks()
+	p.joinLists()
 	if p.full {
 		if err := p.hide(); err != nil {
 			return err

@@ -130,3 +130,14 @@ func (p *planner) joinBytes() {
 		p.plan.edits = append(p.plan.edits, edit{at: at, end: at + len("||"), with: " " + builtin.JoinBytes + " "})
 	}
 }
+
+// joinLists applies parse.JoinListEdits. It follows all other edits of expressions.
+func (p *planner) joinLists() {
+	openings, replacements := parse.JoinListEdits(p.Text)
+	for _, e := range openings {
+		p.plan.edits = slices.Insert(p.plan.edits, 0, edit{at: e.Start, end: e.End, with: e.With})
+	}
+	for _, e := range replacements {
+		p.plan.edits = append(p.plan.edits, edit{at: e.Start, end: e.End, with: e.With})
+	}
+}
