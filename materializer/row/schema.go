@@ -69,7 +69,7 @@ func (s *Schema) Prepare() { s.prepared = newLayout(s) }
 func (s *Schema) Fields() []datum.Field {
 	fields := make([]datum.Field, len(s.Columns))
 	for i, c := range s.Columns {
-		fields[i] = datum.Field{Name: c.Name, Type: c.Type}
+		fields[i] = datum.Field{Name: c.Name, Type: c.Type, Trimmed: c.Trimmed}
 	}
 	return fields
 }

@@ -21,12 +21,12 @@ import (
 // bind replaces the names, parameters, aggregates and subqueries in n with columns. n may be nil.
 func (b *block) bind(n expr.Node) expr.Node {
 	if b.Live != nil { // it has no parameters
-		return b.resolve(n)
+		return b.unpadded(b.resolve(n))
 	}
 	if b.Policy != nil {
 		return expr.Rewrite(n, b.policyColumn)
 	}
-	return b.bindParams(b.resolve(n))
+	return b.bindParams(b.unpadded(b.resolve(n)))
 }
 
 func (b *block) bindAll(list []expr.Node) []expr.Node {

@@ -87,6 +87,7 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 	}
 	for i, c := range t.Schema().Columns {
 		add(c.Name, c.Type, c.Hidden)
+		b.Fields[r.columns[i].id].Trimmed = c.Trimmed
 		if j := slices.IndexFunc(r.columns, func(o column) bool { return sameName(o.name, c.Name) }); j < i {
 			r.columns[i].exact, r.columns[j].exact = true, true
 		}

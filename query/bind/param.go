@@ -53,6 +53,20 @@ func (b *binder) slot(p expr.Param) expr.Node {
 	return b.input(p, datum.CommonType(b.valueOf(p)), plan.Input{Param: p.Number})
 }
 
+// unpadded applies expr.Unpadded so that the plan serves all values of a parameter. PostgreSQL's dialect
+// has its own rules for char(n).
+func (b *binder) unpadded(n expr.Node) expr.Node {
+	if b.Translated {
+		return n
+	}
+	return expr.Unpadded(n, b.Fields, func(p expr.Param) expr.Node {
+		if b.inlineAll || b.valueOf(p).Kind() != datum.Text {
+			return p
+		}
+		return b.hoist(expr.Call{Name: "rtrim", Args: []expr.Node{b.slot(p), expr.Literal{Value: datum.TextOf(" ")}}})
+	})
+}
+
 // bindParams replaces the parameters of an expression whose names are resolved.
 func (b *binder) bindParams(n expr.Node) expr.Node {
 	if !b.inlineAll {

@@ -190,6 +190,7 @@ CREATE MACRO kalam_json(x) AS replace_type(x, NULL::JSONB, NULL::JSON);
 CREATE MACRO kalam_jsonb(x) AS replace_type(x, NULL::JSON, NULL::JSONB);
 CREATE MACRO kalam_label(x, model) AS cast_to_type(x, model);
 CREATE MACRO kalam_text_label(x, model) AS replace_type(x, NULL::VARCHAR, model);
+CREATE MACRO kalam_unpadded(x VARCHAR) AS rtrim(x, ' '), (x) AS x;
 CREATE MACRO kalam_least(l) AS list_min(l);
 CREATE MACRO kalam_greatest(l) AS list_max(l);
 CREATE MACRO kalam_members(j, kind) AS unnest(string_split(kalam_jsonb_lines(j, kind), chr(10)))::JSONB;

@@ -11,6 +11,7 @@ import (
 type RichNames struct {
 	JSON, JSONB, Enum, Interval map[string]bool
 	Text                        map[string]bool
+	Char                        map[string]bool // char(n) columns; this set must not be too large
 	Bare                        map[string]bool // the names of columns that appear without a qualifier
 	Sources                     map[string]bool // the names in FROM clauses
 }
@@ -31,7 +32,7 @@ type richEditor struct {
 	edits   []Edit
 }
 
-// RichEdits returns the edits that a query needs if it uses JSONB, enums or INTERVAL columns.
+// RichEdits returns the edits that a query needs if it uses JSONB, enums, INTERVAL or char(n) columns.
 func RichEdits(text string, names RichNames) []Edit {
 	e := &richEditor{dialect: dialect{all: scan(text)}, RichNames: names, text: text, partner: map[int]int{}}
 	e.matchBrackets()
@@ -164,6 +165,29 @@ func (e *richEditor) comparison(op, right int) {
 	if !e.all[right-1].Is("in") {
 		e.label(right, end, e.all[left:op])
 		e.label(left, op, e.all[right:end])
+	}
+	if isColumnIn(e.Char, e.all[right:end]) {
+		e.unpad(left, op)
+	}
+	if !isColumnIn(e.Char, e.all[left:op]) {
+		return
+	}
+	if e.all[right-1].Is("in") && e.all[right].IsSymbol("(") && !e.at(right+1).isAny("select from with values") {
+		for _, item := range e.arguments(right) {
+			e.unpad(item[0], item[1])
+		}
+		return
+	}
+	e.unpad(right, end)
+	if e.all[right-1].Is("between") {
+		e.unpad(end+1, e.extent(end+1, 1))
+	}
+}
+
+// unpad does what expr.Unpadded does, if the tokens from start to before end are a string or a parameter.
+func (e *richEditor) unpad(start, end int) {
+	if t := e.at(start); end == start+1 && (t.Kind == TokenString || t.Kind == TokenParam || t.IsSymbol("?")) {
+		e.wrap(start, end, "kalam_unpadded(", ")")
 	}
 }
 
@@ -310,7 +334,7 @@ func WithoutRichEdits(name string) string {
 		if end := e.partner[i+1]; t.isAny("kalam_least kalam_greatest") && end > i+3 {
 			return WithoutRichEdits(name[:t.Start] + t.Text[len("kalam_"):] + name[e.all[i+3].Start:e.all[end].Start] + name[e.all[end].End:])
 		}
-		if end := e.partner[i+1]; t.isAny("kalam_json kalam_jsonb kalam_label kalam_text_label kalam_document kalam_documents kalam_try_document") && end > i+2 {
+		if end := e.partner[i+1]; t.isAny("kalam_json kalam_jsonb kalam_label kalam_text_label kalam_document kalam_documents kalam_try_document kalam_unpadded") && end > i+2 {
 			rest := e.all[e.arguments(i + 1)[0][1]].Start
 			return WithoutRichEdits(name[:t.Start] + name[e.all[i+2].Start:rest] + name[e.all[end].End:])
 		}

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,7 +28,7 @@ func (p *planner) nameEnums(name func(*datum.Enum) string) {
 func (p *planner) richTypes() {
 	p.nameEnums(func(e *datum.Enum) string { return sqlquote.Ident(e.DuckName()) })
 	names := p.richNames()
-	if len(names.JSONB)+len(names.Enum)+len(names.Interval) == 0 && !strings.Contains(strings.ToLower(p.Text), "jsonb") && !strings.Contains(p.Text, "@/") {
+	if len(names.JSONB)+len(names.Enum)+len(names.Interval)+len(names.Char) == 0 && !strings.Contains(strings.ToLower(p.Text), "jsonb") && !strings.Contains(p.Text, "@/") {
 		return
 	}
 	for _, c := range p.Columns {
@@ -45,7 +46,7 @@ func (p *planner) richTypes() {
 func (p *planner) richNames() parse.RichNames {
 	n := parse.RichNames{
 		JSON: map[string]bool{}, JSONB: map[string]bool{}, Enum: map[string]bool{}, Text: map[string]bool{},
-		Interval: map[string]bool{}, Bare: map[string]bool{}, Sources: p.SourceNames(),
+		Interval: map[string]bool{}, Bare: map[string]bool{}, Sources: p.SourceNames(), Char: p.charNames(),
 	}
 	add := func(c catalog.ViewColumn) {
 		switch name := strings.ToLower(c.Name); {
@@ -76,4 +77,18 @@ func (p *planner) richNames() parse.RichNames {
 		}
 	}
 	return n
+}
+
+// charNames returns the names of the query's char(n) columns, except those that another column also has.
+func (p *planner) charNames() map[string]bool {
+	names := map[string]bool{}
+	for _, t := range p.plan.Tables {
+		for _, c := range t.Schema().Columns {
+			name := strings.ToLower(c.Name)
+			earlier, known := names[name]
+			names[name] = c.Trimmed && (earlier || !known)
+		}
+	}
+	maps.DeleteFunc(names, func(_ string, trimmed bool) bool { return !trimmed })
+	return names
 }

@@ -4,6 +4,8 @@ package datum
 type Field struct {
 	Name string
 	Type Type
+	// Trimmed marks a char(n) column, whose values are stored without trailing spaces.
+	Trimmed bool `json:"-"`
 }
 
 // Row is a row on which a Program runs. Column returns the value of the i-th of the fields that

@@ -18,14 +18,14 @@ func WideOperators() [2][]string {
 }
 
 // Widen returns n with its integer parameters cast to BIGINT where they are operands of arithmetic,
-// as far as n still compiles then, after ExactTexts. bind replaces the parameters and what else
-// Compile does not take.
+// as far as n still compiles then, after Unpadded and ExactTexts. bind replaces the parameters and
+// what else Compile does not take.
 func Widen(n Node, params []datum.Value, fields []datum.Field, bind func(Node) (Node, error)) Node {
 	switch n.(type) {
 	case nil, Literal, Param:
 		return n
 	}
-	n = ExactTexts(n, params, fields, bind)
+	n = ExactTexts(withUnpaddedParams(n, params, fields), params, fields, bind)
 	if !slices.ContainsFunc(params, func(v datum.Value) bool { return v.Kind() == datum.BigInt }) {
 		return n
 	}
