@@ -23,12 +23,35 @@ const longList = 24
 // conditions splits a bound condition, which may be nil, and derives the bounds of each part.
 func (b *binder) conditions(n expr.Node) (all []*plan.Condition) {
 	for _, part := range expr.Conjuncts(n) {
+		if x, _ := part.(expr.Case); len(x.Whens) == 1 && x.Operand == nil && x.Else == nil && !b.Standing && b.Live == nil {
+			all = append(all, b.guarded(x.Whens[0])...)
+			continue
+		}
 		c := &plan.Condition{Scalar: b.predicate(part)}
 		if b.Live == nil && !b.HasEffects(c.Scalar) {
 			c.Bounds, c.Branches = b.bounds(c.Scalar)
 			b.addSemiJoin(c)
 			b.addAntiJoin(c)
 			c.Bounds, c.Membership = append(slices.Clip(c.Bounds), b.indexBounds(c)...), b.membership(c.Scalar)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// guarded splits the condition CASE WHEN guard THEN test END, so that its parts can select indexes. A part
+// with a callback has no bounds, and waits for the columns of the earlier parts. Any other may run early,
+// because DuckDB takes over if it fails.
+func (b *binder) guarded(w expr.When) (all []*plan.Condition) {
+	var reads plan.Set
+	isCallback := func(c int) bool {
+		l := b.Lazy[plan.Column(c)]
+		return l != nil && (l.Kind == plan.Callback || l.Effects)
+	}
+	for _, c := range slices.Concat(b.conditions(w.Cond), b.conditions(w.Then)) {
+		reads = reads.Union(c.Reads)
+		if slices.ContainsFunc(c.Columns(), isCallback) {
+			c = &plan.Condition{Scalar: &plan.Scalar{Program: c.Program, Node: c.Node, Reads: reads}}
 		}
 		all = append(all, c)
 	}

@@ -105,7 +105,9 @@ func (r *region) complete(p prefix) estimate {
 func (r *region) extend(p prefix, i int) prefix {
 	in, want := p.inputs[i], r.want
 	want.have, p.have = p.have, p.have.Union(in.Produces)
-	isDue := func(c *plan.Condition) bool { return c.Reads.Within(p.have) }
+	isDue := func(c *plan.Condition) bool { // effects wait for the whole join
+		return c.Reads.Within(p.have) && (len(p.inputs) == 1 || !r.HasEffects(c.Scalar))
+	}
 	want.filtered = want.filtered || slices.ContainsFunc(p.conditions, isDue)
 	if !p.one { // only the first input with several rows determines the order
 		want.order, want.limit = nil, nil

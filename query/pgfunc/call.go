@@ -34,9 +34,13 @@ func (e *Env) Call(c Call) (Result, error) {
 	if err := cmp.Or(err, checkClauses(c, o.Kind)); err != nil {
 		return Result{}, err
 	}
+	given := Nodes(c.Args)
 	t, err := e.coerceArguments(o, c.Args)
 	if err != nil {
 		return Result{}, err
+	}
+	if c.Distinct {
+		c.Order = sortedByArguments(c, given)
 	}
 	if c.Distinct && len(c.Order) == 0 && strings.HasSuffix(c.Name, "_agg") && c.Args[0].Type.Name == nil { // PostgreSQL sorts to find duplicates
 		c.Order = []Sort{{Expr: c.Args[0]}}
@@ -54,6 +58,18 @@ func (e *Env) Call(c Call) (Result, error) {
 		r.Set = []SetColumn{{Column: pgvalue.Column{Type: r.Type}, List: r.Node}}
 	}
 	return r, checkRepeats(o.Template, c)
+}
+
+// sortedByArguments returns the order of a DISTINCT aggregate, whose keys must be among its arguments. A
+// char(n) has been converted to text, which sorts in the same way. given has the earlier arguments.
+func sortedByArguments(c Call, given []*sqltree.Node) []Sort {
+	order := slices.Clone(c.Order)
+	for k, by := range order {
+		if i := slices.IndexFunc(given, by.Node.Equal); i >= 0 && by.Type.OID == pgvalue.BPChar {
+			order[k].Expr = c.Args[i]
+		}
+	}
+	return order
 }
 
 // IsAggregate reports whether name is an aggregate function.

@@ -119,7 +119,9 @@ func numericProduct(l, r Expr) Expr {
 		l = heldAs(l, numericOf(narrowDigits+1, scaleOf(l.Type), false))
 		return castAs(infix(l.Node, "*", r.Node), t)
 	}
-	return Expr{Node: infix(l.Node, "*", r.Node), Type: t}
+	product := sqltree.Infix.With("*", l.Node, r.Node)
+	product.Narrow = precision > maxDigits && isUnscaled(t) && scale > max(scaleOf(l.Type), scaleOf(r.Type))
+	return Expr{Node: sqltree.Group.Of(product), Type: t}
 }
 
 // numericQuotient multiplies by the reciprocal of a constant such as 100, which is much faster, if
@@ -162,6 +164,13 @@ func numericArithmetic(op string, l, r Expr) Expr {
 
 // roundNumeric translates round, trunc, floor and ceil.
 func roundNumeric(c Call) Expr {
+	x := rounded(c)
+	x.Node.Narrow = true
+	return x
+}
+
+// rounded returns a new cast.
+func rounded(c Call) Expr {
 	x, name, places, constant := c.Args[0], strings.TrimSuffix(c.Name, "ing"), 0, true
 	second, whole := sqltree.Int(0), wholeDigits(x.Type)+1
 	if len(c.Args) > 1 {

@@ -202,6 +202,16 @@ func heldAs(x Expr, t pgvalue.Type) Expr {
 	return x
 }
 
+// Covered converts an operand of a set operation to the common type t if the engine would otherwise give
+// up decimal places of t to make room for the digits of x. Coerce does not, because a plain numeric keeps
+// the digits of its operand.
+func Covered(x Expr, t pgvalue.Type) Expr {
+	if base := baseOf(t); base.OID == pgvalue.Numeric && wholeDigits(baseOf(x.Type)) > wholeDigits(base) {
+		return heldAs(Expr{Node: x.Node, Type: x.Type}, t)
+	}
+	return x
+}
+
 // Unify converts the alternatives of a construct such as CASE or UNION to one Type.
 func (e *Env) Unify(construct string, xs []Expr) ([]Expr, error) {
 	t, err := commonType(construct, xs)

@@ -179,12 +179,14 @@ func (a operatorTranslator) compareWithRows(op string, left []typed, q *query, a
 }
 
 func (a operatorTranslator) subLink(link *pg.SubLink, s *scope) typed {
+	used := s.watchAll()
 	q := a.guardedSubquery(link, s)
+	correlated := len(used()) > 0
 	switch link.SubLinkType {
 	case pg.SubLinkType_EXISTS_SUBLINK:
 		return truth(sqltree.Exists.Of(q.node()))
 	case pg.SubLinkType_ANY_SUBLINK, pg.SubLinkType_ALL_SUBLINK:
-		return a.quantified(link, a.guardedOperands(link.Testexpr, s), q)
+		return a.quantified(link, a.guardedOperands(link.Testexpr, s), q, correlated)
 	default:
 	}
 	if len(q.targets) != 1 {
@@ -196,7 +198,7 @@ func (a operatorTranslator) subLink(link *pg.SubLink, s *scope) typed {
 	return typed{Node: a.scalar(q, s), Type: q.targets[0].Type}
 }
 
-func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query) typed {
+func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query, correlated bool) typed {
 	op, word := "=", strings.TrimSuffix(link.SubLinkType.String(), "_SUBLINK")
 	if len(link.OperName) > 0 {
 		op = lastWord(link.OperName)
@@ -205,11 +207,16 @@ func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query)
 		a.fail(link.Location, problem.SyntaxError, "subquery has %d columns instead of %d", len(q.targets), len(left))
 	}
 	test := cmp.Or(when(op == "=" && word == "ANY", "IN"), op+" "+word)
-	if !isComparison(op) || len(left) > 1 && test != "IN" {
+	// DuckDB has IN for rows only with an independent subquery. Policies and incremental queries need that form.
+	byRow := test != "IN" || correlated && !(caller{a.analyzer}).mustInline()
+	if !isComparison(op) || len(left) > 1 && byRow {
 		return truth(sqltree.Infix.With("= "+word, sqltree.True, a.compareWithRows(op, left, q, link.Location).nested()))
 	}
 	converted := slices.Clone(left)
 	q = a.convert(q, func(i int, x typed) typed {
+		if x.Bare.Is(sqltree.String) { // in a select list, it would not adapt to the other operand
+			x.Bare = nil
+		}
 		converted[i], x = a.comparands(op, left[i], x, link.Location)
 		return x
 	}, false)

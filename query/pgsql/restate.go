@@ -43,6 +43,8 @@ type restater struct {
 	a     *analyzer
 	found map[*pg.Node]*pg.Node
 	work  int
+
+	materialized bool // see recordedQuery
 }
 
 // maxRestateWork bounds the bytes that are translated for the guesses of one definition.
@@ -99,7 +101,9 @@ func (r *restater) columnNames() []*pg.Node {
 }
 
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
-	return ddlTranslator{newAnalyzer(r.a.text, r.Options)}.stored(proto.CloneOf(tree), names).node().String()
+	a := newAnalyzer(r.a.text, r.Options)
+	a.materializes = r.materialized
+	return a.viewQuery(ddlTranslator{a}.stored(proto.CloneOf(tree), names)).String()
 }
 
 // printQuery requires that the text has the given translation.

@@ -10,9 +10,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/pgsql/evalorder"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // The translation of a view has its source in a comment, which Restate takes as its first guess.
@@ -29,7 +32,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 	}
 	var q *query
 	functions := caller{a}.functionsIn(func() { q = ddlTranslator{a}.stored(n, names) })
-	sql = q.node().String()
+	sql = a.viewQuery(q).String()
 	succeeds(func() {
 		require(!readsHistory(n))
 		nameColumns(n.GetSelectStmt(), q, words(names))
@@ -37,6 +40,45 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 		sql = strings.Replace(sql, " ", sourceComment(deparsed(n), functions)+" ", 1)
 	})
 	return "", sql
+}
+
+// viewQuery returns the tree that a view stores. Only calls change the order of its conditions, because
+// incremental queries that read the view depend on their form.
+func (a *analyzer) viewQuery(q *query) *sqltree.Node {
+	switch tree := q.node(); {
+	case a.release04:
+		return tree
+	case a.materializes:
+		return digits.WithLargeProducts(tree, !a.narrowColumns && !a.replacesNarrowColumn(q))
+	case a.staging.calls:
+		return evalorder.Apply(tree)
+	default:
+		return tree
+	}
+}
+
+// replacesNarrowColumn reports whether q must keep the precision that release 0.4 gave a rounded product.
+func (a *analyzer) replacesNarrowColumn(q *query) bool {
+	if a.replaced == nil || !q.node().Contains(digits.IsRoundedProduct) {
+		return false
+	}
+	const widest = 38
+	return slices.ContainsFunc(q.targets, func(t target) bool {
+		isComputedBelow := t.column != nil && t.column.Table == 0 || q.set != nil
+		if t.Type.OID != pgvalue.Numeric || t.Type.Held.Precision == widest || !isComputedBelow && !t.Node.Contains(digits.IsRoundedProduct) {
+			return false
+		}
+		return slices.ContainsFunc(a.replaced.Columns, func(c pgcatalog.Column) bool {
+			return c.Name == t.name && c.Type.Held.Precision == t.Type.Held.Precision
+		})
+	})
+}
+
+// storedForms returns the options with which an existing view may have been translated, starting with o.
+func storedForms(o Options) []Options {
+	narrow, old := o, o
+	narrow.narrowColumns, old.release04 = true, true
+	return []Options{o, narrow, old}
 }
 
 // qualifyNames makes a tree independent of search_path.
@@ -115,9 +157,21 @@ func (r *restater) recordedQuery() string {
 	r.Standing = functions != ""
 	source, err := strconv.Unquote(quoted)
 	require(err == nil)
-	tree := r.begin(source)
-	require(r.translateQuery(tree, nil) == r.translateQuery(tree, r.columnNames()))
-	return r.printQuery(tree, sql)
+	restate := func() {
+		tree := r.begin(source)
+		require(r.translateQuery(tree, nil) == r.translateQuery(tree, r.columnNames()))
+		sql = r.printQuery(tree, sql)
+	}
+	given := r.Options
+	defer func() { r.Options, r.materialized = given, false }()
+	for _, r.Options = range storedForms(given) {
+		for _, r.materialized = range []bool{false, true} { // a Definition does not tell
+			if succeeds(restate) {
+				return sql
+			}
+		}
+	}
+	panic(failure{})
 }
 
 // Grouping describes a stored query that omits columns from GROUP BY. It is empty for any other.

@@ -130,10 +130,17 @@ func RetranslateView(stored string, materialized bool, before, after Options) (s
 		require(err == nil)
 		sql = pieces[0].Text()
 	}
-	err := analyzeDefinition(source, before, func(d *definer) {
+	verify := func(d *definer) {
 		translate(d)
 		require(strings.TrimSpace(withoutSource(sql)) == strings.TrimSpace(old))
-	})
+	}
+	var err error
+	for _, o := range storedForms(before) {
+		if err = analyzeDefinition(source, o, verify); err == nil {
+			after.narrowColumns = o.narrowColumns || o.release04 // its readers depend on its types
+			break
+		}
+	}
 	err = cmp.Or(err, analyzeDefinition(source, after, translate))
 	return sql, err
 }

@@ -161,7 +161,11 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	}
 	term := func(t *query, chained bool) *sqltree.Node {
 		t = a.convert(t, func(i int, x typed) typed {
-			return pgfunc.Unpadded(a.coerce(x, q.targets[i].Type, pgfunc.Implicit, -1))
+			x = a.coerce(x, q.targets[i].Type, pgfunc.Implicit, -1)
+			if !a.release04 {
+				x = pgfunc.Covered(x, q.targets[i].Type)
+			}
+			return pgfunc.Unpadded(x)
 		}, false)
 		if t.with == nil && t.tail == (tail{}) && len(t.order) == 0 && (t.set == nil || chained) {
 			return t.node()

@@ -62,6 +62,10 @@ type Options struct {
 	// ordered makes callbacks of sequence functions and settings, and steps of WITH queries with random
 	// values. Other effects or steps of the statement require that.
 	ordered bool
+	// release04 reproduces the stored views of release 0.4.
+	release04 bool
+	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.
+	narrowColumns bool
 }
 
 // Statement is a translated statement. It is immutable.
@@ -136,6 +140,8 @@ type analyzer struct {
 	keepsCaller bool          // that function has the ID and the rows of its caller
 
 	groupedKeys []catalog.ViewUse // see Grouping
+
+	replaced *pgcatalog.Relation // the materialized view that has the new one's name, or nil
 
 	materializes bool // the statement creates a materialized view
 	readsPadded  bool // a relation has a char(n) column that may hold trailing spaces
@@ -228,7 +234,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 			s.SelectStmt.IntoClause = nil
 			return ddlTranslator{a}.tableAs(&pg.CreateTableAsStmt{Query: n, Into: into})
 		}
-		a.out.Query = a.staging.guard.Apply(a.result(a.query(s.SelectStmt, &scope{outermost: true})).node())
+		a.out.Query = a.staging.final(a.result(a.query(s.SelectStmt, &scope{outermost: true})).node())
 		return a.out.Query.String()
 	case *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_MergeStmt:
 		a.out.Write = a.write(n)
@@ -239,10 +245,10 @@ func (a *analyzer) statement(n *pg.Node) string {
 	default:
 		return ddlTranslator{a}.definition(n)
 	}
-	a.out.Write = a.staging.guard.Apply(a.out.Write)
+	a.out.Write = a.staging.final(a.out.Write)
 	if a.staging.returned != nil {
 		step, q := stager{a}.returningStep(a.out.Write)
-		step.When, a.out.Write, a.out.Query = Before, nil, a.staging.guard.Apply(a.result(q).node())
+		step.When, a.out.Write, a.out.Query = Before, nil, a.staging.final(a.result(q).node())
 	} else if a.out.View = a.staging.view; a.out.View != nil {
 		a.out.Write, a.out.Query = nil, a.out.Write
 	}

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/query/digits"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgfunc"
+	"kalamlog.dev/kalam/query/pgsql/evalorder"
 	"kalamlog.dev/kalam/query/routinedef"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -49,6 +50,7 @@ type Relation struct {
 // staging is what an analyzer and its nested ones record about calls and steps.
 type staging struct {
 	allowed   bool           // the statement can have steps
+	standing  bool           // see Options.Standing
 	top       *pg.WithClause // the only clause that can have writes
 	ctes      []*cte         // of all levels
 	steps     []*Step
@@ -86,6 +88,7 @@ func (g *staging) begin(n *pg.Node, o Options) {
 		}
 		return false
 	})
+	g.standing = o.Standing
 }
 
 func (g *staging) noteHome(f *pg.FuncCall, r *pgfunc.RoutineCall) {
@@ -107,12 +110,21 @@ func (g *staging) needsOrder(st *Statement) bool {
 // finish completes the translated statement.
 func (g *staging) finish(st *Statement) {
 	for _, s := range g.steps {
-		s.Query, s.Write = g.guard.Apply(s.Query), g.guard.Apply(s.Write)
+		s.Query, s.Write = g.final(s.Query), g.final(s.Write)
 	}
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
 	st.Steps, st.Builtins, st.Stable = g.steps, g.builtins, g.stable
 	st.Inlined = each(g.inlined, func(r *routinedef.Routine) *catalog.Object { return r.Object })
 	st.Transacts = g.transacts || st.Query == nil || slices.ContainsFunc(g.steps, func(s *Step) bool { return s.Write != nil || locks(s.Query) })
+}
+
+// final applies the rules that need a whole query or write, which may be nil. A live query keeps its form,
+// because it has no callbacks, and its conditions select the changes that it is sent.
+func (g *staging) final(tree *sqltree.Node) *sqltree.Node {
+	if tree = g.guard.Apply(tree); g.standing {
+		return tree
+	}
+	return evalorder.Apply(tree)
 }
 
 func locks(query *sqltree.Node) bool {

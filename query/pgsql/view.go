@@ -30,6 +30,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	a.onCommit(s.Into.OnCommit, s.Into.Rel)
 	if s.Objtype == pg.ObjectType_OBJECT_MATVIEW {
 		a.materializes = true
+		a.replaced, _ = a.Catalog.Relation(s.Into.Rel.Schemaname, s.Into.Rel.Relname) // it need not exist
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
 		columns = a.withViewKey(columns)
 		body += when(s.Into.SkipData, " WITH NO DATA")
@@ -49,7 +50,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	for _, t := range q.targets {
 		numerics(a).protect(t.typed)
 	}
-	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + a.staging.guard.Apply(q.node()).String()
+	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + a.staging.final(q.node()).String()
 }
 
 // unscaledColumns returns the numeric columns of q whose scale comes from neither a table nor a cast,

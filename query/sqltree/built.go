@@ -47,12 +47,12 @@ var orderings = []string{"<", "<=", ">", ">="}
 func mapCompared(n *Node, f func(*Node) *Node) *Node {
 	switch op := strings.TrimPrefix(n.Text, "NOT "); {
 	case n.Kind == Field:
-		return n.mapArgs(f)
+		return n.MapArgs(f)
 	case n.Kind == Escape:
 		return Escape.Of(f(n.Args[0]), n.Args[1])
 	case n.Kind != Infix:
 	case op == "IN":
-		return Infix.With(n.Text, n.Args[0], n.Args[1].mapArgs(f))
+		return Infix.With(n.Text, n.Args[0], n.Args[1].MapArgs(f))
 	case op == "=", op == "<>", op == "LIKE", op == "ILIKE", slices.Contains(orderings, op):
 		return Infix.With(n.Text, n.Args[0], f(n.Args[1]))
 	}

@@ -28,7 +28,7 @@ func (n *Node) Replace(f func(*Node) *Node) *Node {
 	if other := f(n); other != nil {
 		return other
 	}
-	return n.mapArgs(func(arg *Node) *Node { return arg.Replace(f) })
+	return n.MapArgs(func(arg *Node) *Node { return arg.Replace(f) })
 }
 
 // Conjuncts returns the operands of a condition's AND.

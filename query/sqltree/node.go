@@ -23,7 +23,10 @@ type Node struct {
 	Origin int
 	// Implied marks a Cast of a number whose scale the translation has chosen; see package digits.
 	Implied bool
-	size    int
+	// Narrow marks a product of plain numerics, whose scale leaves less room than its operands have, and
+	// the Cast of a rounding function, whose precision follows from its operand.
+	Narrow bool
+	size   int
 }
 
 // The constants that are keywords.
@@ -173,11 +176,11 @@ func (n *Node) Rewrite(f func(*Node) *Node) *Node {
 	if n == nil {
 		return nil
 	}
-	return f(n.mapArgs(func(arg *Node) *Node { return arg.Rewrite(f) }))
+	return f(n.MapArgs(func(arg *Node) *Node { return arg.Rewrite(f) }))
 }
 
-// mapArgs replaces the arguments of n. It returns n itself if none changes.
-func (n *Node) mapArgs(f func(*Node) *Node) *Node {
+// MapArgs replaces the arguments of n. It returns n itself if none changes.
+func (n *Node) MapArgs(f func(*Node) *Node) *Node {
 	args, changed := make([]*Node, 0, 8), false
 	for _, old := range n.Args {
 		arg := f(old)
@@ -192,6 +195,6 @@ func (n *Node) mapArgs(f func(*Node) *Node) *Node {
 		return n
 	}
 	next := n.Kind.With(n.Text, args...)
-	next.Implied = n.Implied
+	next.Implied, next.Narrow = n.Implied, n.Narrow
 	return next
 }

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
@@ -168,9 +169,10 @@ func (m *merger) finder() *composed {
 	version := identifier(m.Name, datafile.OffsetColumn)
 	due := m.due(version)
 	from := sqltree.On.Of(sqltree.Join.With("LEFT", m.excerpt(m.Source), m.target(m.table, m.Target)), m.operand(m.On))
-	// A name of the select list cannot stand for an expression with a subquery, one of FROM can.
+	// A name of the select list cannot stand for an expression with a subquery or a callback, one of FROM can.
 	if slices.ContainsFunc(m.Actions, func(a parse.MergeAction) bool {
-		return strings.Contains(strings.ToLower(a.Condition.Of(m.Text)), "select")
+		condition := strings.ToLower(a.Condition.Of(m.Text))
+		return strings.Contains(condition, "select") || strings.Contains(condition, callback.Function)
 	}) {
 		from = sqltree.Join.With("CROSS", from, sqltree.Lateral.Of(subqueryAs(sqltree.Query.Of(selectOf(due)), "merge_action")))
 		due = identifier(dueColumn)
