@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/callback"
@@ -60,6 +61,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	}
 	now := e.Clock.Now()
 	c := e.newCall(ctx, caller, &r, b, now)
+	ctx = lock.WithClient(ctx, lock.Client{Process: c.Local.ProcessID, User: caller.Name, Foreign: caller.Login.Foreign, Since: caller.Login.Since})
 	if b == nil {
 		defer func() { c.Local.Advisory.ReleaseFrom(ctx, 0) }() // a large write has a transaction without a block
 	}

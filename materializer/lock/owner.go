@@ -116,6 +116,7 @@ func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
 	r.Owner, r.Mark = o.identity, o.requests
 	r.Admin = o.Admin || ctx.Value(priorityKey{}) != nil
 	r.Partner, _ = ctx.Value(partnerKey{}).(int64)
+	r.Client, _ = ctx.Value(clientKey{}).(Client)
 	r.Timeout, _ = ctx.Value(timeoutKey{}).(time.Duration)
 	if o.requests++; r.Mark == 0 {
 		m.setLive(o.ID(), true)

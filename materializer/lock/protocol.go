@@ -42,6 +42,7 @@ const (
 	opUnlock  = "unlock"
 	opConfirm = "confirm"
 	opWaits   = "waits"
+	opList    = "list" // requires feature.Conversions
 	opGuard   = "guard"
 	opPause   = "pause"
 )
@@ -58,6 +59,7 @@ type Request struct {
 	Timeout time.Duration `json:"timeout,omitempty"` // of each wait, or of a pause
 	Partner int64         `json:"partner,omitempty"` // see WithPartner
 	Admin   bool          `json:"admin,omitempty"`   // see WithPriority
+	Client  Client        `json:"client,omitzero"`
 	Tables  []log.TableID `json:"tables,omitempty"`
 	Related bool          `json:"related,omitempty"` // one of Tables has a foreign key, which the node may not know yet
 	At      Position      `json:"position,omitzero"`
@@ -70,6 +72,7 @@ type Reply struct {
 	Epoch  string   `json:"epoch,omitempty"`
 	Owners []int64  `json:"owners,omitempty"`
 	Waits  []Wait   `json:"waits,omitempty"`
+	Locks  []Listed `json:"locks,omitempty"`
 }
 
 // Position gives a log.Position a JSON encoding.

@@ -51,6 +51,8 @@ func (s *server) serve(ctx context.Context, r *Request) (reply Reply, err error)
 		reply.Epoch, err = s.confirm(r.Owner.ID)
 	case opWaits:
 		reply.Waits = s.table.waits()
+	case opList:
+		reply.Locks = s.table.list()
 	default:
 		err = problem.New(problem.Unsupported, "unknown lock operation %q", r.Op)
 	}

@@ -26,6 +26,7 @@ type holder struct {
 	tables  map[log.TableID]bool
 	waiting *grant
 	admin   bool // see WithPriority
+	client  Client
 
 	unlocked int     // the mark of the last opUnlock; a request with a lower one was abandoned
 	behind   *holder // the holder of the same session whose waits block this one
@@ -116,7 +117,7 @@ func (t *table) holderOf(r *Request) (*holder, error) {
 	case r.Mark < h.unlocked:
 		return nil, errNotLeader
 	}
-	h.admin = h.admin || r.Admin
+	h.admin, h.client = h.admin || r.Admin, cmp.Or(r.Client, h.client)
 	if other := t.holders[r.Partner]; other != nil && other != h {
 		other.behind, h.partner = h, true
 	}

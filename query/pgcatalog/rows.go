@@ -41,7 +41,7 @@ var generators = map[string]func(*snapshot, *rows){
 	"pg_stat_all_tables": tableStatistics, "pg_stat_user_tables": tableStatistics, "pg_statio_all_tables": tableStatistics,
 	"pg_statio_user_tables": tableStatistics, "pg_stat_all_indexes": indexStatistics, "pg_stat_user_indexes": indexStatistics,
 
-	"pg_cursors": sessionRows, "pg_locks": sessionRows, "pg_prepared_statements": sessionRows, "pg_settings": sessionRows,
+	"pg_cursors": sessionRows, "pg_locks": pgLocks, "pg_prepared_statements": sessionRows, "pg_settings": sessionRows,
 	"pg_stat_activity": sessionRows, "pg_stat_statements": pgStatStatements, "pg_available_extensions": pgAvailableExtensions,
 	"pg_available_extension_versions": pgExtensionVersions, "pg_ts_config": pgTSConfig,
 

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/activity"
@@ -34,6 +35,8 @@ type Server struct {
 	Restate func(Definition) string
 	// Grouping analyzes the GROUP BY of a stored query.
 	Grouping func(query string) Grouping
+	// Locks returns the locks of the sessions that the caller may see.
+	Locks func() ([]lock.Listed, error)
 	// Activity may be nil.
 	Activity *activity.Tracker
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgsql"
@@ -27,6 +28,7 @@ func (p *processor) server(ctx context.Context, o pgsql.Options) pgcatalog.Serve
 			query, _, err := p.driver.Reads.Restate(ctx, o.Catalog.Catalog, stored)
 			return query, err
 		},
+		Locks:    func() ([]lock.Listed, error) { return p.listLocks(ctx) },
 		Grouping: func(query string) pgcatalog.Grouping { return pgsql.Grouping(query, o) },
 		Restate:  func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
 	}

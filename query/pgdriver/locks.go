@@ -3,7 +3,7 @@ package pgdriver
 import (
 	"context"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
 )
@@ -28,7 +29,7 @@ func (p *processor) advisory(ctx context.Context, name string, args []datum.Valu
 	if strings.Contains(name, "_unlock") {
 		held := p.Local.Advisory.Unlock(ctx, claim)
 		if !held {
-			p.warnings = []string{"you don't own a lock of type " + advisoryModes[claim.Mode]}
+			p.warnings = []string{"you don't own a lock of type " + pgcatalog.LockMode(claim)}
 		}
 		return datum.BoolOf(held), nil
 	}
@@ -49,8 +50,6 @@ func (p *processor) advisory(ctx context.Context, name string, args []datum.Valu
 	return void, err
 }
 
-var advisoryModes = map[lock.Mode]string{lock.Share: "ShareLock", lock.Update: "ExclusiveLock"} //nolint:exhaustive // advisory locks have no other modes
-
 // advisoryClaim returns a claim whose key has the columns classid, objid and objsubid of pg_locks.
 func advisoryClaim(args []datum.Value, shared bool) lock.Claim {
 	high, low, mode := args[0].Int()>>32, args[0].Int(), lock.Update
@@ -63,15 +62,20 @@ func advisoryClaim(args []datum.Value, shared bool) lock.Claim {
 	return lock.OnKey(fmt.Sprint(uint32(high), uint32(low), len(args)), mode)
 }
 
-func advisoryRows(a *lock.Advisory, pid uint32) (rows []map[string]string) {
-	for _, c := range a.Claims() {
-		key := strings.Fields(c.Key)
-		rows = append(rows, map[string]string{
-			"locktype": "advisory", "database": strconv.Itoa(pgcatalog.DatabaseOID), "classid": key[0], "objid": key[1], "objsubid": key[2],
-			"pid": strconv.Itoa(int(pid)), "mode": advisoryModes[c.Mode], "granted": "t", "fastpath": "f",
-		})
+// listLocks returns the locks of the sessions that the caller may see in pg_stat_activity, on all nodes.
+func (p *processor) listLocks(ctx context.Context) (all []lock.Listed, _ error) {
+	if !p.driver.Writer.Has(feature.Conversions) { // the leader may be unable to list them
+		for _, c := range p.Local.Advisory.Claims() {
+			all = append(all, lock.Listed{Client: lock.Client{Process: p.Local.ProcessID}, Claim: c})
+		}
+		return all, nil
 	}
-	return rows
+	all, err := p.driver.Materializer.Locks().List(ctx)
+	return slices.DeleteFunc(all, func(l lock.Listed) bool {
+		user := identity.Caller{Name: l.Client.User, Login: identity.Login{Foreign: l.Client.Foreign, Since: l.Client.Since}}
+		isOwn := l.Client.Process == p.Local.ProcessID && l.Node == p.driver.Log.Node()
+		return !isOwn && !activity.OwnerOf(&user).Allows(&p.Caller)
+	}), err
 }
 
 // Modes of pg.LockStmt.

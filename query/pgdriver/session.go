@@ -79,8 +79,6 @@ func (p *processor) sessionRows(relation string) []map[string]string {
 		return p.Local.Settings.Rows(p.driver.Sessions.SettingContext(p.Call))
 	case relation == "pg_stat_activity":
 		return p.driver.Sessions.ActivityRows(p.Call)
-	case s != nil && relation == "pg_locks":
-		return advisoryRows(p.Local.Advisory, s.ProcessID())
 	case s != nil:
 		return s.Rows(relation)
 	}
