@@ -56,3 +56,20 @@ func TestTheKeyOfAStreamGivesAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestTheOrderOfAMaterializedViewGivesAWarning(t *testing.T) {
+	t.Parallel()
+	s := openStack(t)
+	s.exec("CREATE TABLE t (id INT PRIMARY KEY, n INT)")
+	for sql, want := range map[string][]string{
+		"CREATE MATERIALIZED VIEW a AS SELECT * FROM t ORDER BY n LIMIT 3":             nil,
+		"CREATE MATERIALIZED VIEW b AS SELECT DISTINCT ON (n) * FROM t ORDER BY n, id": nil,
+		"CREATE MATERIALIZED VIEW c AS SELECT * FROM t ORDER BY n": {
+			"the materialized view default.c does not keep the order of its query: add ORDER BY to the queries that read it",
+		},
+	} {
+		if got := s.exec(sql).summary.Warnings; !slices.Equal(got, want) {
+			t.Errorf("%s: %q", sql, got)
+		}
+	}
+}

@@ -200,3 +200,18 @@ func (n *native) constantOrParam() expr.Node {
 		return nil
 	}
 }
+
+// Ordering reports whether the outermost level of a query has ORDER BY, and whether it has a clause that
+// can select rows by that order.
+func Ordering(query string) (sorts, selects bool) {
+	depth := 0
+	var previous Token
+	for t := range Tokens(query) {
+		if depth += t.nesting(); depth == 0 {
+			sorts = sorts || previous.Is("order") && t.Is("by")
+			selects = selects || previous.Is("distinct") && t.Is("on") || t.Is("limit") || t.Is("offset") || t.Is("fetch")
+		}
+		previous = t
+	}
+	return sorts, selects
+}

@@ -74,7 +74,18 @@ func (d *derivation) define(ctx context.Context) error {
 		return err
 	}
 	d.warnOfExpiry()
+	d.warnOfOrder()
 	return d.shape(ctx, plan)
+}
+
+// warnOfOrder warns that the view does not store the order of its query. In Kalam's dialect, an order that
+// selects the rows is expected to do only that.
+func (d *derivation) warnOfOrder() {
+	sorts, selects := parse.Ordering(d.generation.Query)
+	if sorts && !d.Queue && (d.Translated || !selects) {
+		d.warnings = append(d.warnings, "the materialized view "+d.table.QualifiedName()+
+			" does not keep the order of its query: add ORDER BY to the queries that read it")
+	}
 }
 
 // shape defines the table for the planned query, or fits the query to the existing one.
