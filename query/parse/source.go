@@ -13,6 +13,10 @@ import (
 // argument is an expr.Source in JSON.
 const SourceFunction = "pg_source"
 
+// ReturningOrder can name a column in the FROM of a translated UPDATE, or in the USING of a DELETE. The
+// rows are then changed and returned in its order.
+const ReturningOrder = "_returning_order"
+
 // takeSource removes a call of SourceFunction from the root of n. It returns nil if there is none.
 func takeSource(n *pg.Node) *expr.Source {
 	f, s := n.GetFuncCall(), new(expr.Source)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -146,6 +147,9 @@ func (c *changer) bySearch(ctx context.Context, left *predicate.Rows) error {
 		return err
 	}
 	if w.sum.Batches == 0 {
+		if c.returnsInOrder(c.returning) && !c.isLarge() {
+			slices.SortFunc(c.batch.Mutations, compareAcrossPartitions)
+		}
 		return c.propose(ctx, c.table, c.batch, c.returning)
 	}
 	if err := c.flush(ctx, w); err != nil {

@@ -155,7 +155,8 @@ type proposal struct {
 
 	links []constraint.Move // if moves
 
-	searched bool            // a query has found the rows: each occurs once, in key order, with the version that was read
+	searched bool            // a query has found the rows: each occurs once, with the version that was read
+	numbered bool            // they have the order of a subquery
 	twice    error           // see Spool
 	targets  map[string]bool // the conflict targets that must not recur
 	lines    []int64         // of the mutations of COPY

@@ -59,6 +59,7 @@ type searcher struct {
 
 	quotients quotient.Columns
 	expects   bool // finding no row is a version conflict
+	numbered  bool // the last column of the query is parse.ReturningOrder
 
 	matched bool
 	rows    []foundRow
@@ -72,6 +73,7 @@ type searcher struct {
 type foundRow struct {
 	mutation.Mutation
 	others []datum.Value
+	number int64 // see searcher.numbered
 }
 
 func (s *statement) search(ctx context.Context, t *catalog.Table, st search) error {
@@ -93,6 +95,7 @@ func (s *statement) search(ctx context.Context, t *catalog.Table, st search) err
 // prepare decides which values the query returns.
 func (s *searcher) prepare() error {
 	s.patch = &patcher{statement: s.statement, table: s.table, keys: s.moves}
+	s.numbered = s.isNumbered()
 	if s.moves {
 		s.mover = newMover(s.statement, s.table)
 	}
@@ -137,13 +140,12 @@ func explainAggregate(err error) error {
 	return err
 }
 
-// batch returns the batch of all changes, sorted by partition and key like the state. This is also
-// the order of a statement without a query. Rows are removed from their old keys first, because
-// other rows may get these keys.
+// batch returns the batch of all changes. Rows are removed from their old keys first, because other
+// rows may get these keys.
 func (s *searcher) batch() *proposal {
-	slices.SortFunc(s.rows, func(a, b foundRow) int { return compareKeys(a.Mutation, b.Mutation) })
+	s.sortRows()
 	b := s.statement.batch()
-	b.found, b.searched = true, true
+	b.found, b.searched, b.numbered = true, true, s.numbered
 	if s.mover != nil {
 		b.Mutations, b.silent, b.moves = s.mover.leaving(), len(s.mover.left), true
 	}
@@ -211,6 +213,9 @@ func (s *searcher) nameOthers() error {
 
 // Begin implements result.Sink. The searcher is the sink for the rows of its query.
 func (s *searcher) Begin(columns []result.Column) error {
+	if s.numbered {
+		columns = columns[:len(columns)-1]
+	}
 	var others []datum.Field
 	for i, name := range s.others {
 		t, err := datum.ParseType(columns[len(columns)-len(s.others)+i].Type)
@@ -226,8 +231,12 @@ func (s *searcher) Begin(columns []result.Column) error {
 
 // Row implements result.Sink.
 func (s *searcher) Row(values []datum.Value) error {
+	var number int64
+	if last := len(values) - 1; s.numbered {
+		values, number = values[:last], values[last].Int()
+	}
 	if values, s.refused = s.quotients.Resolve(values); s.refused == nil {
-		s.refused = s.found(values)
+		s.refused = s.found(values, number)
 	}
 	return s.refused
 }
@@ -236,7 +245,7 @@ func (s *searcher) Row(values []datum.Value) error {
 func (s *searcher) End(result.Summary) error { return nil }
 
 // found adds the change of one row that the query has found.
-func (s *searcher) found(values []datum.Value) error {
+func (s *searcher) found(values []datum.Value, number int64) error {
 	schema := s.table.Schema()
 	version, values := values[0], values[1:]
 	key := values[:len(schema.Key)]
@@ -278,7 +287,7 @@ func (s *searcher) found(values []datum.Value) error {
 			s.bytes += v.Size()
 		}
 	}
-	row := foundRow{Mutation: m}
+	row := foundRow{Mutation: m, number: number}
 	if len(s.others) > 0 {
 		if row.others, err = result.Keep(values[len(values)-len(s.others):]); err != nil {
 			return err

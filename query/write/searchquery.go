@@ -11,7 +11,7 @@ import (
 )
 
 // finder returns the query. Its columns are the row's version, its key, the computed values, the
-// columns that kept returns, and those of other tables.
+// columns that kept returns, those of other tables, and the number of the row.
 func (s *searcher) finder() *composed {
 	schema := s.table.Schema()
 	items := append([]*sqltree.Node{identifier(s.Name, datafile.OffsetColumn)}, internalColumns(s.Name, schema, schema.Key)...)
@@ -34,6 +34,9 @@ func (s *searcher) finder() *composed {
 	items = append(items, internalColumns(s.Name, schema, s.kept())...)
 	for _, o := range s.others {
 		items = append(items, identifier(strings.Split(o, ".")...))
+	}
+	if s.numbered {
+		items = append(items, identifier(parse.ReturningOrder))
 	}
 	from, where := sqltree.From.Of(s.target(s.table, s.Target), s.excerpt(s.From)), sqltree.Where.Of(s.operand(s.Where))
 	if len(rows) == 0 {

@@ -234,7 +234,7 @@ func (f *firing) rowsOf(b *proposal, ret *returning.Clause) func(func(*trigger.R
 			rows[i].Others = ret.Others[i]
 		}
 	}
-	if b.found { // across partitions, which is usually the order of their insertion
+	if b.found && !b.numbered { // across partitions, which is usually the order of their insertion
 		slices.SortStableFunc(rows, func(a, b *trigger.Row) int { return bytes.Compare(a.Key, b.Key) })
 	}
 	return func(visit func(*trigger.Row) error) (err error) {
