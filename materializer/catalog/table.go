@@ -82,6 +82,8 @@ type Table struct {
 	// PolicyComments has comments by the names of policies. It needs feature.Routines.
 	PolicyComments map[string]string `json:"policy_comments,omitempty"`
 
+	Tuning Tuning `json:"tuning,omitzero"`
+
 	FormerNames []FormerName `json:"former_names,omitempty"` // oldest first
 
 	Topic *Topic `json:"topic,omitempty"` // nil unless a Kafka client created the table

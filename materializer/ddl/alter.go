@@ -50,6 +50,9 @@ func (a *Alteration) Table() *catalog.Table {
 // Options returns the options, which the caller may modify.
 func (a *Alteration) Options() *catalog.TableOptions { return &a.table.Options }
 
+// Tuning returns the declared storage clauses, which the caller may modify.
+func (a *Alteration) Tuning() *catalog.Tuning { return &a.table.Tuning }
+
 // AllowEviction sets catalog.Table.Evicts.
 func (a *Alteration) AllowEviction() { a.table.Evicts = true }
 

@@ -73,6 +73,7 @@ type Call struct {
 	Unscaled     []int                 // see pgsql.Statement
 	Chars        map[int]row.Char      // see pgsql.Statement
 	Aliases      map[int]datum.Type    // likewise
+	Unlogged     bool                  // likewise
 	LiteralStyle *pgvalue.Style        // see query.Request
 
 	Host func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect

@@ -360,6 +360,7 @@ func (a *alteration) setOptions(action parse.Alteration) error {
 			return err
 		}
 	}
+	a.setParameters(a.Tuning(), action.Options, action.Kind == parse.ResetOptions)
 	option.KeepEvents(changed)
 	*a.Options() = changed.Options
 	if changed.Evicts {

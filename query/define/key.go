@@ -184,8 +184,10 @@ func (a *alteration) applyWithKeys(ctx context.Context, c *catalog.Catalog, acti
 	}
 	_, exists := a.Schema().Column(action.Name)
 	switch kind := action.Kind; {
-	case kind == parse.AddColumn && exists && action.Lenient, kind == parse.TuneStorage:
+	case kind == parse.AddColumn && exists && action.Lenient:
 		return nil
+	case kind == parse.TuneStorage:
+		return a.tune(action)
 	case repeatsRequiredKey(t, action):
 		if name := action.Keys[0].Name; name != "" && name != t.PrimaryKeyName() {
 			return a.changeKey(ctx, c, *keys[0], parse.Alteration{Kind: parse.RenameConstraint, To: name})

@@ -105,6 +105,8 @@ func (s *statement) definition(ctx context.Context, st parse.CreateTable) (*cata
 			return nil, err
 		}
 	}
+	def.Tuning.Unlogged = s.Unlogged && s.recordsTuning()
+	s.setParameters(&def.Tuning, st.Options, false)
 	if def.Kind == catalog.Events {
 		def.Partitions = cmp.Or(def.Partitions, 1) // one partition orders all events
 		option.KeepEvents(def)

@@ -46,7 +46,14 @@ const (
 	RenameTable                                  // To
 	SetRowSecurity                               // To: "enabled", "disabled", Forced or Unforced
 	AlterConstraint                              // Keys, of which only Deferrable and Deferred are set
-	TuneStorage                                  // has no effect
+	TuneStorage                                  // Tunes; it has no effect on the rows
+)
+
+// The values of Alteration.Tunes. It is empty for the clauses that the catalog does not show.
+const (
+	Logged          = "logged"
+	Unlogged        = "unlogged"
+	ReplicaIdentity = "replica identity" // To is the letter of relreplident, and Name may be an index
 )
 
 // The values of Alteration.To for [NO] FORCE ROW LEVEL SECURITY.
@@ -60,6 +67,7 @@ type Alteration struct {
 	Kind     AlterationKind
 	Name     string // of the column or constraint
 	To       string
+	Tunes    string
 	Column   ColumnDef
 	Using    expr.Node
 	Checks   []Check
@@ -122,10 +130,17 @@ func (t ddlTranslator) alteration(c *pg.AlterTableCmd) (Alteration, error) {
 	case pg.AlterTableType_AT_ColumnDefault:
 		a.Kind, a.Column.Source = SetDefault, takeSource(c.Def)
 		a.Column.Default, err = t.optional(c.Def)
-	case pg.AlterTableType_AT_SetStatistics, pg.AlterTableType_AT_SetStorage, pg.AlterTableType_AT_SetCompression, pg.AlterTableType_AT_SetLogged,
-		pg.AlterTableType_AT_ClusterOn, pg.AlterTableType_AT_DropCluster, pg.AlterTableType_AT_ReplicaIdentity, pg.AlterTableType_AT_SetUnLogged,
+	case pg.AlterTableType_AT_SetStatistics, pg.AlterTableType_AT_SetStorage, pg.AlterTableType_AT_SetCompression,
+		pg.AlterTableType_AT_ClusterOn, pg.AlterTableType_AT_DropCluster,
 		pg.AlterTableType_AT_SetOptions, pg.AlterTableType_AT_ResetOptions, pg.AlterTableType_AT_DropOids:
 		a.Kind = TuneStorage
+	case pg.AlterTableType_AT_SetLogged:
+		a.Kind, a.Tunes = TuneStorage, Logged
+	case pg.AlterTableType_AT_SetUnLogged:
+		a.Kind, a.Tunes = TuneStorage, Unlogged
+	case pg.AlterTableType_AT_ReplicaIdentity:
+		identity := c.Def.GetReplicaIdentityStmt()
+		a.Kind, a.Tunes, a.To, a.Name = TuneStorage, ReplicaIdentity, identity.IdentityType, identity.Name
 	case pg.AlterTableType_AT_SetNotNull:
 		a.Kind = SetNotNull
 	case pg.AlterTableType_AT_DropNotNull:

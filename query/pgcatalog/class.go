@@ -17,18 +17,33 @@ func pgClass(s *snapshot, r *rows) {
 		heap := c.kind == "r" || c.kind == "m"
 		r.add("oid", c.oid, "relname", c.name, "relnamespace", s.schemaOID(c.namespace), "relowner", RoleOID(c.owner), "relkind", c.kind,
 			"relam", either(heap, heapOID, c.index.methodOID()), "relfilenode", when(c.kind != "v", c.oid), "reltuples", -1,
-			"relhasindex", c.indexed, "relpersistence", either(c.namespace == s.Temporary, "t", "p"), "relchecks", c.checks,
+			"relhasindex", c.indexed, "relpersistence", s.persistence(c), "relchecks", c.checks,
 			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),
 			"reltype", c.rowType, "relacl", s.classACL(c), "relnatts", lazyOf(s.lastColumn, c))
 		if c.index != nil {
 			r.set("reloptions", c.index.declared.Options)
 		}
 		if c.table != nil {
-			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table), "relforcerowsecurity", c.table.ForceRowSecurity)
+			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table), "relforcerowsecurity", c.table.ForceRowSecurity,
+				"relreplident", c.table.Tuning.ReplicaIdentity)
 		} else if c.query != nil {
 			r.set("reloptions", c.query.Options())
 		}
 	}
+}
+
+// persistence returns relpersistence. An index and an owned sequence follow their table.
+func (s *snapshot) persistence(c *class) string {
+	t := c.table
+	if c.index != nil {
+		t = c.index.of.table
+	} else if c.sequence != nil && c.sequence.Table != 0 {
+		t = s.Catalog.TableByID(c.sequence.Table)
+	}
+	if c.namespace == s.Temporary {
+		return "t"
+	}
+	return either(t != nil && t.Tuning.Unlogged, "u", "p")
 }
 
 func (s *snapshot) lastColumn(c *class) (last any, _ error) {
@@ -57,7 +72,7 @@ func (s *snapshot) withTriggers() map[uint32]bool {
 	return all
 }
 
-// options returns the WITH options that differ from their defaults.
+// options returns the WITH options that differ from their defaults, and the storage parameters.
 func (s *snapshot) options(t *catalog.Table) (all []string) {
 	for _, option := range when(!s.HidesOptions, dump.Options(t)) {
 		name, value, _ := strings.Cut(option, " = ")
@@ -68,7 +83,7 @@ func (s *snapshot) options(t *catalog.Table) (all []string) {
 			all = append(all, option)
 		}
 	}
-	return all
+	return append(all, t.Tuning.Parameters...)
 }
 
 func pgTables(s *snapshot, r *rows) {
