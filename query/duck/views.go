@@ -33,13 +33,17 @@ func (s *step) defineViews(ctx context.Context) error {
 // FullColumns returns the names of a full view's columns.
 func FullColumns(t *catalog.Table) []string { return append(allColumns(t), SystemColumns()...) }
 
-// VisibleColumns returns the names of the columns that SELECT * shows.
+// VisibleColumns returns the names of the columns that SELECT * shows. DuckDB needs at least one, so a
+// table without columns shows _partition.
 func VisibleColumns(t *catalog.Table) []string {
 	var names []string
 	for _, c := range t.Schema().Columns {
 		if !c.Hidden {
 			names = append(names, c.Name)
 		}
+	}
+	if names == nil {
+		return SystemColumns()[:1]
 	}
 	return names
 }
@@ -54,6 +58,8 @@ func EmptyTable(t *catalog.Table, full bool) string {
 	}
 	if full {
 		items = append(items, "NULL::INTEGER AS _partition, NULL::BIGINT AS _offset, NULL::TIMESTAMPTZ AS _timestamp, NULL::TEXT AS _op")
+	} else if items == nil {
+		items = []string{"NULL::INTEGER AS _partition"}
 	}
 	return "(SELECT " + strings.Join(items, ", ") + " LIMIT 0)"
 }

@@ -80,9 +80,14 @@ func (v *View) columns(namespace, name string) (all []Column) {
 	return nil
 }
 
+// NoColumns names the hidden column that a relation gets from a query without columns, because Kalam's
+// dialect has no such queries.
+const NoColumns = "_no_columns"
+
 func tableColumns(t *catalog.Table) (all []Column) {
 	s, added := t.Schema(), t.AddedPrimaryKey()
 	for i, c := range s.Columns {
+		c.Hidden = c.Hidden || c.Name == NoColumns
 		key := slices.Contains(s.Key, i) && t.Kind != catalog.Stream && c.Name != catalog.UserColumn
 		if added != nil {
 			key = !c.Hidden && added.Uses(s, i)
@@ -155,7 +160,7 @@ func (v *View) viewColumns(stored *catalog.StoredView) (all []Column) {
 		if namespace, name, _ := strings.Cut(c.Enum, "."); v.Catalog.Enum(namespace, name) != nil {
 			t = pgvalue.Of(t.Held.WithEnum(v.Catalog.Enum(namespace, name)))
 		}
-		all = append(all, Column{Column: pgvalue.Column{Name: c.Name, Type: t, Table: oid, Number: int16(i + 1)}})
+		all = append(all, Column{Column: pgvalue.Column{Name: c.Name, Type: t, Table: oid, Number: int16(i + 1)}, Hidden: c.Name == NoColumns})
 	}
 	return all
 }

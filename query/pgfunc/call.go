@@ -77,6 +77,12 @@ func IsAggregate(name string) bool {
 	return slices.ContainsFunc(new(Env).overloads(name), func(o overload) bool { return o.Kind == Aggregate })
 }
 
+// IsScalar reports whether name is a built-in function that returns one value for each row.
+func IsScalar(name string) bool {
+	all := new(Env).overloads(name)
+	return len(all) > 0 && !slices.ContainsFunc(all, func(o overload) bool { return o.Kind != Scalar })
+}
+
 func (e *Env) callScalar(name string, args ...Expr) (Expr, error) {
 	r, err := e.Call(Call{Name: name, Args: args})
 	return r.Expr, err

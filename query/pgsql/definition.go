@@ -90,6 +90,7 @@ func (a ddlTranslator) create(r *pg.RangeVar) *pg.RangeVar {
 	if r.Relpersistence == "t" && !a.out.Temporary {
 		a.fail(r.Location, problem.InvalidDefinition, "cannot create temporary relation in non-temporary schema")
 	}
+	a.out.Unlogged = r.Relpersistence == "u"
 	r.Catalogname, r.Schemaname, r.Relpersistence = "", namespace, "p"
 	return r
 }

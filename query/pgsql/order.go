@@ -97,7 +97,7 @@ func (a orderTranslator) sortedStably(q *query) *query {
 	for _, by := range q.order {
 		outer.order = append(outer.order, pgfunc.Sort{Expr: outer.targets[place(by)].typed, Direction: by.Direction})
 	}
-	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, sqltree.Over.Of(sqltree.Fill("row_number$($)"), sqltree.Window.With("")))})
+	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, rowNumber())})
 	outer.targets, outer.with, outer.tail = outer.targets[:len(q.targets)], q.with, q.tail
 	for i, t := range q.targets {
 		if t.Type.OID == pgvalue.Unknown { // the context still determines its type
@@ -160,6 +160,22 @@ func (a orderTranslator) distinct(list []*pg.Node, q *query, s *scope) {
 	for _, by := range q.order {
 		if !slices.ContainsFunc(q.targets, func(t target) bool { return t.Node.Equal(by.Node) }) {
 			a.invalid(-1, "42P10", "for SELECT DISTINCT, ORDER BY expressions must appear in select list")
+		}
+	}
+}
+
+// sortByDistinctKeys appends the keys of DISTINCT ON to ORDER BY, because PostgreSQL sorts by all of them.
+func (a orderTranslator) sortByDistinctKeys(q *query) {
+	if a.release04 || a.defines && !a.stores { // a policy keeps its form
+		return
+	}
+	if q.tail == (tail{}) && (a.Standing || a.materializes) { // their rows have no order
+		return
+	}
+	for _, key := range q.distinctOn {
+		sorted := slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return by.Node.Equal(key.Node) })
+		if !sorted && !isFixed(key) && !key.Node.HasEffects() && pgfunc.CheckOrdered(key.Type) == nil {
+			q.order = append(q.order, pgfunc.Sort{Expr: key})
 		}
 	}
 }

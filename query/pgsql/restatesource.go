@@ -101,7 +101,9 @@ func (a *analyzer) qualifyNames(tree *pg.Node) {
 // nameColumns expands the star of a query whose translation is q, and renames its first columns.
 func nameColumns(st *pg.SelectStmt, q *query, names []string) {
 	star := slices.IndexFunc(st.TargetList, func(n *pg.Node) bool { return isStar(n.GetResTarget().Val.GetColumnRef().GetFields()) })
-	if star >= 0 {
+	if q.targets[0].name == pgcatalog.NoColumns {
+		st.TargetList = nil
+	} else if star >= 0 {
 		succeeds(func() {
 			require(!slices.ContainsFunc(st.TargetList[star+1:], func(n *pg.Node) bool { return isStar(n.GetResTarget().Val.GetColumnRef().GetFields()) }))
 			st.TargetList = slices.Replace(st.TargetList, star, star+1, each(q.targets[star:star+1+len(q.targets)-len(st.TargetList)], columnItem)...)

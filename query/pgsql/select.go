@@ -68,6 +68,7 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	orderTranslator{a}.distinct(st.DistinctClause, q, s)
 	orderTranslator{a}.groupBy(st, q, s)
 	q.tail = orderTranslator{a}.limit(st, s)
+	orderTranslator{a}.sortByDistinctKeys(q)
 	q.tail.locking = a.locking(st.LockingClause, s)
 	if s.unnests && len(q.order) > 0 && !q.distinct && len(st.LockingClause) == 0 {
 		return orderTranslator{a}.sortedStably(q)

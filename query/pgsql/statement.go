@@ -100,6 +100,8 @@ type Statement struct {
 	Analyzed bool
 	// Temporary reports that the statement creates an object in the session's temporary schema.
 	Temporary bool
+	// Unlogged reports that the new table is declared UNLOGGED.
+	Unlogged bool
 	// HasLike reports that the statement has no SQL, and must be passed to ExpandLike.
 	HasLike bool
 	// DropAtCommit is the name of the new table if that has ON COMMIT DROP.
@@ -185,6 +187,7 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 	}()
 	a.declare()
 	embedder{a}.begin(tree)
+	a.narrowLocking(tree)
 	a.staging.begin(tree, o)
 	a.out.SQL = a.statement(tree)
 	if !o.ordered && a.staging.needsOrder(&a.out) {

@@ -23,6 +23,12 @@ func visit[T proto.Message](tree proto.Message, f func(T)) {
 	}
 }
 
+// contains reports whether a tree has a part of the type T.
+func contains[T proto.Message](tree proto.Message) (found bool) {
+	visit(tree, func(T) { found = true })
+	return found
+}
+
 func firstItem(query *pg.Node) *pg.Node {
 	return query.GetSelectStmt().TargetList[0].GetResTarget().Val
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -97,8 +98,11 @@ func (a ddlTranslator) stored(n *pg.Node, names []*pg.Node) *query {
 	if len(names) > len(q.targets) {
 		a.fail(-1, problem.SyntaxError, "too many column names were specified")
 	}
-	if len(names) > 0 && q.set != nil {
+	if (len(names) > 0 || len(q.targets) == 0) && q.set != nil {
 		q = a.wrap(q)
+	}
+	if len(q.targets) == 0 {
+		q.targets = []target{{typed: of(pgvalue.Bool, sqltree.True), name: pgcatalog.NoColumns}}
 	}
 	for i, name := range words(names) {
 		q.targets[i].name = name

@@ -17,6 +17,7 @@ type cte struct {
 	names      []string // of its first columns
 	query      *query   // nil until the non-recursive term is known
 	referenced bool
+	sorted     bool // see sortsRows
 
 	kind       sqltree.Kind  // of its clause
 	definition *sqltree.Node // nil until it is translated, and for a write without RETURNING
@@ -78,6 +79,7 @@ func (a *analyzer) with(w *pg.WithClause, s *scope) *sqltree.Node {
 }
 
 func (a *analyzer) defineCTE(c *cte, d *pg.CommonTableExpr, s *scope) {
+	c.sorted = sortsRows(d.Ctequery.GetSelectStmt(), s)
 	switch st := d.Ctequery.GetSelectStmt(); {
 	case st == nil:
 		stager{a}.modifying(c, d, s)

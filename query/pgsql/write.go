@@ -278,7 +278,7 @@ func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
 	if v, ok := w.onView(triggerdef.Update); ok {
 		return v.search(st.FromClause, st.WhereClause, st.TargetList, st.ReturningList)
 	}
-	others, where := sqltree.From.Of(fromTranslator{a}.fromClause(st.FromClause, w.scope)...), w.where(st.WhereClause, w.scope)
+	others, where := sqltree.From.Of(w.others(st.FromClause, st.ReturningList)...), w.where(st.WhereClause, w.scope)
 	return sqltree.Query.Of(w.with, sqltree.Update.Of(w.table.node), w.sets(st.TargetList, w.scope), others, where, w.returning(st.ReturningList))
 }
 
@@ -287,7 +287,7 @@ func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
 	if v, ok := w.onView(triggerdef.Delete); ok {
 		return v.search(st.UsingClause, st.WhereClause, nil, st.ReturningList)
 	}
-	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(fromTranslator{a}.fromClause(st.UsingClause, w.scope)...),
+	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(w.others(st.UsingClause, st.ReturningList)...),
 		w.where(st.WhereClause, w.scope), w.returning(st.ReturningList))
 }
 

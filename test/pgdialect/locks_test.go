@@ -1,0 +1,75 @@
+package pgdialect
+
+import (
+	"testing"
+
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+)
+
+// A second session lists the rows that a statement has locked.
+func TestLockedRows(t *testing.T) {
+	const skipping = "SELECT id FROM j ORDER BY id FOR UPDATE SKIP LOCKED"
+	statements := []string{
+		"SELECT * FROM (" + skipping + ") c LIMIT 1",
+		"SELECT * FROM (" + skipping + ") c LIMIT 2 OFFSET 1",
+		"SELECT * FROM (" + skipping + ") c LIMIT 0",
+		"SELECT * FROM (" + skipping + ") c LIMIT NULL",
+		"SELECT * FROM (" + skipping + " LIMIT 2) c LIMIT 4",
+		"SELECT * FROM (" + skipping + " LIMIT 4 OFFSET 1) c FETCH FIRST ROW ONLY",
+		"SELECT abs(id), to_json(d) FROM (SELECT * FROM (" + skipping + ") c) d LIMIT 2",
+		"WITH c AS (" + skipping + ") SELECT * FROM c LIMIT 1",
+		"WITH j AS (" + skipping + "), d AS (SELECT * FROM j) SELECT * FROM d LIMIT 2",
+		"WITH c AS (" + skipping + ") UPDATE j SET s = 1 WHERE id IN (SELECT id FROM c LIMIT 2)",
+		"SELECT EXISTS (" + skipping + ")",
+		"SELECT NOT EXISTS (SELECT FROM (" + skipping + ") c)",
+		"WITH c AS (" + skipping + ") SELECT EXISTS (SELECT 1 FROM c)",
+		"SELECT * FROM (SELECT * FROM j ORDER BY id FOR UPDATE) c WHERE s = 1 LIMIT 2",
+		"SELECT * FROM (SELECT id AS n, s AS id FROM j WHERE id > 1 FOR UPDATE) c WHERE c.n < 5 AND id = 1",
+		"SELECT claim(2)",
+		"SELECT first_free()",
+
+		// These read all rows of the subquery.
+		"SELECT count(*) FROM (" + skipping + ") c LIMIT 1",
+		"SELECT id, count(*) OVER () FROM (" + skipping + ") c LIMIT 1",
+		"SELECT generate_series(6, id) FROM (" + skipping + ") c LIMIT 1",
+		"SELECT * FROM (" + skipping + ") c ORDER BY id DESC LIMIT 1",
+		"SELECT * FROM (" + skipping + " LIMIT 3) c WHERE id > 2",
+		"WITH c AS (" + skipping + ") SELECT * FROM c WHERE id = 2",
+		"WITH c AS (" + skipping + ") SELECT (SELECT id FROM c LIMIT 1), (SELECT count(*) FROM c)",
+	}
+	answers := func(url string) (all []string) {
+		worker, other := newScriptClient(t, url), newScriptClient(t, url)
+		must(t, worker.query(`CREATE TABLE j (id int PRIMARY KEY, s int);
+			INSERT INTO j SELECT n, n % 2 FROM generate_series(1, 6) n;
+			CREATE FUNCTION claim(n int) RETURNS SETOF int LANGUAGE plpgsql AS
+				'BEGIN RETURN QUERY SELECT * FROM (`+skipping+`) c LIMIT n; END';
+			CREATE FUNCTION first_free() RETURNS int LANGUAGE plpgsql AS
+				'DECLARE n int; BEGIN SELECT id INTO n FROM (`+skipping+`) c; RETURN n; END'`).err)
+		for _, sql := range statements {
+			must(t, worker.query("BEGIN").err)
+			result, free := worker.query(sql), other.query(skipping)
+			if result.err != nil {
+				t.Errorf("%s: %v", sql, result.err)
+			}
+			all = append(all, result.String()+", and free: "+free.String())
+			must(t, worker.query("ROLLBACK").err)
+		}
+		return all
+	}
+	got, want := answers(startKalam(t)), answers(pgtest.Start(t).URL())
+	for i, sql := range statements {
+		if got[i] != want[i] {
+			t.Errorf("%s\n got %s\nwant %s", sql, got[i], want[i])
+		}
+	}
+}
+
+// Until all nodes are upgraded, the leader may be unable to list locks, and old nodes to store storage clauses.
+func TestCatalogBeforeVersion12(t *testing.T) {
+	url := startKalam(t, "KALAM_CLUSTER_MAX_FEATURE_VERSION=11")
+	a, b := connect(t, url), connect(t, url)
+	expect(t, a, "SELECT pg_try_advisory_lock(7)", "[[t]]")
+	expect(t, b, "SELECT pg_advisory_lock(8); SELECT objid FROM pg_locks", "[[8]]")
+	expect(t, a, `CREATE UNLOGGED TABLE u (id int PRIMARY KEY) WITH (fillfactor = 70); ALTER TABLE u REPLICA IDENTITY FULL;
+		SELECT relpersistence, relreplident, reloptions IS NULL FROM pg_class WHERE relname = 'u'`, "[[p d t]]")
+}
