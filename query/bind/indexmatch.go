@@ -178,7 +178,8 @@ func (b *binder) implies(c *plan.Condition, conjunct *plan.Scalar) (_ *plan.Prem
 			return premise, true
 		}
 	}
-	return nil, slices.ContainsFunc(disjuncts([]expr.Node{conjunct.Node}, conjunct.Node), func(n expr.Node) bool { return b.matches(c.Node, n) })
+	given, wanted := plan.Canonical(c.Node), plan.Canonical(conjunct.Node)
+	return nil, slices.ContainsFunc(disjuncts([]expr.Node{wanted}, wanted), func(n expr.Node) bool { return b.matches(given, n) })
 }
 
 // testOf returns what the values of a bound must satisfy so that it implies a conjunct, or nil.

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
 )
 
 // KeyParts resolves the parts and the condition of a key of t, or of the target of ON CONFLICT.
@@ -118,10 +119,28 @@ func conjuncts(where []byte) (all []catalog.KeyPart) {
 		return nil
 	}
 	n, _ := expr.Decode(where) // KeyParts has encoded it
-	for _, c := range expr.Conjuncts(expr.WithoutExactCasts(n)) {
+	for _, c := range expr.Conjuncts(expr.Rewrite(plan.Canonical(expr.Unmarked(expr.WithoutExactCasts(n))), withListedValues)) {
 		all = append(all, catalog.KeyPart{Expr: []byte(expr.SQL(c))})
 	}
 	return all
+}
+
+// withListedValues computes the constants of IN, because the elements of an array have casts.
+func withListedValues(n expr.Node) expr.Node {
+	in, ok := n.(expr.In)
+	if !ok {
+		return n
+	}
+	in.List = slices.Clone(in.List)
+	for i, item := range in.List {
+		if cast, ok := item.(expr.Cast); ok && cast.Type.Enum != nil {
+			item = cast.X
+		}
+		if v, err := expr.Constant(item); err == nil && !v.IsNull() {
+			in.List[i] = expr.Literal{Value: datum.TextOf(v.String())}
+		}
+	}
+	return in
 }
 
 func isSubset(some, all []catalog.KeyPart) bool {

@@ -2,6 +2,7 @@ package pgdialect
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 )
 
@@ -14,5 +15,18 @@ func TestExplainAsJSON(t *testing.T) {
 	must(t, json.Unmarshal(r.Rows[0][0], &plans))
 	if p := plans[0].Plan; len(r.Rows) != 1 || r.FieldDescriptions[0].Name != "QUERY PLAN" || p["table"] != "default.t" || p["Node Type"] == "" {
 		t.Errorf("got %s", r.Rows)
+	}
+}
+
+// A dump prints NOT IN as <> ALL.
+func TestRestoredPartialIndexServesQueries(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE TABLE jobs (id int PRIMARY KEY, n int, state varchar);
+		CREATE INDEX open ON jobs (n) WHERE ((state)::text <> ALL ((ARRAY['done'::varchar, 'lost'::varchar])::text[]))`, "[]")
+	for states, serves := range map[string]bool{"'done', 'lost'": true, "'done', 'new'": false} {
+		plan, err := respond(t.Context(), c, "EXPLAIN SELECT * FROM jobs WHERE n = 1 AND state NOT IN ("+states+")", nil)
+		if err != nil || strings.Contains(plan, "index open") != serves {
+			t.Errorf("%s: got %s, %v", states, plan, err)
+		}
 	}
 }
