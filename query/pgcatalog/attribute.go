@@ -76,7 +76,8 @@ func standardColumns(s *snapshot, r *rows) {
 				r.set("domain", standardName{s.Schema(domains[0].Namespace), domains[0].Name}, "is_nullable", !a.NotNull && (u == nil || !u.NotNull))
 			}
 			if setStandardType(r, a.Type); c.hasDefault(stored) {
-				r.set(either(stored.Generated != nil, "generation_expression", "column_default"), s.columnDefault(c, a, false))
+				r.set(either(stored.Generated != nil, "generation_expression", "column_default"),
+					lazy(func() (any, error) { return s.columnDefault(c, a, false), nil }))
 			} else if q := s.Catalog.SequenceByID(stored.Sequence()); q != nil {
 				r.set("identity_generation", stored.Identity(), "identity_start", q.Start, "identity_increment", q.Counter.Increment,
 					"identity_maximum", q.Counter.Max, "identity_minimum", q.Counter.Min, "identity_cycle", q.Counter.Cycle)

@@ -106,7 +106,7 @@ func pgConstraint(s *snapshot, r *rows) {
 				"confmatchtype", either(to.MatchFull, "f", "s"), "confkey", partNumbers(k.target.Table, k.referenced()),
 				"confdelsetcols", partNumbers(k.of.table, columnParts(to.Sets)))
 		} else if k.check != nil {
-			r.set("conbin", s.nodeTree(func(pretty bool) string { return s.checkCondition(k.of, k.check.Expr, k.check.Source, pretty) }))
+			r.set("conbin", s.nodeTree(func(pretty bool) string { return s.expression(k.of, k.check.Expr, k.check.Source, pretty) }))
 		}
 	}
 }
@@ -114,7 +114,7 @@ func pgConstraint(s *snapshot, r *rows) {
 func (s *snapshot) constraintDefinition(k *constraint, pretty bool) string {
 	sql := constraintKinds[k.kind] + when(k.key.NullsEqual, " NULLS NOT DISTINCT") + " "
 	if k.check != nil {
-		sql += "(" + s.checkCondition(k.of, k.check.Expr, k.check.Source, pretty) + ")"
+		sql += "(" + s.expression(k.of, k.check.Expr, k.check.Source, pretty) + ")"
 	} else {
 		sql += identifierList(partNames(k.of.table, k.parts())) + includeClause(k.of.table, k.key)
 	}

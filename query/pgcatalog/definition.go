@@ -2,7 +2,6 @@ package pgcatalog
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -14,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/dump"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -27,6 +25,8 @@ const (
 	Expression DefinitionKind = iota // of a column, a check or an index
 	Policy
 	Query
+	DomainCheck      // it has only a Source, and Columns has the base type
+	TriggerCondition // it has only a Source
 )
 
 // Definition is stored SQL in Kalam's dialect, which belongs to a relation.
@@ -38,7 +38,7 @@ type Definition struct {
 	// Columns has the columns of a Query, if they are known, and otherwise one with the type of the result.
 	Columns []pgvalue.Column
 	Pretty  bool // omit redundant parentheses
-	// Source, if not nil, is printed instead, because SQL does not show the functions that it calls.
+	// Source, if not nil, is printed instead of SQL, which may then be empty.
 	Source *expr.Source
 }
 
@@ -55,59 +55,59 @@ func printNodeTree(s *snapshot, a arguments) (any, error) {
 	return nil, problem.New(problem.Unsupported, "cannot accept a value of type pg_node_tree")
 }
 
-func (s *snapshot) restate(kind DefinitionKind, c *class, sql string, pretty bool, result pgvalue.Column) string {
-	inputs := []any{when(kind == Policy, c.oid), strconv.Quote(sql), pretty, result.Type.OID}
-	for _, a := range c.table.Schema().Columns { // many tables have the same expressions
-		if name := sqlquote.Ident(a.Name); strings.Contains(sql, name) {
-			inputs = append(inputs, name, a.Type.Declared())
+// restate prints a definition that belongs to c, which is nil for one that reads no columns.
+func (s *snapshot) restate(c *class, d Definition, result pgvalue.Column) string {
+	inputs := []any{d.Kind, strconv.Quote(d.SQL), d.Source, d.Pretty, result.Type.OID}
+	if c != nil {
+		d.Namespace, d.Name, inputs = c.namespace, c.name, append(inputs, when(d.Kind != Expression, c.oid))
+	}
+	if d.Kind == Expression && c != nil { // many tables have the same expressions
+		for _, a := range c.table.Schema().Columns {
+			if name := sqlquote.Ident(a.Name); strings.Contains(d.SQL, name) || d.Source.Reads(a.Name) {
+				inputs = append(inputs, name, a.Type.Declared(), a.Spelling)
+			}
 		}
 	}
 	key := fmt.Sprintln(inputs...)
 	if s.printed[key] == "" {
-		s.printed[key] = s.Restate(Definition{Kind: kind, SQL: sql, Namespace: c.namespace, Name: c.name, Columns: []pgvalue.Column{result}, Pretty: pretty})
+		d.Columns = []pgvalue.Column{result}
+		s.printed[key] = s.Restate(d)
 	}
 	return s.printed[key]
 }
 
-// expression prints an encoded expression on the rows of c.
-func (s *snapshot) expression(c *class, encoded []byte, pretty bool) string {
+// expression prints an encoded expression on the rows of c. source may be nil.
+func (s *snapshot) expression(c *class, encoded []byte, source *expr.Source, pretty bool) string {
 	n := c.table.PartNode(catalog.KeyPart{Expr: encoded})
-	return s.restate(Expression, c, expr.SQL(n), pretty, pgvalue.Column{Type: expressionType(c.table, n)})
+	return s.restate(c, Definition{SQL: expr.SQL(n), Source: source, Pretty: pretty}, pgvalue.Column{Type: expressionType(c.table, n)})
 }
 
-func (s *snapshot) source(source *expr.Source, result pgvalue.Column, pretty bool) string {
-	return s.Restate(Definition{Source: source, Columns: []pgvalue.Column{result}, Pretty: pretty})
-}
-
-// checkCondition prints the condition of a check of c.
-func (s *snapshot) checkCondition(c *class, encoded []byte, source *expr.Source, pretty bool) string {
-	formatted := func(column row.Column) bool {
-		return column.Type.Format() != nil && source.Reads(column.Name) && source.SQL != ""
+// written prints a value of a type from its text in PostgreSQL's dialect.
+func (s *snapshot) written(sql string, t pgvalue.Type, pretty bool) string {
+	if sql == "" {
+		return ""
 	}
-	if source.HasFunctions() || slices.ContainsFunc(c.table.Schema().Columns, formatted) {
-		return s.source(source, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)}, pretty)
-	}
-	return s.expression(c, encoded, pretty)
+	return s.restate(nil, Definition{Source: &expr.Source{SQL: sql}, Pretty: pretty}, pgvalue.Column{Type: t})
 }
 
 func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 	stored := c.stored(a)
 	switch q := s.Catalog.SequenceByID(stored.Sequence()); {
-	case stored.Generated != nil && stored.Generated.Inlined != nil && stored.Generated.Inlined.SQL != "":
-		return s.source(stored.Generated.Inlined, a.Column, pretty)
 	case stored.Generated != nil:
-		return s.restate(Expression, c, dump.Generation(*stored), pretty, a.Column)
+		return s.restate(c, Definition{SQL: dump.Generation(*stored), Source: stored.Generated.Inlined, Pretty: pretty}, a.Column)
 	case q != nil:
 		return "nextval(" + literal(s.relationName(q.Namespace, q.Name)) + "::regclass)"
-	case stored.Default.Source.HasFunctions():
-		return s.source(stored.Default.Source, a.Column, pretty)
-	case stored.Default.Func != "" && stored.Default.Source.NamesZone():
-		return "(" + stored.Default.Source.SQL + ")"
-	case stored.Default.Func != "":
-		return s.restate(Expression, c, expr.SQL(expr.RenameCalls(stored.Default.Call(), pgeval.Random, "random")), pretty, a.Column)
 	}
-	v, _, _ := datum.DecodeValue(stored.Default.Literal) // the server has encoded it
-	return s.constant(v, a.Type)
+	d := Definition{Source: stored.Default.Source, Pretty: pretty}
+	switch {
+	case d.Source.HasFunctions():
+	case stored.Default.Func != "":
+		d.SQL = expr.SQL(expr.RenameCalls(stored.Default.Call(), pgeval.Random, "random"))
+	case d.Source == nil || d.Source.SQL == "" || stored.Type.BaseEnum() != nil: // renaming a label computes the default anew
+		v, _, _ := datum.DecodeValue(stored.Default.Literal) // the server has encoded it
+		return s.constant(v, a.Type)
+	}
+	return s.restate(c, d, a.Column)
 }
 
 // constant returns a value as PostgreSQL prints it in a definition.
@@ -130,7 +130,7 @@ func (s *snapshot) policyCondition(c *class, p *rights.Policy, check, pretty boo
 		return ""
 	}
 	p, _ = policy.Standalone(s.Catalog, p) // SHOW CREATE warns of an inexact one
-	return s.restate(Policy, c, either(check, p.Check, p.Using), pretty, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)})
+	return s.restate(c, Definition{Kind: Policy, SQL: either(check, p.Check, p.Using), Pretty: pretty}, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)})
 }
 
 // viewDefinition returns nil unless c has a query and the caller owns it.

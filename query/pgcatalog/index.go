@@ -115,7 +115,8 @@ func pgIndex(s *snapshot, r *rows) {
 			"indcollation", each(columns, func(a Column) uint32 { return collation(a.Type.Definition()) }),
 			"indclass", each(columns, ix.classOID))
 		if k := ix.key; k != nil {
-			r.set("indisunique", true, "indnullsnotdistinct", k.NullsEqual, "indisprimary", k.IsPrimary(), "indimmediate", !k.Deferrable)
+			r.set("indisunique", true, "indnullsnotdistinct", k.NullsEqual, "indisprimary", k.IsPrimary(), "indimmediate", !k.Deferrable,
+				"indisreplident", ix.of.table.Tuning.ReplicaIdentity == "i" && ix.of.table.Tuning.ReplicaKey == k.ID)
 		}
 		if ix.declared.Where != nil {
 			r.set("indpred", s.nodeTree(func(pretty bool) string { return s.indexExpression(ix, ix.declared.Where, pretty) }))
@@ -130,7 +131,8 @@ func pgIndex(s *snapshot, r *rows) {
 
 func pgIndexes(s *snapshot, r *rows) {
 	for _, c := range s.ofKind("i") {
-		r.add("schemaname", s.Schema(c.namespace), "tablename", c.index.of.name, "indexname", c.name, "indexdef", s.indexDefinition(c, 0, false))
+		r.add("schemaname", s.Schema(c.namespace), "tablename", c.index.of.name, "indexname", c.name,
+			"indexdef", lazy(func() (any, error) { return s.indexDefinition(c, 0, false), nil }))
 	}
 }
 
@@ -173,10 +175,7 @@ func (s *snapshot) indexDefinition(c *class, column int, pretty bool) string {
 
 // indexExpression prints the condition or an expression of an index.
 func (s *snapshot) indexExpression(ix *index, encoded []byte, pretty bool) string {
-	if t, source := ix.of.table, ix.declared.SourceOf(encoded); source.HasFunctions() {
-		return s.source(source, pgvalue.Column{Type: expressionType(t, t.PartNode(catalog.KeyPart{Expr: encoded}))}, pretty)
-	}
-	return s.expression(ix.of, encoded, pretty)
+	return s.expression(ix.of, encoded, ix.declared.SourceOf(encoded), pretty)
 }
 
 // isCall reports whether an expression is a function call.
@@ -202,9 +201,7 @@ func IndexPart(t *catalog.Table, p catalog.KeyPart, restate func(Definition) str
 	result := []pgvalue.Column{{Type: expressionType(t, n)}}
 	d := Definition{Kind: Expression, SQL: expr.SQL(n), Namespace: t.Namespace, Name: t.Name, Columns: result, Pretty: true}
 	for _, k := range t.Keys {
-		if source := k.SourceOf(p.Expr); source.HasFunctions() {
-			d.Source = source
-		}
+		d.Source = cmp.Or(d.Source, k.SourceOf(p.Expr))
 	}
 	sql := restate(d)
 	return either(isCall(sql), sql, "("+sql+")")

@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 )
 
@@ -73,8 +72,8 @@ func (l library) addDefinitions() {
 		return s.indexDefinition(c, int(number(a.text(1))), a.isTrue(2)), nil
 	})
 	l.addTotal("pg_get_constraintdef(oid, bool?) text", func(s *snapshot, a arguments) any {
-		if k, ok := s.objects[a.oid(0)].(catalog.DomainExpression); ok {
-			return domainConstraint(k, a.isTrue(1))
+		if k, ok := s.objects[a.oid(0)].(domainCheck); ok {
+			return "CHECK (" + s.domainCondition(k.of, k.DomainExpression, a.isTrue(1)) + ")" + when(k.NotValid, " NOT VALID")
 		}
 		if k, ok := s.objects[a.oid(0)].(*constraint); ok {
 			return s.constraintDefinition(k, a.isTrue(1))

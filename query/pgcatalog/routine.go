@@ -64,15 +64,15 @@ func (s *snapshot) setParameters(r *rows, f *routinedef.Routine) {
 	if slices.ContainsFunc(f.Params, func(p routinedef.Param) bool { return p.Name != "" }) {
 		r.set("proargnames", each(f.Params, func(p routinedef.Param) datum.Value { return datum.TextOf(p.Name) }))
 	}
-	var defaults []string
+	var optional []routinedef.Param
 	for _, p := range f.Params {
-		defaults = append(defaults, when(p.Default != "", []string{p.Default})...)
+		optional = append(optional, when(p.Default != "", []routinedef.Param{p})...)
 		if p.Mode == routinedef.Variadic && p.Type.IsArray() {
 			r.set("provariadic", p.Type.Element().DeclaredOID())
 		}
 	}
-	if defaults != nil {
-		r.set("pronargdefaults", len(defaults), "proargdefaults", s.nodeTree(func(bool) string { return strings.Join(defaults, ", ") }))
+	if optional != nil {
+		r.set("pronargdefaults", len(optional), "proargdefaults", s.nodeTree(func(bool) string { return strings.Join(each(optional, s.parameterDefault), ", ") }))
 	}
 }
 
@@ -112,11 +112,25 @@ func askRoutine(s *snapshot, who identity.Caller, wanted identity.Access, a argu
 	return askPublic(regProc)(s, who, wanted, a)
 }
 
+// parameterDefault returns "" for a parameter without a default.
+func (s *snapshot) parameterDefault(p routinedef.Param) string {
+	return s.written(p.Default, when(!p.Type.IsPolymorphic(), p.Type.Type), false)
+}
+
+func (s *snapshot) withPrintedDefaults(f *routinedef.Routine) *routinedef.Routine {
+	f = new(*f)
+	f.Params = each(f.Params, func(p routinedef.Param) routinedef.Param {
+		p.Default = s.parameterDefault(p)
+		return p
+	})
+	return f
+}
+
 func (l library) addRoutineFunctions() {
 	add := func(declaration string, eval func(s *snapshot, p routinedef.Printer) any) {
 		l.addTotal(declaration, func(s *snapshot, a arguments) any {
 			if f := s.routine(a.oid(0)); f != nil {
-				return eval(s, s.Printer(f))
+				return eval(s, s.Printer(s.withPrintedDefaults(f)))
 			}
 			return nil
 		})
@@ -190,7 +204,7 @@ func standardParameters(s *snapshot, r *rows) {
 		for i, p := range f.Params {
 			r.add("specific", s.specificName(f), "ordinal_position", i+1, "parameter_mode", when(p.IsInput(), "IN")+when(p.IsOutput(), "OUT"),
 				"is_result", false, "as_locator", false, "parameter_name", p.Name, "dtd_identifier", i+1,
-				"parameter_default", when(s.showsRole(f.Owner), p.Default))
+				"parameter_default", when(s.showsRole(f.Owner), s.parameterDefault(p)))
 			s.setRoutineType(r, "udt", f, p.Type)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
@@ -54,8 +55,12 @@ func (s *snapshot) triggerText(t *catalog.Table, g *triggerdef.Trigger, pretty b
 		visible := s.Objects(catalog.RoutineObject, "", f.Name)
 		x.Function = either(len(visible) > 0 && visible[0].Namespace == f.Namespace, Identifier(f.Name), s.Qualified(f.Namespace, f.Name))
 	}
+	if x.Condition != "" {
+		d := Definition{Kind: TriggerCondition, Source: &expr.Source{SQL: x.Condition}, Pretty: pretty}
+		x.Condition = s.restate(s.classIn(namespace, relation), d, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)})
+	}
 	if !pretty {
-		x.Table, x.Condition = s.Qualified(namespace, relation), either(strings.Contains(x.Condition, " "), "("+x.Condition+")", x.Condition)
+		x.Table = s.Qualified(namespace, relation)
 	}
 	return x
 }

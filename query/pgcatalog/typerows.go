@@ -3,9 +3,9 @@ package pgcatalog
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -50,7 +50,7 @@ func (s *snapshot) addType(t *definedType) {
 		return
 	}
 	for _, k := range t.domain.Checks {
-		s.objects[t.checkOID(k)] = k
+		s.objects[t.checkOID(k)] = domainCheck{k, t}
 	}
 }
 
@@ -78,8 +78,7 @@ func (s *snapshot) setDefinedType(r *rows, t *definedType) {
 }
 
 func (t *definedType) defaultSQL(s *snapshot) string {
-	sql := cmp.Or(t.domain.Default, new(catalog.DomainExpression)).SQL
-	return sql + when(strings.HasSuffix(sql, "'"), "::"+s.CastType(pgvalue.Of(t.domain.Type.WithoutDomain()), -1))
+	return s.written(cmp.Or(t.domain.Default, new(catalog.DomainExpression)).SQL, pgvalue.Of(t.domain.Type.WithoutDomain()), false)
 }
 
 // modifierOf is Type.Modifier, but a domain has none.
@@ -98,14 +97,20 @@ func (s *snapshot) domainConstraints(r *rows) {
 		for _, k := range t.domain.Checks {
 			r.add("oid", t.checkOID(k), "conname", k.Name, "connamespace", s.schemaOID(t.Domain.Namespace), "contype", "c", "convalidated", !k.NotValid,
 				"contypid", t.DeclaredOID(), "confupdtype", " ", "confdeltype", " ", "confmatchtype", " ", "conislocal", true,
-				"conbin", s.nodeTree(func(bool) string { return k.SQL }))
+				"conbin", s.nodeTree(func(pretty bool) string { return s.domainCondition(t, k, pretty) }))
 		}
 	}
 }
 
-func domainConstraint(k catalog.DomainExpression, pretty bool) string {
-	enclosed := strings.HasPrefix(k.SQL, "(") && strings.HasSuffix(k.SQL, ")")
-	return "CHECK " + either(pretty && enclosed, k.SQL, "("+k.SQL+")") + when(k.NotValid, " NOT VALID")
+// domainCheck is a constraint of a domain.
+type domainCheck struct {
+	catalog.DomainExpression
+	of *definedType
+}
+
+func (s *snapshot) domainCondition(t *definedType, k catalog.DomainExpression, pretty bool) string {
+	d := Definition{Kind: DomainCheck, Source: &expr.Source{SQL: k.SQL}, Pretty: pretty}
+	return s.restate(nil, d, pgvalue.Column{Type: pgvalue.Of(t.domain.Type.WithoutDomain())})
 }
 
 func standardDomainRows(s *snapshot, r *rows) {

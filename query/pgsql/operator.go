@@ -20,7 +20,7 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	op, must := lastWord(e.Name), a.must(e.Location)
 	switch e.Kind {
 	case pg.A_Expr_Kind_AEXPR_OP_ANY, pg.A_Expr_Kind_AEXPR_OP_ALL:
-		return must(a.env.Quantified(op, a.expr(e.Lexpr, s), a.quantifiedArray(e.Rexpr, s), e.Kind == pg.A_Expr_Kind_AEXPR_OP_ALL))
+		return a.withElements(op, e, s)
 	case pg.A_Expr_Kind_AEXPR_DISTINCT:
 		return a.compare("IS DISTINCT FROM", a.operands(e.Lexpr, s), a.operands(e.Rexpr, s), e.Location)
 	case pg.A_Expr_Kind_AEXPR_NOT_DISTINCT:
@@ -46,6 +46,18 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	x := must(a.env.Operator(op, a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
 	if a.defines {
 		markExtension(e, x.Type)
+	}
+	return x
+}
+
+// withElements translates ANY or ALL with an array. The catalog prints IN in this form, so a definition
+// must accept it even if the elements need a conversion, for which a query uses a lambda.
+func (a operatorTranslator) withElements(op string, e *pg.A_Expr, s *scope) typed {
+	all := e.Kind == pg.A_Expr_Kind_AEXPR_OP_ALL
+	x := a.must(e.Location)(a.env.Quantified(op, a.expr(e.Lexpr, s), a.quantifiedArray(e.Rexpr, s), all))
+	items, isIn := e.Rexpr.GetAArrayExpr().GetElements(), op == "=" && !all || op == "<>" && all
+	if a.defines && !a.stores && isIn && len(items) > 0 && x.Node.Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.Lambda) }) {
+		return a.in(op, &pg.A_Expr{Lexpr: e.Lexpr, Rexpr: pg.MakeListNode(items), Location: e.Location}, s)
 	}
 	return x
 }

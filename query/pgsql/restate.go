@@ -9,23 +9,26 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/sqltree"
 )
 
-// Restate returns a stored definition in PostgreSQL's dialect. It guesses at the text, and accepts a
-// guess only if its translation is the stored SQL. Otherwise it quotes that SQL in a call of kalam_sql.
+// Restate returns a stored definition in PostgreSQL's dialect. Without a source, it guesses at the text,
+// and accepts a guess only if its translation is the stored SQL. Otherwise it quotes that SQL in a call of
+// kalam_sql.
 func Restate(d pgcatalog.Definition, o Options) (sql string) {
-	r := &restater{Options: o, Definition: d}
-	if d.Source != nil {
-		sql = SourceText(d.Source)
-	} else if source, _ := InlinedSource(d.SQL); d.Kind == pgcatalog.Policy && source != "" {
-		sql = SourceText(&expr.Source{SQL: source})
+	if source, _ := InlinedSource(d.SQL); d.Kind == pgcatalog.Policy && source != "" {
+		d.Source = &expr.Source{SQL: source}
 	}
-	switch {
-	case sql != "" && succeeds(func() { sql = r.print(r.withShortNames(firstItem(r.begin("SELECT "+sql))), 0) }):
+	r := &restater{Options: o, Definition: d, typesLiterals: d.Kind != pgcatalog.Query}
+	switch hasSource := d.Source != nil && d.Source.SQL != ""; {
+	case hasSource && succeeds(func() { sql = r.printSource() }):
 		return sql
-	case d.Kind != pgcatalog.Query && succeeds(func() { sql = r.expression() }):
+	case hasSource && d.SQL == "":
+		return SourceText(d.Source)
+	case d.Kind != pgcatalog.Query && succeeds(func() { sql = r.print(r.tableScope(r.expression())) }):
 		return sql
 	case d.Kind != pgcatalog.Query:
 		return verbatimFunction + "(" + literal(d.SQL) + ")::" + o.Catalog.CastType(d.Columns[0].Type, -1)
@@ -45,6 +48,11 @@ type restater struct {
 	work  int
 
 	materialized bool // see recordedQuery
+
+	// printed counts the bytes of all terms so far.
+	printed int
+	// typesLiterals tells that print adds the types of literals, except in subqueries, so guesses need not.
+	typesLiterals bool
 }
 
 // maxRestateWork bounds the bytes that are translated for the guesses of one definition.
@@ -73,12 +81,33 @@ func (r *restater) tableScope(sql string) (*pg.Node, *scope) {
 	return n, &scope{from: requalified(r.a.table(&pg.RangeVar{Schemaname: r.Namespace, Relname: r.Name}), r.Name, nil)}
 }
 
+// printSource prints the source of an expression.
+func (r *restater) printSource() string {
+	r.a = newAnalyzer("SELECT "+r.Source.SQL, r.Options)
+	r.a.defines, r.a.env.LiteralStyle = true, nil
+	n, s := sourceTree(r.Source), new(scope)
+	if r.Source.Zone != "" {
+		(&definer{analyzer: r.a}).useSettings(r.Source)
+	}
+	if r.Kind == pgcatalog.DomainCheck {
+		s = valueScope(typed{Node: sqltree.Name.With(catalog.DomainValue), Type: r.Columns[0].Type})
+	} else if r.Name != "" {
+		table := r.a.table(&pg.RangeVar{Schemaname: r.Namespace, Relname: r.Name})
+		s.from = requalified(table, r.Name, nil)
+		if r.Kind == pgcatalog.TriggerCondition {
+			s.from = fromTranslator{r.a}.beside(requalified(table, "old", nil), requalified(table, "new", nil))
+		}
+	}
+	return r.print(n, s)
+}
+
+// expression returns a text whose translation is the stored expression.
 func (r *restater) expression() string {
 	n, s := r.tableScope(r.SQL)
 	x := r.replace(withNullsLast(n), s)
 	_, err := r.a.env.Assign(x, r.Columns[0])
 	require(err == nil)
-	sql := r.print(r.withShortNames(n), 0)
+	sql := parenthesized(r.withShortNames(n))
 	n, s = r.tableScope(sql)
 	require(r.translatesTo(n, s, firstItem(withNullsLast(queryTree("SELECT "+r.normalized(x.Node.String())))), false))
 	return sql

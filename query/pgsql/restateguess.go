@@ -56,7 +56,11 @@ func (r *restater) guesses(n *pg.Node, s *scope) (all []*pg.Node) {
 		return append(r.guesses(n.GetTypeCast().Arg, s), free, restated)
 	}
 	bare := mapOperands(restated, withoutCast)
-	for _, form := range []*pg.Node{mapOperands(bare, asText), bare, restated} {
+	forms := []*pg.Node{mapOperands(bare, asText), bare, restated}
+	if r.typesLiterals && s.parent == nil {
+		forms[0], forms[1] = forms[1], forms[0]
+	}
+	for _, form := range forms {
 		all = append(all, respellings(form)...)
 	}
 	return slices.CompactFunc(all, func(a, b *pg.Node) bool { return proto.Equal(a, b) })

@@ -1,7 +1,6 @@
 package pgsql
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
 )
 
 func deparsed(query *pg.Node) string {
@@ -46,76 +44,6 @@ func (r *restater) withShortNames(tree *pg.Node) *pg.Node {
 		}
 	})
 	return tree
-}
-
-// The precedence of operators.
-const (
-	bindsOr = 1 + iota
-	bindsAnd
-	bindsNot
-	bindsTest
-	bindsComparison
-	bindsOther
-	bindsSum
-	bindsProduct
-	bindsOperand
-)
-
-// print spells an expression as PostgreSQL does. outer is the precedence that needs no parentheses.
-func (r *restater) print(n *pg.Node, outer int) string {
-	sql, binds := r.spell(n)
-	if binds < outer || !r.Pretty && binds < bindsOperand {
-		return "(" + sql + ")"
-	}
-	return sql
-}
-
-func (r *restater) spell(n *pg.Node) (sql string, binds int) {
-	list := func(all []*pg.Node, separator string, outer int) string {
-		return strings.Join(each(all, func(n *pg.Node) string { return r.print(n, outer) }), separator)
-	}
-	switch e, b, c, f := n.GetAExpr(), n.GetBoolExpr(), n.GetTypeCast(), n.GetFuncCall(); {
-	case n.GetColumnRef() != nil:
-		return pgcatalog.Identifier(lastWord(n.GetColumnRef().Fields)), bindsOperand
-	case n.GetAConst().GetSval() != nil:
-		return literal(n.GetAConst().GetSval().Sval), bindsOperand
-	case n.GetSqlvalueFunction().GetTypmod() < 0:
-		return strings.ToUpper(ownName(n)), bindsOperand
-	case n.GetNullTest() != nil:
-		return r.print(n.GetNullTest().Arg, bindsOther) + " " + strings.ReplaceAll(n.GetNullTest().Nulltesttype.String(), "_", " "), bindsTest
-	case b.GetBoolop() == pg.BoolExprType_NOT_EXPR:
-		return "NOT " + r.print(b.Args[0], bindsNot), bindsNot
-	case b.GetBoolop() == pg.BoolExprType_AND_EXPR:
-		return list(b.Args, " AND ", bindsAnd), bindsAnd
-	case b != nil:
-		return list(b.Args, " OR ", bindsOr), bindsOr
-	case e.GetKind() == pg.A_Expr_Kind_AEXPR_OP && e.Lexpr != nil:
-		op := lastWord(e.Name)
-		if isComparison(op) {
-			return list([]*pg.Node{e.Lexpr, e.Rexpr}, " "+op+" ", bindsOperand), bindsComparison
-		}
-		binds = cmp.Or(map[string]int{"+": bindsSum, "-": bindsSum, "*": bindsProduct, "/": bindsProduct, "%": bindsProduct}[op], bindsOther)
-		return r.print(e.Lexpr, binds) + " " + op + " " + r.print(e.Rexpr, binds+1), binds
-	case c != nil:
-		t, x := r.a.typeName(c.TypeName), r.print(c.Arg, bindsOperand)
-		if x[0] == '-' || !r.Pretty && c.Arg.GetAConst().GetSval() == nil {
-			x = "(" + x + ")"
-		}
-		return x + "::" + r.Catalog.CastType(t, t.Modifier()), bindsOperand
-	case f != nil:
-		schema, name := qualified(f.Funcname)
-		schema = when(schema != "" && schema != "pg_catalog", pgcatalog.Identifier(schema)+".")
-		return schema + pgcatalog.Identifier(name) + "(" + list(f.Args, ", ", 0) + ")", bindsOperand
-	case e != nil, n.GetBooleanTest() != nil, n.GetSubLink() != nil:
-		return deparsedExpression(n), bindsTest
-	}
-	return deparsedExpression(n), bindsOperand
-}
-
-func deparsedExpression(n *pg.Node) string {
-	query := queryTree("SELECT 1")
-	firstItem(query).Node = n.Node
-	return strings.TrimPrefix(deparsed(query), "SELECT ")
 }
 
 // withLineBreaks puts the columns and clauses of the outermost query on lines of their own.

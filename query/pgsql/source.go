@@ -66,11 +66,20 @@ func parenthesized(n *pg.Node) string {
 
 // recorded returns the expression of a source, and makes its settings the current ones.
 func (d *definer) recorded(s *expr.Source) *pg.Node {
+	d.useSettings(s)
+	return sourceTree(s)
+}
+
+func (d *definer) useSettings(s *expr.Source) {
 	zone, err := pgvalue.Zone(s.Zone)
 	d.check(-1, err)
 	d.env.Zone = zone
 	d.env.Notation, _ = d.env.Notation.WithDateStyle(s.DateStyle, d.Notation) // withSource wrote valid styles
 	d.env.Notation, _ = d.env.Notation.WithIntervalStyle(s.IntervalStyle)
+}
+
+// sourceTree returns the expression of a source with the names of its columns.
+func sourceTree(s *expr.Source) *pg.Node {
 	tree := firstItem(queryTree("SELECT " + s.SQL))
 	visit(tree, func(n *pg.Node) {
 		if p := n.GetParamRef(); p != nil {

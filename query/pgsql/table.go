@@ -138,6 +138,8 @@ func (d *definer) value(n *pg.Node, name string) (node *sqltree.Node, source *pg
 		return node, n
 	case cmp.Or(c.Type.Definition().Element, c.Type.OID) == pgvalue.Numeric: // the stored value is rounded
 		return node, d.castTo(n, c.Type)
+	case c.Type.Definition().Category == 'N' && c.Type.OID != pgvalue.Int4: // PostgreSQL prints '1' and 1 differently
+		return node, d.castTo(n, c.Type)
 	}
 	return node, nil
 }

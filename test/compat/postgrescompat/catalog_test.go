@@ -51,6 +51,8 @@ func TestDumpRestores(t *testing.T) {
 		t.Errorf("the dump must quote only Kalam's two divisions, and omit the topic:\n%s", dump)
 	}
 	restored.psql("CREATE ROLE clerks; CREATE USER ann;\n" + dump)
+	dump = strings.Replace(dump, "(ARRAY['a_b'::character varying, 'c'::character varying])::text[]", // PostgreSQL moves this cast too
+		"ARRAY[('a_b'::character varying)::text, ('c'::character varying)::text]", 1)
 	restored.run("diff", "-U1", restored.write("original", dump), restored.write("restored", restored.dump("--schema-only")))
 	for _, s := range []*server{original, restored} {
 		s.equal(s.psql(`INSERT INTO samples (id, a, b, price, code, mood, day) VALUES (1, 7, 2, 2.5, 'c', 'fine', '2020-03-04'), (2, 1, 1, 2, NULL, NULL, NULL);
