@@ -3,6 +3,7 @@ package write
 import (
 	"cmp"
 	"context"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,6 +164,9 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 // 1, or 0 for none.
 const dueColumn = "merge_action_due"
 
+// subqueryWord matches the text of a subquery. DuckDB also makes one of ANY or ALL of a list.
+var subqueryWord = regexp.MustCompile(`(?i)\b(select|any|all|some)\b`)
+
 // finder returns the query. Its columns are the action, the version and the key of the table's row,
 // which are NULL if no row matches, and the values of all actions.
 func (m *merger) finder() *composed {
@@ -172,7 +176,7 @@ func (m *merger) finder() *composed {
 	// A name of the select list cannot stand for an expression with a subquery or a callback, one of FROM can.
 	if slices.ContainsFunc(m.Actions, func(a parse.MergeAction) bool {
 		condition := strings.ToLower(a.Condition.Of(m.Text))
-		return strings.Contains(condition, "select") || strings.Contains(condition, callback.Function)
+		return subqueryWord.MatchString(condition) || strings.Contains(condition, callback.Function)
 	}) {
 		from = sqltree.Join.With("CROSS", from, sqltree.Lateral.Of(subqueryAs(sqltree.Query.Of(selectOf(due)), "merge_action")))
 		due = identifier(dueColumn)
