@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
 )
@@ -68,6 +69,12 @@ func (v *View) IsCommitting(id log.TableID) bool { return v.spansOf(id).OpenOf(i
 // IsRedefining reports whether a table is committing for a transaction whose definitions are already in
 // the catalog. Its earlier rows must then not be taken from the log or from data files either.
 func (v *View) IsRedefining(id log.TableID) bool { return v.spansOf(id).Redefines(id) }
+
+// CommitTime returns a time that is the same for all changes of a table in the commit that has written one
+// at a time. Their own timestamps differ in a large transaction.
+func (v *View) CommitTime(id log.TableID, written int64) int64 {
+	return min(written, v.spansOf(id).First(id, func(s matview.Span) bool { return s.Ended >= written }).Began)
+}
 
 func (v *View) spansOf(id log.TableID) *tablespan.Set {
 	return v.groupOf(log.Partition{Table: id}).spans

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -20,7 +18,6 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
@@ -128,7 +125,7 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 		for p := 0; err == nil && p < t.Partitions; p++ {
 			m.Partition = log.Partition{Table: t.ID, ID: log.PartitionID(p)}
 			if old.Table.ID == t.ID {
-				err = s.formerRows(ctx, v, t, m.Partition, old.Version, patch)
+				err = s.formerRows(ctx, v, t, m.Partition, old, patch)
 			} else {
 				err = s.originalRows(ctx, v, t, m.Partition.ID, old, patch)
 			}
@@ -142,82 +139,3 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 
 var errErased = problem.New(problem.Trimmed, "the values of the column have been deleted by a purge, or to free a full disk").
 	WithHint("restore a backup")
-
-// formerRows visits, for each current row of a partition, its last version that was written with a schema
-// up to last. It skips the rows that were inserted later.
-func (s *Undoer) formerRows(ctx context.Context, v *materializer.View, t *catalog.Table, p log.Partition, last uint32, visit func(key, raw []byte) error) error {
-	if t.Evicts { // a data file does not tell in which schema an event was written
-		return problem.New(problem.Unsupported, "a column of %s cannot be restored, because the table has had local_retention", t.QualifiedName()).
-			WithHint("restore a backup")
-	}
-	newer := roaring64.New()
-	for r, err := range v.Scan(t, p.ID, storage.Range{}) {
-		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		if !writtenUpTo(r.Raw, last) {
-			newer.Add(uint64(r.Version))
-		} else if err := visit(r.Key, r.Raw); err != nil {
-			return err
-		}
-	}
-	for !newer.IsEmpty() {
-		if err := s.traceBack(ctx, p, newer, last, visit); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-const laterRows = "rows that were inserted after the drop got no value; if UNDROP ROWS inserted them, delete them and repeat it with UNTIL"
-
-// traceWindow is the number of changes that traceBack reads at a time.
-const traceWindow = 4096
-
-// traceBack replaces the highest offsets in newer with those of their previous changes, until it reaches
-// an insertion or a row for visit. Going backward needs only one bit per row.
-func (s *Undoer) traceBack(ctx context.Context, p log.Partition, newer *roaring64.Bitmap, last uint32, visit func(key, raw []byte) error) error {
-	type link struct {
-		previous               log.Offset
-		updates, wasOld, isOld bool
-	}
-	end := log.Offset(newer.Maximum()) + 1
-	from := max(end-min(end, traceWindow), s.Log.Start(p))
-	var links []link
-	err := s.eachChange(ctx, p, from, end, func(c *row.Change) error {
-		links = append(links, link{c.Previous, c.Op == row.Updated, writtenUpTo(c.Old, last), writtenUpTo(c.New, last)})
-		return nil
-	})
-	if err != nil || len(links) == 0 {
-		return cmp.Or[error](err, errErased)
-	}
-	found := make([]bool, len(links))
-	for i, l := range slices.Backward(links) {
-		switch {
-		case !newer.CheckedRemove(uint64(from) + uint64(i)):
-		case l.isOld: // a purge has rewritten the row without a change
-			return errErased
-		case l.wasOld:
-			found[i] = true
-		case l.updates:
-			newer.Add(uint64(l.previous))
-		default:
-			s.warnf(laterRows)
-		}
-	}
-	return s.eachChange(ctx, p, from, end, func(c *row.Change) error {
-		if !found[c.Offset-from] {
-			return nil
-		}
-		return visit(c.Key, c.Old)
-	})
-}
-
-// writtenUpTo reports whether raw is a row with a schema version up to last.
-func writtenUpTo(raw []byte, last uint32) bool {
-	if len(raw) == 0 {
-		return false
-	}
-	version, err := row.SchemaVersion(raw)
-	return err == nil && version <= last
-}

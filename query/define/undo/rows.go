@@ -1,18 +1,16 @@
 package undo
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"errors"
 	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -57,17 +55,18 @@ func (s *Undoer) Rows(ctx context.Context, st parse.UndropRows) (none result.Sum
 	return result.Summary{RowCount: rows, Warnings: s.warnings}, err
 }
 
-type emitter = func(mutation.Mutation) error
+// emitter takes an insert. With mayConflict, it is skipped if another row has one of its unique values.
+type emitter = func(m mutation.Mutation, mayConflict bool) error
 
 // insertAll writes the inserts of all tables, and returns the number of new rows.
 func (s *Undoer) insertAll(ctx context.Context, tables []*catalog.Table, skipConflicts bool, produce func(*catalog.Table, emitter) error) (rows int64, _ error) {
 	x, found := s.Transaction(), make([]int, len(tables))
-	_, err := x.Stream(ctx, func(emit emitter) (err error) {
+	_, err := x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(tables); i++ {
 			arbiter := arbiterOf(tables[i])
-			err = produce(tables[i], func(m mutation.Mutation) error {
+			err = produce(tables[i], func(m mutation.Mutation, mayConflict bool) error {
 				found[i]++
-				if !skipConflicts || arbiter.Keys == nil {
+				if !skipConflicts && !mayConflict || arbiter.Keys == nil {
 					return emit(m)
 				}
 				return cmp.Or(emit(arbiter.Mutation(&m)), emit(m))
@@ -133,7 +132,11 @@ func (s *Undoer) reinsertFrom(ctx context.Context, v *materializer.View, t, from
 	defaults, stored := s.defaulterOf(v, t, from), cmp.Or(v.Catalog().DroppedTable(from.ID), t)
 	converted := hasConvertedKey(stored, from)
 	former, err := lineages(v, from)
-	err, taken := cmp.Or(err, s.checkHistory(v, from, in.since)), 0
+	if err = cmp.Or(err, s.checkHistory(v, from, in.since)); err != nil {
+		return err
+	}
+	replacements, err := s.replacementTimes(ctx, v, t, from, in)
+	taken := 0
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions; p++ {
 		err = s.lastDeletions(ctx, log.Partition{Table: from.ID, ID: p}, in, func(c *row.Change) error {
 			if free, err := isFree(v, stored, p, c.Key); !free {
@@ -148,13 +151,32 @@ func (s *Undoer) reinsertFrom(ctx context.Context, v *materializer.View, t, from
 				converted = false
 				s.warnf("the primary key of %s was converted after the deletion; its former values were cast, without any USING", t.QualifiedName())
 			}
-			return emit(m)
+			return emit(m, replacements.Contains(uint64(v.CommitTime(from.ID, c.Timestamp))))
 		})
 	}
 	if taken > 0 {
 		s.warnf("%d of the rows of %s were not restored, because other rows have their keys", taken, t.QualifiedName())
 	}
 	return err
+}
+
+// replacementTimes returns the times of the commits in which from has both lost and gained rows, as it
+// does when an UPDATE changes a key. The new row then has the unique values of the old one. The result
+// is empty if t has no unique values.
+func (s *Undoer) replacementTimes(ctx context.Context, v *materializer.View, t, from *catalog.Table, in period) (_ *roaring64.Bitmap, err error) {
+	deleted, inserted := roaring64.New(), roaring64.New()
+	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions && arbiterOf(t).Keys != nil; p++ {
+		err = s.eachInPeriod(ctx, log.Partition{Table: from.ID, ID: p}, in, func(c *row.Change) error {
+			if c.Op == row.Deleted {
+				deleted.Add(uint64(v.CommitTime(from.ID, c.Timestamp)))
+			} else if c.Op == row.Inserted {
+				inserted.Add(uint64(v.CommitTime(from.ID, c.Timestamp)))
+			}
+			return nil
+		})
+	}
+	deleted.And(inserted)
+	return deleted, err
 }
 
 // insertOf returns the insertion into t that undoes a deletion of from. Its Key is nil if there is none.
@@ -209,87 +231,4 @@ func (s *Undoer) checkHistory(v *materializer.View, t *catalog.Table, since int6
 		}
 	}
 	return err
-}
-
-// lastDeletions visits the last deletion of each key in a period. It holds 16 bytes for each deletion.
-func (s *Undoer) lastDeletions(ctx context.Context, p log.Partition, in period, visit func(*row.Change) error) error {
-	type deletion struct {
-		digest [12]byte // of the key
-		number uint32
-	}
-	var all []deletion
-	if err := s.eachDeletion(ctx, p, in, func(c *row.Change) error {
-		sum := sha256.Sum256(c.Key)
-		all = append(all, deletion{[12]byte(sum[:]), uint32(len(all))})
-		return nil
-	}); err != nil {
-		return err
-	}
-	slices.SortFunc(all, func(a, b deletion) int {
-		return cmp.Or(bytes.Compare(a.digest[:], b.digest[:]), cmp.Compare(a.number, b.number))
-	})
-	last, seen := make([]bool, len(all)), 0
-	for i, d := range all {
-		last[d.number] = i == len(all)-1 || all[i+1].digest != d.digest
-	}
-	err := s.eachDeletion(ctx, p, in, func(c *row.Change) error {
-		if seen++; seen > len(last) || !last[seen-1] {
-			return nil
-		}
-		return visit(c)
-	})
-	if err == nil && seen != len(last) {
-		return problem.New(problem.Trimmed, "the history changed while it was read").WithHint("repeat the statement")
-	}
-	return err
-}
-
-// eachDeletion visits the deletions of a partition in a period, with their old rows.
-func (s *Undoer) eachDeletion(ctx context.Context, p log.Partition, in period, visit func(*row.Change) error) error {
-	within := func(c *row.Change) error {
-		if s.Log.Corrected(c.Timestamp) > in.until {
-			return errPeriodEnded
-		}
-		if c.Op != row.Deleted || len(c.Old) == 0 { // a purge may have erased the row
-			return nil
-		}
-		return visit(c)
-	}
-	from, _, err := s.Log.OffsetAtTime(p, in.since)
-	if err == nil && from > s.Materializer.Catalog().FirstOffset(p.Table) && from <= s.Log.Start(p) {
-		err = s.eachInFiles(ctx, p, in.since, from, within)
-	}
-	if err == nil {
-		err = s.eachChange(ctx, p, from, s.Log.End(p), within)
-	}
-	if errors.Is(err, errPeriodEnded) {
-		return nil
-	}
-	return err
-}
-
-var errPeriodEnded = errors.New("undo: the period has ended")
-
-// eachInFiles visits the changes from a time on that precede the offset end.
-func (s *Undoer) eachInFiles(ctx context.Context, p log.Partition, since int64, end log.Offset, visit func(*row.Change) error) error {
-	if s.Archive == nil {
-		return problem.New(problem.Trimmed, "the log does not reach back to that time")
-	}
-	files, err := s.Archive.StoredTable(p.Table)
-	if err != nil {
-		return err
-	}
-	first, _, err := files.AtTime(ctx, p.ID, end, since)
-	if err != nil || first == nil {
-		return err
-	}
-	for from := first.Offset; ; {
-		changes, err := files.Read(ctx, p.ID, from, end, archive.BothRows, 16*readBytes)
-		for i := 0; err == nil && i < len(changes); i++ {
-			from, err = changes[i].Offset+1, visit(&changes[i])
-		}
-		if err = cmp.Or(err, ctx.Err()); err != nil || len(changes) == 0 {
-			return err
-		}
-	}
 }
