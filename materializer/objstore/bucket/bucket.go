@@ -62,10 +62,6 @@ func New(o Options) (*Bucket, error) {
 	if err != nil {
 		return nil, errors.New("the endpoint is not a URL")
 	}
-	// The client library would ignore a path. That is right only for the name of the bucket.
-	if path := strings.Trim(endpoint.Path, "/"); endpoint.Host != "" && path != "" && path != o.Name {
-		return nil, fmt.Errorf("the endpoint has the path %q, which is not supported: it must have the form https://host or http://host:port", endpoint.Path)
-	}
 	keys := &chain{providers: o.providers()}
 	if o.Prefix != "" {
 		o.Prefix += "/"

@@ -160,13 +160,3 @@ func TestValidCredentialsBridgeAFailedRenewal(t *testing.T) {
 		want("when the source was removed", "other", 5+attempts)
 	})
 }
-
-func TestEndpointWithAPath(t *testing.T) {
-	t.Parallel()
-	for path, accepted := range map[string]bool{"": true, "/": true, "/data": true, "/data/": true, "/storage/v1/s3": false} {
-		_, err := New(Options{Name: "data", Endpoint: "http://127.0.0.1:1" + path, AccessKey: "access", SecretKey: "secret"})
-		if (err == nil) != accepted || err != nil && !strings.Contains(err.Error(), path) {
-			t.Errorf("path %q: %v", path, err)
-		}
-	}
-}
