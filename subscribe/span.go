@@ -47,7 +47,11 @@ func (s *rowSource) finishSpan(ctx context.Context) error {
 // includeOpenCommit moves the position of a SELECT or a write out of the span of a large transaction.
 // A subscriber with such a position has none of its changes.
 func (r *Registry) includeOpenCommit(q *Request, table log.TableID) {
-	if q.From != nil && q.Since == nil && q.From.Tag() == 0 && q.From.Part(r.log.TableGroup(table)).Seen == 0 {
+	if r.isKept(q.From) && q.Since == nil && q.From.Tag() == 0 && q.From.Part(r.log.TableGroup(table)).Seen == 0 {
 		q.From = new(r.options.Materializer.Readiness().Committed(table, *q.From))
 	}
 }
+
+// isKept reports whether there is a position, and no restore has lost it. A span that was open in a
+// backup extends over all lost positions. They must not be moved to its start, which is not lost.
+func (r *Registry) isKept(p *log.Position) bool { return p != nil && r.log.Lost(*p) == nil }

@@ -131,7 +131,7 @@ func (s *tableQuery) openResult(compile func(*catalog.Catalog) (*compiled.Query,
 		return errLastRows
 	}
 	query, err := compile(r.options.Materializer.Catalog())
-	if err == nil && q.From != nil {
+	if err == nil && r.isKept(q.From) {
 		var from log.Position
 		from, err = r.options.Materializer.Readiness().LastWhole(query.Table.ID, *q.From)
 		q.From = &from
