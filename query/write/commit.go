@@ -42,14 +42,16 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	changes := x.tx.changes
 	p, err := changes.Preview()
 	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
-	if err != nil || unchanged && x.notifications.Size() == 0 && x.attached == nil {
+	// A repetition of a write that has found no rows may find some, so its key must be remembered.
+	remembers := once.Key != "" && x.tx.target != 0
+	if err != nil || unchanged && !remembers && x.notifications.Size() == 0 && x.attached == nil {
 		return receipt, err
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
 		once.User, once.Key = c.Caller.Name, rand.Text()
 	}
 	b := once.Batch(c)
-	b.Triggered = true
+	b.Table, b.Triggered = x.tx.target, true
 	defines := x.Catalog().IsPrivate()
 	b.Authorize = func(ctx context.Context) error { return x.authorize(ctx, defines) }
 	write := x.writeEntry

@@ -36,6 +36,7 @@ type Transaction struct {
 	written  int // size of the rows and expressions in changes, in bytes
 
 	interactive *Interactive // nil for a Script
+	target      log.TableID  // of its last write, even if that has changed nothing
 
 	permits []*policy.Permit // of its statements
 	planned *catalog.Catalog // at BEGIN
@@ -115,6 +116,7 @@ func (x *Transaction) End(s result.Summary) error {
 // expect the versions that a query has read.
 func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b *proposal, ret *returning.Clause, searched bool) error {
 	if x.interactive != nil {
+		x.target = t.ID
 		return x.interactive.add(ctx, s, t, b, ret, searched)
 	}
 	s.markEnd(ctx, t, b)
