@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/concurrent/longlock"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
@@ -19,7 +20,7 @@ type server struct {
 	stop   context.CancelFunc
 	done   <-chan struct{}
 
-	epochMu sync.Mutex // held while the epoch is written
+	epochMu longlock.Mutex // held while the epoch is written
 	epoch   string
 
 	mu       sync.Mutex
@@ -29,8 +30,8 @@ type server struct {
 
 // guardedTable is a table whose writers take locks.
 type guardedTable struct {
-	announce sync.Once
-	related  sync.Once // announces it again if it gets a foreign key
+	announce longlock.Once
+	related  longlock.Once // announces it again if it gets a foreign key
 	used     time.Time
 }
 
