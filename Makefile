@@ -92,7 +92,7 @@ test-all test-rest:
 	@[ "$$(id -u)" = 0 ] || echo "NOT RUN: the tests of full disks, network faults and the installation with systemd need root" >&2
 	@[ "$$(id -u)" = 0 ] && [ -e /dev/fuse ] || echo "NOT RUN: the tests of test/chaos/faultfs need root and /dev/fuse" >&2
 
-RACE ?= ./log/... ./materializer/... ./subscribe/... ./api/kafka/...
+RACE ?= ./log/... ./materializer/... ./subscribe/... ./api/kafka/... ./test/simulation
 
 .PHONY: race
 race: compiler ## run the quick tests of the packages in RACE with the race detector

@@ -37,11 +37,11 @@ run_tests() {
 case $run in
 quick)
   hide_programs
-  # These two directories hold no code of the product. Except for test/integration, their tests are
-  # slow to link and to run.
+  # These two directories hold no code of the product. Except for test/integration and
+  # test/simulation, their tests are slow to link and to run.
   mapfile -t packages < <("$go" list ./... | grep -vE '^kalamlog.dev/kalam/(test/|deployments$)')
-  run_tests -short "$@" ./test/integration "${packages[@]}"
-  for dir in $("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./test/... ./deployments | grep -v '/test/integration$'); do
+  run_tests -short "$@" ./test/integration ./test/simulation "${packages[@]}"
+  for dir in $("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./test/... ./deployments | grep -vE '/test/(integration|simulation)$'); do
     dir=.${dir#kalamlog.dev/kalam}
     sed -nE "/^func TestMain\(/d; s,^func ((Test|Fuzz|Example)\w*)\(.*,$dir \1,p" "$dir"/*_test.go
   done >>"$state/quick.skipped"

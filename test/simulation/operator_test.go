@@ -1,0 +1,130 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/query"
+)
+
+const (
+	maxNodes  = 4
+	maxGroups = 4
+)
+
+// createTables returns when every node knows the tables.
+func (r *round) createTables() {
+	r.awaitNodes()
+	r.insist("raise the feature version", func(ctx context.Context) error {
+		return r.allNodes()[0].ask(ctx, func(ctx context.Context, p *process) error {
+			return refusal(p.cluster.Require(ctx, feature.Latest, "the simulation"))
+		})
+	})
+	var statements []string
+	for _, t := range r.tables {
+		statements = append(statements, t.definition())
+	}
+	statements = append(statements, "CREATE MATERIALIZED VIEW IF NOT EXISTS totals AS SELECT "+totalColumns+" FROM t_shared GROUP BY owner")
+	for _, sql := range statements {
+		r.insist(sql, func(ctx context.Context) error {
+			_, err := r.allNodes()[0].execute(ctx, query.Request{SQL: sql})
+			return err
+		})
+	}
+	r.awaitNodes()
+}
+
+// operation is something that an operator does beside the clients. None changes the selected rows.
+type operation struct {
+	name string
+	run  func(ctx context.Context, p *process, rng *rand.Rand) error
+}
+
+var operations = []operation{
+	{"flush", statement("FLUSH TABLE %[1]s")},
+	{"compaction", statement("COMPACT TABLE %[1]s")},
+	{"purge", purgeHistory},
+	{"DDL of columns", statement(
+		"ALTER TABLE %[1]s ADD COLUMN IF NOT EXISTS extra%[2]d BIGINT DEFAULT 7",
+		"ALTER TABLE %[1]s DROP COLUMN IF EXISTS extra%[2]d",
+	)},
+	{"DDL of indexes", statement(
+		"CREATE INDEX IF NOT EXISTS by_n%[2]d ON t_shared (n)",
+		"DROP INDEX IF EXISTS by_n%[2]d",
+	)},
+	{"DDL of tables", statement(
+		"CREATE TABLE IF NOT EXISTS scratch%[2]d (n BIGINT); INSERT INTO scratch%[2]d VALUES (1), (2)",
+		"DROP TABLE IF EXISTS scratch%[2]d",
+	)},
+	{"checkpoint", func(ctx context.Context, p *process, _ *rand.Rand) error { return p.log.Checkpoint(ctx) }},
+	{"leadership transfer", changeCluster(func(ctx context.Context, p *process, rng *rand.Rand) error {
+		return p.cluster.Transfer(ctx, p.node.round.anyNode(rng).id)
+	})},
+	{"new group", changeCluster(func(ctx context.Context, p *process, _ *rand.Rand) error {
+		return p.cluster.AddGroups(ctx, uint64(min(p.log.Groups()+1, maxGroups)))
+	})},
+	{"new node", func(_ context.Context, p *process, rng *rand.Rand) error {
+		if r := p.node.round; !r.layout.solo && len(r.allNodes()) < maxNodes {
+			r.addNode(oneOf(rng, joiningVoter, readReplica), newDisk())
+		}
+		return nil
+	}},
+}
+
+// operate runs operations one after another until ctx ends. It repeats none that has failed.
+func (r *round) operate(ctx context.Context) {
+	rng := r.random("operator")
+	var chosen []operation
+	for _, i := range rng.Perm(len(operations))[:3+rng.IntN(len(operations)-2)] {
+		chosen = append(chosen, operations[i])
+	}
+	if r.layout.restore {
+		chosen = append(chosen, operation{"backup", saveBackup}, operation{"backup", saveBackup})
+	}
+	for clock.Sleep(ctx, upTo(rng, 2*time.Second)) {
+		o, n, own := oneOf(rng, chosen...), r.anyNode(rng), r.random(rng.Uint64())
+		err := n.ask(ctx, func(ctx context.Context, p *process) error { return o.run(ctx, p, own) })
+		r.logger.Info("OPERATION", "name", o.name, "at", n.id, "error", err)
+		if err == nil {
+			r.count("operation: "+o.name, 1)
+		} else if !isTransient(err) {
+			r.violate(fmt.Sprintf("%s on node %d", o.name, n.id), err)
+		}
+	}
+}
+
+// statement returns an operation that runs one of the formats, with a table and a small number.
+func statement(formats ...string) func(context.Context, *process, *rand.Rand) error {
+	return func(ctx context.Context, p *process, rng *rand.Rand) error {
+		sql := fmt.Sprintf(oneOf(rng, formats...), oneOf(rng, p.node.round.tables...).name, rng.IntN(2))
+		p.logger.Info("STATEMENT", "sql", sql)
+		return p.engine.Run(ctx, query.Request{SQL: sql}, new(answer))
+	}
+}
+
+func purgeHistory(ctx context.Context, p *process, rng *rand.Rand) error {
+	t := p.node.round.tables[0]
+	t.trimmed.Store(true)
+	t.purged.Store(true)
+	sql := fmt.Sprintf("PURGE HISTORY FROM %s WHERE owner = %d AND id <= %d", t.name, rng.IntN(writers), rng.IntN(keys))
+	return p.engine.Run(ctx, query.Request{SQL: sql}, new(answer))
+}
+
+// changeCluster returns an operation that may be refused, as while a node is down.
+func changeCluster(f func(context.Context, *process, *rand.Rand) error) func(context.Context, *process, *rand.Rand) error {
+	return func(ctx context.Context, p *process, rng *rand.Rand) error {
+		return refusal(f(ctx, p, rng))
+	}
+}
+
+// refusal makes any error transient.
+func refusal(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w refused: %s", errNotYet, err) //nolint:errorlint // its code is irrelevant
+}
