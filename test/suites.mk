@@ -13,13 +13,18 @@ MINUTES ?= 5
 random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 or until one fails
 	internal/testkit/seed/random.sh $(MINUTES)
 
-DURATION ?= 10m
-
 # SEED= is that of the first round, by default a new one. REPEAT=1 gives it to all rounds.
 .PHONY: simulate
+simulate: DURATION = 10m
 simulate: compiler ## search simulated clusters for lost writes and wrong events, for DURATION=10m or until a round fails
 	KALAM_SEED=$(or $(filter-out 0,$(SEED)),random) $(GO) test ./test/simulation -vet=off -run '^TestSearch$$' -count 1 -v -timeout 0 \
 	  -duration $(DURATION) $(if $(REPEAT),-repeat)
+
+COVERED ?= log materializer subscribe flusher
+
+.PHONY: coverage
+coverage: test-tools console ## run all tests, and print the statement coverage of the directories in COVERED
+	GO=$(GO) test/suite/coverage.sh '$(COVERED)' $(TEST_FLAGS) -p 3 ./test/system $(SLOWEST)
 
 .PHONY: s3-crash
 s3-crash: compiler s3 ## crash at every step of flush, compaction, purge and publication on S3; make test-all samples the steps
