@@ -230,7 +230,10 @@ func (p *process) openCluster() (err error) {
 		return err
 	}
 	p.onClose(p.cluster.Close)
-	p.comparer = compare.New(compare.Options{Node: p.node.id, Log: p.log, State: p.state, Writer: p.writer, Net: p.net})
+	p.comparer = compare.New(compare.Options{
+		Dir: p.dir, Identity: p.identity, Features: p.features, Logger: p.logger,
+		Log: p.log, State: p.state, Writer: p.writer, Net: p.net, Diverged: p.cluster.ReportDiverged,
+	})
 	p.onClose(p.comparer.Close)
 	return nil
 }
