@@ -127,7 +127,7 @@ linters:
     rules:
       - path: _test\.go
         linters: [exhaustive]
-      - path: _test\.go|^(bench|cmd|test)/|^internal/(system/clock|net/peer)/
+      - path: _test\.go|^(bench|cmd|test)/|^internal/(system/clock|net/peer)/|^log/simraft/
         linters: [forbidigo]
         text: time\.(Now|Sleep)
       - path: _test\.go # the speed of building a test's statement does not matter

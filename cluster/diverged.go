@@ -138,7 +138,7 @@ func (s FindOptions) findDiverged(ctx context.Context, old log.Identity) (log.Id
 	if err != nil {
 		return log.Identity{}, fmt.Errorf("replace the diverged replica in %s: %w", s.Dir, err)
 	}
-	s.Logger.Warn(describeCopies(s.Dir))
+	s.Logger.Warn("this node joins as a new replica", "reason", describeCopies(s.Dir))
 	s.NotReady.Clear(divergedReason)
 	s.Contacts.started()
 	s.Contacts.starting(id)

@@ -95,7 +95,7 @@ func (c *Comparer) Rebuild(ctx context.Context, r Result) (lines []string) {
 		if err := c.o.Diverged(ctx, m.Member, m.reason); err != nil {
 			line = fmt.Sprintf("node %d has diverged, and could not be told: %v", m.Replica.Node(), err)
 		}
-		c.o.Logger.Error(line, "reason", m.reason)
+		c.o.Logger.Error("a replica has diverged", "outcome", line, "reason", m.reason)
 		lines = append(lines, line)
 	}
 	return lines

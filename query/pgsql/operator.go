@@ -220,7 +220,7 @@ func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query,
 	}
 	test := cmp.Or(when(op == "=" && word == "ANY", "IN"), op+" "+word)
 	// DuckDB has IN for rows only with an independent subquery. Policies and incremental queries need that form.
-	byRow := test != "IN" || correlated && !(caller{a.analyzer}).mustInline()
+	byRow := test != "IN" || correlated && !caller(a).mustInline()
 	if !isComparison(op) || len(left) > 1 && byRow {
 		return truth(sqltree.Infix.With("= "+word, sqltree.True, a.compareWithRows(op, left, q, link.Location).nested()))
 	}

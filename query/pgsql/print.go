@@ -251,8 +251,9 @@ func (p printer) caseExpr(c *pg.CaseExpr) term {
 		results[0] = p.term(c.Defresult)
 	}
 	results = p.unified(append(results, each(c.Args, func(n *pg.Node) term { return p.term(n.GetCaseWhen().Result) })...))
-	var head, body string
+	var head string
 	var subject term
+	var branches []string
 	if c.Arg != nil {
 		subject = p.term(c.Arg)
 		head = " " + p.item(subject)
@@ -262,9 +263,9 @@ func (p printer) caseExpr(c *pg.CaseExpr) term {
 		if c.Arg != nil && test.Type.OID == pgvalue.Unknown {
 			test = p.asArguments("=", subject, test)[1]
 		}
-		body += lineBreak + "WHEN " + p.item(test) + " THEN " + p.item(results[i+1])
+		branches = append(branches, "WHEN "+p.item(test)+" THEN "+p.item(results[i+1]))
 	}
-	body += lineBreak + "ELSE " + p.item(results[0])
+	body := lineBreak + strings.Join(append(branches, "ELSE "+p.item(results[0])), lineBreak)
 	return term{sql: lineBreak + "CASE" + head + strings.ReplaceAll(body, lineBreak, lineBreak+"    ") + lineBreak + "END"}
 }
 

@@ -112,10 +112,9 @@ func (e *Engine) makeWhole(t *catalog.Table, m *duck.Moment) (err error) {
 
 func (e *Engine) leaveSpan(t *catalog.Table, m *duck.Moment) (err error) {
 	if !m.ByTime {
-		if e.Log.Lost(m.Position) != nil { // a span that was open in a backup extends over the lost positions
-			return nil
+		if e.Log.Lost(m.Position) == nil { // a span that was open in a backup extends over the lost positions
+			m.Position, err = e.Materializer.Readiness().LastWhole(t.ID, m.Position)
 		}
-		m.Position, err = e.Materializer.Readiness().LastWhole(t.ID, m.Position)
 		return err
 	}
 	for { // a span can begin at the time at which another has ended

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"kalamlog.dev/kalam/log"
@@ -54,7 +55,7 @@ func TestModelRejectsWrongEvents(t *testing.T) {
 		"reset without a cause": {position(event.Reset, 10)},
 	} {
 		r := newReplica(exampleTable().allRows())
-		events = append(start[:len(start):len(start)], events...)
+		events = slices.Concat(start, events)
 		for i, e := range events {
 			if err := r.apply(e); (err != nil) != (i == len(events)-1) {
 				t.Errorf("%s: event %d gives the error %v", name, i, err)

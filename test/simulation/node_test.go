@@ -147,7 +147,7 @@ func (n *node) crash(keptPercent int, downtime time.Duration) {
 	d, err := n.disk.crash(keptPercent, n.rng)
 	n.round.violate("crash a disk", err)
 	n.disk, n.downtime = d, downtime
-	n.round.logger.Info("CRASH", "node", n.id, "kept percent", keptPercent, "downtime", downtime)
+	n.round.logger.Info("CRASH", "node", n.id, "kept_percent", keptPercent, "downtime", downtime)
 	n.round.count("crashes", 1)
 }
 

@@ -262,7 +262,7 @@ func (p *process) openStore() (err error) {
 }
 
 func (p *process) openEngine() error {
-	dir, err := os.MkdirTemp(p.node.round.dir, "engine") //nolint:usetesting // the round removes it
+	dir, err := os.MkdirTemp(p.node.round.dir, "engine")
 	if err != nil {
 		return err
 	}

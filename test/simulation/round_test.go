@@ -181,7 +181,7 @@ func (r *round) count(what string, n int) {
 // violate ends the round, unless err is nil.
 func (r *round) violate(what string, err error) {
 	if err != nil {
-		r.logger.Error("VIOLATION: "+what, "error", err)
+		r.logger.Error("VIOLATION", "in", what, "error", err)
 		r.fail(fmt.Errorf("%s: %w", what, err))
 	}
 }

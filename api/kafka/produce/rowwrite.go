@@ -180,7 +180,7 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		}
 		if p := rowjson.Fault(err); p != nil {
 			w.reject(place, p)
-			return nil //nolint:nilerr // the record is refused or diverted together with the other bad ones
+			return nil // the record is refused or diverted together with the other bad ones
 		}
 		w.add(place, m)
 		return err

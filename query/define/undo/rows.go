@@ -167,10 +167,12 @@ func (s *Undoer) replacementTimes(ctx context.Context, v *materializer.View, t, 
 	deleted, inserted := roaring64.New(), roaring64.New()
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions && arbiterOf(t).Keys != nil; p++ {
 		err = s.eachInPeriod(ctx, log.Partition{Table: from.ID, ID: p}, in, func(c *row.Change) error {
-			if c.Op == row.Deleted {
+			switch c.Op {
+			case row.Deleted:
 				deleted.Add(uint64(v.CommitTime(from.ID, c.Timestamp)))
-			} else if c.Op == row.Inserted {
+			case row.Inserted:
 				inserted.Add(uint64(v.CommitTime(from.ID, c.Timestamp)))
+			case row.Updated:
 			}
 			return nil
 		})
