@@ -35,6 +35,9 @@ func (v *View) ConversionGaps(t *catalog.Table, places []int) (all []ConversionG
 			if err != nil {
 				return nil, err
 			}
+			if began == Endless { // the offsets may be those of a successor
+				g.Known = nil
+			}
 			all = append(all, ConversionGap{Gap: g, Place: place, Began: began, Ended: ended})
 		}
 	}

@@ -59,7 +59,7 @@ func (u *unknownValues) add(c *row.Change, r row.Row) bool {
 		if version, _ := row.SchemaVersion(c.New); version < g.Version { // r has a valid version
 			return r.Unknown(g.Place)
 		}
-		return g.Covers(r) && (c.Timestamp < g.Began || g.replaced.Contains(uint64(c.Offset)))
+		return g.Covers(r) && !g.Excludes(c.Partition.ID, c.Offset) && (c.Timestamp < g.Began || g.replaced.Contains(uint64(c.Offset)))
 	})
 	if unknown {
 		u.offsets.Add(uint64(c.Offset))

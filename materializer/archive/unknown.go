@@ -48,12 +48,13 @@ func (f *UnknownFilter) Apply(ctx context.Context, c *row.Change) error {
 			continue
 		}
 		covered, err := f.covers(g, c.Old)
-		if covered {
+		if covered && (!c.HasPrevious || !g.Excludes(c.Partition.ID, c.Previous)) {
 			c.Old = nil
 		}
 		if err == nil {
 			covered, err = f.covers(g, c.New)
 		}
+		covered = covered && !g.Excludes(c.Partition.ID, c.Offset)
 		if covered && c.Timestamp >= g.Began {
 			covered, err = f.wasReplaced(ctx, g, c)
 		}

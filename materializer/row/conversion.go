@@ -3,8 +3,10 @@ package row
 import (
 	"slices"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/log"
 )
 
 // Conversion computes the values that a converted column has in the rows of earlier schema versions.
@@ -17,8 +19,20 @@ type Conversion struct {
 	// Expr is a result of expr.Encode, and refers to the columns of the preceding version by name.
 	Expr  []byte `json:"expr"`
 	Trims bool   `json:"trims,omitempty"` // see Column.Trimmed
+	// Strict makes a NULL result a failure if an input other than the converted column is NULL. An update
+	// may have filled that input later, as a preparation for the conversion.
+	Strict bool `json:"strict,omitempty"`
 	// Partial tells that Expr may fail for a replaced or deleted row, whose value is then unknown.
 	Partial bool `json:"partial,omitempty"`
+	// Known has some of the offsets for whose rows a Partial conversion succeeds.
+	Known []OffsetRange `json:"known,omitempty"`
+}
+
+// OffsetRange is a range of the changes of a table. It includes both ends.
+type OffsetRange struct {
+	Partition log.PartitionID `json:"partition"`
+	First     log.Offset      `json:"first"`
+	Last      log.Offset      `json:"last"`
 }
 
 // Converter evaluates a Conversion. It is immutable.
@@ -27,6 +41,7 @@ type Converter struct {
 
 	program *expr.Program
 	result  Column
+	strict  bool
 }
 
 // NewConverter compiles c for the columns of the preceding version. result is the converted column.
@@ -44,7 +59,7 @@ func NewConverter(c *Conversion, preceding []Column, result Column) (*Converter,
 		return nil, err
 	}
 	result.Trimmed = c.Trims
-	return &Converter{Inputs: inputs.Columns, program: program, result: result}, nil
+	return &Converter{Inputs: inputs.Columns, program: program, result: result, strict: c.Strict}, nil
 }
 
 // ConverterAt compiles the Conversion of versions[i], which must have one and cannot be the first.
@@ -59,10 +74,23 @@ func (c *Converter) Convert(inputs datum.Row) (datum.Value, error) {
 	if err == nil {
 		v, err = datum.AssignValue(v, c.result.Type)
 	}
+	if err == nil && c.strict && v.IsNull() {
+		err = c.checkInputs(inputs)
+	}
 	if err != nil {
 		return datum.Value{}, datum.InColumn(c.result.Name, err)
 	}
 	return c.result.Trim(v), nil
+}
+
+// checkInputs implements Conversion.Strict.
+func (c *Converter) checkInputs(inputs datum.Row) error {
+	for i, input := range c.Inputs {
+		if input.Number() != c.result.Number() && inputs.Column(i).IsNull() {
+			return problem.New(problem.InvalidValue, "its conversion needs a value in column %q", input.Name)
+		}
+	}
+	return nil
 }
 
 // keepsNull reports whether c has one input, and gives NULL if that is NULL.
@@ -111,6 +139,12 @@ type Gap struct {
 	// Derived tells that a later conversion may have computed any value from an unknown one. Otherwise
 	// unknown values read as NULL.
 	Derived bool
+	Known   []OffsetRange // see Conversion
+}
+
+// Excludes reports whether the row that a change has written is certainly outside the gap.
+func (g *Gap) Excludes(p log.PartitionID, offset log.Offset) bool {
+	return slices.ContainsFunc(g.Known, func(r OffsetRange) bool { return r.Partition == p && r.First <= offset && offset <= r.Last })
 }
 
 // Gaps returns the gaps of a column of the last of versions.
@@ -128,12 +162,13 @@ func Gaps(versions []*Schema, column uint32) (all []Gap) {
 		return []Gap{own}
 	}
 	if versions[i].Conversion.Partial {
+		own.Known = versions[i].Conversion.Known
 		all = append(all, own)
 	}
 	for _, input := range c.Inputs {
 		for _, g := range Gaps(versions[:i], input.ID) {
 			g.Derived = g.Derived || !c.keepsNull()
-			if !slices.Contains(all, g) {
+			if !slices.ContainsFunc(all, func(h Gap) bool { return h.Version == g.Version && h.Derived == g.Derived }) {
 				all = append(all, g)
 			}
 		}

@@ -1,6 +1,7 @@
 package row
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 
@@ -60,7 +61,7 @@ func TestConversions(t *testing.T) {
 		if err := r.CheckConversions(); (err != nil) != c.rejected {
 			t.Errorf("%s: CheckConversions returns %v", c.name, err)
 		}
-		if got := Gaps(c.versions, c.versions[len(c.versions)-1].Columns[0].ID); !slices.Equal(got, c.gaps) {
+		if got := Gaps(c.versions, c.versions[len(c.versions)-1].Columns[0].ID); !reflect.DeepEqual(got, c.gaps) {
 			t.Errorf("%s: the gaps are %v, want %v", c.name, got, c.gaps)
 		}
 	}

@@ -169,7 +169,9 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	}
 	stored, _ := p.storedConversion(ctx, t, a) // without one, the past values are unknown
 	if stored != nil {
-		stored.Partial = p.mayRejectPast(ctx, t, value)
+		if err := p.survey(ctx, t, place, a.Column.Type, stored); err != nil {
+			return err
+		}
 	}
 	return p.replaceColumn(ctx, place, a, stored, func() error {
 		version := p.table().Schema().Version

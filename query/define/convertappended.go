@@ -37,8 +37,7 @@ func (p *stepper) convertAppended(ctx context.Context, place int, a parse.Altera
 		return problem.New(problem.Unsupported, "column %q is part of the primary key of %s and cannot be converted", a.Name, t.QualifiedName()).
 			WithHint("copy the rows to a new table")
 	}
-	value, err := p.converter(t, a)
-	if err != nil {
+	if _, err := p.converter(t, a); err != nil { // it reports the errors of USING with their location
 		return err
 	}
 	stored, err := p.storedConversion(ctx, t, a)
@@ -48,7 +47,11 @@ func (p *stepper) convertAppended(ctx context.Context, place int, a parse.Altera
 	if err := p.checkConvertible(ctx, t, stored, row.Column{Name: a.Name, Type: a.Column.Type}); err != nil {
 		return err
 	}
-	stored.Partial = t.Kind == catalog.Events && p.mayRejectPast(ctx, t, value)
+	if t.Kind == catalog.Events { // a stream has no other versions
+		if err := p.survey(ctx, t, place, a.Column.Type, stored); err != nil {
+			return err
+		}
+	}
 	return p.replaceColumn(ctx, place, a, stored, func() error { return p.recheck(ctx, t.Schema().Columns[place].Name) })
 }
 

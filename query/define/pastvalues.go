@@ -25,6 +25,9 @@ const maxConversionSteps = 64
 // maxSurveyedChanges is the length of the history that a conversion reads while it locks the table.
 const maxSurveyedChanges = 4 << 20
 
+// maxKnownRanges bounds row.Conversion.Known, which is part of the table's definition.
+const maxKnownRanges = 256
+
 // storedConversion returns the conversion of a valid action, or the reason why none can be stored.
 func (p *stepper) storedConversion(ctx context.Context, t *catalog.Table, a parse.Alteration) (*row.Conversion, error) {
 	if err := p.Writer.Require(ctx, feature.Conversions, "converting a column of "+t.QualifiedName()); err != nil {
@@ -42,24 +45,51 @@ func (p *stepper) storedConversion(ctx context.Context, t *catalog.Table, a pars
 	if err != nil {
 		return nil, err
 	}
-	steps := 1
+	steps, strict := 1, false
 	for _, place := range t.Schema().PlacesIn(n) {
+		strict = strict || !isAppendOnly(t) && t.Schema().Columns[place].Name != a.Name
 		steps += row.ConversionSteps(t.Versions, t.Schema().Columns[place].ID)
 	}
 	if steps > maxConversionSteps {
 		return nil, problem.New(problem.TooExpensive, "reading the oldest rows of %s would need more than %d conversions", t.QualifiedName(), maxConversionSteps).
 			WithHint("copy the rows to a new table")
 	}
-	return &row.Conversion{Expr: expr.Encode(program.ToStore(n)), Trims: p.trims(a.Column)}, nil
+	return &row.Conversion{Expr: expr.Encode(program.ToStore(n)), Trims: p.trims(a.Column), Strict: strict}, nil
 }
 
-// mayRejectPast reports whether value may fail for a past version of a row of t. A history that is too long
-// or cannot be read does not prevent a conversion.
-func (p *stepper) mayRejectPast(ctx context.Context, t *catalog.Table, value converter) bool {
-	return p.eachVersion(ctx, t, func(r datum.Row) error {
-		_, err := value(r)
+// survey sets Partial and Known of the conversion of a column to a type. A history that is too long or
+// cannot be read does not prevent a conversion, but makes it partial.
+func (p *stepper) survey(ctx context.Context, t *catalog.Table, place int, to datum.Type, c *row.Conversion) error {
+	result := t.Schema().Columns[place]
+	result.Type = to
+	converter, err := row.NewConverter(c, t.Schema().Columns, result)
+	if err != nil {
 		return err
-	}) != nil
+	}
+	var known []row.OffsetRange
+	inputs, extends := make(datum.Values, len(converter.Inputs)), false
+	stopped := p.eachVersion(ctx, t, func(r datum.Row, own *row.Change) error {
+		for i, input := range converter.Inputs {
+			inputs[i] = r.Column(t.Schema().ColumnByID(input.ID))
+		}
+		_, rejection := converter.Convert(inputs)
+		c.Partial = c.Partial || rejection != nil
+		switch last := len(known) - 1; {
+		case rejection != nil || own == nil:
+			extends = false
+		case extends && known[last].Partition == own.Partition.ID:
+			known[last].Last = own.Offset
+		case c.Partial && len(known) >= maxKnownRanges:
+			return errUnsurveyed
+		default:
+			known, extends = append(known, row.OffsetRange{Partition: own.Partition.ID, First: own.Offset, Last: own.Offset}), true
+		}
+		return nil
+	})
+	if c.Partial || stopped != nil {
+		c.Partial, c.Known = true, known[:min(len(known), maxKnownRanges)]
+	}
+	return nil
 }
 
 // convertPast follows a USING that has changed no current row, so that widening the column is enough. It
@@ -74,7 +104,8 @@ func (p *stepper) convertPast(ctx context.Context, place int, a parse.Alteration
 		return err
 	}
 	stored, _ := p.storedConversion(ctx, t, a)
-	if stored == nil || !errors.Is(p.eachVersion(ctx, t, unchangedBy(value, t, place, a.Column.Type.Plain())), errChanged) {
+	check := unchangedBy(value, t, place, a.Column.Type.Plain())
+	if stored == nil || !errors.Is(p.eachVersion(ctx, t, func(r datum.Row, _ *row.Change) error { return check(r) }), errChanged) {
 		return nil
 	}
 	before, converted := p.x.Savepoint(), p.converted
@@ -99,31 +130,36 @@ func onlyCasts(n expr.Node) bool {
 var errUnsurveyed = errors.New("the history cannot be read completely")
 
 // changeVisitor visits a change of a table.
-type changeVisitor func(*catalog.Table, *row.Change) error
+type changeVisitor func(*row.Change) error
 
 // eachVersion visits the kept versions of the rows of t, including those of its predecessors and of the
-// transaction.
-func (p *stepper) eachVersion(ctx context.Context, t *catalog.Table, visit func(datum.Row) error) error {
+// transaction. own is the change that has written a version if it is a committed one of t itself, and else nil.
+func (p *stepper) eachVersion(ctx context.Context, t *catalog.Table, visit func(r datum.Row, own *row.Change) error) error {
 	room := maxSurveyedChanges
-	decode := func(of *catalog.Table, c *row.Change) error {
-		room--
-		if room < 0 {
-			return errUnsurveyed
+	decoding := func(of *catalog.Table, own bool) changeVisitor {
+		return func(c *row.Change) error {
+			room--
+			if room < 0 {
+				return errUnsurveyed
+			}
+			if c.New == nil {
+				return nil
+			}
+			r, err := of.DecodeRow(c.New)
+			if err != nil {
+				return err
+			}
+			if !own {
+				c = nil
+			}
+			return visit(r, c)
 		}
-		if c.New == nil {
-			return nil
-		}
-		r, err := of.DecodeRow(c.New)
-		if err != nil {
-			return err
-		}
-		return visit(r)
 	}
 	for _, of := range p.x.Catalog().WithEarlier(t) {
-		if err := p.eachCommitted(ctx, of, decode); err != nil {
+		if err := p.eachCommitted(ctx, of, decoding(of, of.ID == t.ID)); err != nil {
 			return err
 		}
-		if err := p.eachPending(of, decode); err != nil {
+		if err := p.eachPending(of, decoding(of, false)); err != nil {
 			return err
 		}
 	}
@@ -144,7 +180,7 @@ func (p *stepper) eachCommitted(ctx context.Context, t *catalog.Table, visit cha
 	for id := range log.PartitionID(t.Partitions) {
 		for c, err := range history.Changes(ctx, id, 0) {
 			if err == nil {
-				err = visit(t, c)
+				err = visit(c)
 			}
 			if err != nil {
 				return err
@@ -165,7 +201,7 @@ func (p *stepper) eachPending(t *catalog.Table, visit changeVisitor) error {
 	preview, err := changes.Preview()
 	for _, c := range preview.Changes() {
 		if err == nil && c.Partition.Table == t.ID {
-			err = visit(t, c)
+			err = visit(c)
 		}
 	}
 	return err

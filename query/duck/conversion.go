@@ -68,7 +68,10 @@ func convertedValue(t *catalog.Table, versions []*row.Schema) string {
 	if err != nil { // as in row.Row.Column
 		return "NULL"
 	}
-	call := conversionCall{Conversion: s.Conversion, Result: row.Column{Type: s.Columns[s.ColumnByID(s.Conversion.Column)].Type}}
+	call := conversionCall{
+		Conversion: &row.Conversion{Expr: s.Conversion.Expr, Trims: s.Conversion.Trims}, // the rest affects no value
+		Result:     row.Column{Type: s.Columns[s.ColumnByID(s.Conversion.Column)].Type},
+	}
 	var inputs strings.Builder
 	for _, c := range converter.Inputs {
 		call.Inputs = append(call.Inputs, row.Column{Name: c.Name, Type: c.Type})
@@ -127,6 +130,9 @@ func (p *past) withoutUnknown(sql string) (string, error) {
 		if !g.Derived {
 			unknown = "c." + sqlquote.Ident(p.Table.Schema().Columns[g.Place].Name) + " IS NULL AND " + unknown
 		}
+		if len(g.Known) > 0 {
+			unknown += " AND NOT " + p.isKnown(g.Known)
+		}
 		conditions[i] = "NOT (" + unknown + ")"
 	}
 	return "SELECT * FROM (" + sql + ") c WHERE " + strings.Join(conditions, " AND "), nil
@@ -141,4 +147,18 @@ func (p *past) precedes(g *materializer.ConversionGap) string {
 	return fmt.Sprintf("(epoch_us(c._timestamp) < %d OR epoch_us(c._timestamp) <= %d AND (c._op = 'delete' OR EXISTS (SELECT 1 FROM (%s) r "+
 		"WHERE epoch_us(r._timestamp) BETWEEN %[1]d AND %[2]d AND r._partition = c._partition AND r.%[4]s = c._offset)))",
 		g.Began, g.Ended, p.changes(append(SystemColumns(), previousColumn)), previousColumn)
+}
+
+// isKnown returns the condition that the values of the row c were written by one of some changes.
+func (p *past) isKnown(known []row.OffsetRange) string {
+	includes := func(table, offset string) string {
+		terms := make([]string, len(known))
+		for i, r := range known {
+			terms[i] = fmt.Sprintf("%s._partition = %d AND %[1]s.%[3]s BETWEEN %d AND %d", table, r.Partition, offset, r.First, r.Last)
+		}
+		return "(" + strings.Join(terms, " OR ") + ")"
+	}
+	return fmt.Sprintf("(c._op <> 'delete' AND %s OR EXISTS (SELECT 1 FROM (%s) r "+
+		"WHERE r._op = 'delete' AND %s AND r._partition = c._partition AND r._offset = c._offset))",
+		includes("c", "_offset"), p.changes(append(SystemColumns(), previousColumn)), includes("r", previousColumn))
 }

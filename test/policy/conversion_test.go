@@ -176,6 +176,83 @@ func TestPoliciesHideUnknownPast(t *testing.T) {
 	}
 }
 
+// TestRejectedValueHidesNoOtherVersion has real NULLs beside a value that the conversion rejects.
+func TestRejectedValueHidesNoOtherVersion(t *testing.T) {
+	t.Parallel()
+	w := conversionWorld(t, map[string]any{})
+	for _, kind := range []string{"shared", "events"} {
+		w.useReadableSchema("of_" + kind)
+		w.admin("CREATE TABLE t (id INT, n BIGINT, org TEXT, body TEXT, PRIMARY KEY (id, n)) WITH (partitions = 1, type = '" + kind + "')")
+		before := w.admin("INSERT INTO t VALUES (1, 1, NULL, 'public'), (2, 1, 'abc', 'foreign'), (3, 1, NULL, 'gone'), (4, 1, 'abc', 'foreign')").Position
+		w.admin("DELETE FROM t WHERE id = 2")
+		w.admin("BEGIN; DELETE FROM t WHERE id > 2; ALTER TABLE t ALTER org TYPE INT USING org; " + publicOrOwn + "; COMMIT")
+		w.admin("INSERT INTO t VALUES (5, 1, 1, 'last')")
+		w.inEveryForm(func(form string) {
+			t.Log(kind, form)
+			w.check("SELECT body FROM t AS OF POSITION '"+before+"' ORDER BY id", `[["public"] ["gone"]]`)
+			w.check("SELECT id, _op FROM CHANGES(t) WHERE id BETWEEN 2 AND 4 ORDER BY _offset", `[[3 "insert"] [3 "delete"]]`)
+			events, _ := w.pollFrom("SELECT body FROM t", "earliest", `"last"`)
+			if strings.Count(events, `"public"`) != 1 || strings.Count(events, `"gone"`) != 2 || strings.Contains(events, "foreign") {
+				t.Errorf("ann has received %s", events)
+			}
+			if got := w.adminRows("EXPLAIN PURGE FROM t WHERE org = 2"); !strings.Contains(got, `"2 past versions could not be searched`) {
+				t.Errorf("the preview is %s", got)
+			}
+		})
+	}
+}
+
+// TestManyRejectedValuesStayHidden has more of them than a conversion can record.
+func TestManyRejectedValuesStayHidden(t *testing.T) {
+	t.Parallel()
+	w := conversionWorld(t, map[string]any{})
+	w.admin(`CREATE TABLE t (id INT PRIMARY KEY, org TEXT, body TEXT) WITH (partitions = 1);
+		INSERT INTO t SELECT i, CASE WHEN i % 2 = 0 THEN 'abc' END, CASE WHEN i % 2 = 0 THEN 'foreign' ELSE 'public' END FROM range(1000) r(i) ORDER BY i`)
+	w.admin("DELETE FROM t")
+	w.admin("ALTER TABLE t ALTER org TYPE INT USING org; " + publicOrOwn + "; INSERT INTO t VALUES (1, 1, 'last')")
+	w.inEveryForm(func(form string) {
+		w.check(changedBodies, `[["last public"]]`)
+		if got := w.replayedBodies(); got != "last public" {
+			t.Errorf("%s: ann has received %q", form, got)
+		}
+	})
+}
+
+func TestUndropRowsAppliesUsingBesideRejectedValue(t *testing.T) {
+	t.Parallel()
+	w := conversionWorld(t, map[string]any{})
+	for i, job := range []string{"SELECT 1", "PURGE FROM t WHERE false"} {
+		w.useReadableSchema(fmt.Sprint("s", i))
+		w.admin("CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(10,2)); INSERT INTO t VALUES (1, 2.5), (2, NULL), (3, 99999999)")
+		w.admin("UPDATE t SET price = 1.5 WHERE id = 3; DELETE FROM t; ALTER TABLE t ALTER price TYPE INT USING price * 100")
+		w.runJob(job)
+		if warnings := w.admin("UNDROP ROWS FROM t SINCE '2001-01-01'").Warnings; len(warnings) > 0 {
+			t.Errorf("%s: the warnings are %q", job, warnings)
+		}
+		w.check("SELECT price FROM t ORDER BY id", "[[250] [null] [150]]")
+	}
+}
+
+// TestPastBeforeBackfillIsUnknown converts a column to the values of another, which an update has prepared.
+func TestPastBeforeBackfillIsUnknown(t *testing.T) {
+	t.Parallel()
+	w := conversionWorld(t, map[string]any{})
+	w.admin("CREATE TABLE t (id INT PRIMARY KEY, org TEXT, body TEXT); INSERT INTO t VALUES (1, 'ours', 'own'), (2, 'theirs', 'foreign'), (3, NULL, 'public')")
+	w.admin("ALTER TABLE t ADD number INT; INSERT INTO t VALUES (4, 'theirs', 'foreign', NULL)")
+	w.admin("UPDATE t SET number = CASE org WHEN 'ours' THEN 1 WHEN 'theirs' THEN 2 END")
+	w.admin("ALTER TABLE t ALTER org TYPE INT USING number; ALTER TABLE t DROP number; " + publicOrOwn + "; INSERT INTO t VALUES (5, 1, 'last')")
+	w.inEveryForm(func(form string) {
+		t.Log(form)
+		w.check(changedBodies, `[["last own public"]]`)
+		if got := w.replayedBodies(); got != "last own public" {
+			t.Errorf("ann has received %q", got)
+		}
+		if got := w.adminRows("EXPLAIN PURGE FROM t WHERE org = 7"); !strings.Contains(got, "could not be searched") {
+			t.Errorf("the purge does not warn: %s", got)
+		}
+	})
+}
+
 func TestChainOfConversions(t *testing.T) {
 	t.Parallel()
 	w := conversionWorld(t, map[string]any{})

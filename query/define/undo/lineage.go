@@ -20,7 +20,10 @@ type predecessor struct {
 	place     int
 	converted bool
 	cast      bool  // it or one of its successors was converted
+	computed  bool  // it and all of its successors were converted
 	until     int64 // when its successor was added, in microseconds
+
+	gaps []materializer.ConversionGap // of the current column
 }
 
 // lineages returns the predecessors of each column of t, the latest first.
@@ -37,7 +40,11 @@ func lineages(v *materializer.View, t *catalog.Table) ([][]predecessor, error) {
 			if p.until, err = v.SchemaTime(t, t.Versions[first].Version); err != nil {
 				return nil, err
 			}
+			if p.gaps, err = v.ConversionGaps(t, []int{i}); err != nil {
+				return nil, err
+			}
 			p.cast = p.converted || len(all[i]) > 0 && all[i][len(all[i])-1].cast
+			p.computed = p.converted && (len(all[i]) == 0 || all[i][len(all[i])-1].computed)
 			all[i], c = append(all[i], p), p.table.Schema().Columns[p.place]
 		}
 	}
@@ -74,6 +81,20 @@ func predecessorAt(lineage []predecessor, deletion *row.Change) (found *predeces
 		found = &lineage[i]
 	}
 	return found
+}
+
+// hasConverted reports whether r, the old row of a deletion, has the result of the conversions from p to
+// the column at place.
+func (p *predecessor) hasConverted(place int, r row.Row, deletion *row.Change) bool {
+	if !p.computed || r.Unknown(place) {
+		return false
+	}
+	if writtenUpTo(deletion.Old, p.table.Schema().Version) { // Unknown is exact
+		return true
+	}
+	return !slices.ContainsFunc(p.gaps, func(g materializer.ConversionGap) bool {
+		return g.Covers(r) && (!deletion.HasPrevious || !g.Excludes(deletion.Partition.ID, deletion.Previous))
+	})
 }
 
 // versionUpTo returns the last version of a deleted row that was written with a schema up to last. It

@@ -191,9 +191,9 @@ func (s *Undoer) insertOf(ctx context.Context, t, from *catalog.Table, former []
 	for i, column := range t.Schema().Columns {
 		stored, p := values[i], predecessorAt(former[i], deletion)
 		switch {
-		case p != nil:
+		case p != nil && !p.hasConverted(i, r, deletion):
 			err = s.inherit(ctx, from, column, p, deletion, &values[i])
-		case stored.IsNull() && column.Default != nil && !column.Hidden:
+		case p == nil && stored.IsNull() && column.Default != nil && !column.Hidden:
 			values[i], err = defaults(column, deletion)
 		case column.Type.Width > 0 && !stored.IsNull(): // it may have become shorter since
 			values[i], err = drafting.AssignColumn(column, values[i])
