@@ -15,14 +15,16 @@ func TestEndOfTheGracePeriodOfADroppedTable(t *testing.T) {
 		period, age  time.Duration
 		paused, full bool
 		kept         bool
+		pausedAt     time.Duration // after the drop
 	}{
-		"within the period":          {period: time.Hour, age: 59 * time.Minute, kept: true},
-		"after the period":           {period: time.Hour, age: time.Hour},
-		"without a period":           {},
-		"paused":                     {period: time.Hour, age: 48 * time.Hour, paused: true, kept: true},
-		"paused without a period":    {paused: true, kept: true},
-		"full disk":                  {period: time.Hour, full: true},
-		"full disk during the pause": {period: time.Hour, paused: true, full: true},
+		"within the period":                 {period: time.Hour, age: 59 * time.Minute, kept: true},
+		"after the period":                  {period: time.Hour, age: time.Hour},
+		"without a period":                  {},
+		"paused":                            {period: time.Hour, age: 48 * time.Hour, paused: true, kept: true},
+		"paused without a period":           {paused: true, kept: true},
+		"full disk":                         {period: time.Hour, full: true},
+		"full disk, paused after the drop":  {period: time.Hour, paused: true, pausedAt: time.Minute, full: true, kept: true},
+		"full disk, paused before the drop": {period: time.Hour, paused: true, pausedAt: -time.Minute, full: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -30,6 +32,7 @@ func TestEndOfTheGracePeriodOfADroppedTable(t *testing.T) {
 				o.UndoPeriod = c.period
 				o.Held = func(int64) bool { return c.paused }
 				o.AnyDiskFull = func() bool { return c.full }
+				o.ExpiryTime = func() int64 { return clock.Micros(o.Clock) + c.pausedAt.Microseconds() }
 			})
 			table := r.createTable(people(1))
 			ms, err := ddl.Edit(r.m.Catalog()).KeepTable(table, catalog.Drop{At: clock.Micros(r.clock)}).DropTable(table, false).Result()

@@ -18,13 +18,18 @@ func (r *Enforcer) undoStart() int64 {
 }
 
 // ExpireDropped deletes the dropped tables whose period has ended, and all of them if a disk is full.
+// While expiry is paused, it deletes only those that were dropped since, to free a full disk.
 func (r *Enforcer) ExpireDropped(ctx context.Context) error {
 	start, full := r.undoStart(), r.options.AnyDiskFull()
 	return r.options.Garbage.ClearDropped(ctx, func(t *catalog.Table) bool {
 		if t.IsReplaced() {
 			return r.precedesHistory(t)
 		}
-		return full || r.node.Log.Corrected(t.Dropped.At) <= start && !r.node.Held(t.Created)
+		at := r.node.Log.Corrected(t.Dropped.At)
+		if r.node.Held(t.Created) {
+			return full && at > r.options.ExpiryTime()
+		}
+		return at <= start
 	})
 }
 
