@@ -85,6 +85,7 @@ type Options struct {
 	Book      *peer.Book     // required
 	Store     objstore.Store // required: this node's data files
 	BackingUp func() bool    // whether this node is making a backup; may be nil
+	Disputed  func() bool    // whether this node has found that the voters disagree; may be nil
 	Lost      func(string)   // is told the paths of missing and damaged data files; may be nil
 	Clock     clock.Clock    // default the machine's
 	Logger    *slog.Logger   // default discards

@@ -95,7 +95,9 @@ func answer(w http.ResponseWriter, v any, err error) {
 // state is what this node tells of itself.
 func (c *Cluster) state() State {
 	diverged := ""
-	if c.rebuilt {
+	if c.o.Disputed != nil && c.o.Disputed() {
+		diverged = `it has found that the data of the voters differ: run "kalam verify --url" with this node`
+	} else if c.rebuilt {
 		diverged = describeCopies(c.o.Dir)
 	}
 	return State{

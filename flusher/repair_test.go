@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"kalamlog.dev/kalam/flusher/history"
 	"kalamlog.dev/kalam/flusher/repair"
 	"kalamlog.dev/kalam/internal/config/limit"
@@ -140,4 +142,64 @@ func (r *rig) checkHistoryStarts(t *catalog.Table) {
 			r.t.Fatalf("the history of partition %d is not complete from %+v", p, start)
 		}
 	}
+}
+
+// divergeLog gives the log of t the changes that write makes on another replica, until undo is called.
+func (r *rig) divergeLog(t *catalog.Table, write func(*rig, *catalog.Table)) (undo func()) {
+	other, p := newRig(r.t, vfs.NewMem(), nil), log.Partition{Table: t.ID}
+	write(other, other.createTable(people(1)))
+	swap := func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.mu.records[p], other.mu.records[p] = other.mu.records[p], r.mu.records[p]
+	}
+	swap()
+	return swap
+}
+
+// writeUpdateOf inserts ann and bob, and updates one of them.
+func writeUpdateOf(name string) func(*rig, *catalog.Table) {
+	return func(r *rig, t *catalog.Table) {
+		r.mustWrite(person(r, t, "ann", 1))
+		r.mustWrite(person(r, t, "bob", 1))
+		r.mustWrite(person(r, t, name, 2))
+	}
+}
+
+func TestRepairOfAFileThatADivergedReplicaFlushed(t *testing.T) {
+	t.Parallel()
+	for _, logStart := range []log.Offset{0, 2} {
+		r := newRepairRig(t, repair.FileLost)
+		table := r.createTable(people(1))
+		writeUpdateOf("ann")(r.rig, table)
+		undo := r.divergeLog(table, writeUpdateOf("bob"))
+		r.flush(r.f, table)
+		undo()
+		if logStart > 0 {
+			b, err := manifest.MoveStarts(r.view(), table, map[log.PartitionID]log.Start{0: {Offset: logStart}}, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.mustWrite(b.Mutations...)
+		}
+		if _, lost, err := r.f.Repair(t.Context(), table, false); lost != "" || err != nil {
+			t.Fatal(lost, err)
+		}
+		r.check(table)
+		r.verify()
+	}
+}
+
+func TestRepairKeepsAFileThatADivergedLogContradicts(t *testing.T) {
+	t.Parallel()
+	r := newRepairRig(t, repair.FileLost)
+	table := r.createTable(people(1))
+	writeUpdateOf("ann")(r.rig, table)
+	r.flush(r.f, table)
+	undo := r.divergeLog(table, writeUpdateOf("bob"))
+	if _, _, err := r.f.Repair(t.Context(), table, true); err == nil || !strings.Contains(err.Error(), "has diverged") {
+		t.Errorf("the repair returns %v", err)
+	}
+	undo()
+	r.check(table)
 }

@@ -31,6 +31,7 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Book:       s.peers.book,
 		Store:      s.local,
 		BackingUp:  s.local.Held,
+		Disputed:   s.disputed.Load,
 		Lost:       s.repairs.Report,
 		NotReady:   &s.notReady,
 		FullPeers:  &s.peers.full,

@@ -77,6 +77,7 @@ type Server struct {
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher
 	repairs     autorepair.Trigger
+	disputed    atomic.Bool // see compare.Options.Disputed
 	jobs        *cluster.Jobs
 	registry    *subscribe.Registry
 	callers     atomic.Pointer[callers.Watcher] // from registry; issuers use it once it is set

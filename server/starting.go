@@ -28,7 +28,7 @@ func (s *Server) answerWhileStarting() (finish func()) {
 	starting.Set(1)
 	public := prometheus.NewRegistry()
 	diverged := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "kalam_node_diverged", Help: "1 while the data directory has a replica that has diverged, even a replaced one.",
+		Name: "kalam_node_diverged", Help: "1 while the data directory has a replica that has diverged, even a replaced one, or the voters disagree.",
 	}, s.divergedGauge)
 	public.MustRegister(starting, diverged)
 	s.metrics.MustRegister(starting, diverged)
@@ -43,7 +43,7 @@ func (s *Server) answerWhileStarting() (finish func()) {
 func (s *Server) divergedGauge() float64 {
 	dir := s.config.Server.Data
 	id, _ := datadir.ReadIdentity(vfs.Default, dir) // a new node has none
-	if id.Diverged != "" || len(datadir.DivergedCopies(vfs.Default, dir)) > 0 {
+	if id.Diverged != "" || s.disputed.Load() || len(datadir.DivergedCopies(vfs.Default, dir)) > 0 {
 		return 1
 	}
 	return 0

@@ -22,8 +22,10 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/filestore"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/tier"
 	"kalamlog.dev/kalam/materializer/verify"
 )
@@ -64,9 +66,12 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 		return v, err
 	}
 	defer func() { err = errors.Join(err, store.Close(), os.RemoveAll(scratchCache(c))) }()
-	changes := history.New(view, core.log, store)
+	changes := history.New(view, core.log, store).PreferLog()
 	v.Position = view.Position()
 	v.Rows, v.Differences, err = verify.Tables(ctx, view, changes, progress)
+	if err == nil {
+		err = v.addContradictions(ctx, view, core.log, store)
+	}
 	if err == nil {
 		err = tier.Verify(ctx, view, store)
 	}
@@ -74,6 +79,19 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 		err = fmt.Errorf("%w; %s", err, missingFileHint)
 	}
 	return v, err
+}
+
+func (v *Verified) addContradictions(ctx context.Context, view *materializer.View, l *log.Log, store objstore.Store) error {
+	for _, t := range view.Catalog().StoredTables() {
+		found, err := history.Contradictions(ctx, view, l, store, t)
+		if err != nil {
+			return err
+		}
+		for _, c := range found {
+			v.Differences = append(v.Differences, verify.Difference{Table: t.QualifiedName(), Partition: c.Partition, Why: c.String()})
+		}
+	}
+	return nil
 }
 
 // openOffline opens a node's data directory without connecting to its peers. Raft is started only
@@ -123,6 +141,7 @@ func hasOthers(ctx context.Context, c config.Config, id log.Identity, logger *sl
 
 // clusterVerifier verifies a running cluster.
 type clusterVerifier struct {
+	core     *core
 	replicas *compare.Comparer
 	cluster  *cluster.Cluster
 	store    *filestore.Store
@@ -133,10 +152,10 @@ func (s *Server) openVerifier() clusterVerifier {
 	comparer := compare.New(compare.Options{
 		Dir: s.config.Server.Data, Identity: s.peers.identity, Features: s.peers.features,
 		Log: s.core.log, State: s.core.materializer, Writer: s.core.writer, Net: s.peers.net,
-		Logger: s.logger.With("part", "cluster"), Diverged: s.cluster.ReportDiverged,
+		Logger: s.logger.With("part", "cluster"), Diverged: s.cluster.ReportDiverged, Disputed: s.disputed.Store,
 	})
 	s.stores.add(comparer.Close)
-	return clusterVerifier{comparer, s.cluster, s.store, &s.repairs}
+	return clusterVerifier{s.core, comparer, s.cluster, s.store, &s.repairs}
 }
 
 // Compare compares the replicas, and then checks the files on the nodes and in storages. It waits
@@ -150,10 +169,38 @@ func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 	outcomes := v.repairs.During(ctx, func() {
 		faults, err = v.cluster.CheckData(ctx, result.Nodes)
 		faults = append(faults, v.store.Verify(ctx)...)
+		if result.DifferenceCount == 0 { // otherwise this node's log may be the wrong one
+			faults = append(faults, v.reportContradictions(ctx)...)
+		}
 	})
 	if len(faults) > 0 {
 		result.Problems = slices.Concat(result.Problems, faults, outcomes)
 	}
 	result.Problems = append(result.Problems, v.replicas.Rebuild(ctx, result)...)
 	return result.Comparison, err
+}
+
+// reportContradictions starts the repair of the data files that differ from the log, and describes
+// them. It skips what it cannot read: the other checks report damage, and files may be replaced
+// meanwhile.
+func (v clusterVerifier) reportContradictions(ctx context.Context) (faults []string) {
+	for _, t := range v.core.materializer.Catalog().StoredTables() {
+		for _, c := range v.contradictions(ctx, t.ID) {
+			faults = append(faults, c.String())
+			v.repairs.Report(c.Path)
+		}
+	}
+	return faults
+}
+
+func (v clusterVerifier) contradictions(ctx context.Context, id log.TableID) (found []history.Contradiction) {
+	view, err := v.core.materializer.View()
+	if err != nil {
+		return nil
+	}
+	defer view.Close()
+	if t := view.Catalog().TableByID(id); t != nil {
+		found, _ = history.Contradictions(ctx, view, v.core.log, objstore.WithContext(ctx, v.store), t)
+	}
+	return found
 }

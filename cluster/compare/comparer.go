@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-// Options configures a Comparer. Everything but Net is required.
+// Options configures a Comparer. Everything but Net and Disputed is required.
 type Options struct {
 	Dir      string // the data directory
 	Identity log.Identity
@@ -33,6 +33,8 @@ type Options struct {
 
 	// Diverged tells a member that its replica has diverged.
 	Diverged func(ctx context.Context, m log.Member, reason string) error
+	// Disputed is told whether a comparison has found differences that the voters cannot decide.
+	Disputed func(bool)
 }
 
 // Comparer compares the replicas, and sends this node's digests to another node that does. It is
@@ -50,6 +52,9 @@ type Comparer struct {
 // New returns a Comparer that answers the other nodes. If this replica joined under an earlier
 // release, the Comparer compares it with the voters in the background, once.
 func New(o Options) *Comparer {
+	if o.Disputed == nil {
+		o.Disputed = func(bool) {}
+	}
 	c := &Comparer{o: o}
 	c.life, c.stop = context.WithCancel(context.Background())
 	if o.Net != nil {
@@ -122,6 +127,12 @@ func (c *Comparer) compare(ctx context.Context, chosen func(log.Member) bool) (R
 		return Result{}, err
 	}
 	diverged, decided := r.decide()
+	if decided {
+		c.o.Disputed(false)
+	} else if r.result.DifferenceCount > 0 {
+		c.o.Disputed(true)
+		r.result.Problems = append(r.result.Problems, `the voters do not agree on which nodes are right: run "kalam verify --data" on each`)
+	}
 	return Result{Comparison: r.finish(), decided: decided, diverged: diverged}, nil
 }
 

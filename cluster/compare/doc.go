@@ -6,6 +6,6 @@
 // does not grow with the data. Writes continue during the comparison.
 //
 // The members then return digests of the ranges of changes that this node's segments hold. Data
-// files need no comparison of their own: the state has their checksums, against which each node
+// files need no comparison between nodes: the state has their checksums, against which each node
 // checks its copies. The voters decide which replicas have diverged, and those are rebuilt.
 package compare

@@ -57,7 +57,11 @@ func runVerify(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	for _, d := range found.Differences {
-		fmt.Fprintf(out, "DIFFERS %s, partition %d, key %x: %s\n", d.Table, d.Partition, d.Key, d.Why)
+		key := ""
+		if d.Key != nil {
+			key = fmt.Sprintf(", key %x", d.Key)
+		}
+		fmt.Fprintf(out, "DIFFERS %s, partition %d%s: %s\n", d.Table, d.Partition, key, d.Why)
 	}
 	fmt.Fprintf(out, "verified %d rows at position %s: %d differences\n", found.Rows, found.Position, len(found.Differences))
 	if len(found.Differences) > 0 {

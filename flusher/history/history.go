@@ -28,11 +28,19 @@ type History struct {
 	view  *materializer.View
 	log   host.LogReader
 	files *fileset.Reader
+
+	prefersLog bool
 }
 
 // New returns the history as of v, which must stay open. It is not safe for concurrent use.
 func New(v *materializer.View, l host.LogReader, s objstore.Store) *History {
 	return &History{view: v, log: l, files: fileset.NewReader(s, nil)}
+}
+
+// PreferLog makes h yield the change of the log instead of an error at a Contradiction. It returns h.
+func (h *History) PreferLog() *History {
+	h.prefersLog = true
+	return h
 }
 
 // Changes yields the changes before until of a partition in order, from offset 0 or from what has
@@ -135,7 +143,7 @@ func (r *reader) flushed(rw *fileset.Row, inLog bool) (row.Change, error) {
 		return r.fromParquet(rw)
 	}
 	c, err := r.logged()
-	if err != nil {
+	if err != nil || r.history.prefersLog && rw.Meta != fileset.MetaOf(&c) {
 		return c, err
 	}
 	if err := compare(rw, r.table, &c); err != nil {

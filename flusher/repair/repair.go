@@ -1,5 +1,6 @@
 // Package repair replaces the lost data files of a table: with intact copies, or with the changes that
-// the log and the state still have. It gives up history only if the job accepts the loss.
+// the log and the state still have. It also corrects files that contradict the log. It gives up history
+// only if the job accepts the loss.
 package repair
 
 import (
@@ -52,16 +53,23 @@ func Run(ctx context.Context, n *host.Node, r *job.Run, o Options) error {
 	err := c.checkFiles(ctx)
 	if err == nil {
 		err = c.options.Locks.With(ctx, c.run.Table, func() error {
-			_, err := host.ReadTable(c.node, c.run.Table, func(v *materializer.View, t *catalog.Table) (struct{}, error) {
-				return struct{}{}, c.rebuildAll(ctx, v, t)
-			})
-			return err
+			if err := c.withView(ctx, c.rebuildAll); err != nil {
+				return err
+			}
+			return c.withView(ctx, c.correctAll)
 		})
 	}
 	if problem.Is(err, problem.Trimmed) {
 		return problem.New(problem.VersionConflict, "retention has shortened the log during the repair").Because(err)
 	}
 	return job.CauseOf(ctx, err)
+}
+
+func (c *fileRepair) withView(ctx context.Context, step func(context.Context, *materializer.View, *catalog.Table) error) error {
+	_, err := host.ReadTable(c.node, c.run.Table, func(v *materializer.View, t *catalog.Table) (struct{}, error) {
+		return struct{}{}, step(ctx, v, t)
+	})
+	return err
 }
 
 func (c *fileRepair) checkFiles(ctx context.Context) error {

@@ -60,7 +60,7 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*mutation.Batch, er
 		}
 		last = append(last, m)
 	}
-	bitmaps, err := addOffsets(v, catalog.SystemSuperseded, c.Table.ID, c.Superseded)
+	bitmaps, err := changeOffsets(v, catalog.SystemSuperseded, c.Table.ID, c.Superseded, roaring.Or)
 	if err != nil {
 		return nil, err
 	}
@@ -156,12 +156,21 @@ func removal(v *materializer.View, t *catalog.Table, f *File) (mutation.Mutation
 	return m, nil
 }
 
-// addOffsets adds offsets to the chunks of a system table, in ascending order.
-func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([]mutation.Mutation, error) {
+// Revive returns the batch that makes offsets current again which were superseded by mistake.
+func Revive(v *materializer.View, t *catalog.Table, offsets Offsets) (*mutation.Batch, error) {
+	ms, err := changeOffsets(v, catalog.SystemSuperseded, t.ID, offsets, roaring.AndNot)
+	return newBatch(ms), err
+}
+
+// setOperation combines the stored offsets of a chunk with others.
+type setOperation func(stored, others *roaring.Bitmap) *roaring.Bitmap
+
+// changeOffsets returns the mutations that apply op to a table's chunks in a system table.
+func changeOffsets(v *materializer.View, system, t log.TableID, offsets Offsets, op setOperation) ([]mutation.Mutation, error) {
 	order, chunks := split(offsets)
 	ms := make([]mutation.Mutation, 0, len(order))
 	for _, k := range order {
-		m, err := addToChunk(v, system, t, k, chunks[k])
+		m, err := changeChunk(v, system, t, k, chunks[k], op)
 		if err != nil {
 			return nil, err
 		}
@@ -170,19 +179,19 @@ func addOffsets(v *materializer.View, system, t log.TableID, offsets Offsets) ([
 	return ms, nil
 }
 
-func addToChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roaring.Bitmap) (mutation.Mutation, error) {
+func changeChunk(v *materializer.View, system, t log.TableID, k chunk, bits *roaring.Bitmap, op setOperation) (mutation.Mutation, error) {
 	key := []datum.Value{bigint(int64(t)), integer(int64(k.partition)), bigint(k.number)}
 	row, err := current(v, system, key...)
 	if err != nil {
 		return mutation.Mutation{}, err
 	}
+	stored := roaring.New()
 	if row != nil {
-		old, err := decodeBitmap([]byte(row.Row.Column(supersededBitmap).Str()))
-		if err != nil {
+		if stored, err = decodeBitmap([]byte(row.Row.Column(supersededBitmap).Str())); err != nil {
 			return mutation.Mutation{}, fmt.Errorf("chunk %d of partition %d: %w", k.number, k.partition, err)
 		}
-		bits.Or(old)
 	}
+	bits = op(stored, bits)
 	bits.RunOptimize()
 	raw, err := bits.ToBytes()
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -65,7 +67,7 @@ func MoveHistoryStarts(v *materializer.View, t *catalog.Table, starts map[log.Pa
 // Remove returns batches of about limit bytes that add offsets to Manifest.Removed. Earlier offsets
 // come first, so the manifest is valid after each batch. The last one gives it a new number.
 func Remove(v *materializer.View, t *catalog.Table, offsets Offsets, limit int) ([]*mutation.Batch, error) {
-	ms, err := addOffsets(v, catalog.SystemRemoved, t.ID, offsets)
+	ms, err := changeOffsets(v, catalog.SystemRemoved, t.ID, offsets, roaring.Or)
 	if err != nil || len(ms) == 0 {
 		return nil, err
 	}

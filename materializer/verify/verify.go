@@ -47,31 +47,38 @@ const maxDifferences = 100
 func Tables(ctx context.Context, v *materializer.View, h History, progress io.Writer) (rows int64, diffs []Difference, err error) {
 	v = v.Physical()
 	for _, t := range v.Catalog().StoredTables() {
-		before := rows
-		for p := range t.Partitions {
-			w := verifier{ctx: ctx, v: v, h: h, t: t, p: log.PartitionID(p)}
-			if err := w.run(); err != nil {
-				return rows, diffs, fmt.Errorf("verify %s, partition %d: %w", t.QualifiedName(), p, err)
-			}
-			rows += w.rows
-			diffs = append(diffs, w.diffs...)
+		n, more, err := Table(ctx, v, h, t)
+		rows, diffs = rows+n, append(diffs, more...)
+		if err != nil {
+			return rows, diffs, err
 		}
 		note := ""
 		if t.Dropped != nil {
 			note = " (dropped)"
 		}
 		if t.IsMaterialized() {
-			var more []Difference
 			if note, more, err = verifyView(ctx, v, h, t); err != nil {
 				return rows, diffs, fmt.Errorf("recompute %s: %w", t.QualifiedName(), err)
 			}
 			diffs = append(diffs, more...)
 		}
 		if progress != nil {
-			if _, err := fmt.Fprintf(progress, "%s: %d rows%s\n", t.QualifiedName(), rows-before, note); err != nil {
+			if _, err := fmt.Fprintf(progress, "%s: %d rows%s\n", t.QualifiedName(), n, note); err != nil {
 				return rows, diffs, fmt.Errorf("verify: %w", err)
 			}
 		}
+	}
+	return rows, diffs, nil
+}
+
+// Table is like Tables for one table, but does not recompute a materialized view.
+func Table(ctx context.Context, physical *materializer.View, h History, t *catalog.Table) (rows int64, diffs []Difference, _ error) {
+	for p := range t.Partitions {
+		w := verifier{ctx: ctx, v: physical, h: h, t: t, p: log.PartitionID(p)}
+		if err := w.run(); err != nil {
+			return rows, diffs, fmt.Errorf("verify %s, partition %d: %w", t.QualifiedName(), p, err)
+		}
+		rows, diffs = rows+w.rows, append(diffs, w.diffs...)
 	}
 	return rows, diffs, nil
 }

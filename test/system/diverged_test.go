@@ -111,6 +111,41 @@ func TestVerifyComparesSegments(t *testing.T) {
 	c.wantSameReplicas(1, "[1 2 3]")
 }
 
+// A diverged leader has flushed its own change, and copied it to a node that joined later.
+func TestDivergenceThatHasSpread(t *testing.T) {
+	t.Parallel()
+	c, raft := newGrowingRig(t)
+	c.start(1)
+	c.sql(1, createD)
+	for _, node := range []int{2, 3} {
+		c.mustCommand(1, "add", fmt.Sprintf("%d=%s", node, raft[node]))
+		c.start(node)
+	}
+	c.awaitRoles(1, "1=voter 2=voter 3=voter")
+	for _, node := range []int{2, 3} {
+		c.wantQuery(node, "SELECT id FROM d", "[[1]]")
+		c.changeSegment(node)
+		c.start(node)
+	}
+	c.mustCommand(1, "transfer", "2")
+	c.sql(2, "FLUSH TABLE d")
+	c.eventually("the flush is committed", func() bool { return c.rows(1, "SELECT count(*) FROM system.data_files") == "[[1]]" })
+	c.verifyFails(1, "PROBLEM the voters do not agree")
+	if !strings.Contains(c.problemOf(1, 2), "the data of the voters differ") || !c.exports(1, "kalam_node_diverged 1") {
+		t.Errorf("node 1 has the problem %q", c.problemOf(1, 2))
+	}
+
+	for _, node := range []int{2, 3} {
+		c.changeSegment(node) // back to the change of node 1
+		c.start(node)
+	}
+	c.verifyFails(1, "differs from the log at offset 0 of partition 0", "default.d has now been repaired")
+	c.wantSameReplicas(1, "[1 2 3]")
+	if c.problemOf(1, 2) != "" {
+		t.Errorf("node 1 still has the problem %q", c.problemOf(1, 2))
+	}
+}
+
 func (c *clusterRig) identityOf(node int) datadir.Identity {
 	c.t.Helper()
 	id, err := datadir.ReadIdentity(vfs.Default, c.data(node))
