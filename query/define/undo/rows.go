@@ -136,7 +136,7 @@ func (s *Undoer) reinsertFrom(ctx context.Context, v *materializer.View, t, from
 		return err
 	}
 	replacements, err := s.replacementTimes(ctx, v, t, from, in)
-	taken := 0
+	taken, ownerless := 0, 0
 	for p := log.PartitionID(0); err == nil && int(p) < t.Partitions; p++ {
 		err = s.lastDeletions(ctx, log.Partition{Table: from.ID, ID: p}, in, func(c *row.Change) error {
 			if free, err := isFree(v, stored, p, c.Key); !free {
@@ -147,12 +147,21 @@ func (s *Undoer) reinsertFrom(ctx context.Context, v *materializer.View, t, from
 			if err != nil || m.Key == nil {
 				return err
 			}
+			if err := s.Materializer.CheckOwners(ctx, v.Catalog(), []mutation.Mutation{m}); problem.Is(err, problem.ForeignKey) {
+				ownerless++
+				return nil
+			} else if err != nil {
+				return err
+			}
 			if converted {
 				converted = false
 				s.warnf("the primary key of %s was converted after the deletion; its former values were cast, without any USING", t.QualifiedName())
 			}
 			return emit(m, replacements.Contains(uint64(v.CommitTime(from.ID, c.Timestamp))))
 		})
+	}
+	if ownerless > 0 {
+		s.warnf("%d of the rows of %s were not restored, because their users were dropped", ownerless, t.QualifiedName())
 	}
 	if taken > 0 {
 		s.warnf("%d of the rows of %s were not restored, because other rows have their keys", taken, t.QualifiedName())
