@@ -23,6 +23,8 @@ type Embedding struct {
 	Limit    int    // the rows that a SELECT must find; 0: all
 	ReadOnly bool
 	Result   *pgvalue.Type // to which the columns are converted, or nil
+	// Confined tells that the statement could reach all users, but acts for the one in RowOwnerVariable.
+	Confined bool
 
 	// The translation sets these. Writes is about the outermost statement.
 	Queries, Writes bool

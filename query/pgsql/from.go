@@ -64,14 +64,14 @@ func (a fromTranslator) fromItem(n *pg.Node, s *scope) from {
 		if f, ok := stager(a).given(item.RangeVar); ok {
 			return f
 		}
-		return a.table(item.RangeVar)
+		return a.confined(a.table(item.RangeVar), s)
 	case *pg.Node_JoinExpr:
 		return a.join(item.JoinExpr, s)
 	case *pg.Node_RangeTableSample:
-		return history(a).asOf(item.RangeTableSample, s)
+		return a.confined(history(a).asOf(item.RangeTableSample, s), s)
 	case *pg.Node_RangeFunction:
 		if f := changesCall(item.RangeFunction); f != nil {
-			return history(a).changes(f, item.RangeFunction.Alias, s)
+			return a.confined(history(a).changes(f, item.RangeFunction.Alias, s), s)
 		}
 		if f, ok := caller(a).item(item.RangeFunction, s); ok {
 			return f
@@ -115,12 +115,15 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 	rel := fromTranslator{a}.relation(r)
 	src := a.newSource(r.Relname, r.Alias)
 	if a.definer.Role != "" {
-		src.alias = sqltree.Name.With(a.definer.Alias(a.names.add("t")))
+		as := a.definer
+		as.CallerRows = as.CallerRows && !a.named[r.Location]
+		src.alias = sqltree.Name.With(as.Alias(a.names.add("t")))
 	}
-	if t := a.Catalog.Catalog.TableNamed(rel.Namespace, rel.Name); t == nil || t.Kind == catalog.User {
+	src.relation, src.location = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}, r.Location
+	if hasUserRows(a.Catalog.Catalog, src.relation) {
+		a.userSources = append(a.userSources, src)
 		a.staging.perUser++
 	}
-	src.relation = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}
 	if r.Alias == nil {
 		src.namespace = rel.Namespace
 	}

@@ -3,10 +3,12 @@ package pgsql
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
+	"google.golang.org/protobuf/proto"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -37,8 +39,7 @@ func (a caller) nested(text string, v *pgcatalog.View) *analyzer {
 		Catalog: v, Zone: a.env.Zone, Notation: a.env.Notation, Functions: a.Functions, Effects: a.Effects, Standing: a.Standing, ordered: a.ordered,
 		LacksCurrentUser: a.LacksCurrentUser,
 	})
-	inner.names, inner.staging, inner.depth = a.names, a.staging, a.depth+1
-	inner.definer, inner.keepsCaller = a.definer, a.keepsCaller
+	inner.names, inner.staging, inner.depth, inner.definer = a.names, a.staging, a.depth+1, a.definer
 	inner.defines, inner.stores, inner.materializes = a.defines, a.stores, a.materializes
 	return inner
 }
@@ -170,11 +171,11 @@ func (a caller) newInliner(r *pgfunc.RoutineCall) inliner {
 		}
 	}
 	if r.Definer {
-		in.keepsCaller = r.CallerRows && (in.keepsCaller || in.definer.Role == "")
+		in.definer.CallerRows = r.CallerRows && (in.definer.CallerRows || in.definer.Role == "")
 		in.definer.Role = r.Owner
 	}
-	in.checkDefiner(false)
 	in.declareParams()
+	in.checkDefiner()
 	return in
 }
 
@@ -185,14 +186,13 @@ func (in inliner) need(condition bool, otherwise string) {
 }
 
 // checkDefiner precedes each statement of a body. It refuses what would need the identity of the owner,
-// with which only a policy can read tables. shadowed tells that a variable is called _user.
-func (in inliner) checkDefiner(shadowed bool) {
+// with which only a policy can read tables.
+func (in inliner) checkDefiner() {
 	if in.definer.Role == "" || in.tree == nil {
 		return
 	}
-	in.definer.CallerRows = in.keepsCaller && !in.namesUserColumn(shadowed)
 	ofOwner := []string{"current_user", "current_role", "user"}
-	if !in.keepsCaller {
+	if !in.definer.CallerRows {
 		ofOwner = append(ofOwner, "current_user_id")
 	}
 	visit(in.tree, func(n *pg.Node) {
@@ -200,18 +200,28 @@ func (in inliner) checkDefiner(shadowed bool) {
 		in.need(!isCall || !slices.Contains(ofOwner, ownName(n)), "it reads current_user under SECURITY DEFINER")
 		in.need(n.GetRangeVar() == nil || !in.Standing && !in.stores, "it reads a table under SECURITY DEFINER")
 	})
+	in.named = nil
+	if in.definer.CallerRows && contains[*pg.RangeVar](in.tree) && namesUserColumn(in.tree) {
+		in.named = in.findNamed()
+	}
 }
 
-// namesUserColumn is Statement.NamesUser for a statement that has not been analyzed yet.
-func (in inliner) namesUserColumn(shadowed bool) (found bool) {
-	visit(in.tree, func(n *pg.Node) {
-		if names := words(n.GetColumnRef().GetFields()); len(names) > 0 && names[len(names)-1] == catalog.UserColumn {
-			isVariable := len(names) == 1 && shadowed || len(names) == 2 && names[0] == in.called.Name
-			found = found || !isVariable
-		}
-		found = found || slices.Contains(words(n.GetJoinExpr().GetUsingClause()), catalog.UserColumn)
-	})
+// namesUserColumn reports whether a tree has the name _user, which may also be that of a variable.
+func namesUserColumn(tree *pg.Node) (found bool) {
+	visit(tree, func(s *pg.String) { found = found || s.Sval == catalog.UserColumn })
 	return found
+}
+
+// findNamed returns Options.named for the current statement, from a translation that it discards.
+func (in inliner) findNamed() map[int32]bool {
+	staging, names := *in.staging, maps.Clone(in.names)
+	in.userSources = nil
+	succeeds(func() { in.query(proto.CloneOf(in.tree).GetSelectStmt(), &scope{parent: in.outer}) }) // the next one reports an error
+	staging.inlinings = in.staging.inlinings
+	*in.staging = staging
+	clear(in.names)
+	maps.Copy(in.names, names)
+	return namedAmong(in.userSources)
 }
 
 // declareParams makes the arguments available by name and number. They keep their constants.

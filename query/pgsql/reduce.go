@@ -7,7 +7,6 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/pgfunc"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -126,8 +125,7 @@ func (r *reducer) evaluate(sql *syntax.SQL, to pgvalue.Type) typed {
 	if sql != nil {
 		r.text, r.seen = sql.Text, sql.Scope
 		r.need(succeeds(func() { r.tree = queryTree(sql.Text) }), "it runs an SQL statement")
-		variable, _ := sql.Scope.Find([]string{catalog.UserColumn})
-		r.checkDefiner(variable != nil)
+		r.checkDefiner()
 		if r.isExpression() {
 			x = r.expr(firstItem(r.tree), r.outer)
 		} else {

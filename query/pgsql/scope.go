@@ -53,6 +53,9 @@ type source struct {
 	nullable  bool          // by an outer join
 	present   *sqltree.Node // a column that is NULL only where an outer join has no row, or nil
 	scalar    bool          // a function whose name stands for its only column
+
+	location  int32 // of a relation in the text
+	namesUser bool  // the statement names its column _user
 }
 
 type column struct {
@@ -89,8 +92,8 @@ func (a *analyzer) pick(columns []*column, name string, at int32) (found *column
 			found = c
 		}
 	}
-	if found != nil && found.field == catalog.UserColumn {
-		a.staging.namesUser = true
+	if found != nil && found.field == catalog.UserColumn && found.of != nil {
+		found.of.namesUser = true
 	}
 	return found
 }

@@ -58,7 +58,7 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 		a.env.Grouped = a.env.Grouped || s.branch.opaque || len(st.GroupClause) > 0 && len(heldTexts(s.values())) > 0
 		q.targets = a.targets(st.TargetList, s)
 		s.sets = false
-		q.where = a.condition(st.WhereClause, s.within(s.from), "WHERE")
+		q.where = a.withLockedRows(st, a.condition(st.WhereClause, s.within(s.from), "WHERE"))
 		q.oneRow = (s.aggregates > 0 || len(q.from) == 0) && len(st.GroupClause) == 0 && !s.unnests
 	}
 	if st.HavingClause != nil {

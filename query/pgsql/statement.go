@@ -62,6 +62,8 @@ type Options struct {
 	// ordered makes callbacks of sequence functions and settings, and steps of WITH queries with random
 	// values. Other effects or steps of the statement require that.
 	ordered bool
+	// named has the locations of the relations whose column _user the statement names, once they are known.
+	named map[int32]bool
 	// release04 reproduces the stored views of release 0.4.
 	release04 bool
 	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.
@@ -90,7 +92,7 @@ type Statement struct {
 	Stable    bool              // it calls a STABLE routine
 	Transacts bool              // it needs an interactive transaction
 	Modifies  bool              // it has a write in WITH
-	// NamesUser reports that the statement names the column _user of a table or view.
+	// NamesUser reports that the statement names the column _user of a table or view, except in RETURNING.
 	NamesUser bool
 	// PlanAsJSON is set for EXPLAIN (FORMAT JSON), whose SQL returns the plan as rows.
 	PlanAsJSON bool
@@ -136,10 +138,12 @@ type analyzer struct {
 	stores    bool                         // the query belongs to a new relation
 	intercept func(*pg.Node, *scope) typed // replaces expr for a restater
 
-	staging     *staging
-	depth       int           // of inlining
-	definer     parse.Definer // for the current statement of an inlined SECURITY DEFINER function
-	keepsCaller bool          // that function has the ID and the rows of its caller
+	staging *staging
+	depth   int           // of inlining
+	definer parse.Definer // of an inlined SECURITY DEFINER function
+
+	userSources []*source                        // the relations with the rows of users
+	lockedRows  map[*pg.SelectStmt]*sqltree.Node // see confined
 
 	groupedKeys []catalog.ViewUse // see Grouping
 
@@ -195,7 +199,12 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 		return translate(text, o, reserved)
 	}
 	a.staging.finish(&a.out)
-	a.out.NamesUser = a.staging.namesUser
+	named := namedAmong(a.userSources)
+	a.out.NamesUser = named != nil
+	if a.needsConfinement() {
+		o.named = named
+		return translate(text, o, reserved)
+	}
 	if len(reserved) == 0 && slices.ContainsFunc(a.documents, func(name string) bool { return a.names[strings.ToLower(name)] > 0 }) {
 		each(a.documents, reserved.add)
 		return translate(text, o, reserved)

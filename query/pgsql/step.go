@@ -66,9 +66,8 @@ type staging struct {
 
 	guard digits.Guard
 
-	embedded  bool // the statement belongs to a routine
-	namesUser bool // see Statement.NamesUser
-	perUser   int  // counts the user tables and the views that it reads
+	embedded bool // the statement belongs to a routine
+	perUser  int  // counts the relations with the rows of users that it reads
 
 	onlyIndexed bool // no other functions are inlined
 	inlinings   int

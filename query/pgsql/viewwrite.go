@@ -128,7 +128,7 @@ func (w viewWriter) listedRows(named []*pg.Node, rows [][]*pg.Node, s *scope) *q
 func (w viewWriter) search(others []*pg.Node, where *pg.Node, sets, returning []*pg.Node) *sqltree.Node {
 	q := &query{targets: each(w.table.columns, columnTarget)}
 	q.from = append([]*sqltree.Node{w.table.node}, fromTranslator{w.analyzer}.fromClause(others, w.scope)...)
-	q.where = w.condition(where, w.scope, "WHERE")
+	q.where = w.found(where, "WHERE")
 	w.scope.clause = "UPDATE"
 	set := func(c *column, x typed) {
 		if !w.assign(c) {
@@ -165,7 +165,7 @@ func (w viewWriter) complete(q *query, returning []*pg.Node) *sqltree.Node {
 	}
 	if w.scope.clause = "RETURNING"; len(returning) > 0 {
 		next := len(w.table.columns)
-		for _, t := range (stager{w.analyzer}).returnedInputs(w.targets(returning, w.scope), w.scope).targets {
+		for _, t := range (stager{w.analyzer}).returnedInputs(w.returnedTargets(returning), w.scope).targets {
 			place := slices.IndexFunc(w.table.columns, func(c *column) bool { return c.node.Equal(t.Node) })
 			if place < 0 {
 				q.targets, place, next = append(q.targets, t), next, next+1

@@ -253,7 +253,7 @@ func (w writer) returning(list []*pg.Node) *sqltree.Node {
 	if len(list) == 0 {
 		return nil
 	}
-	q := &query{targets: w.targets(list, w.scope)}
+	q := &query{targets: w.returnedTargets(list)}
 	if w.staging.enclosing != nil || w.staging.allowed && needsQuery(q.selectList()) {
 		return sqltree.Returning.Of(stager{w.analyzer}.returnedInputs(q.targets, w.scope).selectList())
 	}
@@ -278,7 +278,7 @@ func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
 	if v, ok := w.onView(triggerdef.Update); ok {
 		return v.search(st.FromClause, st.WhereClause, st.TargetList, st.ReturningList)
 	}
-	others, where := sqltree.From.Of(w.others(st.FromClause, st.ReturningList)...), w.where(st.WhereClause, w.scope)
+	others, where := sqltree.From.Of(w.others(st.FromClause, st.ReturningList)...), sqltree.Where.Of(w.found(st.WhereClause, "WHERE"))
 	return sqltree.Query.Of(w.with, sqltree.Update.Of(w.table.node), w.sets(st.TargetList, w.scope), others, where, w.returning(st.ReturningList))
 }
 
@@ -288,14 +288,14 @@ func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
 		return v.search(st.UsingClause, st.WhereClause, nil, st.ReturningList)
 	}
 	return sqltree.Query.Of(w.with, sqltree.Delete.Of(w.table.node), sqltree.Using.Of(w.others(st.UsingClause, st.ReturningList)...),
-		w.where(st.WhereClause, w.scope), w.returning(st.ReturningList))
+		sqltree.Where.Of(w.found(st.WhereClause, "WHERE")), w.returning(st.ReturningList))
 }
 
 func (a *analyzer) merge(st *pg.MergeStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
 	source := fromTranslator{a}.fromItem(st.SourceRelation, w.scope.within(from{}))
 	w.scope.from = fromTranslator{a}.beside(source, w.table)
-	using := sqltree.Using.Of(sqltree.On.Of(source.node, a.condition(st.JoinCondition, w.scope, "JOIN/ON")))
+	using := sqltree.Using.Of(sqltree.On.Of(source.node, w.found(st.JoinCondition, "JOIN/ON")))
 	clauses := []*sqltree.Node{w.with, sqltree.Clause.With("MERGE INTO", w.table.node), using}
 	for _, n := range st.MergeWhenClauses {
 		clauses = append(clauses, w.mergeAction(n.GetMergeWhenClause(), source))

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/digits"
+	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/plpgsql"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 )
@@ -16,6 +17,20 @@ import (
 type use struct {
 	path []string
 	t    pgvalue.Type
+}
+
+// withRowOwner adds pgsql.RowOwnerVariable to some variables.
+type withRowOwner struct {
+	plpgsql.Variables
+	owner string
+}
+
+// Lookup implements plpgsql.Variables.
+func (v withRowOwner) Lookup(scope *syntax.Scope, path []string) (call.Typed, bool, error) {
+	if len(path) == 1 && path[0] == pgsql.RowOwnerVariable {
+		return call.Typed{Type: pgvalue.Builtin(pgvalue.Text), Value: datum.TextOf(v.owner)}, true, nil
+	}
+	return v.Variables.Lookup(scope, path)
 }
 
 // binder numbers the variables of one translation. It implements pgsql.Variables.

@@ -31,6 +31,7 @@ const maxVariants = 8
 type form struct {
 	plpgsql.Form
 	readOnly bool
+	confined bool   // see pgsql.Embedding
 	table    uint32 // of a trigger's condition
 	cast     castKey
 }
@@ -48,6 +49,9 @@ type statement struct {
 // run runs a nested statement, again if the catalog changes under it.
 func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out result.Sink) (*statement, error) {
 	const attempts = 20
+	if c := &f.call.Caller; c.AllRows && !c.SeesAllUsers() && key.cast == (castKey{}) {
+		key.confined, vars = true, withRowOwner{vars, c.RowOwner()}
+	}
 	for failed := 0; failed < attempts; {
 		s, params, err := f.find(key, vars)
 		if err == nil {
@@ -97,7 +101,7 @@ func (f *frame) prepare(key form, vars plpgsql.Variables) (*statement, error) {
 	}
 	f.translations.Inc()
 	b := binder{scope: key.Scope, vars: vars}
-	e := &pgsql.Embedding{Variables: &b, Conflict: key.Conflict, Limit: key.Limit, ReadOnly: key.readOnly}
+	e := &pgsql.Embedding{Variables: &b, Conflict: key.Conflict, Limit: key.Limit, ReadOnly: key.readOnly, Confined: key.confined && !s.defines}
 	if c, ok := vars.(*conversion); ok {
 		e.Result = &c.to
 	}

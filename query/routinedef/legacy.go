@@ -16,7 +16,7 @@ const LegacyHint = "to confine it to the rows of its user, define it again with 
 // uses whatever it has the name of, even in a string, so the list may have too many.
 func Legacy(c *catalog.Catalog) (all []*Routine) {
 	var routines []*Routine
-	fired := map[uint32]bool{} // by a user table
+	fired := map[uint32]bool{} // by a user table or a view
 	for _, o := range c.Objects().All() {
 		switch o.Kind { //nolint:exhaustive // other objects have no code
 		case catalog.RoutineObject:
@@ -24,7 +24,7 @@ func Legacy(c *catalog.Catalog) (all []*Routine) {
 				routines = append(routines, r)
 			}
 		case catalog.TriggerObject:
-			if t := c.TableByID(o.Table); t != nil && t.Kind == catalog.User && len(o.Uses) > 0 {
+			if t := c.TableByID(o.Table); (t == nil || t.Kind == catalog.User) && len(o.Uses) > 0 {
 				fired[o.Uses[0].Object] = true
 			}
 		}

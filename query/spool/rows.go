@@ -16,13 +16,19 @@ type Rows struct {
 
 	last  []datum.Value // the row with the index index, or nil
 	index int
+
+	whole   *Rows // nil unless this is a Subset
+	indexes []int // in whole
 }
 
 // NewRows returns an empty list. The caller must close it.
 func (d Disk) NewRows() *Rows { return &Rows{spool: Spool{disk: d}} }
 
 // Len returns the number of rows.
-func (r *Rows) Len() int { return len(r.ends) }
+func (r *Rows) Len() int { return len(r.ends) + len(r.indexes) }
+
+// Subset returns a read-only list of the rows with some indexes. It is valid until r is closed.
+func (r *Rows) Subset(indexes []int) *Rows { return &Rows{whole: r, indexes: indexes} }
 
 // Add appends a copy of a row.
 func (r *Rows) Add(values []datum.Value) error {
@@ -48,6 +54,9 @@ func (r *Rows) write() error {
 
 // At returns a row, which the caller must not modify.
 func (r *Rows) At(index int) (_ []datum.Value, err error) {
+	if r.whole != nil {
+		return r.whole.At(r.indexes[index])
+	}
 	if r.last != nil && r.index == index {
 		return r.last, nil
 	}

@@ -12,8 +12,8 @@ import (
 
 var ownerColumn = pgvalue.Column{Name: catalog.UserColumn, Type: pgvalue.Builtin(pgvalue.Text)}
 
-// keepsCallerRows returns routinedef.Definition.CallerRows for the function of a trigger.
-func keepsCallerRows(c *catalog.Catalog, g *triggerdef.Trigger) bool {
+// KeepsCallerRows returns routinedef.Definition.CallerRows for the function of a trigger.
+func KeepsCallerRows(c *catalog.Catalog, g *triggerdef.Trigger) bool {
 	if g.Builtin != "" || g.Function(c) == nil {
 		return false
 	}
@@ -22,7 +22,7 @@ func keepsCallerRows(c *catalog.Catalog, g *triggerdef.Trigger) bool {
 }
 
 // ownerOf returns the user of the row of an occasion, which no write can change. It is NULL unless o
-// has a row of a user table.
+// has rows of a user table.
 func (t *target) ownerOf(o *occasion) (owner datum.Value) {
 	switch {
 	case t.table.Kind != catalog.User:
@@ -30,6 +30,8 @@ func (t *target) ownerOf(o *occasion) (owner datum.Value) {
 		owner = o.old[0]
 	case o.next != nil:
 		owner = o.next[0]
+	default:
+		owner = o.user
 	}
 	return owner
 }

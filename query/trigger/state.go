@@ -153,7 +153,7 @@ func (s *State) firePage(ctx context.Context, c *call.Call, page []byte, commits
 		case !commits && s.defers(a):
 			err = s.postpone(a, e)
 		default:
-			if err = a.fireAfter(ctx, s.resume(c, &e), &e, nil); err != nil && commits {
+			if err = a.fireDeferred(ctx, s.resume(c, &e), &e); err != nil && commits {
 				s.Failed = e.tag
 			}
 		}

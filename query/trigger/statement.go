@@ -187,9 +187,9 @@ func (s *Statement) run(ctx context.Context, e *event) error {
 		e.origin = s.state.originOf(s.Call)
 		return s.state.postpone(a, *e)
 	case a.EachRow:
-		return s.blame(e.tag, a.fireAfter(ctx, s.Call, e, of.relations(a)))
+		return s.blame(e.tag, of.fire(ctx, s.Call, a, e))
 	case e.tag == of.ends: // otherwise a cascade has queued it again
-		return a.fireAfter(ctx, s.Call, e, of.relations(a))
+		return of.fire(ctx, s.Call, a, e)
 	}
 	return nil
 }

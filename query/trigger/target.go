@@ -61,7 +61,7 @@ func newTarget(c *catalog.Catalog, table *catalog.Table, replica bool) (*target,
 		if g.Fires(replica) {
 			t.actions = append(t.actions, &action{
 				target: t, Trigger: g, name: g.Object.Name, columns: g.Places(table), condition: g.Condition(table, sqlquote.Ident),
-				callerRows: keepsCallerRows(c, g),
+				callerRows: KeepsCallerRows(c, g),
 			})
 		}
 	}
@@ -119,6 +119,7 @@ type occasion struct {
 	before, eachRow bool
 	assigned        []int
 	old, next       []datum.Value // all columns
+	user            datum.Value   // whose rows the transition tables of a statement trigger have, or NULL
 
 	writer *identity.Caller // nil unless the trigger has the privileges of its table's owner instead
 }
@@ -178,14 +179,19 @@ func (a *action) fire(ctx context.Context, c *call.Call, o *occasion, relations 
 	return c.Routines.Fire(ctx, nested(a.onBehalf(c, o), relations), f, a.data(o))
 }
 
-func (a *action) fireAfter(ctx context.Context, c *call.Call, e *event, relations []call.Relation) (err error) {
-	o := occasion{op: e.op}
-	if o.old, err = a.decode(e.before); err != nil {
-		return err
+// occasionOf returns the occasion of an AFTER trigger.
+func (a *action) occasionOf(e *event) (o occasion, err error) {
+	o.op = e.op
+	if o.old, err = a.decode(e.before); err == nil {
+		o.next, err = a.decode(e.after)
 	}
-	if o.next, err = a.decode(e.after); err != nil {
-		return err
+	return o, err
+}
+
+func (a *action) fireDeferred(ctx context.Context, c *call.Call, e *event) error {
+	o, err := a.occasionOf(e)
+	if err == nil {
+		_, err = a.fire(ctx, c, &o, nil)
 	}
-	_, err = a.fire(ctx, c, &o, relations)
 	return err
 }

@@ -98,6 +98,7 @@ func TestStatementsOfRowTrigger(t *testing.T) {
 		c := openChat(start(), triggerFunction("body", "NULL")+`
 			CREATE TRIGGER body AFTER INSERT ON messages FOR EACH ROW EXECUTE FUNCTION body();
 			CREATE VIEW previews AS SELECT id FROM chats; GRANT SELECT ON previews TO member;
+			CREATE VIEW owned AS SELECT _user, id FROM chats; GRANT SELECT ON owned TO member;
 			CREATE FUNCTION ids() RETURNS SETOF int LANGUAGE sql STABLE AS 'SELECT id FROM chats';
 			CREATE FUNCTION owners() RETURNS SETOF text LANGUAGE sql STABLE AS 'SELECT _user FROM chats'`)
 		for _, test := range []struct{ body, chats string }{
@@ -112,6 +113,19 @@ func TestStatementsOfRowTrigger(t *testing.T) {
 			{"UPDATE chats SET preview = (SELECT count(*) FROM previews)", "[[amy 1 1] [bob 1 -]]"},
 			{"UPDATE chats SET preview = 'named' WHERE _user = 'bob'", "[[amy 1 -] [bob 1 named]]"},
 			{"INSERT INTO chats (_user, id) VALUES ('bob', 2); DELETE FROM chats WHERE id = 1", "[[bob 1 -] [bob 2 ]]"},
+			// It opens one table, and not in RETURNING.
+			{"INSERT INTO chats (_user, id, preview) SELECT 'bob', 2, count(*) FROM chats", "[[amy 1 -] [bob 1 -] [bob 2 1]]"},
+			{"INSERT INTO chats (_user, id, preview) SELECT 'bob', 2, count(*) FROM (SELECT * FROM CHANGES(chats)) c WHERE id = 1", "[[amy 1 -] [bob 1 -] [bob 2 1]]"},
+			{"INSERT INTO chats (_user, id, preview) SELECT 'bob', 2, count(xmin) + count(ctid) FROM chats", "[[amy 1 -] [bob 1 -] [bob 2 2]]"},
+			{"INSERT INTO chats (_user, id, preview) SELECT 'bob', 2, count(*) FROM owned", "[[amy 1 -] [bob 1 -] [bob 2 1]]"},
+			{"INSERT INTO chats VALUES (2); INSERT INTO chats (_user, id) SELECT 'bob', id + 1 FROM chats", "[[amy 1 -] [amy 2 ] [bob 1 -] [bob 2 ] [bob 3 ]]"},
+			{"UPDATE chats SET preview = (SELECT _user FROM chats WHERE _user = 'bob') WHERE id = 1 OR id = 2", "[[amy 1 bob] [bob 1 -]]"},
+			{"UPDATE chats c SET preview = (SELECT count(*) FROM chats a FULL JOIN chats b USING (id)) WHERE c._user = 'bob'", "[[amy 1 -] [bob 1 1]]"},
+			{"DELETE FROM chats USING chats b WHERE b._user = 'bob'", "[[bob 1 -]]"},
+			{"MERGE INTO chats t USING chats s ON t.id = s.id AND s._user = 'bob' WHEN MATCHED THEN DELETE", "[[bob 1 -]]"},
+			{"MERGE INTO chats t USING chats s ON t.id = s.id AND t._user = 'bob' WHEN MATCHED THEN DELETE", "[[amy 1 -]]"},
+			{"DECLARE n int; BEGIN PERFORM FROM chats a, chats b WHERE b._user = 'bob' FOR UPDATE; GET DIAGNOSTICS n = ROW_COUNT; UPDATE chats SET preview = n; END", "[[amy 1 1] [bob 1 -]]"},
+			{"DECLARE u text; BEGIN UPDATE chats SET preview = 'x' RETURNING _user INTO u; END", "[[amy 1 x] [bob 1 -]]"},
 			// Naming _user reaches neither the functions that a statement calls, nor their callers.
 			{"UPDATE chats SET preview = (SELECT count(*) FROM ids()) WHERE _user = 'bob'", "[[amy 1 -] [bob 1 1]]"},
 			{"UPDATE chats SET preview = (SELECT count(*) FROM owners())", "[[amy 1 2] [bob 1 -]]"},
@@ -127,6 +141,8 @@ func TestStatementsOfRowTrigger(t *testing.T) {
 		c.admin(triggerFunction("body", "DELETE FROM chats WHERE _user = 'bob'"))
 		c.run(c.amy, "INSERT INTO messages VALUES (1)")
 		c.want(c.root, allChats, "[[amy 1 -] [bob 1 -]]")
+		c.admin(triggerFunction("body", "INSERT INTO chats (_user, id) SELECT 'bob', id + 1 FROM previews"))
+		wantAnswer(t, c.worker, "INSERT INTO messages (_user) VALUES ('amy')", "would show the rows of all users")
 		c.admin(triggerFunction("body", "NEW._user := 'bob'"))
 		wantAnswer(t, c.amy, "INSERT INTO messages VALUES (1)", "cannot give its row to another user")
 	})
@@ -175,6 +191,53 @@ func TestIndirectTriggersKeepTheUser(t *testing.T) {
 
 	c.run(c.amy, "DELETE FROM rooms")
 	c.want(c.root, allChats, "[[amy 1 A BEFORE a by amy AFTER a by amy] [bob 1 B BEFORE b by amy AFTER b by amy]]")
+}
+
+func TestTransitionTablesHaveOneUser(t *testing.T) {
+	onBothExecutors(t, func(t *testing.T, start func() *node) {
+		c := openChat(start(), triggerFunction("show", `INSERT INTO trail SELECT TG_LEVEL || count(*) FROM changed;
+			UPDATE chats SET preview = (SELECT string_agg(note, '' ORDER BY note) FROM changed) WHERE EXISTS (TABLE changed)`)+`
+			CREATE TABLE rooms (id INT PRIMARY KEY); GRANT ALL ON rooms TO member; INSERT INTO rooms VALUES (1), (2);
+			CREATE TABLE seats (room INT PRIMARY KEY REFERENCES rooms ON DELETE CASCADE, note TEXT) WITH (type = 'user');
+			CREATE TRIGGER taken AFTER INSERT ON seats REFERENCING NEW TABLE AS changed EXECUTE FUNCTION show();
+			CREATE TRIGGER moved AFTER UPDATE ON seats REFERENCING OLD TABLE AS o NEW TABLE AS changed FOR EACH ROW EXECUTE FUNCTION show();
+			CREATE TRIGGER freed AFTER DELETE ON seats REFERENCING OLD TABLE AS changed EXECUTE FUNCTION show()`)
+		for _, test := range []struct {
+			writer            *pgx.Conn
+			sql, chats, calls string
+		}{
+			{c.root, "INSERT INTO seats (_user, room, note) VALUES ('amy', 1, 'a'), ('bob', 1, 'b'), ('amy', 2, 'c')", "[[amy 1 ac] [bob 1 b]]", "[[STATEMENT1] [STATEMENT2]]"},
+			{c.root, "UPDATE seats SET note = upper(note)", "[[amy 1 AC] [bob 1 B]]", "[[ROW1] [ROW2] [ROW2]]"},
+			{c.root, "UPDATE chats SET preview = '-'; DELETE FROM seats WHERE room = 3", "[[amy 1 -] [bob 1 -]]", "[[STATEMENT0]]"},
+			{c.amy, "DELETE FROM rooms WHERE id = 1", "[[amy 1 A] [bob 1 B]]", "[[STATEMENT1] [STATEMENT1]]"},
+		} {
+			c.run(test.writer, "DELETE FROM trail;"+test.sql)
+			c.want(c.root, allChats, test.chats)
+			c.want(c.root, allLines, test.calls)
+		}
+	})
+}
+
+func TestViewTriggerActsForTheUserOfItsRow(t *testing.T) {
+	t.Parallel()
+	c := openChat(startNode(t), triggerFunction("put", "UPDATE chats SET preview = NEW.preview WHERE id = NEW.id")+`
+		CREATE VIEW owned AS SELECT _user, id, preview FROM chats; GRANT ALL ON owned TO member;
+		CREATE TRIGGER put INSTEAD OF INSERT OR UPDATE ON owned FOR EACH ROW EXECUTE FUNCTION put()`)
+	c.run(c.worker, "UPDATE owned SET preview = 'private' WHERE _user = 'amy'; INSERT INTO owned VALUES ('bob', 1, 'his')")
+	c.want(c.root, allChats, "[[amy 1 private] [bob 1 his]]")
+	c.run(c.amy, "INSERT INTO owned VALUES ('bob', 1, 'hers')")
+	c.want(c.root, allChats, "[[amy 1 hers] [bob 1 his]]")
+}
+
+func TestUndropSkipsDroppedUsers(t *testing.T) {
+	t.Parallel()
+	c := openChat(startNode(t), "DELETE FROM chats")
+	c.admin("DROP USER bob")
+	warnings := c.admin("UNDROP ROWS FROM chats SINCE now() - INTERVAL '1 hour'").Warnings
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "1 of the rows") {
+		t.Errorf("got the warnings %q", warnings)
+	}
+	c.want(c.root, allChats, "[[amy 1 -]]")
 }
 
 const noteRoutines = `CREATE TABLE notes (id INT PRIMARY KEY, body TEXT, author TEXT DEFAULT current_user_id(), role TEXT DEFAULT current_user) WITH (type = 'user');
@@ -246,6 +309,10 @@ func TestPolicyCallsDefinerFunction(t *testing.T) {
 		c.admin(define("SELECT 1 FROM pins WHERE room = r AND _user <> current_user_id()"))
 		c.want(c.amy, rooms, "[[3]]")
 
+		c.admin(define("SELECT 1 FROM pins WHERE room = r AND EXISTS (SELECT 1 FROM chats WHERE _user <> current_user_id())"))
+		c.want(c.amy, rooms, "[[2]]")
+		c.want(c.amy, "SELECT may(2), may(3)", "[[t f]]")
+
 		c.admin(define("SELECT 1 FROM pins WHERE room = r") + "ALTER FUNCTION may OWNER TO app")
 		c.want(c.amy, rooms, "[[2]]")
 		c.want(c.bob, rooms, "[[3]]")
@@ -262,6 +329,8 @@ func TestEarlierRoutinesKeepTheirBehavior(t *testing.T) {
 	t.Run("earlier release", func(t *testing.T) {
 		n := launch(t, map[string]any{"server.data": data, "cluster.max_feature_version": "11"}, nil)
 		c := openChat(n, touchTrigger+";"+noteRoutines+"; CREATE FUNCTION indirect() RETURNS text SECURITY DEFINER RETURN latest()")
+		c.admin(triggerFunction("joined", "INSERT INTO trail SELECT preview FROM gone, chats WHERE _user = 'bob'") +
+			"CREATE TRIGGER joined AFTER DELETE ON messages REFERENCING OLD TABLE AS gone EXECUTE FUNCTION joined()")
 		wantAnswer(t, c.root, "CREATE TRIGGER t AFTER INSERT ON chats FOR EACH ROW WHEN (NEW._user = 'bob') EXECUTE FUNCTION touch()", "feature version")
 	})
 	c := connectChat(launch(t, map[string]any{"server.data": data}, nil))
@@ -273,17 +342,18 @@ func TestEarlierRoutinesKeepTheirBehavior(t *testing.T) {
 		}
 		return names
 	}
-	if got, want := fmt.Sprint(sorted(listed())), "[erase everybody indirect latest save touch]"; got != want {
+	if got, want := fmt.Sprint(sorted(listed())), "[erase everybody indirect joined latest save touch]"; got != want {
 		t.Errorf("the warnings list %s, want %s", got, want)
 	}
 	c.want(c.amy, "SELECT save('of amy'); SELECT who()", "[[root root amy 0]]")
 	c.want(c.root, "SELECT _user, author FROM notes", "[[root root]]")
 	c.admin("ALTER FUNCTION touch SET search_path = public; INSERT INTO messages (_user, chat, body) VALUES ('amy', 1, 'all')")
 	c.want(c.root, allChats, "[[amy 1 all] [bob 1 all]]")
+	c.want(c.root, "DELETE FROM messages;"+allLines, "[[all]]")
 
 	c.admin(touch + "INSERT INTO messages (_user, chat, body) VALUES ('amy', 1, 'one')")
 	c.want(c.root, allChats, "[[amy 1 one] [bob 1 all]]")
-	if got, want := fmt.Sprint(sorted(listed())), "[erase everybody indirect latest save]"; got != want {
+	if got, want := fmt.Sprint(sorted(listed())), "[erase everybody indirect joined latest save]"; got != want {
 		t.Errorf("the warnings list %s, want %s", got, want)
 	}
 }

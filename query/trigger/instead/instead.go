@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -19,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/trigger"
 )
 
 // Write is one execution of a write to a view, in an interactive transaction.
@@ -197,7 +199,23 @@ func (w *Write) fire(ctx context.Context, g *triggerdef.Trigger, old, next []dat
 	if f == nil {
 		return nil, problem.New(problem.UnknownFunction, "the function of trigger %q was dropped", event.Name)
 	}
+	if user := w.userOf(old, next); user != "" && c.Caller.SeesAllUsers() && trigger.KeepsCallerRows(c.Definitions.Catalog(), g) {
+		c.Caller.Behalf = identity.Behalf{ID: c.Caller.Behalf.ID, Owner: user}
+	}
 	c.Local.TriggerDepth++
 	defer func() { c.Local.TriggerDepth-- }()
 	return c.Routines.Fire(ctx, c, f, &event)
+}
+
+// userOf returns the column _user of a row, or "" if it has none. The writer or the view can choose any
+// value, so it must only ever narrow the rows that a trigger reaches.
+func (w *Write) userOf(old, next []datum.Value) string {
+	row, i := old, slices.IndexFunc(w.event.Row.Fields, func(c pgvalue.Column) bool { return c.Name == catalog.UserColumn })
+	if row == nil {
+		row = next
+	}
+	if row == nil || i < 0 || row[i].Kind() != datum.Text {
+		return ""
+	}
+	return row[i].Str()
 }
