@@ -105,7 +105,8 @@ func (p *stepper) convertPast(ctx context.Context, place int, a parse.Alteration
 	}
 	stored, _ := p.storedConversion(ctx, t, a)
 	check := unchangedBy(value, t, place, a.Column.Type.Plain())
-	if stored == nil || !errors.Is(p.eachVersion(ctx, t, func(r datum.Row, _ *row.Change) error { return check(r) }), errChanged) {
+	staged := p.x.Catalog().StagingOf(t) != nil // open Kafka transactions may have other values
+	if stored == nil || !staged && !errors.Is(p.eachVersion(ctx, t, func(r datum.Row, _ *row.Change) error { return check(r) }), errChanged) {
 		return nil
 	}
 	before, converted := p.x.Savepoint(), p.converted

@@ -150,8 +150,7 @@ func TestTwoPhaseCommitSetsAsideConflicts(t *testing.T) {
 func TestTwoPhaseCommitAfterAMigration(t *testing.T) {
 	t.Parallel()
 	for name, m := range map[string]struct{ sql, rows, aside string }{
-		"dropped column": {`ALTER TABLE accounts DROP team`, "0 1", "2"},
-		"new key":        {`BEGIN; ALTER TABLE accounts DROP CONSTRAINT accounts_pkey; ALTER TABLE accounts ADD PRIMARY KEY (mail); COMMIT`, "0 1", "2"},
+		"new key": {`BEGIN; ALTER TABLE accounts DROP CONSTRAINT accounts_pkey; ALTER TABLE accounts ADD PRIMARY KEY (mail); COMMIT`, "0 1", "2"},
 		"trigger": {`CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
 			CREATE TRIGGER g BEFORE INSERT ON accounts FOR EACH ROW EXECUTE FUNCTION f()`, "0", "1 2"},
 	} {
@@ -167,6 +166,51 @@ func TestTwoPhaseCommitAfterAMigration(t *testing.T) {
 			c.expectRows(1, asideIDs, fmt.Sprintf("[[%q]]", m.aside))
 			c.expectRows(1, `SELECT count(*) FROM teams`, "[[3]]")
 		})
+	}
+}
+
+// Acknowledged records keep the meaning that they had before a migration.
+func TestTwoPhaseCommitFollowsMigrations(t *testing.T) {
+	t.Parallel()
+	const rekey = `ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (m)`
+	c := startSinkNode(t)
+	run := func(table, statements string) {
+		for sql := range strings.SplitSeq(strings.ReplaceAll(statements, "@", table), "|") {
+			c.request(1, wire.SQLRequest{SQL: sql, Dialect: "postgres"}, nil)
+		}
+	}
+	cases := map[string]struct{ sql, rows string }{
+		"swapped":   {`ALTER TABLE @ RENAME id TO x|ALTER TABLE @ RENAME m TO id|ALTER TABLE @ RENAME x TO m`, "[[2 1 0] [3 5 7]]"},
+		"dropped":   {`ALTER TABLE @ DROP m|ALTER TABLE @ ADD m INT NOT NULL DEFAULT 9|ALTER TABLE @ ALTER m DROP DEFAULT`, "[[2 0 9] [3 7 9]]"},
+		"converted": {`ALTER TABLE @ ALTER m TYPE INT USING m * 100 + n|ALTER TABLE @ ALTER n TYPE INT USING -n`, "[[2 100 0] [3 507 -7]]"},
+		"failing":   {`ALTER TABLE @ ALTER m TYPE INT USING 12 / (5 - m)`, "[[2 3 0]]"},
+		"shifted":   {`ALTER TABLE @ ALTER id TYPE INT USING id + 1`, "[[3 1 0] [4 5 7]]"},
+		"rekeyed":   {rekey, "[[1 2 0] [2 1 0] [3 5 7]]"}, // the tombstone is set aside
+	}
+	s := c.beginSink()
+	for table := range cases {
+		run(table, `CREATE TABLE @ (id INT PRIMARY KEY, m INT NOT NULL, n INT DEFAULT 7)|INSERT INTO @ VALUES (1, 2, 0), (2, 1, 0)`)
+		must(t, s.client.ProduceSync(s.ctx, &kgo.Record{Topic: table, Key: []byte("1")},
+			&kgo.Record{Topic: table, Key: []byte("3"), Value: []byte(`{"m": 5}`)}).FirstErr())
+	}
+	run("empty", `CREATE TABLE @ (id INT PRIMARY KEY, m INT)`)
+	s.flush("empty", `{"id": 1, "m": 1}`)
+	run("empty", `ALTER TABLE @ ALTER m TYPE INT USING m * 10`)
+	s.flush("empty", `{"id": 2, "m": 2}`)
+	for table, m := range cases {
+		run(table, m.sql)
+	}
+	q := s.checkpoint()
+	c.kill(1)
+	c.start(1)
+	c.commit(q)
+	for table, m := range cases {
+		c.expectRows(1, `SELECT * FROM `+table+` ORDER BY 1`, m.rows)
+	}
+	c.expectRows(1, `SELECT m FROM empty ORDER BY id`, "[[10] [2]]")
+	c.expectRows(1, `SELECT decode(key) FROM kafka."default.rekeyed.dead_letters"`, `[["1"]]`)
+	if plan := c.rows(1, `EXPLAIN PURGE FROM failing WHERE id = 3`); !strings.Contains(plan, "default.failing.dead_letters is not purged") {
+		t.Errorf("PURGE does not warn of the dead letters: %s", plan)
 	}
 }
 

@@ -158,6 +158,11 @@ func (w *rowWrite) draft(ctx context.Context) error {
 	if s.o.Grower != nil && !w.locked {
 		d.GrowWith(s.o.Grower)
 	}
+	if w.decided {
+		if err := w.followMigrations(d); err != nil {
+			return err
+		}
+	}
 	place := -1
 	err = recordbatch.Each(w.part.Records, catalog.MaxUnpacked, func(r *recordbatch.Record) error {
 		place++

@@ -76,7 +76,7 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	if staging == nil {
 		return errcode.New(errcode.NotLeaderOrFollower, "")
 	}
-	recordbatch.Place(w.part.Records, w.memory.arrivals.Add(1), 0)
+	recordbatch.Place(w.part.Records, w.memory.arrivals.Add(1), int32(stampOf(table)))
 	if _, err := w.publish(ctx, staging); err != nil {
 		return err
 	}

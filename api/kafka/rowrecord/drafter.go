@@ -2,6 +2,7 @@ package rowrecord
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
@@ -25,7 +26,7 @@ type Payloads interface {
 // Drafter turns the records of one batch into mutations. It is used by one goroutine.
 type Drafter struct {
 	table    *catalog.Table
-	schema   *row.Schema
+	schema   *row.Schema // of the records
 	caller   identity.Caller
 	payloads Payloads // nil: there is no registry
 	put      *rowjson.Drafter
@@ -35,7 +36,8 @@ type Drafter struct {
 
 	keys, values schemas
 
-	deletes bool
+	ignoresKeys bool
+	deletes     bool
 }
 
 // NewDrafter drafts for t on behalf of caller. Rows without a key go to the partition that the
@@ -60,6 +62,25 @@ func (d *Drafter) Limit(may *authorize.ColumnRights) { d.put.Columns = may }
 
 // GrowWith lets plain NUMERIC columns get the decimal places that records need.
 func (d *Drafter) GrowWith(g rowjson.Grower) { d.put.GrowWith(d.ctx, g) }
+
+// Migrate makes d read records with the first of versions, whose last has the current columns of the table.
+func (d *Drafter) Migrate(versions []*row.Schema) error {
+	for len(versions) > 1 && versions[1].OnlyGrownFrom(versions[0]) { // the records may have caused that
+		versions = versions[1:]
+	}
+	if len(versions) == 1 {
+		return nil
+	}
+	accepted := d.table.Copy()
+	accepted.Versions, d.schema, d.put.Rest = versions[:1], versions[0], nil
+	if !accepted.HasHiddenKey() {
+		d.put.Rest = d.rest
+	}
+	return cmp.Or(d.put.Migrate(accepted, versions[1:]), d.remove.Migrate(accepted, versions[1:]))
+}
+
+// IgnoreKeys tells d that the keys of the records belong to a former primary key, whose columns are unknown.
+func (d *Drafter) IgnoreKeys() { d.ignoresKeys = true }
 
 // Deletes reports whether a record was to delete a row.
 func (d *Drafter) Deletes() bool { return d.deletes }

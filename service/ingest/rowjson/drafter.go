@@ -1,7 +1,6 @@
 package rowjson
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -77,9 +76,10 @@ type Drafter struct {
 	// must exist.
 	Keep []int
 
-	decoder *decoder
-	drafter *drafting.Drafter
-	growth  growth
+	decoder   *decoder
+	drafter   *drafting.Drafter
+	growth    growth
+	migration *migration // nil unless Migrate was called
 }
 
 // NewDrafter returns a Drafter that writes to t on behalf of caller. now is the value of now() in
@@ -124,12 +124,10 @@ func (d *Drafter) End(text []byte) int {
 // Draft returns the mutation for one JSON row. conditional reports whether the row or the request
 // has a precondition.
 func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err error) {
-	for err = d.decoder.decode(raw); err != nil; err = d.decoder.decode(raw) {
-		if err := d.grow(err); err != nil {
-			return m, false, err
-		}
+	if err := d.decode(raw); err != nil {
+		return m, false, err
 	}
-	if err := cmp.Or(d.complete(), d.followFormerKey()); err != nil {
+	if err := d.followFormerKey(); err != nil {
 		return m, false, err
 	}
 	cond, err := d.precondition()
@@ -157,16 +155,29 @@ func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err 
 	return m, cond.Given(), nil
 }
 
+// decode reads a row into the decoder.
+func (d *Drafter) decode(raw []byte) error {
+	if d.migration != nil {
+		return d.decodeEarlier(raw)
+	}
+	for err := d.decoder.decode(raw); err != nil; err = d.decoder.decode(raw) {
+		if err := d.grow(err); err != nil {
+			return err
+		}
+	}
+	return d.complete(d.decoder)
+}
+
 // complete calls Rest if the decoded row lacks part of its key.
-func (d *Drafter) complete() error {
-	if d.Rest == nil || !d.decoder.lacksKey() {
+func (d *Drafter) complete(decoded *decoder) error {
+	if d.Rest == nil || !decoded.lacksKey() {
 		return nil
 	}
 	rest, err := d.Rest()
 	if err != nil || rest == nil {
 		return err
 	}
-	return d.decoder.fill(rest)
+	return decoded.fill(rest)
 }
 
 // precondition returns the precondition of the decoded row.

@@ -1,0 +1,132 @@
+package rowjson
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
+)
+
+// migration carries rows that were accepted for an earlier schema version through the later ones, as if
+// they had been stored. An omitted column gets its first constant default, or else its current one.
+type migration struct {
+	decoder *decoder
+	steps   []migrationStep
+}
+
+// migrationStep leads from one schema version to the next.
+type migrationStep struct {
+	versions  []*row.Schema  // these two
+	converter *row.Converter // nil unless the second has a Conversion
+}
+
+// member is what a row says about a column.
+type member struct {
+	value datum.Value
+	given bool
+	kept  bool // see Drafter.Keep
+}
+
+// Migrate makes d read rows, Rest and Keep with the columns of accepted. later has the schema versions
+// that follow its last one, up to that of d.Table.
+func (d *Drafter) Migrate(accepted *catalog.Table, later []*row.Schema) error {
+	m := &migration{decoder: newDecoder(accepted, d.decoder.hidden)}
+	versions := slices.Concat([]*row.Schema{accepted.Schema()}, later)
+	for i := 1; i < len(versions); i++ {
+		step := migrationStep{versions: versions[i-1 : i+1]}
+		if versions[i].Conversion != nil {
+			var err error
+			if step.converter, err = row.ConverterAt(versions, i); err != nil {
+				return err
+			}
+		}
+		m.steps = append(m.steps, step)
+	}
+	d.migration = m
+	return nil
+}
+
+// decodeEarlier is decode for a Drafter with a migration.
+func (d *Drafter) decodeEarlier(raw []byte) error {
+	from := d.migration.decoder
+	err := from.decode(raw)
+	if err == nil {
+		err = d.complete(from)
+	}
+	members := make([]member, len(from.columns))
+	for i := range members {
+		members[i] = member{value: from.values[i], given: from.set[i], kept: slices.Contains(d.Keep, i)}
+	}
+	for i := 0; i < len(d.migration.steps) && err == nil; i++ {
+		members, err = d.migration.steps[i].apply(members, d.Mode == Insert || d.Mode == Upsert)
+	}
+	if err != nil {
+		return err
+	}
+	d.decoder.version, d.Keep = from.version, nil
+	for i, f := range members {
+		d.decoder.values[i], d.decoder.set[i] = f.value, f.given && (d.Mode != Delete || d.Table.Schema().IsKey(i))
+		if f.kept {
+			d.Keep = append(d.Keep, i)
+		}
+	}
+	return nil
+}
+
+// apply returns the members of a row in the next version. whole tells that omitted columns have their defaults.
+func (s *migrationStep) apply(members []member, whole bool) ([]member, error) {
+	from, to := s.versions[0], s.versions[1]
+	for i, f := range members {
+		if whole && !f.given && !f.kept {
+			v := row.AddedDefault(s.versions[:1], from.Columns[i])
+			members[i] = member{value: v, given: !v.IsNull()}
+		}
+	}
+	next := make([]member, len(to.Columns))
+	for i := range to.Columns {
+		c := &to.Columns[i]
+		place := slices.IndexFunc(from.Columns, func(old row.Column) bool { return old.Number() == c.Number() })
+		if place < 0 {
+			continue
+		}
+		f, err := members[place], error(nil)
+		if s.converter != nil && to.Conversion.Column == c.ID {
+			f, err = s.convert(members, place, whole)
+		} else if f.given && !f.value.IsNull() {
+			if f.value = row.Widen(f.value, row.Casts(s.versions, c.ID)); f.value.IsNull() {
+				err = errUnconverted(c)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		next[i] = f
+	}
+	return next, nil
+}
+
+// convert returns the converted member of the column at a place.
+func (s *migrationStep) convert(members []member, place int, whole bool) (member, error) {
+	from := s.versions[0]
+	inputs := make(datum.Values, len(s.converter.Inputs))
+	for i, c := range s.converter.Inputs {
+		computed := c.Hidden || c.Generated != nil || c.Default != nil && c.Default.Func != ""
+		switch f := members[from.ColumnByID(c.ID)]; {
+		case f.given && c.Generated == nil:
+			inputs[i] = c.Trim(f.value)
+		case whole && !f.kept && !computed: // it is NULL
+		case members[place].given:
+			return member{}, errUnconverted(&from.Columns[place])
+		default:
+			return members[place], nil
+		}
+	}
+	v, err := s.converter.Convert(inputs)
+	return member{value: v, given: true}, err
+}
+
+func errUnconverted(c *row.Column) error {
+	return problem.New(problem.InvalidValue, "the type of column %q has changed, and the row's value cannot be converted", c.Name)
+}
