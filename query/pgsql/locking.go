@@ -1,6 +1,7 @@
 package pgsql
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 
@@ -19,7 +20,7 @@ var mayLock = regexp.MustCompile(`(?i)\bfor\b`)
 type lockNarrower struct {
 	statement *pg.Node
 	// private has the WITH queries that the statement reads only once, by that reference.
-	private map[*pg.RangeVar]*pg.SelectStmt
+	private map[*pg.RangeVar]*pg.CommonTableExpr
 	depth   int // the number of queries that a limit has passed
 }
 
@@ -45,7 +46,7 @@ func (a *analyzer) narrowLocking(statement *pg.Node) {
 	})
 }
 
-func privateQueries(statement *pg.Node) map[*pg.RangeVar]*pg.SelectStmt {
+func privateQueries(statement *pg.Node) map[*pg.RangeVar]*pg.CommonTableExpr {
 	definitions, references := map[string]int{}, map[string][]*pg.RangeVar{}
 	visit(statement, func(c *pg.CommonTableExpr) { definitions[c.Ctename]++ })
 	visit(statement, func(r *pg.RangeVar) {
@@ -53,7 +54,7 @@ func privateQueries(statement *pg.Node) map[*pg.RangeVar]*pg.SelectStmt {
 			references[r.Relname] = append(references[r.Relname], r)
 		}
 	})
-	private := map[*pg.RangeVar]*pg.SelectStmt{}
+	private := map[*pg.RangeVar]*pg.CommonTableExpr{}
 	visit(statement, func(w *pg.WithClause) {
 		for _, n := range w.Ctes {
 			c, inside := n.GetCommonTableExpr(), map[*pg.RangeVar]bool{}
@@ -63,7 +64,7 @@ func privateQueries(statement *pg.Node) map[*pg.RangeVar]*pg.SelectStmt {
 			visit(c, func(r *pg.RangeVar) { inside[r] = true }) // these name a table
 			readers := slices.DeleteFunc(references[c.Ctename], func(r *pg.RangeVar) bool { return inside[r] })
 			if len(readers) == 1 && readers[0].Location > c.Location {
-				private[readers[0]] = c.Ctequery.GetSelectStmt()
+				private[readers[0]] = c
 			}
 		}
 	})
@@ -83,9 +84,7 @@ func (l lockNarrower) limit(st *pg.SelectStmt, count *pg.Node) {
 		return
 	}
 	if count = proto.CloneOf(count); st.LimitCount != nil {
-		count = &pg.Node{Node: &pg.Node_MinMaxExpr{MinMaxExpr: &pg.MinMaxExpr{
-			Op: pg.MinMaxOp_IS_LEAST, Args: []*pg.Node{asBigint(st.LimitCount), asBigint(count)},
-		}}}
+		count = least(st.LimitCount, count)
 	}
 	st.LimitCount, st.LimitOption = count, max(st.LimitOption, pg.LimitOption_LIMIT_OPTION_COUNT)
 }
@@ -93,8 +92,7 @@ func (l lockNarrower) limit(st *pg.SelectStmt, count *pg.Node) {
 // limitSource passes a limit to the subquery from which st returns each row. st may be nil.
 func (l lockNarrower) limitSource(st *pg.SelectStmt, count *pg.Node) {
 	l.depth++
-	if l.depth > maxNarrowingDepth || len(st.GetFromClause()) != 1 || st.WhereClause != nil || st.HavingClause != nil ||
-		len(st.SortClause)+len(st.GroupClause)+len(st.DistinctClause) > 0 || slices.ContainsFunc(st.TargetList, mayChangeRowCount) {
+	if l.depth > maxNarrowingDepth || !readsOnDemand(st) || st.WhereClause != nil {
 		return
 	}
 	if st.LimitOffset != nil {
@@ -102,13 +100,19 @@ func (l lockNarrower) limitSource(st *pg.SelectStmt, count *pg.Node) {
 			return
 		}
 		offset := &pg.CoalesceExpr{Args: []*pg.Node{asBigint(st.LimitOffset), pg.MakeAConstIntNode(0, -1)}}
-		count = infix("+", asBigint(count), &pg.Node{Node: &pg.Node_CoalesceExpr{CoalesceExpr: offset}})
+		count = infix("+", least(count, unlimited()), &pg.Node{Node: &pg.Node_CoalesceExpr{CoalesceExpr: offset}})
 	}
 	if sub := st.FromClause[0].GetRangeSubselect(); sub != nil {
 		l.limit(sub.Subquery.GetSelectStmt(), count)
 	} else {
-		l.limit(l.private[st.FromClause[0].GetRangeVar()], count)
+		l.limit(l.private[st.FromClause[0].GetRangeVar()].GetCtequery().GetSelectStmt(), count)
 	}
+}
+
+// readsOnDemand reports whether st, which may be nil, returns a row as soon as its only source has supplied it.
+func readsOnDemand(st *pg.SelectStmt) bool {
+	return len(st.GetFromClause()) == 1 && st.HavingClause == nil && len(st.SortClause)+len(st.GroupClause)+len(st.DistinctClause) == 0 &&
+		!slices.ContainsFunc(st.TargetList, mayChangeRowCount)
 }
 
 // mayChangeRowCount reports whether an item of a select list may call an aggregate, a window function or
@@ -118,18 +122,29 @@ func mayChangeRowCount(item *pg.Node) (found bool) {
 	return found
 }
 
+// unlimited returns a count that no table reaches, and to which an offset can still be added.
+func unlimited() *pg.Node { return pg.MakeAConstStrNode("1000000000000000000", -1) }
+
+func least(a, b *pg.Node) *pg.Node {
+	return &pg.Node{Node: &pg.Node_MinMaxExpr{MinMaxExpr: &pg.MinMaxExpr{Op: pg.MinMaxOp_IS_LEAST, Args: []*pg.Node{asBigint(a), asBigint(b)}}}}
+}
+
 func asBigint(n *pg.Node) *pg.Node {
 	bigint := &pg.TypeName{Names: each([]string{"pg_catalog", "int8"}, pg.MakeStrNode)}
 	return &pg.Node{Node: &pg.Node_TypeCast{TypeCast: &pg.TypeCast{Arg: n, TypeName: bigint}}}
 }
 
-// pushConditions moves the conditions of st into its locking subquery. As in PostgreSQL, they do not
-// enter a WITH query or pass a limit.
+// pushConditions moves the conditions of st into its locking subquery. As in PostgreSQL, they do not pass
+// a limit. They enter a WITH query only if PostgreSQL would stop reading it, and so would not lock all its rows.
 func (l lockNarrower) pushConditions(st *pg.SelectStmt) {
 	if len(st.FromClause) != 1 || st.WhereClause == nil {
 		return
 	}
 	sub := st.FromClause[0].GetRangeSubselect()
+	r := st.FromClause[0].GetRangeVar()
+	if c := l.private[r]; c != nil && len(c.Aliascolnames) == 0 && st == l.statement.GetSelectStmt() && st.LimitCount != nil && readsOnDemand(st) {
+		sub = &pg.RangeSubselect{Subquery: c.Ctequery, Alias: cmp.Or(r.Alias, &pg.Alias{Aliasname: r.Relname})}
+	}
 	inner := sub.GetSubquery().GetSelectStmt()
 	if len(inner.GetLockingClause()) == 0 || inner.LimitCount != nil || inner.LimitOffset != nil || len(sub.Alias.GetColnames()) > 0 {
 		return

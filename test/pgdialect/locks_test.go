@@ -25,6 +25,8 @@ func TestLockedRows(t *testing.T) {
 		"WITH c AS (" + skipping + ") SELECT EXISTS (SELECT 1 FROM c)",
 		"SELECT * FROM (SELECT * FROM j ORDER BY id FOR UPDATE) c WHERE s = 1 LIMIT 2",
 		"SELECT * FROM (SELECT id AS n, s AS id FROM j WHERE id > 1 FOR UPDATE) c WHERE c.n < 5 AND id = 1",
+		"WITH c AS (SELECT * FROM j ORDER BY id FOR UPDATE SKIP LOCKED) SELECT * FROM c d WHERE d.id < 5 AND s >= 0 LIMIT 2",
+		"SELECT * FROM (" + skipping + ") c LIMIT 9223372036854775807 OFFSET 4",
 		"SELECT claim(2)",
 		"SELECT first_free()",
 
