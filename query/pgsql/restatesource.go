@@ -51,7 +51,7 @@ func (a *analyzer) viewQuery(q *query) *sqltree.Node {
 	case a.materializes:
 		return digits.WithLargeProducts(tree, !a.narrowColumns && !a.replacesNarrowColumn(q))
 	case a.staging.calls:
-		return evalorder.Apply(tree)
+		return evalorder.Apply(tree, nil)
 	default:
 		return tree
 	}

@@ -108,7 +108,7 @@ func (g *staging) needsOrder(st *Statement) bool {
 
 // finish completes the translated statement.
 func (g *staging) finish(st *Statement) {
-	for _, s := range g.steps {
+	for _, s := range slices.Backward(g.steps) { // a step precedes its reader
 		s.Query, s.Write = g.final(s.Query), g.final(s.Write)
 	}
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
@@ -123,7 +123,13 @@ func (g *staging) final(tree *sqltree.Node) *sqltree.Node {
 	if tree = g.guard.Apply(tree); g.standing {
 		return tree
 	}
-	return evalorder.Apply(tree)
+	queries := evalorder.Steps{}
+	for _, s := range g.steps {
+		if s.Query != nil && s.View == nil {
+			queries[s.Name] = &s.Query
+		}
+	}
+	return evalorder.Apply(tree, queries)
 }
 
 func locks(query *sqltree.Node) bool {

@@ -35,7 +35,7 @@ func (own aliases) isColumn(n *sqltree.Node) bool {
 
 // isCall reports whether n has effects, or passes the current row to a routine.
 func (own aliases) isCall(n *sqltree.Node) bool {
-	return callback.HasEffects(n.Target()) || isStableCall(n) && n.Contains(own.isColumn)
+	return hasEffects(n) || isStableCall(n) && n.Contains(own.isColumn)
 }
 
 // calls reports whether a condition must wait for all others. One that joins tables does not, because the
@@ -61,8 +61,20 @@ func (own aliases) convertsArgument(c *sqltree.Node, earlier []*sqltree.Node) bo
 
 // isSensitive reports whether it matters for which rows n is evaluated.
 func isSensitive(n *sqltree.Node) bool {
-	return callback.HasEffects(n.Target()) || isStableCall(n) || (isPartial(n) || isConversion(n)) && n.Contains(isPath)
+	return isRoutineCall(n) || (isPartial(n) || isConversion(n)) && n.Contains(isPath)
 }
+
+// failsForSomeRows reports whether n converts a column, or needs one to be in a range.
+func failsForSomeRows(n *sqltree.Node) bool {
+	if isDivision(n) {
+		return n.Arg(1).Contains(isPath)
+	}
+	return (isPartial(n) || isConversion(n)) && n.Contains(isPath)
+}
+
+func isRoutineCall(n *sqltree.Node) bool { return hasEffects(n) || isStableCall(n) }
+
+func hasEffects(n *sqltree.Node) bool { return callback.HasEffects(n.Target()) }
 
 func isStableCall(n *sqltree.Node) bool {
 	kind, _ := callback.Split(n.Target())
@@ -71,9 +83,12 @@ func isStableCall(n *sqltree.Node) bool {
 
 // isPartial reports whether n is a built-in function that is undefined for ordinary arguments.
 func isPartial(n *sqltree.Node) bool {
-	return n.IsCall("pg_integer_div", "pg_integer_mod", "pg_float_div", "pg_float_domain", "pg_float_base",
-		"pg_numeric_div", "pg_numeric_mod", "pg_numeric_quotient", "pg_numeric_sqrt", "pg_numeric_ln", "pg_numeric_log",
+	return isDivision(n) || n.IsCall("pg_float_domain", "pg_float_base", "pg_numeric_sqrt", "pg_numeric_ln", "pg_numeric_log",
 		"pg_numeric_power", "jsonb_array_length")
+}
+
+func isDivision(n *sqltree.Node) bool {
+	return n.IsCall("pg_integer_div", "pg_integer_mod", "pg_float_div", "pg_numeric_div", "pg_numeric_mod", "pg_numeric_quotient")
 }
 
 // isConversion reports whether n reads a value from a text or a document.

@@ -28,8 +28,14 @@ const maxRepeated = 16 << 10
 //     of its query, including those of inner joins;
 //   - a condition with a division or a conversion runs after the earlier and the simple conditions on its
 //     table;
-//   - AND and OR outside of conditions skip such operands once their result is known.
-func Apply(tree *sqltree.Node) *sqltree.Node {
+//   - AND and OR outside of conditions skip such operands once their result is known;
+//   - a call in FROM runs after the conditions of WHERE on the row that it receives.
+//
+// It may add conditions to the steps that the tree reads, so these must be ordered afterwards.
+func Apply(tree *sqltree.Node, steps Steps) *sqltree.Node {
+	if steps.reaches(tree, isRoutineCall) {
+		tree = steps.restrictInputs(tree)
+	}
 	if !tree.Contains(isSensitive) {
 		return tree
 	}
