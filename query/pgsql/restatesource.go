@@ -161,7 +161,12 @@ func (r *restater) recordedQuery() string {
 	require(err == nil)
 	restate := func() {
 		tree := r.begin(source)
-		require(r.translateQuery(tree, nil) == r.translateQuery(tree, r.columnNames()))
+		a := newAnalyzer(source, r.Options)
+		a.materializes = r.materialized
+		targets := ddlTranslator{a}.stored(proto.CloneOf(tree), nil).targets
+		for i, c := range r.Columns {
+			require(i < len(targets) && targets[i].name == c.Name)
+		}
 		sql = r.printQuery(tree, sql)
 	}
 	given := r.Options
