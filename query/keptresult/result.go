@@ -1,4 +1,5 @@
 // Package keptresult stores the result of a function call with its commit, so that a retry can return it.
+// A script that searches in several statements stores their ranges of mutations in the same way.
 //
 // The commit inserts a row of catalog.SystemCallResults and removes it again. The receipt that is
 // remembered for the idempotency key has the offset of that change, and retention bounds its log.
@@ -55,9 +56,12 @@ func (r *Recorder) Mutations(c *catalog.Catalog, group log.GroupID) ([]mutation.
 	return []mutation.Mutation{insert, remove}, cmp.Or(err, errRemove)
 }
 
+// IsKept reports whether a is the outcome of one of the mutations that keep a result.
+func IsKept(a mutation.Applied) bool { return a.Done && a.Partition.Table == catalog.SystemCallResults }
+
 // Read returns the result that a commit has kept. It reports false if the log does not have it.
 func Read(l *log.Log, c *catalog.Catalog, applied []mutation.Applied) (none result.Table, found bool) {
-	i := slices.IndexFunc(applied, func(a mutation.Applied) bool { return a.Done && a.Partition.Table == catalog.SystemCallResults })
+	i := slices.IndexFunc(applied, IsKept)
 	if i < 0 {
 		return none, false
 	}

@@ -173,7 +173,9 @@ func (e *Engine) commit(ctx context.Context, s Script, x *Transaction) (*Transac
 	if err == nil && !x.receipt.Replayed {
 		b.Authorize = x.authorize
 		e.Policies.ExpectPolicies(x.planned, &x.caller, b)
-		x.receipt, err = e.Writer.Write(ctx, b)
+		if b, err = x.withRanges(e); err == nil {
+			x.receipt, err = e.Writer.Write(ctx, b)
+		}
 	}
 	s.Once.Note(x.receipt)
 	returns := slices.ContainsFunc(x.results, func(r heldResult) bool { return r.returning != nil })

@@ -226,8 +226,10 @@ func (x *Transaction) answer(ctx context.Context, e *Engine, out result.Sink) er
 	if at.IsZero() {
 		at = e.Log.Position()
 	}
-	if x.receipt.Replayed && len(x.receipt.Applied) != len(x.changes.Batch.Mutations) {
-		realign(x.results, x.receipt.Applied)
+	if x.receipt.Replayed {
+		if err := x.realign(ctx, e); err != nil {
+			return err
+		}
 	}
 	for _, r := range append(x.results, heldResult{}) { // the last is for COMMIT or ROLLBACK
 		if r.write {
