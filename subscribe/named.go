@@ -18,7 +18,7 @@ import (
 // resolve completes q from the stored query that it names, and returns that query. It returns nil
 // if there is none and the request creates one. It reveals the existence of a query only to its
 // owner and to administrators.
-func (r *Registry) resolve(q *Request, caller identity.Caller) (*stored.Row, error) {
+func (r *Registry) resolve(ctx context.Context, q *Request, caller identity.Caller) (*stored.Row, error) {
 	id := q.ID + q.Name // at most one is set
 	if id == "" {
 		return nil, nil //nolint:nilnil // as documented
@@ -32,6 +32,11 @@ func (r *Registry) resolve(q *Request, caller identity.Caller) (*stored.Row, err
 		return nil, errNotStored(id)
 	}
 	row, err := r.store.Lookup(caller, id, q.SQL != "")
+	if err == nil && row == nil && q.SQL == "" { // another node may have just stored it
+		if err = r.log.CatchUpWith(ctx, 0); err == nil {
+			row, err = r.store.Lookup(caller, id, false)
+		}
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -166,7 +171,7 @@ func (r *Registry) Ack(ctx context.Context, name string, at log.Position) error 
 // hasOtherMark reports whether a position's mark differs from that of the named query.
 func (r *Registry) hasOtherMark(ctx context.Context, name string, at log.Position) bool {
 	caller, _ := identity.FromContext(ctx)
-	row, err := r.resolve(&Request{Name: name}, caller)
+	row, err := r.resolve(ctx, &Request{Name: name}, caller)
 	_, m := tag.CutMark(at)
 	return err == nil && m != 0 && m != row.Options.Mark
 }
@@ -174,7 +179,7 @@ func (r *Registry) hasOtherMark(ctx context.Context, name string, at log.Positio
 func (r *Registry) ack(ctx context.Context, name string, at log.Position) error {
 	caller, _ := identity.FromContext(ctx)
 	q := Request{Name: name}
-	row, err := r.resolve(&q, caller)
+	row, err := r.resolve(ctx, &q, caller)
 	if err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if why := r.log.Isolated(); why != nil {
 		return nil, why
 	}
-	row, err := r.resolve(&q, caller)
+	row, err := r.resolve(ctx, &q, caller)
 	if err != nil {
 		return nil, err
 	}
