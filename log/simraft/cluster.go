@@ -37,16 +37,12 @@ type Cluster struct {
 	mu       sync.Mutex
 	groups   map[uint64]*group
 	isolated map[log.NodeID]bool
-	delayed  map[log.NodeID]time.Time // when the node applies entries again
 	counts   Counts
 }
 
 // New returns a Cluster without groups. A group begins with the first replica that starts.
 func New(o Options) *Cluster {
-	c := &Cluster{
-		options: o, groups: map[uint64]*group{},
-		isolated: map[log.NodeID]bool{}, delayed: map[log.NodeID]time.Time{},
-	}
+	c := &Cluster{options: o, groups: map[uint64]*group{}, isolated: map[log.NodeID]bool{}}
 	c.life, c.stop = context.WithCancel(context.Background())
 	return c
 }
@@ -64,11 +60,13 @@ func (c *Cluster) Isolate(node log.NodeID, isolated bool) {
 	c.isolated[node] = isolated
 }
 
-// Delay keeps a node from applying entries for d. It still saves them, votes and leads.
-func (c *Cluster) Delay(node log.NodeID, d time.Duration) {
+// Delay keeps a node from applying the entries of a group for d. It still saves them, votes and leads.
+func (c *Cluster) Delay(node log.NodeID, id log.GroupID, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.delayed[node] = time.Now().Add(d)
+	if g := c.groups[uint64(id)]; g != nil {
+		g.delayed[node] = time.Now().Add(d)
+	}
 }
 
 // Depose makes a group lose its leader.

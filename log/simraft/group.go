@@ -12,6 +12,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 )
 
 // These are the times of a server's cluster.
@@ -29,6 +30,7 @@ type group struct {
 
 	replicas []*replica // all that have ever started
 	members  dragonboat.Membership
+	delayed  map[log.NodeID]time.Time // when a node applies entries again
 
 	base      uint64     // the index before the first entry
 	committed []*request // nil for the entry with which a leader begins
@@ -69,7 +71,7 @@ func (r *request) end(result statemachine.Result, err error) {
 
 func newGroup(c *Cluster, id uint64) *group {
 	return &group{
-		cluster: c, id: id, rng: c.random(id), changed: make(chan struct{}),
+		cluster: c, id: id, rng: c.random(id), changed: make(chan struct{}), delayed: map[log.NodeID]time.Time{},
 		members: dragonboat.Membership{
 			Nodes: map[uint64]string{}, NonVotings: map[uint64]string{}, Removed: map[uint64]struct{}{},
 		},

@@ -141,7 +141,7 @@ func (in *instance) apply(rng *rand.Rand) {
 	for {
 		c.mu.Lock()
 		running := in.group.await(in.life, func() bool { return in.applied < in.saved })
-		pause := time.Until(c.delayed[in.node()])
+		pause := time.Until(in.group.delayed[in.node()])
 		c.mu.Unlock()
 		if !running || !clock.Sleep(in.life, max(pause, time.Duration(rng.Int64N(int64(c.options.Latency))))) {
 			return

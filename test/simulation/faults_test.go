@@ -28,7 +28,15 @@ var faults = []fault{
 	{"lost leader", func(_ context.Context, n *node, rng *rand.Rand) {
 		n.round.raft.Depose(log.GroupID(1 + rng.IntN(n.round.layout.groups)))
 	}},
-	{"delayed replica", func(_ context.Context, n *node, rng *rand.Rand) { n.round.raft.Delay(n.id, upTo(rng, 3*time.Second)) }},
+	{"delayed replica", func(_ context.Context, n *node, rng *rand.Rand) {
+		n.round.raft.Delay(n.id, log.GroupID(1+rng.IntN(n.round.layout.groups)), upTo(rng, 3*time.Second))
+	}},
+	{"delayed node", func(_ context.Context, n *node, rng *rand.Rand) {
+		d := upTo(rng, 3*time.Second)
+		for group := range log.GroupID(maxGroups) {
+			n.round.raft.Delay(n.id, group+1, d)
+		}
+	}},
 	{"isolation", func(ctx context.Context, n *node, rng *rand.Rand) {
 		defer n.isolate()()
 		clock.Sleep(ctx, upTo(rng, 5*time.Second))

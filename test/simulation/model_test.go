@@ -58,6 +58,7 @@ type table struct {
 	histories [writers]*history
 	trimmed   atomic.Bool // changes may have left the log, so subscribers may be reset
 	purged    atomic.Bool // subscribers may also miss changes
+	converted atomic.Bool // the column version may have been converted, which resets its subscribers
 }
 
 func newTable(kind tableKind, l layout) *table {
@@ -75,12 +76,12 @@ func newTable(kind tableKind, l layout) *table {
 }
 
 func (t *table) definition() string {
+	const columns = "owner BIGINT, id BIGINT, n BIGINT, version BIGINT, pad TEXT, extra0 BIGINT DEFAULT 7"
 	key := ", PRIMARY KEY (owner, id)"
 	if t.kind == streamTable {
 		key = ""
 	}
-	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (owner BIGINT, id BIGINT, n BIGINT, version BIGINT, pad TEXT%s) WITH (%s)",
-		t.name, key, t.options)
+	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (%s%s) WITH (%s)", t.name, columns, key, t.options)
 }
 
 func (t *table) isAppendOnly() bool { return t.kind == streamTable || t.kind == eventTable }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query"
 )
@@ -52,14 +53,12 @@ var operations = []operation{
 		"ALTER TABLE %[1]s ADD COLUMN IF NOT EXISTS extra%[2]d BIGINT DEFAULT 7",
 		"ALTER TABLE %[1]s DROP COLUMN IF EXISTS extra%[2]d",
 	)},
+	{"conversion", convertColumn},
 	{"DDL of indexes", statement(
 		"CREATE INDEX IF NOT EXISTS by_n%[2]d ON t_shared (n)",
 		"DROP INDEX IF EXISTS by_n%[2]d",
 	)},
-	{"DDL of tables", statement(
-		"CREATE TABLE IF NOT EXISTS scratch%[2]d (n BIGINT); INSERT INTO scratch%[2]d VALUES (1), (2)",
-		"DROP TABLE IF EXISTS scratch%[2]d",
-	)},
+	{"DDL of tables", useScratchTable},
 	{"checkpoint", func(ctx context.Context, p *process, _ *rand.Rand) error { return p.log.Checkpoint(ctx) }},
 	{"leadership transfer", changeCluster(func(ctx context.Context, p *process, rng *rand.Rand) error {
 		return p.cluster.Transfer(ctx, p.node.round.anyNode(rng).id)
@@ -100,18 +99,50 @@ func (r *round) operate(ctx context.Context) {
 // statement returns an operation that runs one of the formats, with a table and a small number.
 func statement(formats ...string) func(context.Context, *process, *rand.Rand) error {
 	return func(ctx context.Context, p *process, rng *rand.Rand) error {
-		sql := fmt.Sprintf(oneOf(rng, formats...), oneOf(rng, p.node.round.tables...).name, rng.IntN(2))
-		p.logger.Info("STATEMENT", "sql", sql)
-		return p.engine.Run(ctx, query.Request{SQL: sql}, new(answer))
+		return p.run(ctx, rng, fmt.Sprintf(oneOf(rng, formats...), oneOf(rng, p.node.round.tables...).name, rng.IntN(2)))
 	}
+}
+
+// run runs statements in either dialect.
+func (p *process) run(ctx context.Context, rng *rand.Rand, sql string) error {
+	q := query.Request{SQL: sql, Postgres: rng.IntN(2) == 0}
+	p.logger.Info("STATEMENT", "sql", sql, "postgres", q.Postgres)
+	return p.engine.Run(ctx, q, new(answer))
+}
+
+// convertColumn rewrites a table. The text of each version stays the same.
+func convertColumn(ctx context.Context, p *process, rng *rand.Rand) error {
+	t := oneOf(rng, p.node.round.tables...)
+	change := "pad TYPE TEXT USING lower(pad)"
+	if rng.IntN(3) > 0 {
+		t.converted.Store(true)
+		change = fmt.Sprintf("version TYPE %s USING CAST(version AS %[1]s)", oneOf(rng, "TEXT", "TEXT", "INTEGER", "BIGINT"))
+	}
+	err := p.run(ctx, rng, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s", t.name, change))
+	if problem.Is(err, problem.NotAtomic) && p.log.Groups() > 1 { // only the first group has migrations
+		return refusal(err)
+	}
+	return err
+}
+
+// useScratchTable takes a table through some or all of its life. It has a new name, because a statement
+// that has timed out may still take effect.
+func useScratchTable(ctx context.Context, p *process, rng *rand.Rand) error {
+	name := fmt.Sprint("scratch", rng.Uint32())
+	life := []string{"CREATE TABLE %s (n BIGINT)", "INSERT INTO %s VALUES (1), (2)", "FLUSH TABLE %s", "DROP TABLE %s"}
+	for _, format := range life[:len(life)-rng.IntN(2)] {
+		if err := p.run(ctx, rng, fmt.Sprintf(format, name)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func purgeHistory(ctx context.Context, p *process, rng *rand.Rand) error {
 	t := p.node.round.tables[0]
 	t.trimmed.Store(true)
 	t.purged.Store(true)
-	sql := fmt.Sprintf("PURGE HISTORY FROM %s WHERE owner = %d AND id <= %d", t.name, rng.IntN(writers), rng.IntN(keys))
-	return p.engine.Run(ctx, query.Request{SQL: sql}, new(answer))
+	return p.run(ctx, rng, fmt.Sprintf("PURGE HISTORY FROM %s WHERE owner = %d AND id <= %d", t.name, rng.IntN(writers), rng.IntN(keys)))
 }
 
 // changeCluster returns an operation that may be refused, as while a node is down.

@@ -33,6 +33,7 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/pebble"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/subscribe"
 )
@@ -268,7 +269,7 @@ func (p *process) openEngine() error {
 	}
 	p.engine, err = query.New(query.Options{
 		Log: p.log, Materializer: p.state, Writer: p.writer, IDs: drafting.NewIDs(uint64(p.node.id)), Logger: p.logger,
-		DataDir: dir, Remote: p.store,
+		DataDir: dir, Remote: p.store, Undo: undo.Options{Archive: p.archive},
 		EnsureFiles: func(ctx context.Context, files []manifest.File) error { return p.export(ctx, files, dir) },
 		LockPeers:   p.cluster.LockPeers(p.state.Locks()), SequencePeers: p.cluster.SequencePeers(),
 		SpillRows: spillRows, SmallTable: p.layout.smallTable, PlaceBySchema: !p.layout.spreadTables,

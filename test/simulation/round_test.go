@@ -103,7 +103,7 @@ func (r *round) load(subscribers []*subscriber, d time.Duration, actors ...func(
 	for owner := range int64(writers) {
 		actors = append(actors, newWriter(r, owner).run)
 	}
-	stop := together(r.life, append(actors, r.read)...)
+	stop := together(r.life, append(actors, r.read, r.readPast)...)
 	clock.Sleep(r.life, d)
 	stop()
 	r.check(subscribers)

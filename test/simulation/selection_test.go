@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query"
@@ -23,6 +24,7 @@ type selection struct {
 
 	eachChange bool // a subscriber gets every change of every row
 	lags       bool // the result may be older than its position
+	fragile    bool // it needs a column that the operator drops and adds
 }
 
 const (
@@ -34,11 +36,29 @@ func (t *table) allRows() selection {
 	return selection{table: t, sql: "SELECT " + rowColumns + " FROM " + t.name, result: maps.Clone[rows], eachChange: true}
 }
 
+// where returns the rows for whose n a condition holds. They enter and leave it as they are incremented.
+func (t *table) where(condition string, holds func(n int64) bool) selection {
+	s := t.allRows()
+	s.sql += " WHERE " + condition
+	s.result = func(all rows) rows {
+		some := maps.Clone(all)
+		maps.DeleteFunc(some, func(_ int64, r row) bool { return !holds(r.n) })
+		return some
+	}
+	return s
+}
+
+// fragileRows returns a query that may fail, which must not affect the others.
+func (t *table) fragileRows() selection {
+	s := t.where("extra0 = 7", func(int64) bool { return true })
+	s.fragile = true
+	return s
+}
+
 // selections returns the queries that clients read and subscribe to.
 func (t *table) selections() []selection {
 	all := t.allRows()
-	filtered := all // rows enter and leave it as they are incremented
-	filtered.sql, filtered.result = all.sql+" WHERE n % 3 <> 0", filter
+	filtered := t.where("n % 3 <> 0", func(n int64) bool { return n%3 != 0 })
 	totals := selection{table: t, sql: "SELECT " + totalColumns + " FROM " + t.name + " GROUP BY owner", result: total}
 	switch t.kind {
 	case streamTable:
@@ -48,16 +68,11 @@ func (t *table) selections() []selection {
 		// This result often returns to an earlier value. Its subscribers share it.
 		even := selection{table: t, result: countEven}
 		even.sql = "SELECT owner, count(*) AS version FROM t_shared WHERE owner = 0 AND n % 2 = 0 GROUP BY owner"
-		return []selection{all, filtered, filtered, totals, view, even, even, even}
+		indexed := t.where("n IN (1, 2)", func(n int64) bool { return n == 1 || n == 2 })
+		return []selection{all, filtered, filtered, indexed, totals, view, even, even, even}
 	case userTable, eventTable:
 	}
 	return []selection{all, filtered, totals}
-}
-
-func filter(all rows) rows {
-	some := maps.Clone(all)
-	maps.DeleteFunc(some, func(_ int64, r row) bool { return r.n%3 == 0 })
-	return some
 }
 
 func total(all rows) rows {
@@ -181,5 +196,32 @@ func (r *round) read(ctx context.Context) {
 		}
 		r.violate(fmt.Sprintf("read %q on node %d", s.sql, n.id), err)
 		r.count("reads", 1)
+	}
+}
+
+// readPast keeps querying any nodes as of the position of some write.
+func (r *round) readPast(ctx context.Context) {
+	for rng := r.random("historian"); clock.Sleep(ctx, upTo(rng, 3*time.Second)); {
+		t, owner, n, choice := oneOf(rng, r.tables...), rng.IntN(writers), r.anyNode(rng), rng.Uint32()
+		versions, positions := t.histories[owner].read()
+		version := int(choice) % len(positions)
+		at, s := positions[version], t.allRows()
+		if at.IsZero() {
+			continue
+		}
+		sql := fmt.Sprintf("%s AS OF POSITION '%s'", s.sql, at)
+		a, err := n.execute(ctx, query.Request{SQL: sql, AtLeast: at})
+		if isTransient(err) || t.purged.Load() || t.trimmed.Load() && problem.Is(err, problem.Trimmed) {
+			continue
+		}
+		if err == nil {
+			var c content
+			c, err = a.content()
+			if err = cmp.Or(err, s.check(c, at)); err == nil && !maps.Equal(c[owner], versions[version]) {
+				err = fmt.Errorf("version %d of owner %d differs in %s", version, owner, difference(c[owner], versions[version]))
+			}
+		}
+		r.violate(fmt.Sprintf("read %q on node %d", sql, n.id), err)
+		r.count("reads of the past", 1)
 	}
 }

@@ -93,8 +93,9 @@ func inBubble(t *testing.T, f func(t *testing.T, ticks *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) { f(t, &ticks) })
 }
 
-// stallLimit is the real time for which virtual time may stand still.
-const stallLimit = time.Minute
+// stallLimit is the real time for which virtual time may stand still. It allows for the race
+// detector on a busy machine.
+const stallLimit = 4 * time.Minute
 
 // watchForStall ends the process with all stacks if ticks stops changing. It must be called outside
 // the bubble.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"testing"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -32,9 +33,13 @@ type subscriber struct {
 }
 
 func (r *round) newSubscribers() (all []*subscriber) {
-	for i, s := range r.selections() {
+	selections := r.selections()
+	for _, t := range r.tables {
+		selections = append(selections, t.fragileRows())
+	}
+	for i, s := range selections {
 		one := &subscriber{round: r, number: i, rng: r.random("subscriber", i), replica: newReplica(s)}
-		if one.rng.IntN(3) == 0 {
+		if one.rng.IntN(3) == 0 && !s.fragile {
 			one.name = fmt.Sprint("query", i)
 		}
 		all = append(all, one)
@@ -52,7 +57,7 @@ func (s *subscriber) run(ctx context.Context) {
 		connected, disconnect := context.WithTimeout(ctx, 10*time.Millisecond+upTo(s.rng, 4*time.Second))
 		err := n.use(connected, s.follow)
 		disconnect()
-		if !isTransient(err) {
+		if excused := s.replica.fragile && problem.Is(err, problem.UnknownColumn); !excused && !isTransient(err) {
 			s.round.violate(fmt.Sprintf("%s on node %d", s, n.id), err)
 		}
 	}
@@ -142,6 +147,9 @@ func (s *subscriber) advance(events []event.Event, p *process) bool {
 func (s *subscriber) checkLatest(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.replica.fragile {
+		return nil
+	}
 	return s.replica.checkLatest(s.replica.content)
 }
 
@@ -194,7 +202,13 @@ func (r *replica) apply(e event.Event) error {
 }
 
 func (r *replica) mayBeReset() bool {
-	return r.starting || r.table.trimmed.Load() || r.table.evicts && !r.eachChange
+	if r.starting || r.fragile || r.table.trimmed.Load() {
+		return true
+	}
+	if r.eachChange { // these are the queries that read the column version
+		return r.table.converted.Load()
+	}
+	return r.table.evicts
 }
 
 func (r *replica) getsEachChange() bool { return r.eachChange && !r.table.purged.Load() }
@@ -254,4 +268,36 @@ func rowsOf(e event.Event) (before, after row, err error) {
 	before, errBefore := parse(data.Old)
 	after, errAfter := parse(data.New)
 	return before, after, errors.Join(errBefore, errAfter)
+}
+
+// TestNamedQueryOnALaggingNode acknowledges and resumes a query on a node that has not applied its
+// creation yet.
+func TestNamedQueryOnALaggingNode(t *testing.T) {
+	l := soloLayout
+	l.solo, l.readReplicas = false, 1
+	play(t, l, func(r *round) {
+		w, shared, nodes := newWriter(r, 0), r.tables[0], r.allNodes()
+		insert := w.next(shared)
+		insert.insert(w.rng, []int64{1}, "''")
+		w.commit(insert)
+		open := func(q subscribe.Request) func(context.Context, *process) error {
+			return func(ctx context.Context, p *process) error {
+				live, err := p.registry.Subscribe(ctx, q)
+				if err == nil {
+					live.Close()
+				}
+				return err
+			}
+		}
+		for name, use := range map[string]func(context.Context, *process) error{
+			"ack":    func(ctx context.Context, p *process) error { return p.registry.Ack(ctx, "ack", shared.acknowledged()) },
+			"resume": open(subscribe.Request{Name: "resume"}),
+		} {
+			r.awaitNodes()
+			r.raft.Delay(nodes[1].id, 1, time.Second)
+			create := open(subscribe.Request{SQL: shared.allRows().sql, Name: name, Ack: stored.AckClient})
+			r.violate("create "+name, nodes[0].ask(r.life, create))
+			r.violate(name, nodes[1].ask(r.life, use))
+		}
+	})
 }

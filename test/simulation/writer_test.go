@@ -97,7 +97,7 @@ func (w *writer) send(next *write) (a *answer, ok bool) {
 	return a, ok
 }
 
-// write is a request, and what it does in the model.
+// write is a request, and what it does in the model. It quotes the version, whose type may change.
 type write struct {
 	table   *table
 	owner   int64
@@ -162,7 +162,7 @@ func (w *write) changeOne(rng *rand.Rand, id int64) {
 		w.increment(condition, matches, "''")
 	default:
 		w.rows[id] = row{owner: w.owner, id: id, n: w.rows[id].n + 1, version: w.version}
-		w.add(1, "INSERT INTO %s (%s, pad) VALUES (%d, %d, 1, %d, '') ON CONFLICT (owner, id) DO UPDATE SET n = %[1]s.n + 1, version = %[5]d",
+		w.add(1, "INSERT INTO %s (%s, pad) VALUES (%d, %d, 1, '%d', '') ON CONFLICT (owner, id) DO UPDATE SET n = %[1]s.n + 1, version = '%[5]d'",
 			w.table.name, rowColumns, w.owner, id, w.version)
 	}
 }
@@ -173,9 +173,9 @@ func (w *write) insert(rng *rand.Rand, ids []int64, pad string) {
 		r := row{owner: w.owner, id: id, n: rng.Int64N(10), version: w.version}
 		w.rows[id] = r
 		if w.table.kind == eventTable { // which numbers the events itself
-			values = append(values, fmt.Sprintf("(%d, %d, %d, %s)", r.owner, r.n, r.version, pad))
+			values = append(values, fmt.Sprintf("(%d, %d, '%d', %s)", r.owner, r.n, r.version, pad))
 		} else {
-			values = append(values, fmt.Sprintf("(%d, %d, %d, %d, %s)", r.owner, r.id, r.n, r.version, pad))
+			values = append(values, fmt.Sprintf("(%d, %d, %d, '%d', %s)", r.owner, r.id, r.n, r.version, pad))
 		}
 	}
 	columns := rowColumns
@@ -193,7 +193,7 @@ func (w *write) increment(condition string, matches func(row) bool, pad string) 
 			count++
 		}
 	}
-	w.add(count, "UPDATE %s SET n = n + 1, version = %d, pad = %s WHERE owner = %d AND %s", w.table.name, w.version, pad, w.owner, condition)
+	w.add(count, "UPDATE %s SET n = n + 1, version = '%d', pad = %s WHERE owner = %d AND %s", w.table.name, w.version, pad, w.owner, condition)
 }
 
 func (w *write) delete(condition string, matches func(row) bool) {
@@ -222,6 +222,35 @@ func TestRepeatedTransactionThatFoundNoRows(t *testing.T) {
 			insert.insert(w.rng, []int64{id}, "''")
 			w.commit(insert)
 			w.send(missed)
+		}
+		r.check(nil)
+	})
+}
+
+// TestRepeatedTransactionThatSearches repeats transactions whose statements then find other numbers of
+// rows: first fewer in all, and then as many in all.
+func TestRepeatedTransactionThatSearches(t *testing.T) {
+	l := soloLayout
+	l.groups = 2
+	l.tables = []tableKind{sharedTable, userTable} // one in each group
+	play(t, l, func(r *round) {
+		w := newWriter(r, 0)
+		insert := func(into *table, ids ...int64) {
+			next := w.next(into)
+			next.insert(w.rng, ids, "''")
+			w.commit(next)
+		}
+		for _, into := range r.tables {
+			insert(into, 1, 2, 3)
+			searches := w.next(into)
+			searches.add(0, "BEGIN")
+			searches.delete("id < 3", func(r row) bool { return r.id < 3 })
+			searches.increment("id >= 3", func(r row) bool { return r.id >= 3 }, "''")
+			searches.add(0, "COMMIT")
+			w.commit(searches)
+			w.send(searches)
+			insert(into, 4, 5)
+			w.send(searches)
 		}
 		r.check(nil)
 	})
