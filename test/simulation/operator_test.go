@@ -36,6 +36,10 @@ func (r *round) createTables() {
 			return err
 		})
 	}
+	r.insist("wait for the view", func(ctx context.Context) error { // a repeated CREATE does not
+		_, err := r.allNodes()[0].execute(ctx, query.Request{SQL: "SELECT * FROM totals"})
+		return refusal(err)
+	})
 	r.awaitNodes()
 }
 
