@@ -49,6 +49,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	}
 	if once.Key == "" && c.CatchUp != nil { // so that the Writer can settle an unknown outcome
 		once.User, once.Key = c.Caller.Name, rand.Text()
+		once.OnReplay = nil // no other request has this key
 	}
 	b := once.Batch(c)
 	b.Table, b.Triggered = x.tx.target, true

@@ -255,3 +255,19 @@ func TestRepeatedTransactionThatSearches(t *testing.T) {
 		r.check(nil)
 	})
 }
+
+// TestHiddenCommitWithoutAKey checks that the server's own repetition of a commit is not reported as
+// that of an earlier request.
+func TestHiddenCommitWithoutAKey(t *testing.T) {
+	l := soloLayout
+	l.solo, l.readReplicas, l.hiddenPercent = false, 1, 25
+	play(t, l, func(r *round) {
+		for i := range 40 {
+			sql := fmt.Sprintf("BEGIN; CREATE TABLE IF NOT EXISTS scratch%d (n BIGINT); COMMIT", i)
+			r.insist(sql, func(ctx context.Context) error {
+				_, err := r.allNodes()[0].execute(ctx, query.Request{SQL: sql})
+				return err
+			})
+		}
+	})
+}
