@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -103,15 +104,23 @@ func (r *round) operate(ctx context.Context) {
 // statement returns an operation that runs one of the formats, with a table and a small number.
 func statement(formats ...string) func(context.Context, *process, *rand.Rand) error {
 	return func(ctx context.Context, p *process, rng *rand.Rand) error {
-		return p.run(ctx, rng, fmt.Sprintf(oneOf(rng, formats...), oneOf(rng, p.node.round.tables...).name, rng.IntN(2)))
+		sql := fmt.Sprintf(oneOf(rng, formats...), oneOf(rng, p.node.round.tables...).name, rng.IntN(2))
+		return p.run(ctx, drawRequest(rng, sql))
 	}
 }
 
-// run runs statements in either dialect.
-func (p *process) run(ctx context.Context, rng *rand.Rand, sql string) error {
-	q := query.Request{SQL: sql, Postgres: rng.IntN(2) == 0}
-	p.logger.Info("STATEMENT", "sql", sql, "postgres", q.Postgres)
-	return p.engine.Run(ctx, q, new(answer))
+// drawRequest returns a request in either dialect.
+func drawRequest(rng *rand.Rand, sql string) query.Request {
+	return query.Request{SQL: sql, Postgres: rng.IntN(2) == 0}
+}
+
+func (p *process) run(ctx context.Context, q query.Request) error {
+	p.logger.Info("STATEMENT", "sql", q.SQL, "postgres", q.Postgres)
+	err := p.engine.Run(ctx, q, new(answer))
+	if q.IdempotencyKey != "" && problem.Is(err, problem.AlreadyApplied) {
+		return nil
+	}
+	return err
 }
 
 // convertColumn rewrites a table. The text of each version stays the same.
@@ -122,21 +131,32 @@ func convertColumn(ctx context.Context, p *process, rng *rand.Rand) error {
 		t.converted.Store(true)
 		change = fmt.Sprintf("version TYPE %s USING CAST(version AS %[1]s)", oneOf(rng, "TEXT", "TEXT", "INTEGER", "BIGINT"))
 	}
-	err := p.run(ctx, rng, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s", t.name, change))
+	err := p.run(ctx, drawRequest(rng, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s", t.name, change)))
 	if problem.Is(err, problem.NotAtomic) && p.log.Groups() > 1 { // only the first group has migrations
 		return refusal(err)
 	}
 	return err
 }
 
-// useScratchTable takes a table through some or all of its life. It has a new name, because a statement
-// that has timed out may still take effect.
+// useScratchTable takes a table through some or all of its life, and then repeats the writes with their
+// keys. The name is new, because a statement that has timed out may still take effect.
 func useScratchTable(ctx context.Context, p *process, rng *rand.Rand) error {
 	name := fmt.Sprint("scratch", rng.Uint32())
 	life := []string{"CREATE TABLE %s (n BIGINT)", "INSERT INTO %s VALUES (1), (2)", "FLUSH TABLE %s", "DROP TABLE %s"}
+	var writes []query.Request
 	for _, format := range life[:len(life)-rng.IntN(2)] {
-		if err := p.run(ctx, rng, fmt.Sprintf(format, name)); err != nil {
+		q := drawRequest(rng, fmt.Sprintf(format, name))
+		if !strings.HasPrefix(format, "FLUSH") {
+			q.IdempotencyKey = q.SQL
+			writes = append(writes, q)
+		}
+		if err := p.run(ctx, q); err != nil {
 			return err
+		}
+	}
+	for _, q := range writes {
+		if err := p.run(ctx, q); err != nil {
+			return fmt.Errorf("repeat %s: %w", q.SQL, err)
 		}
 	}
 	return nil
@@ -146,7 +166,8 @@ func purgeHistory(ctx context.Context, p *process, rng *rand.Rand) error {
 	t := p.node.round.tables[0]
 	t.trimmed.Store(true)
 	t.purged.Store(true)
-	return p.run(ctx, rng, fmt.Sprintf("PURGE HISTORY FROM %s WHERE owner = %d AND id <= %d", t.name, rng.IntN(writers), rng.IntN(keys)))
+	sql := fmt.Sprintf("PURGE HISTORY FROM %s WHERE owner = %d AND id <= %d", t.name, rng.IntN(writers), rng.IntN(keys))
+	return p.run(ctx, drawRequest(rng, sql))
 }
 
 // changeCluster returns an operation that may be refused, as while a node is down.

@@ -41,8 +41,12 @@ func saveBackup(ctx context.Context, p *process, rng *rand.Rand) error {
 		saved.acknowledged = saved.acknowledged.Max(t.acknowledged())
 	}
 	client := backup.Client{URL: "http://backup.invalid", HTTP: &http.Client{Transport: backupRoutes{p.backups}}, Out: io.Discard}
-	if _, err := client.Fetch(ctx, saved.dir); err != nil {
+	about, err := client.Fetch(ctx, saved.dir)
+	if err != nil {
 		return err
+	}
+	if at, _ := log.ParsePosition(about.Position); !at.Covers(saved.acknowledged) {
+		return fmt.Errorf("its position is %s, but %s was acknowledged before", about.Position, saved.acknowledged)
 	}
 	r.backup = saved
 	return nil
