@@ -160,7 +160,7 @@ func errUnavailable(one file, cause error) error {
 		return problem.New(problem.Internal, "data file %s is lost: no node has an intact copy", one.Path).
 			WithHint(manifest.RepairHint).Because(cause)
 	}
-	return problem.New(problem.Internal, "data file %s is not on this node and could not be fetched", one.Path).
+	return problem.New(problem.NotReady, "data file %s is not on this node and could not be fetched", one.Path).
 		WithHint("start the nodes that are down, or use another node").Because(cause)
 }
 

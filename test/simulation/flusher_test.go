@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"errors"
+	"testing"
 	"time"
 
 	"kalamlog.dev/kalam/flusher"
@@ -11,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -71,4 +73,20 @@ func (h purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles fun
 		return err
 	}
 	return errors.Join(dataFiles(), h.EraseStore(ctx), h.EraseRaftLog(ctx, mutation.EncodeBatch(&mutation.Batch{})))
+}
+
+// TestDataFileOfANodeThatIsDown checks that a client is told to try again.
+func TestDataFileOfANodeThatIsDown(t *testing.T) {
+	l := soloLayout
+	l.solo, l.readReplicas = false, 1
+	play(t, l, func(r *round) {
+		nodes := r.allNodes()
+		nodes[0].crash(100, time.Minute)
+		err := nodes[1].use(r.life, func(ctx context.Context, p *process) error {
+			return p.cluster.Files().Ensure(ctx, []manifest.File{{Path: "data/default.t_shared-1000/1-a/0.parquet", Bytes: 1}})
+		})
+		if !problem.Is(err, problem.NotReady) {
+			t.Errorf("got %v, want not_ready", err)
+		}
+	})
 }
