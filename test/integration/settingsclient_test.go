@@ -229,11 +229,12 @@ func (s *served) hasThreads(least int) {
 }
 
 // delaysLiveJoins polls a join until it has waited ten times as long as it has occupied all cores. With
-// the default limit, it would wait at most eight times as long.
+// the default limit, it would wait at most eight times as long. The table grows, because a slow machine
+// polls too rarely to exceed the limit with a cheap join.
 func delaysLiveJoins(s *served) {
 	s.sql(`CREATE TABLE polled (id BIGINT PRIMARY KEY); INSERT INTO polled VALUES (1)`)
 	s.until("the join is delayed", func() bool {
-		s.sql(`UPDATE polled SET id = id + 1`)
+		s.sql(`INSERT INTO polled SELECT n + (SELECT max(id) FROM polled) FROM generate_series(1, 20) g(n)`)
 		s.want(s.body(http.MethodGet, "/v1/subscribe?poll=0&sql="+url.QueryEscape(`SELECT median(a.id) FROM polled a, polled b`), ""), "ready")
 		metrics := s.body(http.MethodGet, "/metrics", "")
 		seconds := func(name string) (n float64) {
