@@ -103,6 +103,13 @@ func (a *Alteration) nextColumnID() uint32 {
 	return id
 }
 
+// SetRestores sets row.Column.Restores, if the column exists.
+func (a *Alteration) SetRestores(name string, dropped uint32) {
+	if c, _, _ := a.column(name); c != nil {
+		c.Restores, a.columns = dropped, true
+	}
+}
+
 // SetSpelling sets row.Column.Spelling and Trimmed, if the column exists.
 func (a *Alteration) SetSpelling(name, spelling string, trimmed bool) {
 	if c, _, _ := a.column(name); c != nil && (c.Spelling != spelling || c.Trimmed != trimmed) {

@@ -102,15 +102,20 @@ func (c *Converter) keepsNull() bool {
 	return v.IsNull()
 }
 
-// ConvertedAt returns the index of the version in which a conversion has produced a column, or 0 if
-// that has not happened after versions[0].
+// ConvertedAt returns the index of the version in which a conversion or UNDROP COLUMN has produced a
+// column, or 0 if that has not happened after versions[0].
 func ConvertedAt(versions []*Schema, column uint32) int {
 	i := slices.IndexFunc(versions, func(s *Schema) bool { return s.ColumnByID(column) >= 0 })
 	if i <= 0 {
 		return 0
 	}
 	c := &versions[i].Columns[versions[i].ColumnByID(column)]
-	if !slices.ContainsFunc(versions[i-1].Columns, func(old Column) bool { return old.Number() == c.Replaces }) {
+	replaced := slices.ContainsFunc(versions[i-1].Columns, func(old Column) bool { return old.Number() == c.Replaces })
+	restored := slices.ContainsFunc(versions[i:], func(s *Schema) bool {
+		place := s.ColumnByID(column)
+		return place >= 0 && s.Columns[place].Restores != 0
+	})
+	if !replaced && !restored {
 		return 0
 	}
 	return i

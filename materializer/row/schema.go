@@ -47,7 +47,14 @@ type Column struct {
 	Trimmed bool `json:"trimmed,omitempty"`
 	// Replaces is the Number of the column whose values were converted into this one, or 0.
 	Replaces uint32 `json:"replaces,omitempty"`
+	// Restores is the ID of the dropped column whose values UNDROP COLUMN has copied into this one, or 0.
+	// Like a conversion without an expression, it makes the values of earlier rows unknown. It needs
+	// feature.Conversions, and can be missing from the first version that has the column.
+	Restores uint32 `json:"restores,omitempty"`
 }
+
+// IsConverted reports whether c has got its values from an earlier column.
+func (c *Column) IsConverted() bool { return c.Replaces != 0 || c.Restores != 0 }
 
 // Number is like ID, but stays the same when the values of the column are converted.
 func (c *Column) Number() uint32 { return cmp.Or(c.Replaces, c.ID) }
@@ -124,7 +131,7 @@ func (s *Schema) PlacesIn(n expr.Node) (places []int) {
 
 // ConvertedIn is like PlacesIn, but returns only converted columns.
 func (s *Schema) ConvertedIn(n expr.Node) []int {
-	return slices.DeleteFunc(s.PlacesIn(n), func(i int) bool { return s.Columns[i].Replaces == 0 })
+	return slices.DeleteFunc(s.PlacesIn(n), func(i int) bool { return !s.Columns[i].IsConverted() })
 }
 
 // ColumnNames returns the names of all columns in order, including hidden ones.

@@ -40,5 +40,5 @@ func onlyAddsColumns(now, then *catalog.Table) bool {
 
 // needsRewrite reports whether the rows that are older than a column lack its value.
 func needsRewrite(c row.Column) bool {
-	return c.Generated != nil || c.Replaces != 0 || c.Default == nil && c.NotNull || c.Default != nil && c.Default.Func != ""
+	return c.Generated != nil || c.IsConverted() || c.Default == nil && c.NotNull || c.Default != nil && c.Default.Func != ""
 }

@@ -253,6 +253,31 @@ func TestPastBeforeBackfillIsUnknown(t *testing.T) {
 	})
 }
 
+// TestPastOfRestoredColumnIsUnknown also has a row from after the drop, whose NULL is real.
+func TestPastOfRestoredColumnIsUnknown(t *testing.T) {
+	t.Parallel()
+	w := conversionWorld(t, map[string]any{})
+	for i, between := range []string{"SELECT 1", "FLUSH TABLE t"} {
+		w.useReadableSchema(fmt.Sprint("s", i))
+		w.admin("CREATE TABLE t (id INT PRIMARY KEY, org INT, body TEXT); INSERT INTO t VALUES (1, 1, 'own'), (2, 2, 'foreign'), (3, 2, 'deleted')")
+		w.admin("DELETE FROM t WHERE id = 3; ALTER TABLE t DROP org; INSERT INTO t VALUES (4, 'public')")
+		w.runJob(between)
+		w.admin("UNDROP COLUMN org FROM t")
+		after := w.admin(publicOrOwn + "; INSERT INTO t VALUES (5, 'last', 1)").Position
+		w.inEveryForm(func(form string) {
+			t.Log(between, form)
+			w.check(changedBodies, `[["last own public"]]`)
+			w.check("SELECT id FROM t AS OF POSITION '"+after+"' ORDER BY id", "[[1] [4] [5]]")
+			if got := w.replayedBodies(); got != "last own public" {
+				t.Errorf("ann has received %q", got)
+			}
+			if got := w.adminRows("EXPLAIN PURGE FROM t WHERE org = 2"); !strings.Contains(got, "could not be searched") {
+				t.Errorf("the purge does not warn: %s", got)
+			}
+		})
+	}
+}
+
 func TestChainOfConversions(t *testing.T) {
 	t.Parallel()
 	w := conversionWorld(t, map[string]any{})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -62,7 +63,7 @@ func (s *Undoer) Column(ctx context.Context, st parse.UndropColumn) (none result
 			return none, err
 		}
 	}
-	rows, err := s.fill(ctx, v, s.Transaction().Catalog().TableByID(t.ID), &all[i], st.Target)
+	rows, err := s.fill(ctx, v, s.Transaction().Catalog().TableByID(t.ID), &all[i], st)
 	return result.Summary{RowCount: rows, Warnings: s.warnings}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
 }
 
@@ -92,6 +93,9 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 	return proposal.AddTo(ctx, x, proposal.Edited(func(d *ddl.Editor) (err error) {
 		a := ddl.Alter(d.Catalog.TableByID(t.ID))
 		a.SetSpelling(st.Target, old.Spelling, old.Trimmed)
+		if s.Writer.Has(feature.Conversions) {
+			a.SetRestores(st.Target, old.ID)
+		}
 		if old.Default != nil && old.Sequence() == "" {
 			err = a.SetDefault(st.Target, old.Default)
 		}
@@ -99,23 +103,39 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 	}))
 }
 
-// fill sets a column to the value of old in each row that has existed since old was dropped.
-func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Table, old *materializer.DroppedColumn, name string) (int64, error) {
+// fill sets a column to the value of old in each row that has existed since old was dropped, and returns
+// the number of these rows. It sets a new column to NULL in the others, where it would else be unknown.
+func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Table, old *materializer.DroppedColumn, st parse.UndropColumn) (int64, error) {
 	schema := t.Schema()
-	place, ok := schema.Column(name)
+	place, ok := schema.Column(st.Target)
 	if !ok || schema.IsKey(place) || schema.Columns[place].Generated != nil {
-		return 0, problem.New(problem.UnknownColumn, "%s has no column %q that is neither generated nor part of its key", t.QualifiedName(), name)
+		return 0, problem.New(problem.UnknownColumn, "%s has no column %q that is neither generated nor part of its key", t.QualifiedName(), st.Target)
 	}
 	former := &catalog.Table{Versions: old.Table.Versions[:old.Version]}
 	decoder, from := row.NewDecoder(former.Versions), former.Schema().ColumnByID(old.ID)
-	return s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
+	valueIn := func(raw []byte) (null datum.Value, _ error) {
+		if raw == nil {
+			return null, nil
+		}
+		r, err := decoder.Decode(former, bytes.Clone(raw))
+		if err != nil {
+			return null, err
+		}
+		return drafting.AssignColumn(schema.Columns[place], r.Column(from))
+	}
+	var restored int64
+	_, err := s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		m := mutation.Mutation{Op: mutation.Patch, Schema: schema.Version, Version: mutation.AnyVersion}
 		patch := func(key, raw []byte) error {
-			r, err := decoder.Decode(former, bytes.Clone(raw))
-			if err != nil {
-				return err
+			if raw != nil {
+				restored++
+			} else {
+				s.warnf("rows that were inserted after the drop got no value")
 			}
-			value, err := drafting.AssignColumn(schema.Columns[place], r.Column(from))
+			if raw == nil && st.Into {
+				return nil
+			}
+			value, err := valueIn(raw)
 			if err != nil {
 				return err
 			}
@@ -135,6 +155,7 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 		}
 		return err
 	})
+	return restored, err
 }
 
 var errErased = problem.New(problem.Trimmed, "the values of the column have been deleted by a purge, or to free a full disk").

@@ -68,12 +68,10 @@ func (s *Undoer) originalRows(ctx context.Context, v *materializer.View, t *cata
 		if err == nil {
 			c, err = s.rewind(ctx, c, func(c *row.Change) bool { return writtenUpTo(c.New, column.Version) })
 		}
-		if err != nil {
-			return err
+		if err == nil {
+			err = visit(r.Key, c.New)
 		}
-		if c.New == nil {
-			s.warnf(laterRows)
-		} else if err := visit(r.Key, c.New); err != nil {
+		if err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
-// predecessor is a column that was converted into another, or dropped and added again.
+// predecessor is a column that was converted into another, or dropped and then restored or added again.
 type predecessor struct {
 	table     *catalog.Table // has only the schema versions up to the last one with the column
 	decoder   row.Decoder
@@ -32,7 +32,7 @@ func lineages(v *materializer.View, t *catalog.Table) ([][]predecessor, error) {
 	for i, c := range t.Schema().Columns {
 		for !t.Schema().IsKey(i) && !c.Hidden && c.Generated == nil {
 			first := slices.IndexFunc(t.Versions, func(s *row.Schema) bool { return s.ColumnByID(c.ID) >= 0 })
-			p := predecessorOf(t.Versions[:first], t.Versions[first], c.ID)
+			p := predecessorOf(t.Versions[:first], t.Versions[first], c.ID, c.Restores)
 			if p.table == nil || p.converted && len(row.Gaps(t.Versions[:first+1], c.ID)) == 0 && len(all[i]) == 0 { // the row has the value
 				break
 			}
@@ -52,12 +52,13 @@ func lineages(v *materializer.View, t *catalog.Table) ([][]predecessor, error) {
 }
 
 // predecessorOf returns the predecessor of a column that is new in next, or the zero value.
-func predecessorOf(earlier []*row.Schema, next *row.Schema, id uint32) predecessor {
+func predecessorOf(earlier []*row.Schema, next *row.Schema, id, restores uint32) predecessor {
 	c := next.Columns[next.ColumnByID(id)]
 	for i, s := range slices.Backward(earlier) {
 		for place, old := range s.Columns {
 			converted := old.Number() == c.Number()
-			if converted || old.Name == c.Name && old.Type.Kind == c.Type.Kind && next.ColumnByID(old.ID) < 0 && isLast(earlier[i+1:], old.ID) {
+			namesake := old.Name == c.Name && old.Type.Kind == c.Type.Kind && next.ColumnByID(old.ID) < 0 && isLast(earlier[i+1:], old.ID)
+			if converted || old.ID == restores && restores != 0 || namesake && restores == 0 {
 				versions := earlier[:i+1]
 				return predecessor{table: &catalog.Table{Versions: versions}, decoder: row.NewDecoder(versions), place: place, converted: converted}
 			}
@@ -71,16 +72,15 @@ func isLast(later []*row.Schema, id uint32) bool {
 	return len(later) == 0 || later[0].ColumnByID(id) < 0
 }
 
-// predecessorAt returns the predecessor that held a column's value at a deletion, or nil.
-func predecessorAt(lineage []predecessor, deletion *row.Change) (found *predecessor) {
+// lineageAt returns a lineage up to the predecessor that held the column's value at a deletion.
+func lineageAt(lineage []predecessor, deletion *row.Change) []predecessor {
 	for i, p := range lineage {
 		// A conversion rewrites all rows, so an older one was deleted before it, even at the same time.
 		if deletion.Timestamp >= p.until && (!p.converted || !writtenUpTo(deletion.Old, p.table.Schema().Version)) {
-			break
+			return lineage[:i]
 		}
-		found = &lineage[i]
 	}
-	return found
+	return lineage
 }
 
 // hasConverted reports whether r, the old row of a deletion, has the result of the conversions from p to
@@ -114,9 +114,25 @@ func (s *Undoer) versionUpTo(ctx context.Context, t *catalog.Table, c row.Change
 	return c.Old, nil
 }
 
-// inherit sets the value of a column of t to the one that p had in a deleted row.
-func (s *Undoer) inherit(ctx context.Context, t *catalog.Table, column row.Column, p *predecessor, deletion *row.Change, value *datum.Value) error {
-	raw, err := s.versionUpTo(ctx, t, *deletion, p.table.Schema().Version)
+// latestKnown follows the conversions of raw, a row with the last column of a lineage, as far as their
+// results are known. It returns the predecessor that it reaches, and its value.
+func latestKnown(lineage []predecessor, raw []byte) (found *predecessor, value datum.Value, _ error) {
+	for i, p := range slices.Backward(lineage) {
+		r, err := p.decoder.Decode(p.table, raw)
+		if err != nil {
+			return nil, value, err
+		}
+		if found != nil && (!found.converted || r.Unknown(p.place)) {
+			break
+		}
+		found, value = &lineage[i], r.Column(p.place)
+	}
+	return found, value, nil
+}
+
+// inherit sets the value of a column of t from a deleted row, given a result of lineageAt.
+func (s *Undoer) inherit(ctx context.Context, t *catalog.Table, column row.Column, lineage []predecessor, deletion *row.Change, value *datum.Value) error {
+	raw, err := s.versionUpTo(ctx, t, *deletion, lineage[len(lineage)-1].table.Schema().Version)
 	if err != nil {
 		return err
 	}
@@ -124,7 +140,7 @@ func (s *Undoer) inherit(ctx context.Context, t *catalog.Table, column row.Colum
 		s.warnf("column %q of %s was converted or replaced, and some restored rows lack its values", column.Name, t.QualifiedName())
 		return nil
 	}
-	r, err := p.decoder.Decode(p.table, raw)
+	p, former, err := latestKnown(lineage, raw)
 	if err != nil {
 		return err
 	}
@@ -133,7 +149,7 @@ func (s *Undoer) inherit(ctx context.Context, t *catalog.Table, column row.Colum
 	} else {
 		s.warnf("column %q of %s was added again after the deletion, and got its former values", column.Name, t.QualifiedName())
 	}
-	v, err := inZone(r.Column(p.place), column.Type.Kind, s.zone())
+	v, err := inZone(former, column.Type.Kind, s.zone())
 	if err == nil && (!v.IsNull() || !column.NotNull) {
 		*value, err = drafting.AssignColumn(column, v)
 	}

@@ -198,11 +198,11 @@ func (s *Undoer) insertOf(ctx context.Context, t, from *catalog.Table, former []
 	}
 	values, keeps := r.Values(), from == t && s.Period > 0 && s.Writer.Has(feature.Recovery) && hasDroppedColumn(t, deletion.Old)
 	for i, column := range t.Schema().Columns {
-		stored, p := values[i], predecessorAt(former[i], deletion)
+		stored, lineage := values[i], lineageAt(former[i], deletion)
 		switch {
-		case p != nil && !p.hasConverted(i, r, deletion):
-			err = s.inherit(ctx, from, column, p, deletion, &values[i])
-		case p == nil && stored.IsNull() && column.Default != nil && !column.Hidden:
+		case len(lineage) > 0 && !lineage[len(lineage)-1].hasConverted(i, r, deletion):
+			err = s.inherit(ctx, from, column, lineage, deletion, &values[i])
+		case len(lineage) == 0 && stored.IsNull() && column.Default != nil && !column.Hidden:
 			values[i], err = defaults(column, deletion)
 		case column.Type.Width > 0 && !stored.IsNull(): // it may have become shorter since
 			values[i], err = drafting.AssignColumn(column, values[i])
@@ -210,7 +210,7 @@ func (s *Undoer) insertOf(ctx context.Context, t, from *catalog.Table, former []
 		if err != nil {
 			return m, err
 		}
-		keeps = keeps && p == nil && column.Trim(values[i]) == stored
+		keeps = keeps && len(lineage) == 0 && !r.Unknown(i) && column.Trim(values[i]) == stored
 	}
 	if from != t && !completeKey(t, values, deletion) {
 		s.warnf("some rows of %s were not restored, because they have no value for its new primary key", t.QualifiedName())

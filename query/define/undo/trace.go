@@ -16,8 +16,6 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-const laterRows = "rows that were inserted after the drop got no value"
-
 // trace follows the rows of a partition back to their last versions that have a dropped column.
 type trace struct {
 	*Undoer
@@ -32,7 +30,7 @@ type trace struct {
 }
 
 // formerRows visits, for each current row of a partition, its last version that has a dropped column.
-// It skips the rows that were first inserted later.
+// That version is nil for a row that was first inserted later.
 func (s *Undoer) formerRows(ctx context.Context, v *materializer.View, t *catalog.Table, p log.Partition, column *materializer.DroppedColumn,
 	visit func(key, raw []byte) error,
 ) (err error) {
@@ -117,6 +115,7 @@ func (t *trace) crossDeletions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	from = min(from, log.Offset(t.inserted.Minimum()))
 	deletions := map[keyDigest]log.Offset{}
 	err = t.eachChange(ctx, t.partition, from, log.Offset(t.inserted.Maximum())+1, func(c *row.Change) error {
 		if c.Op == row.Deleted {
@@ -127,20 +126,20 @@ func (t *trace) crossDeletions(ctx context.Context) error {
 		}
 		at, ok := deletions[digestOf(c.Key)]
 		if !ok {
-			return nil
+			return t.visit(c.Key, nil)
 		}
 		return t.eachChange(ctx, t.partition, at, at+1, func(deletion *row.Change) error {
-			if same, err := haveSameValues(t.table, deletion.Old, c.New); !same {
+			same, err := haveSameValues(t.table, deletion.Old, c.New)
+			if err != nil {
 				return err
 			}
-			t.inserted.Remove(uint64(c.Offset))
+			if !same {
+				return t.visit(c.Key, nil)
+			}
 			return t.reach(c.Key, deletion.Old, deletion.Previous)
 		})
 	})
-	if !t.inserted.IsEmpty() {
-		t.warnf(laterRows)
-		t.inserted.Clear()
-	}
+	t.inserted.Clear()
 	return err
 }
 
