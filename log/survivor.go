@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kalamlog.dev/kalam/internal/system/durable"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/entry"
 	"kalamlog.dev/kalam/log/internal/layout"
@@ -59,7 +57,7 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 			return r, fmt.Errorf("apply the raft log in %s: %w", dir, err)
 		}
 	}
-	if err := errors.Join(os.RemoveAll(dir), durable.SyncDir(vfs.Default, o.Dir)); err != nil {
+	if err := datadir.Empty(vfs.Default, dir); err != nil {
 		return r, fmt.Errorf("remove the raft log: %w", err)
 	}
 	r = Replayed{Restoring: &Restoring{log: s.log, inPlace: true}, Term: o.Identity.Recovery.Term}

@@ -38,7 +38,7 @@ func ReplaceDiverged(files vfs.FS, dir string, old, next Identity, others []stri
 		if !isReplicaName(name) && !slices.Contains(others, name) {
 			continue
 		}
-		if err := files.Rename(files.PathJoin(dir, name), files.PathJoin(aside, name)); err != nil {
+		if err := move(files, files.PathJoin(dir, name), files.PathJoin(aside, name)); err != nil {
 			return fmt.Errorf("move the diverged replica aside: %w", err)
 		}
 	}

@@ -37,6 +37,12 @@ func newReplicatedRig(t *testing.T) *clusterRig {
 func TestReplicaWithALostWriteIsRebuilt(t *testing.T) {
 	t.Parallel()
 	c := newReplicatedRig(t)
+	link, otherDisk := filepath.Join(c.data(2), "raft"), filepath.Join(c.dir, "other")
+	c.kill(2)
+	must(t, os.Rename(link, otherDisk))
+	must(t, os.Symlink(otherDisk, link))
+	c.start(2)
+	c.wantQuery(2, "SELECT id FROM d", "[[1]]")
 	before := filepath.Join(c.dir, "before")
 	c.servers[1].Signal(syscall.SIGSTOP)
 	c.copyTree(c.data(1), before)
@@ -53,6 +59,9 @@ func TestReplicaWithALostWriteIsRebuilt(t *testing.T) {
 	c.wantQuery(2, "SELECT list(id ORDER BY id) FROM d", "[[[1,3]]]")
 	c.wantSameReplicas(1, "[1 2]")
 
+	if target, err := os.Readlink(link); target != otherDisk {
+		t.Errorf("the Raft log has left its disk: %v", err)
+	}
 	must(t, os.RemoveAll(filepath.Join(c.data(2), "diverged.2")))
 	if c.problemOf(2, 1) != "" || !c.exports(2, "kalam_node_diverged 0") {
 		t.Errorf("without the old replica, node 2 has the problem %q", c.problemOf(2, 1))
