@@ -12,7 +12,9 @@ import (
 	"sort"
 
 	"kalamlog.dev/kalam/internal/format/size"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/large"
 )
 
 const (
@@ -69,12 +71,15 @@ func (s *spool) spill() error {
 	n := int64(len(block))
 	s.blocks = append(s.blocks, spoolEnd{s.count, s.before(len(s.blocks)).bytes + n})
 	s.conn.objects.spooled += n
-	if server.spooled.Add(n) > cmp.Or(server.MaxSpooled, math.MaxInt64) || s.conn.objects.spooled > maxSpooledBytes {
+	total := server.spooled.Add(n)
+	if total > cmp.Or(server.MaxSpooled, math.MaxInt64) || s.conn.objects.spooled > maxSpooledBytes {
 		return pgError("53400", "the rows of open cursors exceed the limit for temporary files").
 			WithHint("a connection may use %s, and all together limits.query_spill; a query without a cursor needs no file", size.Bytes(maxSpooledBytes))
 	}
-	if err := server.Engine.Log.Room(); err != nil {
-		return err
+	// Reads continue on a full disk, but must leave space for the flushes that free it.
+	if l := server.Engine.Log; l.IsShort() || total > l.Spare()/2 && !l.HasRoom(large.DiskMargin) {
+		return problem.New(problem.DiskFull, "not enough disk space for the rows of open cursors").
+			WithHint("free some space beyond limits.min_free; a query without a cursor needs no file")
 	}
 	if s.path == "" {
 		s.path = filepath.Join(server.SpoolDir, rand.Text())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
@@ -34,10 +35,14 @@ func (r *Rows) Subset(indexes []int) *Rows { return &Rows{whole: r, indexes: ind
 func (r *Rows) Add(values []datum.Value) error {
 	s := &r.spool
 	if size := len(s.data); size > cmp.Or(s.disk.Memory, defaultMemory) {
-		if err := s.flushWith(r.write); err != nil {
+		switch err := s.flushWith(r.write); {
+		case err == nil:
+			r.written += int64(size)
+		case s.file == nil && size <= defaultMemory && problem.Is(err, problem.DiskFull):
+			s.disk.Memory = defaultMemory // reads continue on a full disk
+		default:
 			return err
 		}
-		r.written += int64(size)
 	}
 	s.data = AppendValues(s.data, values)
 	r.ends = append(r.ends, r.written+int64(len(s.data)))
