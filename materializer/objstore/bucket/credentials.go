@@ -34,7 +34,7 @@ func (o *Options) providers() []credentials.Provider {
 		keys := credentials.Value{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SignerType: credentials.SignatureV4}
 		return []credentials.Provider{&credentials.Static{Value: keys}}
 	}
-	all := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
+	all := []credentials.Provider{&credentials.EnvAWS{}, &profile{}}
 	if o.MetadataLookup && !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
 		all = append(all, &credentials.IAM{Client: &http.Client{Timeout: metadataTimeout}})
 	}

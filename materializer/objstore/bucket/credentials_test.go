@@ -89,6 +89,19 @@ func TestFailuresOfACredentialProcessAreRetried(t *testing.T) {
 	}
 }
 
+func TestCredentialProcessWithoutArguments(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "process")
+	script := fmt.Sprintf(`echo '{"Version": 1, "AccessKeyId": "%s", "SecretAccessKey": "%s"}'`, s3test.AccessKey, s3test.SecretKey)
+	must(t, os.WriteFile(program, []byte("#!/bin/sh\n"+script), 0o700))
+	for name, before := range map[string]string{"credentials": "", "config": "[profile p]\n"} {
+		t.Run(name, func(t *testing.T) {
+			useProfile(t, before+"credential_process = "+program)
+			b, _ := openSigned(t, 0)
+			must(t, put(t, b, "x", "x"))
+		})
+	}
+}
+
 func TestFailedRenewalReportsItsCause(t *testing.T) {
 	fail := useProcess(t)
 	b, _ := openSigned(t, 0)
