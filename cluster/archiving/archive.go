@@ -35,6 +35,7 @@ type store interface {
 	Get(ctx context.Context, key string, w io.Writer) error
 	Stat(ctx context.Context, key string) (bucket.Info, error)
 	List(ctx context.Context, folder string) ([]bucket.Entry, error)
+	Sizes(ctx context.Context, folder string) (map[string]int64, error)
 	Delete(ctx context.Context, e bucket.Entry) error
 	Close()
 }
@@ -45,6 +46,7 @@ type Archive struct {
 	store    store
 	encoder  *zstd.Encoder
 	decoder  *zstd.Decoder
+	uploads  uploads
 }
 
 // Open returns the archive in a directory or at an s3:// URL, without accessing it. For o, see
@@ -69,8 +71,9 @@ func (a *Archive) Close() { a.store.Close() }
 func (a *Archive) pathOf(key string) string { return a.location + "/" + rootFolder + "/" + key }
 
 var (
-	errMissing  = errors.New("it is missing")
-	errChecksum = errors.New("wrong checksum")
+	errMissing   = errors.New("it is missing")
+	errTruncated = errors.New("it is truncated")
+	errChecksum  = errors.New("wrong checksum")
 )
 
 func (a *Archive) damaged(key string, err error) error {
@@ -88,24 +91,31 @@ func (a *Archive) get(ctx context.Context, key string, w io.Writer) error {
 	return err
 }
 
+// has reports whether an object exists, and is not known to be truncated.
 func (a *Archive) has(ctx context.Context, key string) (bool, error) {
-	_, err := a.store.Stat(ctx, key)
+	info, err := a.store.Stat(ctx, key)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	return err == nil, err
+	return err == nil && a.uploads.isWhole(key, info.Size), err
 }
 
-// names returns the complete objects below a folder, relative to it.
+// names returns the objects below a folder, relative to it. A truncated one has the value false.
 func (a *Archive) names(ctx context.Context, folder string) (map[string]bool, error) {
-	entries, err := a.store.List(ctx, folder)
-	names := make(map[string]bool, len(entries))
-	for _, e := range entries {
-		if e.Upload == "" {
-			names[strings.TrimPrefix(e.Key, folder+"/")] = true
-		}
+	sizes, err := a.store.Sizes(ctx, folder)
+	names := make(map[string]bool, len(sizes))
+	for key, size := range sizes {
+		names[strings.TrimPrefix(key, folder+"/")] = a.uploads.isWhole(key, size)
 	}
 	return names, err
+}
+
+func (a *Archive) put(ctx context.Context, key string, content io.ReaderAt, size int64) error {
+	err := a.store.Put(ctx, key, content, size)
+	if err == nil {
+		a.uploads.add(key, size)
+	}
+	return err
 }
 
 // sealOf covers the key, so that an object is valid only under its own name.
@@ -120,7 +130,7 @@ func sealOf(key string, body []byte) []byte {
 func (a *Archive) write(ctx context.Context, key string, content []byte) error {
 	object := a.encoder.EncodeAll(content, []byte{formatVersion})
 	object = append(object, sealOf(key, object)...)
-	return a.store.Put(ctx, key, bytes.NewReader(object), int64(len(object)))
+	return a.put(ctx, key, bytes.NewReader(object), int64(len(object)))
 }
 
 // read returns the content of a sealed object.

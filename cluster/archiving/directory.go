@@ -104,6 +104,27 @@ func (d directory) List(ctx context.Context, folder string) ([]bucket.Entry, err
 	})
 }
 
+func (d directory) Sizes(ctx context.Context, folder string) (map[string]int64, error) {
+	entries, err := d.List(ctx, folder)
+	if err != nil {
+		return nil, err
+	}
+	return detached(ctx, func() (map[string]int64, error) {
+		sizes := make(map[string]int64, len(entries))
+		for _, e := range entries {
+			if e.Upload != "" {
+				continue
+			}
+			if info, err := os.Stat(d.path(e.Key)); err == nil {
+				sizes[e.Key] = info.Size()
+			} else if !errors.Is(err, fs.ErrNotExist) {
+				return nil, err
+			}
+		}
+		return sizes, nil
+	})
+}
+
 // Delete also removes the folders that become empty.
 func (d directory) Delete(ctx context.Context, e bucket.Entry) error {
 	_, err := detached(ctx, func() (any, error) {

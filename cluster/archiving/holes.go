@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -29,7 +30,7 @@ func (h history) stretches() (all []stretch) {
 	return all
 }
 
-// inventory finds missing objects by their names. It lists each folder once, so it must be newer
+// inventory finds missing and truncated objects. It lists each folder once, so it must be newer
 // than the descriptions of the runs that it checks.
 type inventory struct {
 	archive *Archive
@@ -77,7 +78,11 @@ func (v *inventory) checkLog(ctx context.Context, s stretch) error {
 			if err != nil {
 				return err
 			}
-			if _, reached := r.logKeys(names, g, after, to); reached < to {
+			keys, reached := r.logKeys(names, g, after, to)
+			if i := slices.IndexFunc(keys, func(key string) bool { return !names[path.Base(key)] }); i >= 0 {
+				return v.archive.damaged(keys[i], errTruncated)
+			}
+			if reached < to {
 				return v.archive.missingEntry(r, g, reached+1)
 			}
 		}
@@ -94,8 +99,13 @@ func (v *inventory) checkParts(ctx context.Context, s stretch) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(needed, func(name string) bool { return !stored[name] }); i >= 0 {
-		return v.archive.damaged(s.route[0].partKey(needed[i]), errMissing)
+	for _, name := range needed {
+		switch whole, exists := stored[name]; {
+		case !exists:
+			return v.archive.damaged(s.route[0].partKey(name), errMissing)
+		case !whole:
+			return v.archive.damaged(s.route[0].partKey(name), errTruncated)
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package archiving
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -62,6 +63,11 @@ func TestHoles(t *testing.T) {
 		firstLost = "12-33 damaged, 33-40"
 		lastLost  = "12-33, 33-40 damaged"
 	)
+	losses := map[string]func(string) error{
+		"removed":   os.Remove,
+		"emptied":   func(name string) error { return os.Truncate(name, 0) },
+		"truncated": func(name string) error { return os.Truncate(name, sha256.Size) },
+	}
 	for name, c := range map[string]struct {
 		lost    string
 		ranges  string
@@ -82,20 +88,22 @@ func TestHoles(t *testing.T) {
 		"description of the backup":    {"c/" + runID(3) + "/base", lastLost, true, 0},
 		"chunk of both backups":        {"c/parts/shared", "12-40 damaged", true, 1},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			a, current := sampleArchive(t)
-			must(t, os.Remove(filepath.FromSlash(a.pathOf(c.lost))))
-			if got := describeRanges(t, a); got != c.ranges {
-				t.Errorf("the ranges are %s, want %s", got, c.ranges)
-			}
-			for whole, earlier := range map[bool]int{false: 0, true: c.earlier} {
-				found, err := a.checkHistory(t.Context(), current, whole)
-				if err != nil || (found.latest != nil) != c.latest || len(found.earlier) != earlier {
-					t.Errorf("whole=%t: found %+v, %v", whole, found, err)
+		for how, lose := range losses {
+			t.Run(name+" "+how, func(t *testing.T) {
+				t.Parallel()
+				a, current := sampleArchive(t)
+				must(t, lose(filepath.FromSlash(a.pathOf(c.lost))))
+				if got := describeRanges(t, a); got != c.ranges {
+					t.Errorf("the ranges are %s, want %s", got, c.ranges)
 				}
-			}
-		})
+				for whole, earlier := range map[bool]int{false: 0, true: c.earlier} {
+					found, err := a.checkHistory(t.Context(), current, whole)
+					if err != nil || (found.latest != nil) != c.latest || len(found.earlier) != earlier {
+						t.Errorf("whole=%t: found %+v, %v", whole, found, err)
+					}
+				}
+			})
+		}
 	}
 }
 

@@ -81,7 +81,7 @@ func (o *Options) uploadFile(ctx context.Context, r run, f *manifest.File, by lo
 		return cmp.Or(context.Cause(ctx), o.explainUnreadable(f, err))
 	}
 	defer content.Close()
-	return o.Archive.store.Put(ctx, r.partKey(sum), content, content.Size())
+	return o.Archive.put(ctx, r.partKey(sum), content, content.Size())
 }
 
 // openFile opens a data file, and verifies it.

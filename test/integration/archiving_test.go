@@ -139,7 +139,7 @@ func TestShutdownArchivesLastWrites(t *testing.T) {
 
 func TestHoleInTheArchiveIsClosed(t *testing.T) {
 	t.Parallel()
-	for name, pattern := range map[string]string{"entry": "/*/*/*/log/1/*", "data file": "/*/*/parts/*[^z]"} {
+	for name, pattern := range map[string]string{"entry": "/*/*/*/log/1/*", "data file": "/*/*/parts/*[^z]", "truncated": "/*/*/parts/*[^z]"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, dir := testConfig(t.TempDir()), t.TempDir()
@@ -153,7 +153,11 @@ func TestHoleInTheArchiveIsClosed(t *testing.T) {
 			objects, err := filepath.Glob(dir + pattern)
 			must(t, err)
 			objects = slices.DeleteFunc(objects, func(name string) bool { return strings.HasSuffix(name, ".tmp") })
-			must(t, os.Remove(objects[len(objects)-1]))
+			if last := objects[len(objects)-1]; name == "truncated" {
+				must(t, os.Truncate(last, 100))
+			} else {
+				must(t, os.Remove(last))
+			}
 			if name == "entry" { // the next base backup uploads a data file again
 				listing := s.exits(0, "backup", "list", dir)
 				s.want(listing, "\ndamaged ")

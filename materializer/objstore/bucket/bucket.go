@@ -157,16 +157,32 @@ type Entry struct {
 	Upload string // ID of the upload, "" for an object
 }
 
+// Sizes returns the sizes of the objects under a folder, by their keys.
+func (b *Bucket) Sizes(ctx context.Context, folder string) (sizes map[string]int64, err error) {
+	err = b.do(ctx, "list", func() (int64, error) {
+		sizes = map[string]int64{}
+		return 0, b.eachObject(ctx, folder, func(key string, size int64) { sizes[key] = size })
+	})
+	return sizes, err
+}
+
+func (b *Bucket) eachObject(ctx context.Context, folder string, f func(key string, size int64)) error {
+	for o := range b.client.ListObjectsIter(ctx, b.o.Name, minio.ListObjectsOptions{Prefix: b.o.Prefix + folder + "/", Recursive: true}) {
+		if o.Err != nil {
+			return o.Err
+		}
+		f(strings.TrimPrefix(o.Key, b.o.Prefix), o.Size)
+	}
+	return nil
+}
+
 // List returns the objects and incomplete uploads under a folder.
 func (b *Bucket) List(ctx context.Context, folder string) (entries []Entry, err error) {
 	prefix := b.o.Prefix + folder + "/"
 	err = b.do(ctx, "list", func() (_ int64, err error) {
 		entries = nil // of an earlier attempt
-		for o := range b.client.ListObjectsIter(ctx, b.o.Name, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
-			if o.Err != nil {
-				return 0, o.Err
-			}
-			entries = append(entries, Entry{Key: strings.TrimPrefix(o.Key, b.o.Prefix)})
+		if err := b.eachObject(ctx, folder, func(key string, _ int64) { entries = append(entries, Entry{Key: key}) }); err != nil {
+			return 0, err
 		}
 		uploads, err := b.listUploads(ctx, prefix)
 		entries = append(entries, uploads...)
