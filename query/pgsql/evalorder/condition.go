@@ -124,6 +124,36 @@ func isRepeatable(c *sqltree.Node) bool {
 		})
 }
 
+// rejectsNulls reports whether a condition is known to fail if all its columns are NULL.
+func rejectsNulls(c *sqltree.Node) bool {
+	switch {
+	case c.Is(sqltree.Group) && len(c.Args) == 1, c.Is(sqltree.Infix) && c.Text == "AND":
+		return slices.ContainsFunc(c.Args, rejectsNulls)
+	case c.Is(sqltree.Infix) && c.Text == "OR":
+		return !slices.ContainsFunc(c.Args, func(n *sqltree.Node) bool { return !rejectsNulls(n) })
+	case c.Is(sqltree.Postfix) && (c.Text == "IS NOT NULL" || c.Text == "IS TRUE"), c.Is(sqltree.Infix) && c.Text == "IN":
+		return propagatesNull(c.Args[0])
+	case c.Is(sqltree.Infix) && c.Text == "= ANY":
+		array, _ := c.Args[1].Unwrap(sqltree.Group)
+		if array.IsCall("coalesce") && array.Arg(1).String() == "ARRAY[NULL]" {
+			array = array.Args[0]
+		}
+		return propagatesNull(c.Args[0]) || propagatesNull(array)
+	}
+	return propagatesNull(c)
+}
+
+// propagatesNull reports whether an expression is known to be NULL if all its columns are.
+func propagatesNull(n *sqltree.Node) bool {
+	switch {
+	case n.Is(sqltree.Infix) && slices.Contains([]string{"=", "<>", "<", "<=", ">", ">=", "LIKE", "+", "-", "*", "%"}, n.Text), isDivision(n):
+		return slices.ContainsFunc(n.Args, propagatesNull)
+	case n.Is(sqltree.Group) && len(n.Args) == 1, n.Is(sqltree.Cast), n.IsCall("abs", "rtrim", "pg_array_contains"):
+		return propagatesNull(n.Args[0])
+	}
+	return isPath(n)
+}
+
 // isVersionTest reports whether a condition may be the expected version of a write, which must stay a
 // condition of its own.
 func isVersionTest(c *sqltree.Node) bool {

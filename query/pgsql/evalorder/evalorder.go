@@ -29,7 +29,7 @@ const maxRepeated = 16 << 10
 //   - a condition with a division or a conversion runs after the earlier and the simple conditions on its
 //     table;
 //   - AND and OR outside of conditions skip such operands once their result is known;
-//   - a call in FROM runs after the conditions of WHERE on the row that it receives.
+//   - a call in FROM runs after the conditions of WHERE and ON on the row that it receives.
 //
 // It may add conditions to the steps that the tree reads, so these must be ordered afterwards.
 func Apply(tree *sqltree.Node, steps Steps) *sqltree.Node {

@@ -1,6 +1,7 @@
 package evalorder
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -11,23 +12,66 @@ import (
 // Steps has the queries that a statement runs separately, by the names of their relations.
 type Steps map[string]**sqltree.Node
 
-// restrictInputs makes the calls in the FROM clauses of n wait for WHERE. DuckDB would apply many conditions
-// only to the result of a subquery or a join.
+// restrictInputs makes the calls in the FROM clauses of n wait for WHERE and ON. DuckDB would apply many
+// conditions only to the result of a subquery or a join.
 func (s Steps) restrictInputs(n *sqltree.Node) *sqltree.Node {
-	if where := clause(n, sqltree.Where); where != nil && isQuery(n) {
-		own := preservedAliases(n.Args...)
-		conditions := own.cheap(where.Arg(0).Conjuncts())
-		for _, alias := range own {
-			n = s.restrictItem(n, alias, aliases{alias}.about(conditions))
-		}
-		n = n.MapArgs(func(c *sqltree.Node) *sqltree.Node {
-			if len(conditions) > 0 && (c.Is(sqltree.From) || c.Is(sqltree.Using)) {
-				return guardCalls(c, conditions)
-			}
-			return c
-		})
+	if isQuery(n) {
+		n = s.restrictByOn(s.restrictByWhere(n))
 	}
 	return n.MapArgs(s.restrictInputs)
+}
+
+func (s Steps) restrictByWhere(q *sqltree.Node) *sqltree.Node {
+	where := clause(q, sqltree.Where).Arg(0).Conjuncts()
+	own := preservedAliases(q.Args...)
+	for _, alias := range aliasesOf(q.Args...) {
+		if !slices.Contains(own, alias) && slices.ContainsFunc(aliases{alias}.about(where), rejectsNulls) {
+			own = append(own, alias) // the rows that an outer join adds for this item fail that condition
+		}
+	}
+	conditions := own.cheap(where)
+	if len(conditions) == 0 {
+		return q
+	}
+	return s.restrictItems(q, own, conditions).MapArgs(func(c *sqltree.Node) *sqltree.Node {
+		if c.Is(sqltree.From) || c.Is(sqltree.Using) {
+			return guardCalls(c, conditions)
+		}
+		return c
+	})
+}
+
+// restrictByOn applies the conditions of each join to those sides whose rows need a match.
+func (s Steps) restrictByOn(q *sqltree.Node) *sqltree.Node {
+	from := cmp.Or(clause(q, sqltree.From), clause(q, sqltree.Using))
+	if from == nil {
+		return q
+	}
+	outsideQueries(from, func(n *sqltree.Node) bool {
+		join := n.Arg(0)
+		if !n.Is(sqltree.On) || !join.Is(sqltree.Join) {
+			return false
+		}
+		var own aliases
+		switch join.Text {
+		case "INNER":
+			own = preservedAliases(join)
+		case "LEFT":
+			own = preservedAliases(join.Args[1])
+		case "RIGHT":
+			own = preservedAliases(join.Args[0])
+		}
+		q = s.restrictItems(q, own, own.cheap(n.Arg(1).Conjuncts()))
+		return false
+	})
+	return q
+}
+
+func (s Steps) restrictItems(q *sqltree.Node, own aliases, conditions []*sqltree.Node) *sqltree.Node {
+	for _, alias := range own {
+		q = s.restrictItem(q, alias, aliases{alias}.about(conditions))
+	}
+	return q
 }
 
 // preservedAliases is like aliasesOf for FROM and USING, but omits the items that an outer join can replace
