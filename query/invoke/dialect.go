@@ -119,6 +119,13 @@ func (r *resolver) rewrite(start, end int) string {
 		if isAny(t, "select set where group order having returning with") || t.Is("from") && (clause != "" || i == start) && !r.at(i-1).Is("distinct") {
 			clause = t.Name()
 		}
+		if r.isKeyword(i, "where having") {
+			if text, condition := r.effectsLast(i); text != "" {
+				replace(condition.start, condition.end, " "+text+" ")
+				i = condition.end - 1 // its last token opens no bracket
+				continue
+			}
+		}
 		if first, ok := r.callAt(i, clause); ok && r.tokens[first].Start >= copied {
 			replace(first, next, r.call(first, i, clause))
 		} else if next > i+2 {

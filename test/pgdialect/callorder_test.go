@@ -47,6 +47,33 @@ func TestCallsWaitForJoins(t *testing.T) {
 	}
 }
 
+func TestEffectsWaitInKalamsDialect(t *testing.T) {
+	server := startProcess(t)
+	c, client := connect(t, urlOf(server)), process.Client{URL: server.URL}
+	expect(t, c, `CREATE TABLE sent (id int); CREATE TABLE t (id int PRIMARY KEY, tags text[], "end" int);
+		INSERT INTO t SELECT i, ARRAY[CASE i WHEN 7 THEN 'due' END], i FROM generate_series(1, 2100) i;
+		CREATE FUNCTION send(n int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN INSERT INTO sent VALUES (n); RETURN true; END'`, "[]")
+	for _, sql := range []string{
+		"SELECT id FROM t WHERE 'due' = ANY (tags) AND send(id)",
+		"SELECT id FROM t WHERE(send(id) AND id % 5000 BETWEEN 7 AND 7)ORDER BY id",
+		"SELECT id FROM t WHERE send(id) AND CASE WHEN id > 6 AND id < 8 OR id < 0 THEN true END AND t.end > 0",
+		"SELECT id FROM t WHERE send(id) AND (abs(id) = 7 OR id < 0) AND random() < 2",
+		"SELECT id FROM t WHERE send(id) AND id IN (SELECT id FROM t WHERE id > 6 AND id < 8) UNION ALL SELECT 1",
+		"SELECT count(*) FROM t JOIN t u USING (id) WHERE 'due' = ANY (u.tags) AND send(t.id) GROUP BY u.id",
+		"SELECT id FROM t GROUP BY id HAVING send(id) AND sum(id) = 7",
+		"SELECT * FROM (SELECT id FROM t WHERE send(id) AND abs(id) = 7) q",
+		"UPDATE t SET tags = tags WHERE send(id) AND id % 5000 = 7 RETURNING id",
+		"DELETE FROM t WHERE 'due' = ANY (tags) AND NOT send(id)",
+		"INSERT INTO t SELECT * FROM t WHERE 'due' = ANY (tags) AND send(id) ON CONFLICT DO NOTHING",
+	} {
+		t.Run(sql, func(t *testing.T) {
+			_, err := client.SQL(t.Context(), sql)
+			must(t, err)
+			expect(t, c, "WITH d AS (DELETE FROM sent RETURNING id) SELECT count(*), min(id) FROM d", "[[1 7]]")
+		})
+	}
+}
+
 // The guard of a call must not hide the conditions that select a key.
 func TestGuardedConditionsUseKeys(t *testing.T) {
 	c := connect(t, startKalam(t))
