@@ -98,11 +98,10 @@ func (a ddlTranslator) stored(n *pg.Node, names []*pg.Node) *query {
 	if len(names) > len(q.targets) {
 		a.fail(-1, problem.SyntaxError, "too many column names were specified")
 	}
-	if (len(names) > 0 || len(q.targets) == 0) && q.set != nil {
-		q = a.wrap(q)
-	}
 	if len(q.targets) == 0 {
-		q.targets = []target{{typed: of(pgvalue.Bool, sqltree.True), name: pgcatalog.NoColumns}}
+		q = a.withPlaceholder(q)
+	} else if len(names) > 0 && q.set != nil {
+		q = a.wrap(q)
 	}
 	for i, name := range words(names) {
 		q.targets[i].name = name
@@ -122,6 +121,15 @@ func (a ddlTranslator) stored(n *pg.Node, names []*pg.Node) *query {
 			a.fail(-1, problem.DuplicateColumn, "column %q specified more than once", t.name)
 		}
 	}
+	return q
+}
+
+// withPlaceholder gives a query without columns the column pgcatalog.NoColumns.
+func (a *analyzer) withPlaceholder(q *query) *query {
+	if q.set != nil {
+		q = a.wrap(q)
+	}
+	q.targets = []target{{typed: of(pgvalue.Bool, sqltree.True), name: pgcatalog.NoColumns}}
 	return q
 }
 

@@ -135,7 +135,11 @@ func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	} else {
 		q := a.query(sel, &scope{parent: outer})
 		columns := w.inserted(st.Cols, len(q.targets))
-		clauses = append(clauses, columnList(columns), overriding(st.Override), w.assignedQuery(q, columns))
+		if len(columns) == 0 {
+			clauses = append(clauses, a.withPlaceholder(q).node())
+		} else {
+			clauses = append(clauses, columnList(columns), overriding(st.Override), w.assignedQuery(q, columns))
+		}
 	}
 	clauses = append(clauses, w.onConflict(st.OnConflictClause))
 	w.declareXmax()

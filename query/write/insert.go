@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write/privilege"
@@ -396,6 +397,9 @@ func (in *inserter) Begin(columns []result.Column) error {
 		if in.refused = in.resolve(); in.refused != nil {
 			return in.refused
 		}
+	}
+	if _, stored := in.schema.Column(pgcatalog.NoColumns); !stored && len(in.Columns) == 0 && len(columns) == 1 && columns[0].Name == pgcatalog.NoColumns {
+		columns = nil
 	}
 	if len(columns) > len(in.places) || len(in.Columns) > 0 && len(columns) != len(in.places) {
 		in.refused = problem.New(problem.SyntaxError, "%s takes %d columns and the query returns %d", in.table.QualifiedName(), len(in.places), len(columns)).
