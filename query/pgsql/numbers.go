@@ -67,7 +67,7 @@ func (a numerics) result(q *query) *query {
 	if a.Embedding != nil || a.out.Procedure != nil {
 		spell = digits.Passed
 	}
-	return a.convert(q, func(_ int, x typed) typed {
+	q = a.convert(q, func(_ int, x typed) typed {
 		if text := spelled(x, q, spell); text != nil && !a.stores {
 			return typed{Node: text, Type: x.Type.WithOwnScale()}
 		}
@@ -76,6 +76,10 @@ func (a numerics) result(q *query) *query {
 		}
 		return x
 	}, true)
+	if q.operation == nil || a.stores || a.Standing {
+		return q
+	}
+	return a.withAllDigits(q)
 }
 
 // argument returns the value that a callback passes to a routine. A number has the scale with which it

@@ -22,6 +22,7 @@ type query struct {
 	group      []typed
 	having     *sqltree.Node
 	set        *sqltree.Node // a set operation, which replaces all from distinct to having
+	operation  *setOperation // the source of set, or nil
 	order      []pgfunc.Sort
 	tail       tail
 	oneRow     bool  // it aggregates all its input, or has none

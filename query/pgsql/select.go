@@ -160,20 +160,8 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	if self != nil && self.referenced {
 		a.checkRecursion(self, q.targets)
 	}
-	term := func(t *query, chained bool) *sqltree.Node {
-		t = a.convert(t, func(i int, x typed) typed {
-			x = a.coerce(x, q.targets[i].Type, pgfunc.Implicit, -1)
-			if !a.release04 {
-				x = pgfunc.Covered(x, q.targets[i].Type)
-			}
-			return pgfunc.Unpadded(x)
-		}, false)
-		if t.with == nil && t.tail == (tail{}) && len(t.order) == 0 && (t.set == nil || chained) {
-			return t.node()
-		}
-		return t.nested()
-	}
-	q.set = sqltree.Set.With(op+when(st.All, " ALL"), term(left, st.Larg.Op == st.Op), term(right, false))
+	q.operation = &setOperation{op + when(st.All, " ALL"), left, right, st.Larg.Op == st.Op}
+	q.set = a.combined(q.operation, q.targets)
 	if len(st.LockingClause) > 0 {
 		a.unsupported(-1, "a locking clause with "+op)
 	}
