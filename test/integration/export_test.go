@@ -252,6 +252,7 @@ func TestExportAndLoadKeepOwners(t *testing.T) {
 		s.load(file, "--table", "old_"+format)
 		s.load(file, "--table", "new_"+format)
 		s.load(file, "--table", "keyed_"+format, "--key", "_user,id")
+		s.want(s.cell(`SELECT string_agg(name, ' ') FROM system.columns WHERE "table" = 'new_`+format+`' AND name IN ('id', 'row_id')`), "id")
 		for _, table := range []string{"old_", "new_", "keyed_"} {
 			if got := rowsOf(table + format); got != want {
 				t.Errorf("%s has %s, want %s", table+format, got, want)

@@ -177,16 +177,18 @@ func (c *column) plainType() datum.Type {
 	return datum.Type{Kind: datum.Text}
 }
 
-// unique reports whether the name suggests a key and all values are different.
-func (c *column) unique() bool {
+// unique reports whether the name suggests a key and all values are different. If owners has a hash for
+// each value, only those of one owner need to differ.
+func (c *column) unique(owners []uint64) bool {
 	if c.keys == nil || len(c.keys) != c.values {
 		return false
 	}
-	slices.Sort(c.keys)
-	for i := 1; i < len(c.keys); i++ {
-		if c.keys[i] == c.keys[i-1] {
-			return false
+	keys := slices.Clone(c.keys)
+	if len(owners) == len(keys) {
+		for i, owner := range owners {
+			keys[i] += 31 * owner
 		}
 	}
-	return true
+	slices.Sort(keys)
+	return len(slices.Compact(keys)) == c.values
 }

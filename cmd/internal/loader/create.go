@@ -38,7 +38,7 @@ func (j *job) define(found *survey) (*definition, error) {
 		d.key = append(d.key, f.name)
 	}
 	if len(d.key) == 0 && !j.Stream {
-		if i := found.key(j.fields); i >= 0 {
+		if i := found.key(j.fields, d.perUser); i >= 0 {
 			d.key = []string{j.fields[i].name}
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
+
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -45,6 +47,7 @@ type survey struct {
 	columns []*column
 	hashes  []uint64 // of the rows
 	ascii   []uint64 // by row: hash of the ASCII characters of the rows up to it
+	owners  []uint64 // hashes of the values of a first column _user
 	fault   error    // of the first row that cannot be loaded
 	ragged  bool     // a row has too few cells
 	notes   notes
@@ -289,18 +292,26 @@ func (s *survey) add(r *row, names []string) {
 		return
 	}
 	for i := range r.values {
-		s.columns[r.values[i].column].add(&r.values[i])
+		v := &r.values[i]
+		s.columns[v.column].add(v)
+		if v.column == 0 && names[0] == ownerColumn.name {
+			s.owners = append(s.owners, xxhash.Sum64(v.text))
+		}
 	}
 }
 
 // key returns the place of the column that can be the primary key, or -1.
-func (s *survey) key(fields []field) int {
+func (s *survey) key(fields []field, perUser bool) int {
+	var owners []uint64
+	if perUser {
+		owners = s.owners
+	}
 	rows := 0
 	for _, c := range s.columns {
 		rows = max(rows, c.values)
 	}
 	return slices.IndexFunc(fields, func(f field) bool {
-		return f.typ.Kind != datum.JSON && f.typ.Kind != datum.List && f.column.unique() && (s.fault != nil && f.column.values == rows || f.column.values == len(s.hashes))
+		return f.typ.Kind != datum.JSON && f.typ.Kind != datum.List && f.column.unique(owners) && (s.fault != nil && f.column.values == rows || f.column.values == len(s.hashes))
 	})
 }
 
