@@ -144,6 +144,7 @@ type analyzer struct {
 	definer parse.Definer // of an inlined SECURITY DEFINER function
 
 	userSources []*source                        // the relations with the rows of users
+	mergesUser  bool                             // see mergedValues
 	lockedRows  map[*pg.SelectStmt]*sqltree.Node // see confined
 
 	groupedKeys []catalog.ViewUse // see Grouping
@@ -201,6 +202,9 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 	}
 	a.staging.finish(&a.out)
 	named := namedAmong(a.userSources)
+	if named == nil && a.mergesUser {
+		named = map[int32]bool{}
+	}
 	a.out.NamesUser = named != nil
 	if a.needsConfinement() {
 		o.named = named

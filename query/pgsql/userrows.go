@@ -109,6 +109,17 @@ func (w writer) returnedTargets(list []*pg.Node) []target {
 	return w.targets(list, w.scope)
 }
 
+// mergedValues translates the INSERT of a MERGE. Its column _user lets it add rows for any user, but does
+// not widen the rows that are matched.
+func (w writer) mergedValues(c *pg.MergeWhenClause, s *scope) []*sqltree.Node {
+	src := w.table.sources[0]
+	defer func(named bool) {
+		w.mergesUser = w.mergesUser || src.namesUser && slices.Contains(w.userSources, src)
+		src.namesUser = named
+	}(src.namesUser)
+	return w.valuesClauses(c.TargetList, c.Override, [][]*pg.Node{c.Values}, s)
+}
+
 // allOf returns the conjunction of two optional conditions.
 func allOf(x, y *sqltree.Node) *sqltree.Node {
 	if y == nil {

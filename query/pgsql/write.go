@@ -316,7 +316,7 @@ func (w writer) mergeAction(c *pg.MergeWhenClause, source from) *sqltree.Node {
 	case pg.CmdType_CMD_UPDATE:
 		return sqltree.When.Of(test, sqltree.Clause.With("UPDATE", w.sets(c.TargetList, s)))
 	case pg.CmdType_CMD_INSERT:
-		return sqltree.When.Of(test, sqltree.Clause.With("INSERT", w.valuesClauses(c.TargetList, c.Override, [][]*pg.Node{c.Values}, s)...))
+		return sqltree.When.Of(test, sqltree.Clause.With("INSERT", w.mergedValues(c, s)...))
 	case pg.CmdType_CMD_DELETE:
 		return sqltree.When.Of(test, sqltree.Word.With("DELETE"))
 	default:

@@ -124,6 +124,8 @@ func TestStatementsOfRowTrigger(t *testing.T) {
 			{"DELETE FROM chats USING chats b WHERE b._user = 'bob'", "[[bob 1 -]]"},
 			{"MERGE INTO chats t USING chats s ON t.id = s.id AND s._user = 'bob' WHEN MATCHED THEN DELETE", "[[bob 1 -]]"},
 			{"MERGE INTO chats t USING chats s ON t.id = s.id AND t._user = 'bob' WHEN MATCHED THEN DELETE", "[[amy 1 -]]"},
+			{"MERGE INTO chats USING (VALUES (1), (2)) s (n) ON id = n WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT (_user, id) VALUES ('bob', n)", "[[bob 1 -] [bob 2 ]]"},
+			{"MERGE INTO chats USING (VALUES (1), (2)) s (n) ON id = n AND _user = 'bob' WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT (_user, id) VALUES ('bob', n)", "[[amy 1 -] [bob 2 ]]"},
 			{"DECLARE n int; BEGIN PERFORM FROM chats a, chats b WHERE b._user = 'bob' FOR UPDATE; GET DIAGNOSTICS n = ROW_COUNT; UPDATE chats SET preview = n; END", "[[amy 1 1] [bob 1 -]]"},
 			{"DECLARE u text; BEGIN UPDATE chats SET preview = 'x' RETURNING _user INTO u; END", "[[amy 1 x] [bob 1 -]]"},
 			// Naming _user reaches neither the functions that a statement calls, nor their callers.
