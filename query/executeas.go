@@ -3,9 +3,11 @@ package query
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
@@ -18,32 +20,91 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 	if terms.Transaction != nil && terms.Interactive() == nil { // a script has one caller
 		return write.ErrNeedsTransaction
 	}
-	if err := e.Materializer.AwaitAccess(ctx, e.Log, &identity.Caller{Name: x.User}); err != nil {
-		return err
+	if x.UserParam > 0 {
+		name := st.Params[x.UserParam-1]
+		if name.IsNull() || name.Kind() != datum.Text || name.Str() == "" {
+			return problem.New(problem.InvalidParameter, "$%d must be a text with the name of a user", x.UserParam)
+		}
+		x.User = strings.Clone(name.Str())
 	}
-	caller, err := actFor(e.Materializer.Catalog().Rights(), &st.Caller, x.User, st.Now)
-	if err == nil && caller.Login.Foreign && e.CheckForeignName != nil {
-		err = e.CheckForeignName(x.User)
-	}
+	c, err := e.callFor(ctx, st.Call, x.User)
 	if err != nil {
 		return err
 	}
 	e.Audit.Count(audit.By(&st.Caller, audit.ActFor, x.User))
-	c := *st.Call
-	c.Caller, c.Session, c.Renewed = caller, nil, e.renewalAs(st.Call, x.User)
-	c.Actor = cmp.Or(st.Actor, &st.Caller)
+	c.Enclosed = true
 	pieces, err := parse.Split(x.Statements.Of(st.Text))
 	if err != nil {
 		return within(st, x, pieces, err)
 	}
-	if err := e.check(ctx, &c, nil, pieces); err != nil {
+	if err := e.check(ctx, c, nil, pieces); err != nil {
 		return within(st, x, pieces, err)
 	}
-	ctx = identity.NewContext(ctx, caller)
+	ctx = identity.NewContext(ctx, c.Caller)
 	if terms.Transaction != nil {
-		return within(st, x, pieces, e.runWithin(ctx, &c, pieces, out))
+		return within(st, x, pieces, e.runWithin(ctx, c, pieces, out))
 	}
-	return within(st, x, pieces, e.runAll(ctx, &c, nil, pieces, terms, nil, out))
+	return within(st, x, pieces, e.runAll(ctx, c, nil, pieces, terms, nil, out))
+}
+
+// callFor returns a copy of by that runs on behalf of a user.
+func (e *Engine) callFor(ctx context.Context, by *call.Call, user string) (*call.Call, error) {
+	if err := e.Materializer.AwaitAccess(ctx, e.Log, &identity.Caller{Name: user}); err != nil {
+		return nil, err
+	}
+	caller, err := actFor(e.Materializer.Catalog().Rights(), &by.Caller, user, by.Now)
+	if err == nil && caller.Login.Foreign && e.CheckForeignName != nil {
+		err = e.CheckForeignName(user)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c := *by
+	c.Caller, c.Session, c.Renewed = caller, nil, e.renewalAs(by, user)
+	c.Actor = cmp.Or(by.Actor, &by.Caller)
+	return &c, nil
+}
+
+// describeAs describes the only statement of an EXECUTE AS USER. If the user is a parameter, which has no
+// value yet, it does so with the privileges of the caller.
+func (e *Engine) describeAs(ctx context.Context, by *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
+	parsed, err := parse.Parse(piece)
+	if err = cmp.Or(err, e.CheckCaller(&by.Caller)); err != nil {
+		return err
+	}
+	x, _ := parsed.Statement.(parse.ExecuteAs)
+	st := call.Statement{Call: by, Text: piece.Text()}
+	pieces, err := parse.Split(x.Statements.Of(st.Text))
+	if err != nil {
+		return within(st, x, pieces, err)
+	}
+	if len(pieces) != 1 {
+		return problem.New(problem.Unsupported, "EXECUTE AS USER can be prepared only with one statement").At(1).
+			WithHint("send one EXECUTE AS USER for each statement, within a transaction")
+	}
+	c := new(*by)
+	if x.UserParam == 0 {
+		if c, err = e.callFor(ctx, by, x.User); err != nil {
+			return err
+		}
+	}
+	c.Enclosed = true
+	err = e.run(identity.NewContext(ctx, c.Caller), c, pieces[0], terms, userParamSink{out, x.UserParam})
+	return within(st, x, pieces, transaction{pieces: pieces}.blame(ctx, 0, err))
+}
+
+// userParamSink extends the description of a statement to the parameter with the user's name.
+type userParamSink struct {
+	Sink
+	number int
+}
+
+func (s userParamSink) End(sum Summary) error {
+	for len(sum.Params) < s.number {
+		sum.Params = append(sum.Params, datum.Text.String())
+	}
+	sum.PostgresParams = nil // the enclosing statement derives them from Params
+	return s.Sink.End(sum)
 }
 
 // runWithin runs the statements of EXECUTE AS USER as a part of the enclosing transaction.

@@ -250,20 +250,20 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 		return err
 	}
 	terms.Interactive().ActAs(c)
-	if !c.Translated && (piece.IsPostgres() || !c.Postgres && e.postgres.DefinesCall(c, piece)) {
+	if c.IsAsSent() && (piece.IsPostgres() || !c.Postgres && e.postgres.DefinesCall(c, piece)) {
 		c = new(*c)
 		c.Postgres, c.Native = true, !c.Postgres
 	}
 	if c.Postgres {
 		return e.postgres.Run(ctx, c, piece, terms, out)
 	}
-	if !c.Translated && piece.MayDefineObject() {
+	if c.IsAsSent() && piece.MayDefineObject() {
 		if done, err := e.postgres.DefineObject(ctx, c, piece, terms, out); done {
 			return err
 		}
 	}
 	err := e.runCalling(ctx, c, piece, terms, out)
-	if problem.Is(err, problem.Unsupported) && !c.Translated && e.postgres.WritesView(c, piece) {
+	if problem.Is(err, problem.Unsupported) && c.IsAsSent() && e.postgres.WritesView(c, piece) {
 		c = new(*c)
 		c.Postgres, c.Native = true, true
 		return e.postgres.Run(ctx, c, piece, terms, out)
@@ -273,7 +273,7 @@ func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, t
 
 // runCalling runs a statement in Kalam's dialect. It may turn out to call users' functions, even through a view.
 func (e *Engine) runCalling(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) (err error) {
-	if !c.Translated && c.Calls == nil {
+	if c.IsAsSent() && c.Calls == nil {
 		if piece, err = e.postgres.ResolveCalls(c, piece); err != nil {
 			return err
 		}
@@ -286,6 +286,9 @@ func (e *Engine) runCalling(ctx context.Context, c *call.Call, piece parse.Piece
 }
 
 func (e *Engine) runResolved(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
+	if c.Describe && piece.IsExecuteAs() {
+		return e.describeAs(ctx, c, piece, terms, out)
+	}
 	if c.Describe {
 		return e.prepared.For(c).SendDescription(ctx, piece, out)
 	}

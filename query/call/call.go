@@ -67,6 +67,7 @@ type Call struct {
 	Postgres     bool                  // the statements have yet to be translated from PostgreSQL's dialect
 	Native       bool                  // Postgres is set only because the statement has no form in Kalam's dialect
 	Translated   bool                  // the statement was translated, and has PostgreSQL's meaning
+	Enclosed     bool                  // the statement is within EXECUTE AS, whose translation leaves it as it is
 	Built        *parse.Built          // the query of a translated SELECT, or nil
 	ParamTypes   []uint32              // see query.Request
 	Grown        map[string]datum.Type // see pgsql.Options
@@ -112,6 +113,9 @@ func (c *Call) Restricted() string {
 	}
 	return c.Caller.RowOwner()
 }
+
+// IsAsSent reports whether the statement has the client's text, in which nothing has been resolved yet.
+func (c *Call) IsAsSent() bool { return !c.Translated || c.Enclosed }
 
 // NamespaceOf returns the namespace of a name.
 func (c *Call) NamespaceOf(name parse.TableName) string {

@@ -79,7 +79,7 @@ func (p *processor) defineObject(ctx context.Context, piece parse.Piece, out res
 
 func (p *processor) objectStatement(text string) (_ *object.Statement, err error) {
 	c := *p.Call
-	c.Host, c.Postgres, c.Translated = p.host, false, true
+	c.Host, c.Postgres, c.Translated, c.Enclosed = p.host, false, true, false
 	if c.Renewed != nil {
 		c.Caller, err = c.Renew(p.driver.Materializer)
 	}

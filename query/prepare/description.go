@@ -6,6 +6,7 @@ import (
 	"weak"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
@@ -14,11 +15,26 @@ import (
 
 // SendDescription sends the columns and parameter types of a statement as a result without rows.
 func (p Preparer) SendDescription(ctx context.Context, piece parse.Piece, out result.Sink) error {
-	st, err := p.describe(ctx, piece, nil)
+	st, err := p.describe(ctx, piece, p.declaredByClient())
 	if err != nil {
 		return err
 	}
 	return result.Table{Columns: st.Columns}.Send(out, result.Summary{Position: p.engine.Log.Position(), Params: st.Params})
+}
+
+// declaredByClient returns the parameter types that a PostgreSQL client has declared for a statement within
+// EXECUTE AS, with "" for those to be inferred. The types of its result may depend on them.
+func (p Preparer) declaredByClient() []string {
+	if !p.Enclosed {
+		return nil
+	}
+	types := make([]string, len(p.ParamTypes))
+	for i, oid := range p.ParamTypes {
+		if t := pgvalue.Builtin(oid); t.OID != 0 && oid != pgvalue.Unknown {
+			types[i] = t.Held.String()
+		}
+	}
+	return types
 }
 
 // describe describes a statement without running it. declared has the types of its first parameters.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -64,6 +65,65 @@ func TestRightsWithinExecuteAs(t *testing.T) {
 		c.want(c.root, "SELECT count(*) FROM messages", "[[0]]")
 		c.admin("GRANT member TO amy; ALTER USER amy LOGIN; GRANT impersonator TO worker")
 	}
+}
+
+func TestExecuteAsReachesRoutines(t *testing.T) {
+	t.Parallel()
+	c := openChat(startNode(t), triggerFunction("put", "UPDATE chats SET preview = NEW.preview")+`
+		CREATE VIEW previews AS SELECT preview FROM chats; GRANT ALL ON previews TO member;
+		CREATE TRIGGER put INSTEAD OF INSERT ON previews FOR EACH ROW EXECUTE FUNCTION put();
+		CREATE FUNCTION own() RETURNS bigint LANGUAGE plpgsql AS $$ BEGIN RETURN (SELECT count(*) FROM chats); END $$;
+		CREATE FUNCTION ids() RETURNS SETOF int LANGUAGE sql AS 'SELECT id FROM chats';
+		CREATE PROCEDURE note() LANGUAGE sql AS 'INSERT INTO trail VALUES (current_user_id())'`)
+	for _, begin := range []string{"", "BEGIN"} {
+		c.run(c.worker, "DELETE FROM trail; UPDATE chats SET preview = '-'")
+		if begin != "" {
+			c.run(c.worker, begin)
+		}
+		c.want(c.worker, "EXECUTE AS USER 'amy' (SELECT own())", "[[1]]")
+		c.want(c.worker, "EXECUTE AS USER 'amy' (SELECT * FROM ids())", "[[1]]")
+		c.run(c.worker, "EXECUTE AS USER 'amy' (CALL note(); INSERT INTO previews VALUES ('new'))")
+		c.want(c.worker, allLines, "[[amy]]")
+		c.want(c.worker, allChats, "[[amy 1 new] [bob 1 -]]")
+	}
+}
+
+func TestExecuteAsTakesParameters(t *testing.T) {
+	t.Parallel()
+	c := openChat(startNode(t), touchTrigger+`; CREATE TABLE diary (n INT); GRANT ALL ON diary TO amy;
+		CREATE FUNCTION plus(n int) RETURNS bigint LANGUAGE plpgsql AS $$ BEGIN RETURN (SELECT count(*) + n FROM chats); END $$`)
+	answer := func(sql string, args ...any) string {
+		rows, _ := c.worker.Query(t.Context(), sql, args...) // CollectRows reports the error
+		values, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]any, error) { return row.Values() })
+		if err != nil {
+			return err.Error()
+		}
+		return fmt.Sprint(values)
+	}
+	const insert = "EXECUTE AS USER $1 (INSERT INTO messages VALUES ($2, $3))"
+	for _, test := range []struct {
+		sql  string
+		args []any
+		want string
+	}{
+		{insert, []any{"amy", 1, "it's hers"}, "[]"},
+		{"BEGIN", nil, "[]"},
+		{insert, []any{"bob", 1, "his"}, "[]"},
+		{"EXECUTE AS USER $2 (SELECT preview FROM chats WHERE id = $1)", []any{1, "bob"}, "[[his]]"},
+		{"EXECUTE AS USER $1 (SELECT plus($2::INT))", []any{"amy", 2}, "[[3]]"},
+		{"EXECUTE AS USER 'amy' (INSERT INTO diary VALUES ($1) RETURNING n)", []any{7}, "[[7]]"},
+		{"COMMIT", nil, "[]"},
+		{"EXECUTE AS USER 'bob' (SELECT n FROM diary WHERE n = $1)", []any{7}, "SQLSTATE 42"},
+		{insert, []any{"root", 1, "x"}, "only administrators"},
+		{insert, []any{nil, 1, "x"}, "name of a user"},
+		{insert, []any{"", 1, "x"}, "name of a user"},
+		{"EXECUTE AS USER $1 (SELECT 1; SELECT 2)", []any{"amy"}, "only with one statement"},
+	} {
+		if got := answer(test.sql, test.args...); got != test.want && (test.want[0] == '[' || !strings.Contains(got, test.want)) {
+			t.Errorf("%s with %v: got %s, want %s", test.sql, test.args, got, test.want)
+		}
+	}
+	c.want(c.root, allChats, "[[amy 1 it's hers] [bob 1 his]]")
 }
 
 func TestDroppedUserGetsNoRows(t *testing.T) {
