@@ -158,6 +158,23 @@ func TestSinkLosesTheFormerKeys(t *testing.T) {
 	}
 }
 
+func TestSinkLearnsOfErasedTombstones(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v INT) WITH (partitions = 1); ALTER TABLE d ADD PRIMARY KEY (id);
+		INSERT INTO d VALUES (1, 11), (2, 12), (3, 13); BEGIN; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v); COMMIT`)
+	end := s.fetchAt("d", 0, 0).HighWatermark
+	s.purge("PURGE FROM d WHERE id = 1")
+	for offset, lost := range map[int64]bool{0: false, 3: true, 5: true, end - 3: false, end: false} {
+		if code := s.fetchAt("d", 0, offset).ErrorCode; lost && code != kerr.OffsetOutOfRange.Code || !lost && code != 0 {
+			t.Errorf("offset %d gives error %d", offset, code)
+		}
+	}
+	if code := s.fetchAt("d.changes", 0, 3).ErrorCode; code != 0 {
+		t.Errorf("the topic without tombstones gives error %d", code)
+	}
+}
+
 func TestKeysThatRemainGetNoTombstones(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))

@@ -15,18 +15,19 @@ import (
 // remove their former keys. These tombstones are not stored: the partition of the predecessor is read a
 // second time, at the offsets that follow its end, and the last change of each row gives one.
 
-// formerKeysOf returns the stretch with the tombstones of a predecessor. There is none if that is no longer
-// kept, or if an earlier release has left no offsets for it.
-func formerKeysOf(c *catalog.Catalog, p *catalog.Predecessor, number log.PartitionID) (stretch, bool) {
-	old := c.DroppedTable(p.Table)
-	if old == nil || p.Interim || int(number) >= len(p.Ends) {
+// formerKeysOf returns the stretch with the tombstones of a predecessor of t. There is none if an earlier
+// release has left no offsets for it.
+func formerKeysOf(c *catalog.Catalog, t *catalog.Table, p *catalog.Predecessor, number log.PartitionID) (stretch, bool) {
+	if p.Interim || int(number) >= len(p.Ends) {
 		return stretch{}, false
 	}
-	end := p.Ends[number]
-	s := stretch{
-		partition: log.Partition{Table: old.ID, ID: number}, from: old.FirstOffset, end: end, keyed: old.ID,
-		shift: end - old.FirstOffset, removedAt: p.Until,
+	old, end := c.DroppedTable(p.Table), p.Ends[number]
+	s := stretch{partition: log.Partition{Table: p.Table, ID: number}, keyed: p.Table, removedAt: p.Until}
+	if old == nil { // the tombstones are lost, and openStretch reports that
+		s.from, s.end = end, min(p.Copied[number], t.FirstOffset)
+		return s, end > 0
 	}
+	s.from, s.end, s.shift = old.FirstOffset, end, end-old.FirstOffset
 	return s, end > old.FirstOffset && end+s.shift <= c.FirstOffset(old.Dropped.Successor)
 }
 

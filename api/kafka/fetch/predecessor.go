@@ -55,7 +55,7 @@ func stretchesOf(c *catalog.Catalog, of *topic.Topic, number log.PartitionID) (a
 				all = append(all, s)
 			}
 		}
-		if s, ok := formerKeysOf(c, &p, number); ok && !of.Changes {
+		if s, ok := formerKeysOf(c, t, &p, number); ok && !of.Changes {
 			all = append(all, s)
 		}
 		starts = p.Copied
