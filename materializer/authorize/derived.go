@@ -54,7 +54,10 @@ func CheckReplaceable(c *catalog.Catalog, t *catalog.Table) *problem.Error {
 // or its dead letters, directly or indirectly. The search ends at a view whose row security is
 // explicitly disabled, because its owner has published its rows.
 func UnprotectedDependents(c *catalog.Catalog, t *catalog.Table) (found []*catalog.Table) {
-	all, names := c.Dependents(), []string{t.QualifiedName(), catalog.TopicNamespace + "." + t.DeadLetterTopic()}
+	all, names := c.Dependents(), []string{t.QualifiedName()}
+	for _, topic := range c.DeadLetterTopicsOf(t) {
+		names = append(names, topic.QualifiedName())
+	}
 	seen := map[*catalog.StoredView]bool{}
 	for i := 0; i < len(names); i++ { // names grows during the loop
 		for _, v := range all {

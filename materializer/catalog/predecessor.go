@@ -102,7 +102,9 @@ func (c *Catalog) Earlier(t *Table) *Table {
 	old.Namespace, old.Name, old.Versions, old.Indexes, old.Keys = t.Namespace, t.Name, nil, nil, nil
 	old.Checks = t.Checks
 	for i, s := range slices.Concat(kept.Versions, t.Versions) {
-		old.Versions = append(old.Versions, &row.Schema{Version: uint32(i + 1), Columns: slices.Clone(s.Columns), Key: s.Key, Conversion: s.Conversion})
+		old.Versions = append(old.Versions, &row.Schema{
+			Version: uint32(i + 1), Columns: slices.Clone(s.Columns), Key: s.Key, Conversion: s.Conversion, Using: s.Using,
+		})
 	}
 	joinConvertedKeys(old.Versions)
 	old.Prepare()

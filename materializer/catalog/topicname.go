@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/log"
@@ -64,12 +65,43 @@ func (c *Catalog) HasDeadLetters(t *Table) bool {
 // DeadLetterTopic returns the name of the topic that receives the invalid records of t.
 func (t *Table) DeadLetterTopic() string { return t.QualifiedName() + deadLetterSuffix }
 
-const deadLetterSuffix = ".dead_letters"
+// SpareDeadLetterTopic returns the nth name, from 1, that a commit tries if DeadLetterTopic is taken.
+func (t *Table) SpareDeadLetterTopic(n int) string {
+	return t.DeadLetterTopic() + spareSuffix + strconv.Itoa(n)
+}
+
+const (
+	deadLetterSuffix = ".dead_letters"
+	spareSuffix      = ".spare"
+)
+
+// DeadLetterTopicsOf returns the topics that have the name DeadLetterTopic of t, or a spare one.
+func (c *Catalog) DeadLetterTopicsOf(t *Table) (all []*Table) {
+	prefix := TopicNamespace + "\x00" + t.DeadLetterTopic()
+	c.tables.byName.Ascend(prefix, func(key string, topic *Table) bool {
+		if source, ok := cutDeadLetters(topic); ok && source == t.QualifiedName() {
+			all = append(all, topic)
+		}
+		return strings.HasPrefix(key, prefix)
+	})
+	return all
+}
+
+// cutDeadLetters returns the qualified name of the table for whose dead letters t is named.
+func cutDeadLetters(t *Table) (source string, ok bool) {
+	if t.Namespace != TopicNamespace {
+		return "", false
+	}
+	if name, spare := strings.CutSuffix(strings.TrimRight(t.Name, "0123456789"), spareSuffix); spare {
+		return strings.CutSuffix(name, deadLetterSuffix)
+	}
+	return strings.CutSuffix(t.Name, deadLetterSuffix)
+}
 
 // SourceOfDeadLetters returns the table whose invalid records go to the topic t, or nil.
 func (c *Catalog) SourceOfDeadLetters(t *Table) *Table {
-	qualified, ok := strings.CutSuffix(t.Name, deadLetterSuffix)
-	if !ok || t.Namespace != TopicNamespace {
+	qualified, ok := cutDeadLetters(t)
+	if !ok {
 		return nil
 	}
 	namespace, name, _ := strings.Cut(qualified, ".")

@@ -110,6 +110,9 @@ func (a *Alteration) SetRestores(name string, dropped uint32) {
 	}
 }
 
+// SetUsing sets row.Schema.Using. It must be the only change of the alteration.
+func (a *Alteration) SetUsing(u *row.Using) { a.schema.Using, a.columns = u, true }
+
 // SetSpelling sets row.Column.Spelling and Trimmed, if the column exists.
 func (a *Alteration) SetSpelling(name, spelling string, trimmed bool) {
 	if c, _, _ := a.column(name); c != nil && (c.Spelling != spelling || c.Trimmed != trimmed) {

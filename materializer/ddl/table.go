@@ -197,13 +197,14 @@ func (e *Editor) rename(t, next *catalog.Table, now int64) *Editor {
 // sealDeadLetters keeps the dead letters of t protected when t is renamed or dropped. If t hides them
 // from any role, their topic gets row security without a policy.
 func (e *Editor) sealDeadLetters(t *catalog.Table) *Editor {
-	topic := e.Catalog.TableNamed(catalog.TopicNamespace, t.DeadLetterTopic())
-	if topic == nil || !authorize.HidesDeadLetters(e.Catalog, t, topic) {
-		return e
+	for _, topic := range e.Catalog.DeadLetterTopicsOf(t) {
+		if authorize.HidesDeadLetters(e.Catalog, t, topic) {
+			sealed := *topic
+			sealed.RowSecurity = catalog.RowSecurityEnabled
+			e.ReplaceTable(&sealed, 0) // only schema versions have a time
+		}
 	}
-	sealed := *topic
-	sealed.RowSecurity = catalog.RowSecurityEnabled
-	return e.ReplaceTable(&sealed, 0) // only schema versions have a time
+	return e
 }
 
 // numberColumns returns a copy of s whose columns have IDs.

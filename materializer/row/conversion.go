@@ -28,6 +28,15 @@ type Conversion struct {
 	Known []OffsetRange `json:"known,omitempty"`
 }
 
+// Using announces a change of type that has no Conversion, because its USING changes no stored row or is
+// volatile. It applies only to the records of open Kafka transactions, and needs feature.Conversions. Its
+// schema version has the columns of the preceding one.
+type Using struct {
+	Column     uint32      `json:"column"` // its Column.Number
+	Type       datum.Type  `json:"type"`
+	Conversion *Conversion `json:"conversion,omitempty"` // nil: the values cannot be computed
+}
+
 // OffsetRange is a range of the changes of a table. It includes both ends.
 type OffsetRange struct {
 	Partition log.PartitionID `json:"partition"`

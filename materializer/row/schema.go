@@ -19,6 +19,7 @@ type Schema struct {
 	Key []int `json:"key"`
 
 	Conversion *Conversion `json:"conversion,omitempty"` // from the preceding version
+	Using      *Using      `json:"using,omitempty"`
 
 	prepared *layout // nil until its table is prepared
 }

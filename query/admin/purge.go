@@ -116,8 +116,8 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	if t.Kind == catalog.User && !st.Caller.SeesAllUsers() {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
-	if c.TopicNamed(t.DeadLetterTopic()) != nil {
-		warnings = append(warnings, "the dead-letter topic "+t.DeadLetterTopic()+" is not purged, and may have records of these rows; "+
+	for _, topic := range c.DeadLetterTopicsOf(t) {
+		warnings = append(warnings, "the dead-letter topic "+topic.Name+" is not purged, and may have records of these rows; "+
 			"to erase it, drop it and run PURGE FROM "+t.QualifiedName()+" WHERE false")
 	}
 	if x.History {

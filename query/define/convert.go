@@ -110,7 +110,7 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 		return p.convertAppended(ctx, place, a)
 	}
 	if err := p.checkUnchanged(ctx, t, place, a); err == nil {
-		return p.convertPast(ctx, place, a)
+		return p.keepRows(ctx, place, a)
 	} else if !errors.Is(err, errChanged) {
 		return err
 	}
@@ -125,6 +125,18 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 		return err
 	}
 	return p.rewriteColumn(ctx, p.table().Schema().ColumnByID(t.Schema().Columns[place].ID), a)
+}
+
+// keepRows follows a conversion that changes no current row. Past versions and the records of open Kafka
+// transactions may have other values.
+func (p *stepper) keepRows(ctx context.Context, place int, a parse.Alteration) error {
+	t := p.table()
+	err := p.convertPast(ctx, place, a)
+	if err != nil || a.Using == nil || p.table().Schema().Columns[place].ID != t.Schema().Columns[place].ID {
+		return err
+	}
+	stored, _ := p.storedConversion(ctx, t, a) // without one, the values are unknown
+	return p.convertStaged(ctx, place, a.Column.Type, stored)
 }
 
 var errChanged = errors.New("the conversion changes a value")
@@ -169,9 +181,12 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	}
 	stored, _ := p.storedConversion(ctx, t, a) // without one, the past values are unknown
 	if stored != nil {
-		if err := p.survey(ctx, t, place, a.Column.Type, stored); err != nil {
-			return err
-		}
+		err = p.survey(ctx, t, place, a.Column.Type, stored)
+	} else {
+		err = p.convertStaged(ctx, place, a.Column.Type, nil)
+	}
+	if err != nil {
+		return err
 	}
 	return p.replaceColumn(ctx, place, a, stored, func() error {
 		version := p.table().Schema().Version

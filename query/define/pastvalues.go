@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -105,8 +106,7 @@ func (p *stepper) convertPast(ctx context.Context, place int, a parse.Alteration
 	}
 	stored, _ := p.storedConversion(ctx, t, a)
 	check := unchangedBy(value, t, place, a.Column.Type.Plain())
-	staged := p.x.Catalog().StagingOf(t) != nil // open Kafka transactions may have other values
-	if stored == nil || !staged && !errors.Is(p.eachVersion(ctx, t, func(r datum.Row, _ *row.Change) error { return check(r) }), errChanged) {
+	if stored == nil || !errors.Is(p.eachVersion(ctx, t, func(r datum.Row, _ *row.Change) error { return check(r) }), errChanged) {
 		return nil
 	}
 	before, converted := p.x.Savepoint(), p.converted
@@ -117,6 +117,18 @@ func (p *stepper) convertPast(ctx context.Context, place int, a parse.Alteration
 		return p.x.RollbackTo(ctx, before)
 	}
 	return err
+}
+
+// convertStaged makes a change of type reach the records of open Kafka transactions, although the column
+// gets no row.Conversion. Without a stored conversion, these records become invalid.
+func (p *stepper) convertStaged(ctx context.Context, place int, to datum.Type, stored *row.Conversion) error {
+	t := p.table()
+	if p.x.Catalog().StagingOf(t) == nil || !p.Writer.Has(feature.Conversions) {
+		return nil
+	}
+	a := ddl.Alter(t)
+	a.SetUsing(&row.Using{Column: t.Schema().Columns[place].Number(), Type: to, Conversion: stored})
+	return p.step(ctx, func(d *ddl.Editor) error { return d.ReplaceTable(a.Table(), p.Now).Err() })
 }
 
 // onlyCasts reports whether n is nil, or a column within any number of casts.

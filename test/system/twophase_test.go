@@ -214,29 +214,70 @@ func TestTwoPhaseCommitFollowsMigrations(t *testing.T) {
 	}
 }
 
+// A USING that leaves no conversion of stored rows still applies to acknowledged records.
+func TestTwoPhaseCommitFollowsUsing(t *testing.T) {
+	t.Parallel()
+	cases := map[string]struct{ column, rows string }{ // without rows, the record is set aside
+		"shifted":     {`id TYPE INT USING id + 1`, `[[4 "a" 7]]`},
+		"widened":     {`id TYPE BIGINT USING id * 10000000000::BIGINT / 5000000000`, `[[6 "a" 7]]`},
+		"copied":      {`id TYPE TEXT USING 'k' || id`, `[["k3" "a" 7]]`},
+		"other":       {`n TYPE INT USING id`, `[[3 "a" 3]]`},
+		"text":        {`n TYPE TEXT USING n + 1`, `[[3 "a" "8"]]`},
+		"random":      {`m TYPE TEXT USING gen_random_uuid()::TEXT`, ""},
+		"random_int":  {`m TYPE INT USING length(gen_random_uuid()::TEXT)`, ""},
+		"random_key":  {`id TYPE TEXT USING gen_random_uuid()::TEXT`, ""},
+		"random_null": {`n TYPE INT USING length(gen_random_uuid()::TEXT)`, ""},
+	}
+	c := startSinkNode(t)
+	s := c.beginSink()
+	for table, m := range cases {
+		c.sql(1, `CREATE TABLE "`+table+`" (id INT PRIMARY KEY, m TEXT, n INT)`)
+		if table == "random_null" {
+			s.flush(table, `{"id": 3}`)
+		} else {
+			s.flush(table, `{"id": 3, "m": "a", "n": 7}`)
+		}
+		c.request(1, wire.SQLRequest{SQL: `ALTER TABLE "` + table + `" ALTER ` + m.column, Dialect: "postgres"}, nil)
+	}
+	q := s.checkpoint()
+	c.kill(1)
+	c.start(1)
+	c.commit(q)
+	for table, m := range cases {
+		if m.rows != "" {
+			c.expectRows(1, `SELECT * FROM "`+table+`"`, m.rows)
+		} else {
+			c.expectRows(1, `SELECT count(*), (SELECT count(*) FROM kafka."default.`+table+`.dead_letters") FROM `+table, "[[0 1]]")
+		}
+	}
+}
+
 // The records must neither go to another user's topic nor be lost.
-func TestTwoPhaseCommitWaitsForItsDeadLetterTopic(t *testing.T) {
+func TestTwoPhaseCommitAvoidsAnotherUsersTopic(t *testing.T) {
 	t.Parallel()
 	c := startSinkNode(t)
+	const first, second = `kafka."default.accounts.dead_letters.spare1"`, `kafka."default.accounts.dead_letters.spare2"`
 	c.sql(1, `CREATE USER ann; CREATE USER bob; CREATE USER eve; ALTER TABLE accounts OWNER TO ann;
-		CREATE TOPIC "default.accounts.dead_letters"; ALTER TABLE `+accountLetters+` OWNER TO eve`)
+		CREATE TOPIC "default.accounts.dead_letters"; ALTER TABLE `+accountLetters+` OWNER TO eve;
+		CREATE TOPIC "default.accounts.dead_letters.spare1"; ALTER TABLE `+first+` OWNER TO eve; GRANT SELECT ON SCHEMA kafka TO eve`)
 	s := c.beginSink()
 	s.flush("accounts", `{"id": 1}`, `{"id": 2, "mail": "taken"}`)
-	q := s.checkpoint()
-	r, err := q.RequestWith(c.ctx, c.sinkClient(kgo.RequestRetries(0)))
-	if err != nil || !kerr.IsRetriable(kerr.ErrorForCode(r.ErrorCode)) {
-		t.Fatalf("the commit returns %+v, %v", r, err)
-	}
-	c.expectRows(1, `SELECT count(*) FROM `+accountLetters, "[[0]]")
-	c.sql(1, `DROP TOPIC "default.accounts.dead_letters"`)
-	c.commit(q)
+	c.commit(s.checkpoint())
 	c.expectRows(1, accountIDs, `[["0 1"]]`)
+	c.expectRows(1, `SELECT count(*), (SELECT count(*) FROM `+first+`) FROM `+accountLetters, "[[0 0]]")
 
 	c.sql(1, `ALTER TABLE accounts OWNER TO bob`) // the topic passes to the new owner too
 	s = c.beginSink()
 	s.flush("accounts", `{"id": 3, "mail": "taken"}`)
 	c.commit(s.checkpoint())
-	c.expectRows(1, asideIDs, `[["2 3"]]`)
+	c.expectRows(1, `EXECUTE AS USER 'bob' (SELECT count(*) FROM `+second+`)`, "[[2]]")
+	const read = `EXECUTE AS USER 'eve' (SELECT count(*) FROM ` + second + `)`
+	err := ask(c.ctx, c.servers[1], "/v1/sql", fmt.Sprintf(`{"sql": %q}`, read), nil, nil)
+	if err == nil || !strings.Contains(err.Error(), "forbidden") {
+		t.Errorf("a user who cannot read the table gets %v for its dead letters", err)
+	}
+	c.sql(1, `DROP TABLE accounts`)
+	c.expectRows(1, read, "[[0]]")
 }
 
 // accountRange returns accounts of the team 3. Two of each thousand violate a constraint.

@@ -3,6 +3,7 @@ package produce
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -34,7 +35,7 @@ func (w *rowWrite) divertBad(ctx context.Context) error {
 		w.bad.sort()
 		return w.bad
 	}
-	to, err := w.s.deadLettersOf(ctx, w.topic.Table)
+	to, err := w.deadLetterTopic(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,7 @@ func (w *rowWrite) divertBad(ctx context.Context) error {
 			w.s.deadLetters.Add(float64(len(records)))
 		}
 	}
-	w.diverted = len(w.bad)
+	w.diverted, w.divertedTo = len(w.bad), to.Name
 	return nil
 }
 
@@ -116,41 +117,52 @@ func recordSize(r *recordbatch.Record) int {
 	return size
 }
 
-// deadLettersOf returns the dead-letter topic of a table. It creates a missing one for the table's
-// owner.
-func (s *Service) deadLettersOf(ctx context.Context, t *catalog.Table) (*topic.Topic, error) {
-	name := t.DeadLetterTopic()
+// deadLetterTopic returns the topic for the invalid records of w. A commit cannot refuse them, so it uses
+// a spare name if another user has taken the regular one.
+func (w *rowWrite) deadLetterTopic(ctx context.Context) (*topic.Topic, error) {
+	t := w.topic.Table
+	for n, name := 1, t.DeadLetterTopic(); ; n, name = n+1, t.SpareDeadLetterTopic(n) {
+		found, err := w.s.claimDeadLetters(ctx, t, name)
+		switch {
+		case !errors.Is(err, errNameTaken):
+			return found, err
+		case !w.decided:
+			return nil, errcode.New(errcode.InvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
+		}
+	}
+}
+
+var errNameTaken = errors.New("the name cannot be used for dead letters")
+
+// claimDeadLetters returns a topic that may have the dead letters of t, or errNameTaken. It creates a
+// missing one for the table's owner.
+func (s *Service) claimDeadLetters(ctx context.Context, t *catalog.Table, name string) (*topic.Topic, error) {
 	found := s.o.Topics.Current().ByName(name)
 	if found == nil || !found.HoldsBatches() {
-		if err := s.createDeadLetters(ctx, t); err != nil {
-			return nil, err
+		err := s.createDeadLetters(ctx, t, name)
+		if err != nil && !problem.Is(err, problem.DuplicateTable) {
+			return nil, fmt.Errorf("make topic %s: %w", name, err)
+		}
+		if code := s.o.Node.CatchUp(ctx); code != errcode.None {
+			return nil, errcode.New(code, "")
 		}
 		found = s.o.Topics.Current().ByName(name)
-	}
-	if found == nil || !found.HoldsBatches() {
-		return nil, errcode.New(errcode.InvalidRecord, "the topic "+name+" for bad records is none that takes them")
+		if found == nil && err == nil { // it was dropped at once
+			return nil, errcode.New(errcode.NotLeaderOrFollower, "")
+		}
 	}
 	c := s.o.Materializer.Catalog()
-	if !authorize.MayOwnDeadLetters(c, c.OwnerOf(found.Table.Object()), t, c.OwnerOf(t.Object())) {
-		return nil, errcode.New(errcode.InvalidRecord, "the batch has invalid records, and the owner of the topic "+name+" does not own the table")
+	if found == nil || !found.HoldsBatches() || !authorize.MayOwnDeadLetters(c, c.OwnerOf(found.Table.Object()), t, c.OwnerOf(t.Object())) {
+		return nil, errNameTaken
 	}
 	return found, nil
 }
 
-// createDeadLetters creates the dead-letter topic of t, unless another node has.
-func (s *Service) createDeadLetters(ctx context.Context, t *catalog.Table) error {
+func (s *Service) createDeadLetters(ctx context.Context, t *catalog.Table, name string) error {
 	if s.o.Definitions == nil {
 		return errcode.New(errcode.PolicyViolation, "topics cannot be made here")
 	}
-	name := t.DeadLetterTopic()
 	owner := identity.Caller{Name: s.o.Materializer.Catalog().OwnerOf(t.Object()), Admin: true, AllRows: true}
 	change := catalog.TopicChange{Name: name, Topic: catalog.Topic{Partitions: 1}}
-	err := s.o.Definitions.CreateTopic(identity.NewContext(context.WithoutCancel(ctx), owner), change)
-	if err != nil && !problem.Is(err, problem.DuplicateTable) {
-		return fmt.Errorf("make topic %s: %w", name, err)
-	}
-	if code := s.o.Node.CatchUp(ctx); code != errcode.None {
-		return errcode.New(code, "")
-	}
-	return nil
+	return s.o.Definitions.CreateTopic(identity.NewContext(context.WithoutCancel(ctx), owner), change)
 }

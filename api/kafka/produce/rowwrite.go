@@ -34,10 +34,11 @@ import (
 type rowWrite struct {
 	*produced
 
-	batch    mutation.Batch
-	records  []int // by mutation, the place of its record; the first may have none, which is -1
-	bad      badRecords
-	diverted int // of the bad records, those that the topic of dead letters has
+	batch      mutation.Batch
+	records    []int // by mutation, the place of its record; the first may have none, which is -1
+	bad        badRecords
+	diverted   int    // of the bad records, those that the topic of dead letters has
+	divertedTo string // the name of that topic
 
 	// These are set if the batch was read from the hidden topic.
 	decided  bool // its transaction commits, so bad records cannot be refused any more

@@ -157,7 +157,7 @@ func (c *screen) divert(ctx context.Context, b heldBatch, w *rowWrite) error {
 	}
 	slices.Sort(places)
 	c.diverted[b.stagedID] = places
-	c.letters[w.topic.Table.DeadLetterTopic()] += len(w.bad)
+	c.letters[w.divertedTo] += len(w.bad)
 	return nil
 }
 

@@ -39,7 +39,7 @@ func (w *rowWrite) followMigrations(d *rowrecord.Drafter) error {
 	kept := w.s.o.Materializer.Catalog().WithEarlier(t)
 	age, version := (len(t.Predecessors)-int(stamp>>versionBits))%generations, int(stamp%(1<<versionBits))
 	if age < 0 || age >= len(kept) || version > len(kept[age].Versions) {
-		d.IgnoreKeys()
+		d.RejectAll()
 		return nil
 	}
 	return d.Migrate(kept[age].Versions[version-1:])

@@ -36,8 +36,8 @@ type Drafter struct {
 
 	keys, values schemas
 
-	ignoresKeys bool
-	deletes     bool
+	unreadable bool
+	deletes    bool
 }
 
 // NewDrafter drafts for t on behalf of caller. Rows without a key go to the partition that the
@@ -79,8 +79,8 @@ func (d *Drafter) Migrate(versions []*row.Schema) error {
 	return cmp.Or(d.put.Migrate(accepted, versions[1:]), d.remove.Migrate(accepted, versions[1:]))
 }
 
-// IgnoreKeys tells d that the keys of the records belong to a former primary key, whose columns are unknown.
-func (d *Drafter) IgnoreKeys() { d.ignoresKeys = true }
+// RejectAll tells d that the records were accepted for a predecessor of the table whose columns are unknown.
+func (d *Drafter) RejectAll() { d.unreadable = true }
 
 // Deletes reports whether a record was to delete a row.
 func (d *Drafter) Deletes() bool { return d.deletes }
@@ -89,6 +89,10 @@ func (d *Drafter) Deletes() bool { return d.deletes }
 // deletes the row that the record's key names, if it is there. The error is a *problem.Error if the
 // record is at fault. It must not be changed while the mutation is in use.
 func (d *Drafter) Draft(r *recordbatch.Record) (mutation.Mutation, error) {
+	if d.unreadable {
+		return mutation.Mutation{}, problem.New(problem.InvalidValue,
+			"the primary key of %s has changed since the record was sent, and the former definition is no longer kept", d.table.QualifiedName())
+	}
 	d.key = r.Key
 	value, err := d.text(r.Value)
 	if err != nil {

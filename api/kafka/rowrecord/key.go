@@ -42,9 +42,6 @@ func (d *Drafter) rest() ([]byte, error) {
 // readKey adds what the record's key has. It may be written as the topics of tables write it: the
 // value of one column, an array of several. Debezium's keys are objects. What is no JSON is a text.
 func (d *Drafter) readKey(k keyValues) error {
-	if d.ignoresKeys {
-		return problem.New(problem.InvalidValue, "the primary key of %s has changed since the record was sent", d.table.QualifiedName())
-	}
 	raw, err := d.keyJSON(d.schema.Key[:len(k)])
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ func (r *Change) afterTombstones(ends []log.Offset) log.Offset {
 }
 
 // succeed makes the copy continue the history of the old table.
-func (r *Change) succeed(s *ddl.Substitution, now int64) error {
+func (r *Change) succeed(c *catalog.Catalog, s *ddl.Substitution, now int64) error {
 	if !r.Writer.Has(feature.Recovery) {
 		return nil
 	}
@@ -60,12 +60,13 @@ func (r *Change) succeed(s *ddl.Substitution, now int64) error {
 	p, changes := catalog.Predecessor{Until: now}, changesUpTo(r.Old, ends)
 	inherited, committed := r.Old.Predecessor().Copied != nil, changes-sum(r.pending)
 	needed := inherited || !r.Old.IsNew() && r.Transaction() != nil && len(s.Continued) > 0 // for the writes of the transaction
+	s.KeepsStaging = r.Writer.Has(feature.Conversions)
+	needed = needed || s.KeepsStaging && !r.Old.IsNew() && c.StagingOf(r.Old) != nil // staged records have its columns
 	if needed || committed > 0 && !identity.IsTemporary(r.Old.Namespace) {
 		p.Ends, p.Copied, p.Interim = ends, r.copied, r.isInterim()
 		p.Loaded = r.Lossless && !inherited && changes == changesUpTo(r.hidden, r.copied)
 		s.KeepsOld = needed || !r.Lossless || committed <= maxKeptLoad
 	}
-	s.KeepsStaging = r.Writer.Has(feature.Conversions)
 	ddl.Succeed(r.Old, s.Next, p)
 	return nil
 }

@@ -223,7 +223,7 @@ func (r *Change) substitute(d *ddl.Editor) error {
 	next.FirstOffset = hidden.FirstOffset
 	s, now := ddl.Substitution{Old: r.Old, Next: next, Restart: r.restart}, clock.Micros(r.Clock)
 	s.Continued, _ = r.readers(d.Catalog)
-	if err := r.succeed(&s, now); err != nil {
+	if err := r.succeed(d.Catalog, &s, now); err != nil {
 		return err
 	}
 	return d.Substitute(s, now)

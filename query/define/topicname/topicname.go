@@ -79,15 +79,16 @@ func (s *Claimant) ClaimDeadLetters(ctx context.Context, c *catalog.Catalog, t *
 // MoveDeadLetters returns the mutations that give the dead-letter topic of t to the table's new owner,
 // if it belongs to the previous owner, who could not keep it.
 func (s *Claimant) MoveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
-	topic := c.TopicNamed(t.DeadLetterTopic())
-	if topic == nil || !c.HasDeadLetters(t) {
+	d, holder := ddl.Edit(c), c.OwnerOf(t.Object())
+	if !c.HasDeadLetters(t) || authorize.MayOwnDeadLetters(c, holder, t, owner) {
 		return nil, nil
 	}
-	holder := c.OwnerOf(topic.Object())
-	if holder != c.OwnerOf(t.Object()) || authorize.MayOwnDeadLetters(c, holder, t, owner) {
-		return nil, nil
+	for _, topic := range c.DeadLetterTopicsOf(t) {
+		if topic.Topic != nil && c.OwnerOf(topic.Object()) == holder {
+			d.SetOwner(topic.Object(), owner, s.Caller.Name, s.Now)
+		}
 	}
-	return ddl.Edit(c).SetOwner(topic.Object(), owner, s.Caller.Name, s.Now).Result()
+	return d.Result()
 }
 
 // dropUnused returns the mutations that drop a topic, or inUse if the topic is in use or the caller
@@ -156,11 +157,11 @@ func (s *Claimant) Rename(ctx context.Context, c *catalog.Catalog, t *catalog.Ta
 }
 
 // RenameWarnings says what stays behind when t is renamed.
-func RenameWarnings(c *catalog.Catalog, t *catalog.Table) []string {
-	if _, err := c.Table(catalog.TopicNamespace, t.DeadLetterTopic()); err == nil {
-		return []string{"the topic " + t.DeadLetterTopic() + " keeps its name and its records; later policies of the table do not protect it"}
+func RenameWarnings(c *catalog.Catalog, t *catalog.Table) (warnings []string) {
+	for _, topic := range c.DeadLetterTopicsOf(t) {
+		warnings = append(warnings, "the topic "+topic.Name+" keeps its name and its records; later policies of the table do not protect it")
 	}
-	return nil
+	return warnings
 }
 
 // subjectAliases returns the other names that the schema registry accepts for the subjects of t.

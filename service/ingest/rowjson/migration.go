@@ -19,7 +19,9 @@ type migration struct {
 // migrationStep leads from one schema version to the next.
 type migrationStep struct {
 	versions  []*row.Schema  // these two
-	converter *row.Converter // nil unless the second has a Conversion
+	converts  uint32         // the Number of the column that the second converts, or 0
+	converter *row.Converter // nil if its values cannot be computed
+	precedes  bool           // the type of that column changes only in the following version
 }
 
 // member is what a row says about a column.
@@ -27,6 +29,7 @@ type member struct {
 	value datum.Value
 	given bool
 	kept  bool // see Drafter.Keep
+	typed bool // value already has the column's next type
 }
 
 // Migrate makes d read rows, Rest and Keep with the columns of accepted. later has the schema versions
@@ -35,17 +38,35 @@ func (d *Drafter) Migrate(accepted *catalog.Table, later []*row.Schema) error {
 	m := &migration{decoder: newDecoder(accepted, d.decoder.hidden)}
 	versions := slices.Concat([]*row.Schema{accepted.Schema()}, later)
 	for i := 1; i < len(versions); i++ {
-		step := migrationStep{versions: versions[i-1 : i+1]}
-		if versions[i].Conversion != nil {
-			var err error
-			if step.converter, err = row.ConverterAt(versions, i); err != nil {
-				return err
-			}
+		step, err := newMigrationStep(versions[i-1 : i+1])
+		if err != nil {
+			return err
 		}
 		m.steps = append(m.steps, step)
 	}
 	d.migration = m
 	return nil
+}
+
+func newMigrationStep(versions []*row.Schema) (s migrationStep, err error) {
+	from, to := versions[0], versions[1]
+	s.versions = versions
+	if c := to.Conversion; c != nil {
+		s.converts = to.Columns[to.ColumnByID(c.Column)].Number()
+		s.converter, err = row.ConverterAt(versions, 1)
+	} else if u := to.Using; u != nil {
+		result := from.Columns[placeOfNumber(from, u.Column)]
+		s.converts, s.precedes = u.Column, !result.Type.Plain().Equal(u.Type.Plain())
+		if u.Conversion != nil {
+			result.Type = u.Type
+			s.converter, err = row.NewConverter(u.Conversion, from.Columns, result)
+		}
+	}
+	return s, err
+}
+
+func placeOfNumber(s *row.Schema, number uint32) int {
+	return slices.IndexFunc(s.Columns, func(c row.Column) bool { return c.Number() == number })
 }
 
 // decodeEarlier is decode for a Drafter with a migration.
@@ -87,14 +108,17 @@ func (s *migrationStep) apply(members []member, whole bool) ([]member, error) {
 	next := make([]member, len(to.Columns))
 	for i := range to.Columns {
 		c := &to.Columns[i]
-		place := slices.IndexFunc(from.Columns, func(old row.Column) bool { return old.Number() == c.Number() })
+		place := placeOfNumber(from, c.Number())
 		if place < 0 {
 			continue
 		}
 		f, err := members[place], error(nil)
-		if s.converter != nil && to.Conversion.Column == c.ID {
+		switch {
+		case s.converts == c.Number():
 			f, err = s.convert(members, place, whole)
-		} else if f.given && !f.value.IsNull() {
+		case f.typed:
+			f.typed = false
+		case f.given && !f.value.IsNull():
 			if f.value = row.Widen(f.value, row.Casts(s.versions, c.ID)); f.value.IsNull() {
 				err = errUnconverted(c)
 			}
@@ -110,13 +134,18 @@ func (s *migrationStep) apply(members []member, whole bool) ([]member, error) {
 // convert returns the converted member of the column at a place.
 func (s *migrationStep) convert(members []member, place int, whole bool) (member, error) {
 	from := s.versions[0]
+	if f := members[place]; s.converter == nil {
+		if f.given || whole && !f.kept && !isComputed(&from.Columns[place]) {
+			return member{}, errUnconverted(&from.Columns[place])
+		}
+		return f, nil
+	}
 	inputs := make(datum.Values, len(s.converter.Inputs))
 	for i, c := range s.converter.Inputs {
-		computed := c.Hidden || c.Generated != nil || c.Default != nil && c.Default.Func != ""
 		switch f := members[from.ColumnByID(c.ID)]; {
 		case f.given && c.Generated == nil:
 			inputs[i] = c.Trim(f.value)
-		case whole && !f.kept && !computed: // it is NULL
+		case whole && !f.kept && !isComputed(&c): // it is NULL
 		case members[place].given:
 			return member{}, errUnconverted(&from.Columns[place])
 		default:
@@ -124,7 +153,12 @@ func (s *migrationStep) convert(members []member, place int, whole bool) (member
 		}
 	}
 	v, err := s.converter.Convert(inputs)
-	return member{value: v, given: true}, err
+	return member{value: v, given: true, typed: s.precedes}, err
+}
+
+// isComputed reports whether the value of an omitted column is unknown until its row is written.
+func isComputed(c *row.Column) bool {
+	return c.Hidden || c.Generated != nil || c.Default != nil && c.Default.Func != ""
 }
 
 func errUnconverted(c *row.Column) error {
