@@ -112,8 +112,9 @@ func (s *Server) openKafka(context.Context) error {
 		BeginLarge: func(ctx context.Context, tables []log.TableID) (produce.Destination, error) {
 			return s.engine.BeginScreened(ctx, tables)
 		},
-		Throttle: s.http.Quotas().Wait,
-		Connect:  s.http.Quotas().Connect,
+		Throttle:  s.http.Quotas().Wait,
+		Connect:   s.http.Quotas().Connect,
+		ByteRates: s.http.Quotas(),
 
 		AdvertisedAddress: address,
 		NoAutoCreation:    !s.config.Kafka.AutoCreateTopics,

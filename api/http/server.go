@@ -36,6 +36,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/profile"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/sessions"
@@ -172,6 +173,7 @@ func New(o Options) (*Server, error) {
 	s.quotas = quota.New(quota.Options{
 		Clock: o.Clock, Rights: func() *rights.Rights { return o.Materializer.Catalog().Rights() },
 		User: o.Limits.User, Address: o.Limits.Address, Total: o.Limits.Total,
+		DefaultRates: func() rights.ByteRates { return profile.DefaultRates(o.Materializer.Catalog()) },
 	})
 	s.metrics = metrics.New(o.Registerer, s.connections)
 	s.slots = slots.New(o.Limits.InFlight, o.Limits.SlotWait, s.quotas, o.Registry.Callers())

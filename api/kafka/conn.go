@@ -46,7 +46,8 @@ type peer struct {
 	consumer fetch.Connection
 	producer produce.Connection
 
-	sent func() // to be called when the response at hand is sent; nil: nothing
+	sent func()        // to be called when the response at hand is sent; nil: nothing
+	wait time.Duration // that a byte rate imposes after the request at hand
 
 	mechanism string          // of signing in, from SaslHandshake to the last SaslAuthenticate
 	step      Step            // answers the next message of SCRAM, nil before the first
@@ -194,6 +195,7 @@ type reply struct {
 	flexible    bool
 	done        <-chan struct{} // of a promise, else nil
 	spare       []byte          // to be given back with the response
+	wait        time.Duration   // see peer.wait
 }
 
 func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *time.Timer) error {
@@ -239,6 +241,9 @@ func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *tim
 func (c *conn) answer(ctx context.Context, q request, promised []reply) ([]reply, error) {
 	r, err := c.respond(ctx, q)
 	if err == nil && r.done != nil {
+		if r.wait > 0 { // the next request must not begin before the wait has ended
+			return nil, c.sendAll(ctx, append(promised, r))
+		}
 		return append(promised, r), nil
 	}
 	if err == nil {
@@ -271,9 +276,12 @@ func (c *conn) send(ctx context.Context, r reply) (err error) {
 	defer caught(r.key, &err)
 	protocol.ReleaseFrame(r.spare)
 	if r.response == nil {
+		if r.wait > 0 {
+			clock.Sleep(ctx, r.wait)
+		}
 		return nil
 	}
-	wait := c.throttle(r.response)
+	wait := c.throttle(r)
 	all := protocol.EncodeResponse(c.out, r.correlation, r.flexible, r.response)
 	err = c.write(all)
 	if sent := c.peer.sent; sent != nil {
@@ -293,13 +301,16 @@ func (c *conn) send(ctx context.Context, r reply) (err error) {
 }
 
 // throttle tells a client that sends too much to wait, and returns for how long.
-func (c *conn) throttle(r kmsg.Response) time.Duration {
-	told, can := r.(kmsg.SetThrottleResponse)
-	if c.s.o.Throttle == nil || !can {
+func (c *conn) throttle(r reply) time.Duration {
+	told, can := r.response.(kmsg.SetThrottleResponse)
+	if !can {
 		return 0
 	}
-	caller := c.s.callerOf(&c.peer)
-	wait := c.s.o.Throttle(&caller)
+	wait := r.wait
+	if c.s.o.Throttle != nil {
+		caller := c.s.callerOf(&c.peer)
+		wait = max(wait, c.s.o.Throttle(&caller))
+	}
 	if wait > 0 {
 		told.SetThrottle(int32(max(wait.Milliseconds(), 1)))
 	}
@@ -335,6 +346,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 		return r, errTokenEnded
 	}
 	r.response, err = c.dispatch(ctx, k, decoded)
+	r.wait, c.peer.wait = c.peer.wait, 0
 	if err != nil {
 		return r, fmt.Errorf("serve %s: %w", k.name, err)
 	}

@@ -53,6 +53,7 @@ var errSilentProducer = errors.New("records without acknowledgement were refused
 // serveProduce lets the connection accept further requests while the batches are written, unless the
 // client wants no response.
 func (s *Server) serveProduce(ctx context.Context, p *peer, q *kmsg.ProduceRequest) (kmsg.Response, error) {
+	p.wait = s.countProduced(ctx, q)
 	r, done, retains := s.produce.Produce(ctx, &p.producer, q)
 	if q.Acks == 0 {
 		<-done
@@ -73,8 +74,13 @@ func refusedSilently(r *kmsg.ProduceResponse) error {
 	return nil
 }
 
-func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (r kmsg.Response, err error) {
-	r, p.sent, err = s.fetch.Fetch(ctx, &p.consumer, q)
+func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (kmsg.Response, error) {
+	limited := s.limitFetch(ctx, q)
+	r, sent, err := s.fetch.Fetch(ctx, &p.consumer, q)
+	p.sent = sent
+	if err == nil && limited {
+		p.wait = s.countFetched(ctx, r)
+	}
 	return r, err
 }
 

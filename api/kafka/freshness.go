@@ -24,7 +24,7 @@ func changes(q kmsg.Request) (changing, coordinated bool) {
 	case *kmsg.ProduceRequest, *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.DeleteRecordsRequest,
 		*kmsg.CreatePartitionsRequest, *kmsg.AlterConfigsRequest, *kmsg.IncrementalAlterConfigsRequest,
 		*kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest, *kmsg.AlterUserSCRAMCredentialsRequest,
-		*kmsg.ElectLeadersRequest:
+		*kmsg.AlterClientQuotasRequest, *kmsg.ElectLeadersRequest:
 		return true, false
 	case *kmsg.OffsetCommitRequest, *kmsg.OffsetDeleteRequest, *kmsg.DeleteGroupsRequest,
 		*kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest, *kmsg.LeaveGroupRequest, *kmsg.ConsumerGroupHeartbeatRequest,

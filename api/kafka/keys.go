@@ -88,8 +88,10 @@ func newRegistry(s *Server) (*registry, error) {
 		"i32 (str [i32])")
 	r.add("OffsetDelete", 0, 0, read, direct(s.groups.DeleteOffsets),
 		"str (str (i32))")
-	r.add("DescribeClientQuotas", 0, 1, identity.Monitor, direct(s.admin.DescribeClientQuotas),
+	r.add("DescribeClientQuotas", 0, 1, identity.Monitor, direct(s.security.DescribeClientQuotas),
 		"(str i8 nstr) bool")
+	r.add("AlterClientQuotas", 0, 1, identity.Admin, direct(s.security.AlterClientQuotas),
+		"((str nstr) (str i64 bool)) bool")
 	r.add("DescribeUserScramCredentials", 0, 0, identity.Monitor, withPeer(s.serveDescribeSCRAM),
 		"(str)")
 	// Users change their own password.

@@ -43,6 +43,8 @@ func populate(v reflect.Value) {
 		v.SetInt(7)
 	case reflect.Uint8:
 		v.SetUint(7)
+	case reflect.Float64:
+		v.SetFloat(7)
 	case reflect.Bool:
 		v.SetBool(true)
 	case reflect.Array:

@@ -87,6 +87,7 @@ type Options struct {
 	Callers      *callers.Watcher                     // reports ended logins; nil: only requests detect them
 	SQL          func(context.Context, string) error  // required: runs a statement for the caller of the context
 	Throttle     func(*identity.Caller) time.Duration // how long a client waits before its next request; nil: it does not
+	ByteRates    ByteRates                            // nil: there are none
 	BeginLarge   produce.BeginLarge                   // nil: transactions of more than one log entry cannot commit
 	// counts a connection as its caller's until release is called, or says why there are too many;
 	// nil: there may be any number

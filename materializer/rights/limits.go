@@ -16,7 +16,20 @@ type Limits struct {
 	Body        size.Bytes    `json:"body,omitempty"`         // of a request
 	QueryMemory size.Bytes    `json:"query_memory,omitempty"` // of each query, and of all open transactions
 	Statement   time.Duration `json:"statement,omitempty"`    // the statements of a request together, in nanoseconds
+	ByteRates
 }
+
+// ByteRates are the limits for Kafka records, in bytes per second. They need feature.Conversions.
+type ByteRates struct {
+	Producer size.Bytes `json:"producer_byte_rate,omitempty"`
+	Consumer size.Bytes `json:"consumer_byte_rate,omitempty"`
+}
+
+// The names of the ByteRates, in SQL and in Kafka.
+const (
+	ProducerByteRate = "producer_byte_rate"
+	ConsumerByteRate = "consumer_byte_rate"
+)
 
 // Or returns l with the limits of next where l has none.
 func (l Limits) Or(next Limits) Limits {
@@ -24,6 +37,7 @@ func (l Limits) Or(next Limits) Limits {
 		Requests: cmp.Or(l.Requests, next.Requests), Connections: cmp.Or(l.Connections, next.Connections),
 		LiveQueries: cmp.Or(l.LiveQueries, next.LiveQueries), Body: cmp.Or(l.Body, next.Body),
 		QueryMemory: cmp.Or(l.QueryMemory, next.QueryMemory), Statement: cmp.Or(l.Statement, next.Statement),
+		ByteRates: ByteRates{cmp.Or(l.Producer, next.Producer), cmp.Or(l.Consumer, next.Consumer)},
 	}
 }
 
@@ -33,6 +47,7 @@ func (l Limits) Within(other Limits) Limits {
 		Requests: lower(l.Requests, other.Requests), Connections: lower(l.Connections, other.Connections),
 		LiveQueries: lower(l.LiveQueries, other.LiveQueries), Body: lower(l.Body, other.Body),
 		QueryMemory: lower(l.QueryMemory, other.QueryMemory), Statement: lower(l.Statement, other.Statement),
+		ByteRates: ByteRates{lower(l.Producer, other.Producer), lower(l.Consumer, other.Consumer)},
 	}
 }
 

@@ -18,6 +18,11 @@ func (s *Script) profile(role string) {
 	if revoked := profile.Initial(role) &^ p.Privileges; revoked != 0 {
 		s.addf("REVOKE %s ON DATABASE kalam FROM %s", strings.Join(revoked.Names(), ", "), name)
 	}
+	with := new(options)
+	with.rates(p.Rates)
+	if len(*with) > 0 {
+		s.addf("ALTER ROLE %s%s", name, with.String())
+	}
 	if role == rights.Everybody {
 		name = "ALL"
 	}

@@ -66,7 +66,13 @@ func createRole(r *rights.Role, groups []string) string {
 	with.size("body", r.Limits.Body)
 	with.size("query_memory", r.Limits.QueryMemory)
 	with.duration("statement", r.Limits.Statement)
+	with.rates(r.Limits.ByteRates)
 	return sql + with.String()
+}
+
+func (o *options) rates(r rights.ByteRates) {
+	o.size(rights.ProducerByteRate, r.Producer)
+	o.size(rights.ConsumerByteRate, r.Consumer)
 }
 
 // privileges adds owners and grants. Columns come before their tables and schemas, because a column

@@ -16,6 +16,8 @@ type Profile struct {
 	Settings   []string  `json:"settings,omitempty"`
 	InDatabase []string  `json:"in_database,omitempty"`
 	Privileges Privilege `json:"privileges,omitempty"`
+	// Rates applies to the users without their own. Only rights.Everybody has it.
+	Rates rights.ByteRates `json:"rates,omitzero"`
 }
 
 // Privilege is a set of privileges on the database. The numbers are stored.
@@ -65,6 +67,9 @@ func Of(c *catalog.Catalog, role string) Profile {
 	}
 	return *p
 }
+
+// DefaultRates returns the byte rates of the users that have none of their own.
+func DefaultRates(c *catalog.Catalog) rights.ByteRates { return Of(c, rights.Everybody).Rates }
 
 // Allows reports whether a caller has one of some privileges. A restricted token can only connect.
 func Allows(c *catalog.Catalog, caller *identity.Caller, wanted Privilege) bool {

@@ -15,9 +15,10 @@ type meter struct {
 	next atomic.Int64
 	last atomic.Int64 // the time of the last request
 
-	mu          sync.Mutex
-	connections int
-	live        int
+	mu                 sync.Mutex
+	connections        int
+	live               int
+	produced, consumed backlog
 }
 
 // observe starts the meter anew if the clock was set back.

@@ -19,6 +19,8 @@ type Options struct {
 	User    rights.Limits         // of each user
 	Address rights.Limits         // of each address from which callers come who have not signed in
 	Total   rights.Limits         // of each address, whoever the callers are
+
+	DefaultRates func() rights.ByteRates // of each user and each such address; required for byte rates
 }
 
 // Quotas counts what callers take. It is safe for concurrent use.

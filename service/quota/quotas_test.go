@@ -248,3 +248,26 @@ func TestNewLimitCountsWhatIsOpen(t *testing.T) {
 		}
 	}
 }
+
+func TestByteRates(t *testing.T) {
+	t.Parallel()
+	q, now := newQuotas(t, &rights.Role{Name: "ann", Limits: rights.Limits{ByteRates: rights.ByteRates{Producer: 1000}}})
+	defaults := rights.ByteRates{Producer: 10, Consumer: 100}
+	q.DefaultRates = func() rights.ByteRates { return defaults }
+	ann, bob := &identity.Caller{Name: "ann"}, &identity.Caller{Name: "bob"}
+	expect := func(what string, got, want time.Duration) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%s: the wait is %s, want %s", what, got, want)
+		}
+	}
+	expect("the bytes of one second", q.Produce(ann, 1000), 0)
+	expect("further bytes", q.Produce(ann, 2000), 2*time.Second)
+	expect("the other direction", q.Consume(ann, 200), time.Second)
+	expect("another user", q.Produce(bob, 40), 3*time.Second)
+	now.Move(2 * time.Second)
+	expect("after the wait", q.Produce(ann, 500), time.Second/2)
+	expect("a huge batch", q.Produce(bob, 1<<30), maxByteWait)
+	defaults.Producer = 1000
+	expect("a raised rate", q.Produce(bob, 100), 0)
+}

@@ -162,11 +162,3 @@ func (s *Service) alterConfig(
 	}
 	return protocol.ErrorFields(err)
 }
-
-// DescribeClientQuotas lists none, because Kafka cannot express Kalam's limits on requests and
-// connections. Its tools send this request before they list users.
-func (s *Service) DescribeClientQuotas(context.Context, *kmsg.DescribeClientQuotasRequest) *kmsg.DescribeClientQuotasResponse {
-	r := kmsg.NewPtrDescribeClientQuotasResponse()
-	r.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
-	return r
-}

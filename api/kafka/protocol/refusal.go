@@ -60,7 +60,7 @@ func AuthorizationCode(q kmsg.Request) errcode.Code {
 		return errcode.GroupAuthorization
 	case *kmsg.DescribeClusterRequest, *kmsg.DescribeClientQuotasRequest, *kmsg.DescribeLogDirsRequest, *kmsg.DescribeUserSCRAMCredentialsRequest,
 		*kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.ElectLeadersRequest, *kmsg.DescribeACLsRequest, *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest,
-		*kmsg.ListConfigResourcesRequest:
+		*kmsg.ListConfigResourcesRequest, *kmsg.AlterClientQuotasRequest:
 		return errcode.ClusterAuthorization
 	}
 	return errcode.TopicAuthorization
@@ -75,6 +75,7 @@ func setDefaults(v reflect.Value) {
 // namesOf are the fields by which requests and responses name the same thing.
 var namesOf = []string{
 	"Topic", "TopicID", "Partition", "Group", "MemberID", "InstanceID", "Key", "TransactionalID", "ResourceType", "ResourceName", "User",
+	"Type", "Name",
 }
 
 // listsOf are the lists of a request that a list of its response answers, where they have other

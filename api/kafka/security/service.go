@@ -1,5 +1,5 @@
-// Package security serves the requests that list and change ACLs and SCRAM credentials. Changes of
-// grants and users run as SQL statements of the caller, so they are authorized, validated and logged
+// Package security serves the requests that list and change ACLs, SCRAM credentials and quotas. Changes
+// of grants and users run as SQL statements of the caller, so they are authorized, validated and logged
 // like those statements.
 package security
 

@@ -6,11 +6,8 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"strconv"
-	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -23,7 +20,6 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/predicate"
@@ -43,7 +39,7 @@ func (s *Definer) CreateRole(ctx context.Context, st parse.CreateRole) (result.S
 		return result.Summary{}, err
 	}
 	role := &rights.Role{Name: st.Name, Created: s.Now}
-	if err := s.setRole(role, st.Options); err != nil {
+	if err := s.setRole(ctx, role, st.Options); err != nil {
 		return result.Summary{}, err
 	}
 	password, err := s.password(st.Options.Password)
@@ -122,12 +118,15 @@ func (s *Definer) AlterRole(ctx context.Context, st parse.AlterRole) (result.Sum
 		if name == rights.Root && onlyPassword(st.Options) {
 			return ddl.Edit(c).SetPassword(name, password).Result()
 		}
+		if name == rights.Everybody && onlyRates(st.Options) {
+			return s.setDefaultRates(ctx, c, st.Options.Limits)
+		}
 		old, err := c.FindRole(name)
 		if err != nil {
 			return nil, err
 		}
 		next := *old
-		if err := s.setRole(&next, st.Options); err != nil {
+		if err := s.setRole(ctx, &next, st.Options); err != nil {
 			return nil, err
 		}
 		d := ddl.Edit(c).ChangeRole(&next, s.Now)
@@ -177,7 +176,7 @@ func onlyPassword(o parse.RoleOptions) bool {
 }
 
 // setRole applies the options of a statement, but for the password, to a role.
-func (s *Definer) setRole(r *rights.Role, o parse.RoleOptions) error {
+func (s *Definer) setRole(ctx context.Context, r *rights.Role, o parse.RoleOptions) error {
 	r.CanLogin = *cmp.Or(o.CanLogin, &r.CanLogin)
 	r.Superuser = *cmp.Or(o.Superuser, &r.Superuser)
 	r.AllRows = *cmp.Or(o.AllRows, &r.AllRows)
@@ -201,7 +200,7 @@ func (s *Definer) setRole(r *rights.Role, o parse.RoleOptions) error {
 			return err
 		}
 	}
-	return nil
+	return s.requireRates(ctx, r.Limits.ByteRates)
 }
 
 // setGateway grants or revokes the role authenticated.
@@ -304,54 +303,4 @@ func (s *Definer) tableWithRowsOf(c *catalog.Catalog, user string) (*catalog.Tab
 		}
 	}
 	return nil, nil
-}
-
-// setLimit applies one limit of a role or token. An empty value and -1, as in PostgreSQL, remove it.
-// An error about a name that is no limit gives the other options of whatever has the limits.
-func setLimit(l *rights.Limits, o parse.Option, others string) error {
-	remove := o.Value == "" || o.Value == "-1"
-	switch o.Name {
-	case "requests":
-		return setCount(&l.Requests, o, remove)
-	case "connections":
-		return setCount(&l.Connections, o, remove)
-	case "live_queries":
-		return setCount(&l.LiveQueries, o, remove)
-	case "body":
-		return setSize(&l.Body, o, remove, 1<<10)
-	case "query_memory":
-		return setSize(&l.QueryMemory, o, remove, 16<<20) // a query needs so much to run at all
-	case "statement":
-		if l.Statement = 0; remove {
-			return nil
-		}
-		d, err := option.Duration(o)
-		if err == nil && time.Duration(d) < time.Millisecond {
-			err = option.Invalid(o, "a duration of at least 1ms")
-		}
-		l.Statement = time.Duration(d)
-		return err
-	}
-	return problem.New(problem.InvalidDefinition, "there is no option %q", o.Name).
-		WithHint("the options are %srequests (a second), connections, live_queries, body, query_memory and statement (a duration)", others)
-}
-
-func setCount(into *int, o parse.Option, remove bool) (err error) {
-	if *into = 0; remove {
-		return nil
-	}
-	if *into, err = strconv.Atoi(o.Value); err != nil || *into < 1 {
-		return option.Invalid(o, "a number of at least 1").WithHint("-1 removes the limit; to keep a user from connecting, use ALTER USER ... NOLOGIN")
-	}
-	return nil
-}
-
-func setSize(into *size.Bytes, o parse.Option, remove bool, least size.Bytes) (err error) {
-	if *into = 0; remove {
-		return nil
-	}
-	if *into, err = size.Parse(o.Value); err != nil || *into < least {
-		return option.Invalid(o, "a size of at least "+least.String())
-	}
-	return nil
 }

@@ -29,6 +29,9 @@ func (s *Definer) CreateToken(ctx context.Context, st parse.CreateToken) (t resu
 	if err := s.setToken(token, st.Options); err != nil {
 		return t, sum, err
 	}
+	if err := s.requireRates(ctx, token.Limits.ByteRates); err != nil {
+		return t, sum, err
+	}
 	receipt, err := s.Write(ctx, s.Once, log.ProposeOptions{}, s.Audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if err := s.mayMakeToken(c, token.Owner); err != nil {
 			return nil, err
