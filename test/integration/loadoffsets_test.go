@@ -128,7 +128,7 @@ func TestSinkLosesTheFormerKeys(t *testing.T) {
 		"other column":    newKey,
 		"two columns":     "BEGIN;" + drop + "ALTER TABLE d ADD PRIMARY KEY (id, v); COMMIT",
 		"no key":          drop,
-		"converted key":   "ALTER TABLE d ALTER id TYPE TEXT",
+		"converted key":   "ALTER TABLE d ALTER id TYPE TEXT USING id::TEXT",
 		"two changes":     drop + "UPDATE d SET w = 2; ALTER TABLE d ADD PRIMARY KEY (v)",
 		"from data files": newKey,
 	} {
