@@ -44,7 +44,13 @@ func (s *internTable[K, V]) put(k K, v *V) *V {
 		s.values = make(map[K]weak.Pointer[V])
 	}
 	s.values[k] = weak.Make(v)
-	runtime.AddCleanup(v, s.remove, k)
+	// The owner of s may reference v, so a cleanup that referenced s would keep both for ever.
+	table := weak.Make(s)
+	runtime.AddCleanup(v, func(k K) {
+		if s := table.Value(); s != nil {
+			s.remove(k)
+		}
+	}, k)
 	return v
 }
 
