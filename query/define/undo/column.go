@@ -63,8 +63,38 @@ func (s *Undoer) Column(ctx context.Context, st parse.UndropColumn) (none result
 			return none, err
 		}
 	}
-	rows, err := s.fill(ctx, v, s.Transaction().Catalog().TableByID(t.ID), &all[i], st)
-	return result.Summary{RowCount: rows, Warnings: s.warnings}, rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
+	var rows int64
+	err = s.withoutUnprovenChecks(ctx, t.ID, st, func() (err error) {
+		rows, err = s.fill(ctx, v, s.Transaction().Catalog().TableByID(t.ID), &all[i], st)
+		return rejection.WithDetail(s.Transaction().Catalog(), s.Caller, err)
+	})
+	return result.Summary{RowCount: rows, Warnings: s.warnings}, err
+}
+
+// withoutUnprovenChecks calls fill while a table lacks the NOT VALID checks that do not use its new
+// column. All rows are written, including those that already violate such a check.
+func (s *Undoer) withoutUnprovenChecks(ctx context.Context, id log.TableID, st parse.UndropColumn, fill func() error) error {
+	t := s.Transaction().Catalog().TableByID(id)
+	kept := slices.DeleteFunc(slices.Clone(t.Checks), func(k catalog.Constraint) bool {
+		return k.Unproven && k.Guard == nil && k.NotNull == "" && !slices.Contains(k.Columns(t.Schema()), st.Target)
+	})
+	if st.Into || len(kept) == len(t.Checks) {
+		return fill()
+	}
+	setChecks := func(checks []catalog.Constraint) error {
+		return proposal.AddTo(ctx, s.Transaction(), proposal.Edited(func(d *ddl.Editor) error {
+			next := d.Catalog.TableByID(id).Copy()
+			next.Checks = checks
+			return d.ReplaceTable(next, s.Now).Err()
+		}))
+	}
+	if err := setChecks(kept); err != nil {
+		return err
+	}
+	if err := fill(); err != nil {
+		return err
+	}
+	return setChecks(t.Checks)
 }
 
 // addColumn adds a column with the type and default of old, which is NULL in the existing rows.
