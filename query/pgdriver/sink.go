@@ -47,35 +47,13 @@ func (s *postgresSink) Row(values []datum.Value) (err error) {
 			if values[i], err = t.Hold(values[i]); err != nil {
 				return err
 			}
-		} else if s.pads(t) {
+		} else if t.OID == pgvalue.BPChar && !values[i].IsNull() { // columns store it without padding
 			s.row = append(s.row[:0], values...)
 			values = s.row
-			values[i] = padded(values[i], int(t.Held.Base().Width))
+			values[i] = datum.TextOf(values[i].Str() + strings.Repeat(" ", max(0, int(t.Held.Width)-len([]rune(values[i].Str())))))
 		}
 	}
 	return s.Sink.Row(values)
-}
-
-var charArray = pgvalue.Builtin(pgvalue.BPChar).Array().OID
-
-// pads reports whether the values of a type get the padding that columns do not store. A routine gets
-// arrays without it, because they do not ignore it when they are compared.
-func (s *postgresSink) pads(t *pgvalue.Type) bool {
-	return t.OID == pgvalue.BPChar || t.OID == charArray && !s.statement.Embedded
-}
-
-func padded(v datum.Value, width int) datum.Value {
-	if v.IsNull() {
-		return v
-	}
-	if v.Kind() != datum.List {
-		return datum.TextOf(v.Str() + strings.Repeat(" ", max(0, width-len([]rune(v.Str())))))
-	}
-	items := make([]datum.Value, len(v.List()))
-	for i, item := range v.List() {
-		items[i] = padded(item, width)
-	}
-	return datum.ListOf(items)
 }
 
 func (s *postgresSink) End(sum result.Summary) error {

@@ -47,13 +47,7 @@ func aggregateSignatures() []Signature {
 	o.aggregate("bool_or", "bool", "(T) T", "bool_or$($1$)")
 	o.aggregate("bit_and bit_or bit_xor", integerTypes, "(T) T", "$n$($1$)")
 	o.aggregate("any_value", "anyelement", "(T) T", "any_value$($1$)")
-	o.emitAggregate("array_agg", "", "(anyelement) anyarray", func(e *Env, c Call) (Expr, error) {
-		x := Expr{Node: e.fillTemplate("array_agg$($1$)", c)}
-		if t := c.Args[0].Type; hasPadding(t) { // the result is padded to this length
-			x.Type = t.Array()
-		}
-		return x, nil
-	})
+	o.aggregate("array_agg", "", "(anyelement) anyarray", "array_agg$($1$)")
 	o.emitAggregate("string_agg", "text", "(T, T) T", func(e *Env, c Call) (Expr, error) {
 		if c.Args[1].Constant != nil {
 			return Expr{Node: e.fillTemplate("string_agg$($1, $2$)", c)}, nil

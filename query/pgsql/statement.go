@@ -90,7 +90,6 @@ type Statement struct {
 	Builtins  []string          // the names of Options.Effects that it calls
 	Inlined   []*catalog.Object // the functions whose bodies a definition or a live query contains
 	Stable    bool              // it calls a STABLE routine
-	Embedded  bool              // it belongs to a routine
 	Transacts bool              // it needs an interactive transaction
 	Modifies  bool              // it has a write in WITH
 	// NamesUser reports that the statement names the column _user of a table or view, except in RETURNING.

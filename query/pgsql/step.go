@@ -112,7 +112,7 @@ func (g *staging) finish(st *Statement) {
 		s.Query, s.Write = g.final(s.Query), g.final(s.Write)
 	}
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
-	st.Steps, st.Builtins, st.Stable, st.Embedded = g.steps, g.builtins, g.stable, g.embedded
+	st.Steps, st.Builtins, st.Stable = g.steps, g.builtins, g.stable
 	st.Inlined = each(g.inlined, func(r *routinedef.Routine) *catalog.Object { return r.Object })
 	st.Transacts = g.transacts || st.Query == nil || slices.ContainsFunc(g.steps, func(s *Step) bool { return s.Write != nil || locks(s.Query) })
 }

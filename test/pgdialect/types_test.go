@@ -31,6 +31,19 @@ func expect(t *testing.T, c *pgconn.PgConn, sql, want string) {
 	}
 }
 
+func TestCharArrayRoundTrip(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (c char(4), a char(4)[]); INSERT INTO t VALUES ('x', '{x}')", "[]")
+	for _, array := range []string{"a", "ARRAY[c]", "array_agg(c)"} {
+		read := c.ExecParams(t.Context(), "SELECT "+array+" FROM t", nil, nil, nil, nil).Read()
+		must(t, read.Err)
+		expect(t, c, fmt.Sprintf("SELECT count(*) FROM t WHERE a = '%s'", read.Rows[0][0]), "[[1]]")
+		expect(t, c, fmt.Sprintf("UPDATE t SET a = '%s' RETURNING a @> '{x}'", read.Rows[0][0]), "[[t]]")
+	}
+}
+
 func TestDeclaredTypesThroughInterfaces(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
