@@ -44,18 +44,25 @@ func namedAmong(sources []*source) (named map[int32]bool) {
 // needsConfinement reports whether the statement must be translated again with Options.named.
 func (a *analyzer) needsConfinement() bool {
 	return a.Embedding != nil && a.Embedding.Confined && a.named == nil && a.out.NamesUser &&
-		slices.ContainsFunc(a.userSources, func(src *source) bool { return !src.namesUser })
+		slices.ContainsFunc(a.userSources, func(src *source) bool {
+			return !src.namesUser || !tellsUsersApart(a.Catalog.Catalog, src.relation)
+		})
 }
 
-// ownRows returns the condition that hides other users in src, or nil if it needs none.
+// ownRows returns the condition that hides other users in src, or nil if it needs none. It refuses a
+// view in which they could not be told apart.
 func (a *analyzer) ownRows(src *source) *sqltree.Node {
-	if a.Embedding == nil || a.named == nil || a.named[src.location] || !slices.Contains(a.userSources, src) {
+	isOpen := a.named[src.location]
+	if a.named == nil || a.Embedding == nil && !isOpen || !slices.Contains(a.userSources, src) {
 		return nil
 	}
 	i := slices.IndexFunc(src.columns, func(c *column) bool { return c.field == catalog.UserColumn })
-	if i < 0 {
+	if i < 0 && !isOpen || !tellsUsersApart(a.Catalog.Catalog, src.relation) {
 		a.check(src.location, problem.New(problem.Unsupported, "view %q would show the rows of all users, because its statement names _user", src.name).
-			WithHint("read the view in a statement of its own, or give it the column _user"))
+			WithHint("read the view in a statement that does not name _user, or give it that column and join all its user tables by it"))
+	}
+	if isOpen {
+		return nil
 	}
 	return a.must(src.location)(a.env.Operator("=", src.columns[i].value(), embedder{a}.variable([]string{RowOwnerVariable}))).Node
 }

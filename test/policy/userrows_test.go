@@ -231,6 +231,49 @@ func TestViewTriggerActsForTheUserOfItsRow(t *testing.T) {
 	c.want(c.root, allChats, "[[amy 1 hers] [bob 1 his]]")
 }
 
+func TestNamingUserOfView(t *testing.T) {
+	t.Parallel()
+	c := openChat(startNode(t), `INSERT INTO messages (_user, chat, body) VALUES ('amy', 1, 'a'), ('bob', 1, 'b');
+		CREATE VIEW owned AS SELECT _user, chat, body FROM messages;
+		CREATE VIEW mixed AS SELECT c._user, body FROM chats c JOIN messages ON chat = id;
+		CREATE TABLE docs (id INT); INSERT INTO docs VALUES (1); GRANT SELECT ON docs TO member`)
+	c.run(c.root, "CREATE VIEW translated AS SELECT _user, body FROM chats JOIN messages USING (_user)")
+	const own, refused = "[[a]]", "would show the rows of all users"
+	for i, test := range []struct{ view, want string }{
+		{"SELECT * FROM owned", own},
+		{"SELECT * FROM translated", own},
+		{"SELECT _user, body FROM messages JOIN docs ON chat = id", own},
+		{"SELECT c._user, body FROM chats c JOIN messages m ON m._user = c._user", own},
+		{"SELECT _user, body FROM chats JOIN messages USING (_user)", own},
+		{"SELECT c._user, (SELECT max(body) FROM messages WHERE _user = c._user) AS body FROM chats c", own},
+		{"SELECT _user, body FROM messages UNION ALL SELECT _user, preview FROM chats WHERE id = 2", own},
+		{"SELECT _user, body FROM messages QUALIFY row_number() OVER (PARTITION BY _user) = 1", own},
+		{"SELECT * FROM mixed", refused},
+		{"SELECT c._user, body FROM chats c JOIN messages ON chat = id", refused},
+		{"SELECT c._user, body FROM chats c JOIN owned ON chat = id", refused},
+		{"SELECT a._user, b.body FROM messages a JOIN messages b USING (chat)", refused},
+		{"SELECT _user, (SELECT max(body) FROM messages) AS body FROM chats", refused},
+		{"SELECT a._user, b.body FROM messages a, messages b QUALIFY row_number() OVER () > 0", refused},
+	} {
+		name := fmt.Sprint("v", i)
+		c.admin("CREATE VIEW " + name + " AS " + test.view)
+		for _, query := range []string{
+			"SELECT string_agg(body, '') FROM " + name + " WHERE _user = current_user_id()",
+			"SELECT string_agg(body, '') FROM " + name + " WHERE EXISTS (SELECT FROM chats c WHERE c._user = 'bob')",
+		} {
+			c.admin("CREATE OR REPLACE FUNCTION bodies() RETURNS text LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN RETURN (" + query + "); END $$")
+			if got := answerOf(t, c.amy, "SELECT bodies()"); !strings.Contains(got, test.want) {
+				t.Errorf("%s, with %s: got %s, want %s", query, test.view, got, test.want)
+			}
+		}
+	}
+
+	c.admin(`CREATE FUNCTION unnamed() RETURNS text LANGUAGE sql SECURITY DEFINER AS 'SELECT max(body) FROM mixed';
+		CREATE FUNCTION may() RETURNS boolean LANGUAGE sql STABLE SECURITY DEFINER AS 'SELECT EXISTS (SELECT 1 FROM mixed WHERE _user = current_user_id())'`)
+	c.want(c.amy, "SELECT unnamed()", own)
+	wantAnswer(t, c.root, "CREATE POLICY p ON docs USING (may())", refused)
+}
+
 func TestUndropSkipsDroppedUsers(t *testing.T) {
 	t.Parallel()
 	c := openChat(startNode(t), "DELETE FROM chats")
