@@ -175,6 +175,19 @@ func TestSinkLearnsOfErasedTombstones(t *testing.T) {
 	}
 }
 
+func TestSinkNeedsNoTombstonesOfAnEmptyTable(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TABLE d (id INT, v INT) WITH (partitions = 1); ALTER TABLE d ADD PRIMARY KEY (id);
+		INSERT INTO d VALUES (1, 11); DELETE FROM d WHERE id = 1; BEGIN; ALTER TABLE d DROP CONSTRAINT d_pkey, ADD PRIMARY KEY (v); COMMIT`)
+	s.purge("PURGE FROM d WHERE id = 1")
+	for offset, want := range map[int64]int16{1: kerr.OffsetOutOfRange.Code, 2: 0} { // before and after the deletion
+		if code := s.fetchAt("d", 0, offset).ErrorCode; code != want {
+			t.Errorf("offset %d gives error %d", offset, code)
+		}
+	}
+}
+
 func TestKeysThatRemainGetNoTombstones(t *testing.T) {
 	t.Parallel()
 	s := start(t, testConfig(t.TempDir()))

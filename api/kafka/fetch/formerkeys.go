@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"bytes"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -25,10 +26,25 @@ func formerKeysOf(c *catalog.Catalog, t *catalog.Table, p *catalog.Predecessor, 
 	s := stretch{partition: log.Partition{Table: p.Table, ID: number}, keyed: p.Table, removedAt: p.Until}
 	if old == nil { // the tombstones are lost, and openStretch reports that
 		s.from, s.end = end, min(p.Copied[number], t.FirstOffset)
-		return s, end > 0
+		return s, end > 0 && !endedEmpty(t, p.Table)
 	}
 	s.from, s.end, s.shift = old.FirstOffset, end, end-old.FirstOffset
 	return s, end > old.FirstOffset && end+s.shift <= c.FirstOffset(old.Dropped.Successor)
+}
+
+// endedEmpty reports whether a predecessor of t is known to have had no rows when it was replaced.
+func endedEmpty(t *catalog.Table, id log.TableID) bool {
+	first := t.FirstOffset // of the successor of p
+	for _, p := range slices.Backward(t.Predecessors) {
+		if len(p.Copied) == 0 || slices.Max(p.Copied) != first {
+			return false
+		}
+		if !p.Interim || slices.Min(p.Ends) != slices.Max(p.Ends) {
+			return p.Table == id
+		}
+		first = p.Ends[0] // a copy that ends here had no later deletion, so it was empty too
+	}
+	return false
 }
 
 // toTombstone converts c to the removal of its key, and reports whether the consumer needs that.
