@@ -130,7 +130,22 @@ func (s *scheduler) expire(ctx context.Context) error {
 	if !s.node.Leads() {
 		return nil
 	}
-	return errors.Join(s.pruner.ExpireSnapshots(ctx), s.retention.ExpireDropped(ctx))
+	return errors.Join(s.pruner.ExpireSnapshots(ctx), s.retention.ExpireDropped(ctx), s.dropUnusedStaging(ctx))
+}
+
+// stagingWait bounds how long an open migration, which locks the catalog, can delay the scheduler.
+const stagingWait = time.Second
+
+func (s *scheduler) dropUnusedStaging(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, stagingWait)
+	defer cancel()
+	err := s.flusher.garbage.DropUnusedStaging(ctx)
+	select {
+	case <-ctx.Done(): // the next tick tries again
+		return nil
+	default:
+		return err
+	}
 }
 
 func (s *scheduler) hasRecovered() bool {

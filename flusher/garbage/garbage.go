@@ -227,6 +227,29 @@ func (g *Collector) ClearDropped(ctx context.Context, unwanted func(*catalog.Tab
 	return nil
 }
 
+// DropUnusedStaging drops the staging topics that were kept for tables which can no longer be restored.
+func (g *Collector) DropUnusedStaging(ctx context.Context) error {
+	c, used := g.node.State.Catalog(), map[log.TableID]bool{}
+	for _, t := range c.StoredTables() {
+		if staging := c.StagingOf(t); staging != nil {
+			used[staging.ID] = true
+		}
+	}
+	for t := range c.TablesIn(catalog.TopicNamespace) {
+		if t.Topic == nil || !t.Topic.Staging || used[t.ID] {
+			continue
+		}
+		drop, err := ddl.Edit(c).DropTable(t, true).Result()
+		if err == nil {
+			err = g.node.Attempt(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: drop, Propose: log.ProposeOptions{FreesSpace: true}})
+		}
+		if err != nil && g.node.State.Catalog().TableByID(t.ID) != nil { // otherwise a concurrent call has dropped it
+			return fmt.Errorf("drop %s: %w", t.QualifiedName(), err)
+		}
+	}
+	return nil
+}
+
 // ForgetDropped removes the manifests of tables that are gone, then their files.
 func (g *Collector) ForgetDropped(ctx context.Context) error {
 	var paths []string

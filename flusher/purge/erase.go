@@ -34,6 +34,9 @@ func (p *purge) eraseNodes(ctx context.Context) error {
 	if err := p.clearIfDropped(ctx); err != nil {
 		return err
 	}
+	if err := p.options.Garbage.DropUnusedStaging(ctx); err != nil {
+		return err
+	}
 	if err := p.options.Garbage.ForgetDropped(ctx); err != nil {
 		return err
 	}

@@ -252,6 +252,49 @@ func TestTwoPhaseCommitFollowsUsing(t *testing.T) {
 	}
 }
 
+func TestTwoPhaseCommitAfterUndrop(t *testing.T) {
+	t.Parallel()
+	for name, sql := range map[string]string{
+		"table":     `DROP TABLE accounts|UNDROP TABLE accounts`,
+		"migration": `BEGIN; DROP TABLE accounts; COMMIT|UNDROP TABLE accounts`,
+		"renamed":   `DROP TABLE accounts|UNDROP TABLE accounts AS other|ALTER TABLE other RENAME TO accounts`,
+		"new key":   `ALTER TABLE accounts DROP CONSTRAINT accounts_pkey, ADD PRIMARY KEY (id, team)|DROP TABLE accounts|UNDROP TABLE accounts`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startSinkNode(t)
+			s := c.beginSink()
+			s.flush("accounts", `{"id": 1, "team": 1}`, `{"id": 2, "team": 1, "mail": "taken"}`)
+			for part := range strings.SplitSeq(sql, "|") {
+				c.request(1, wire.SQLRequest{SQL: part, Dialect: "postgres"}, nil)
+			}
+			c.commit(s.checkpoint())
+			c.expectRows(1, accountIDs, `[["0 1"]]`)
+			c.expectRows(1, asideIDs, `[["2"]]`)
+		})
+	}
+}
+
+func TestTwoPhaseAbortWhileTheTableIsDropped(t *testing.T) {
+	t.Parallel()
+	c := startSinkNode(t)
+	s := c.beginSink()
+	s.flush("accounts", `{"id": 1}`)
+	c.sql(1, `DROP TABLE accounts`)
+	must(t, s.client.EndTransaction(c.ctx, kgo.TryAbort))
+	c.sql(1, `UNDROP TABLE accounts`)
+	must(t, s.client.BeginTransaction())
+	s.flush("accounts", `{"id": 2}`)
+	c.commit(s.checkpoint())
+	c.expectRows(1, accountIDs, `[["0 2"]]`)
+
+	const staging = `SELECT count(*) FROM system.tables WHERE starts_with(name, '__rows.')`
+	c.sql(1, `DROP TABLE accounts`)
+	c.expectRows(1, staging, "[[1]]")
+	c.sql(1, `CLEAR DROPPED TABLES`)
+	c.eventually("the staging topic is dropped", func() bool { return c.rows(1, staging) == "[[0]]" })
+}
+
 // The records must neither go to another user's topic nor be lost.
 func TestTwoPhaseCommitAvoidsAnotherUsersTopic(t *testing.T) {
 	t.Parallel()

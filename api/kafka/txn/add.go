@@ -97,7 +97,7 @@ func (t *Transaction) AddPartition(c *catalog.Catalog, p Partition) error {
 		return nil
 	}
 	if p.Table.Topic == nil {
-		if err := checkOneGroup(c, append(t.tables(c), p.Table)); err != nil {
+		if err := checkOneGroup(c, append(t.storedTables(c), p.Table)); err != nil {
 			return err
 		}
 	}
@@ -106,13 +106,31 @@ func (t *Transaction) AddPartition(c *catalog.Catalog, p Partition) error {
 }
 
 // tables returns the SQL tables that t writes to and that still exist.
-func (t *Transaction) tables(c *catalog.Catalog) (all []*catalog.Table) {
+func (t *Transaction) tables(c *catalog.Catalog) []*catalog.Table {
+	return slices.DeleteFunc(t.storedTables(c), func(table *catalog.Table) bool { return table.Dropped != nil })
+}
+
+// storedTables is like tables, but includes those that UNDROP can restore before the commit.
+func (t *Transaction) storedTables(c *catalog.Catalog) (all []*catalog.Table) {
 	for _, p := range t.Writes.Partitions {
-		if table := c.TableOrSuccessor(p.Table); table != nil && table.Topic == nil && !slices.Contains(all, table) {
+		if table := storedTable(c, p.Table); table != nil && table.Topic == nil && !slices.Contains(all, table) {
 			all = append(all, table)
 		}
 	}
 	return all
+}
+
+// storedTable is like Catalog.TableOrSuccessor, but also finds a table that UNDROP can restore.
+func storedTable(c *catalog.Catalog, id log.TableID) *catalog.Table {
+	if t := c.TableOrSuccessor(id); t != nil {
+		return t
+	}
+	for _, t := range c.DroppedTables() {
+		if !t.IsReplaced() && t.HasHadID(id) {
+			return t
+		}
+	}
+	return nil
 }
 
 func groupOfTable(c *catalog.Catalog, t *catalog.Table) log.GroupID {

@@ -43,7 +43,11 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	if c.o.Node.CatchUpFully(ctx) != errcode.None { // its batches may have arrived through other nodes
 		return errBehind
 	}
-	tables := t.tables(c.o.Materializer.Catalog())
+	cat = c.o.Materializer.Catalog()
+	if slices.ContainsFunc(t.Writes.Partitions, func(p WrittenPartition) bool { return cat.TableOrSuccessor(p.Table) == nil }) {
+		c.o.Logger.Warn("kafka: a commit discards its records for dropped tables and topics", "transactional_id", t.ID)
+	}
+	tables := t.tables(cat)
 	// The tables were dropped. The write fails if another node has aborted t because of them.
 	if len(tables) == 0 {
 		return c.Store(ctx, t)

@@ -211,9 +211,10 @@ func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, marker
 
 // markedTopic returns the topic that receives the marker of a transaction that has written to a
 // table: the table itself if it is a topic, otherwise its staging topic. It returns nil if that
-// topic no longer exists.
+// topic no longer exists. A dropped table needs the marker too, or else the producer's next transaction
+// would commit the records after a restore.
 func markedTopic(c *catalog.Catalog, id log.TableID) (topic *catalog.Table, rows bool) {
-	t := c.TableOrSuccessor(id)
+	t := storedTable(c, id)
 	if t == nil || t.Topic != nil {
 		return t, false
 	}

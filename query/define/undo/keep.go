@@ -33,7 +33,7 @@ func (s *Undoer) DropAndKeep(ctx context.Context, drop proposal.Change) (result.
 
 func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation.Mutation, error) {
 	d, after, kept := ddl.Edit(c), ddl.Edit(c).Add(drops, nil), map[int64]bool{}
-	schemas := map[string]bool{}
+	schemas, staging := map[string]bool{}, map[*catalog.Table]bool{}
 	for i := range drops {
 		t := catalogstore.RedefinedBy(c, &drops[i])
 		if t == nil || drops[i].Op != mutation.Remove || !isKept(t) || t.IsNew() && !succeedsCommitted(c, t) {
@@ -48,12 +48,16 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		}
 		d.KeepTable(t, s.record(c, after.Catalog, t, !schemas[t.Namespace]))
 		kept[int64(t.ID)], schemas[t.Namespace] = true, true
+		// Its open Kafka transactions can commit after a restore. Otherwise the flusher drops the topic.
+		if topic := c.StagingOf(t); topic != nil && s.Writer.Has(feature.Conversions) && after.Catalog.HasNamespace(topic.Namespace) {
+			staging[topic] = true
+		}
 	}
-	// The statement may alter a table before it drops it. The kept definition lacks that schema version.
 	return d.Add(slices.DeleteFunc(drops, func(m mutation.Mutation) bool {
 		if m.Partition.Table != catalog.SystemSchemaHistory {
-			return false
+			return staging[catalogstore.RedefinedBy(c, &m)]
 		}
+		// The statement may alter a table before it drops it. The kept definition lacks that schema version.
 		key, err := row.DecodeKey(c.TableByID(m.Partition.Table).Schema(), m.Key)
 		return err == nil && kept[key[0].Int()]
 	}), nil).Result()
