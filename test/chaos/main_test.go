@@ -31,7 +31,8 @@ func TestCommands(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", "set -euo pipefail\n"+list+b.Text)
 		cmd.Dir = root
 		out, err := cmd.CombinedOutput()
-		if commands := strings.Count(b.Text, "make chaos"); err != nil || strings.Count(string(out), "kill-leader\n") != commands {
+		commands := strings.Count(b.Text, "make chaos") - strings.Count(b.Text, "REPLICAS=") // that layout has its own faults
+		if err != nil || strings.Count(string(out), "kill-leader\n") != commands || !strings.Contains(string(out), "power-loss-voter\n") {
 			t.Errorf("%d commands: %v\n%s", commands, err, out)
 		}
 		if short := "make chaos SHORT=1 "; !strings.Contains(b.Text, short) || !strings.Contains(string(ci), short) {
