@@ -27,7 +27,7 @@ type lease struct {
 
 	length    time.Duration // of the lease, if the handler has used a notable part of it
 	updated   error         // the conflict that has revealed an update by the handler
-	distant   bool          // the last update has left so much time that no renewal was needed
+	distant   bool          // the last update has set a time at least half a lease away
 	outlasted int           // renewals since a distant update
 	queue     string        // quoted
 	exec      func(sql string, options ...Option) ([]wire.Result, error)
@@ -69,7 +69,7 @@ func (l *lease) renew(ctx context.Context) (err error) {
 		if length == 0 {
 			var now int64
 			pause = shortestRenewal
-			if err = l.scan(&now, "SELECT epoch_ms(now())"); err == nil {
+			if err = l.scan([]*int64{&now}, "SELECT epoch_ms(now())"); err == nil {
 				left := l.Due.Sub(time.UnixMilli(now))
 				length = max(left+waited, shortestRenewal)
 				pause = length / 10
@@ -77,7 +77,10 @@ func (l *lease) renew(ctx context.Context) (err error) {
 			continue
 		}
 		pause, l.length = length/5, length
-		err = l.renewOnce()
+		err = l.whileHeld(func() error { return l.extend(length, length/20*9) })
+		if err == nil && l.distant {
+			l.outlasted++
+		}
 	}
 	if isConflict(err) {
 		return nil
@@ -85,24 +88,9 @@ func (l *lease) renew(ctx context.Context) (err error) {
 	return err
 }
 
-// renewOnce extends the lease if that is necessary, and keeps track of updates by the handler.
-func (l *lease) renewOnce() error {
-	tries := 0
-	err := l.whileHeld(func() error {
-		tries++
-		return l.extend(l.length, l.length/20*9)
-	})
-	if tries > 1 {
-		l.distant = isConflict(err)
-	} else if l.distant && err == nil {
-		l.outlasted++
-	}
-	return err
-}
-
 // extend restores the length of the lease if less than a minimum remains, or returns a conflict.
 func (l *lease) extend(length, minimum time.Duration) error {
-	return l.scan(&l.Offset, "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged()+" AND _due < now() + $2::INTERVAL RETURNING _offset",
+	return l.scan([]*int64{&l.Offset}, "UPDATE "+l.queue+" SET _due = now() + $1::INTERVAL "+l.unchanged()+" AND _due < now() + $2::INTERVAL RETURNING _offset",
 		Params(interval(length), interval(minimum)))
 }
 
@@ -114,13 +102,15 @@ func (l *lease) whileHeld(write func() error) error {
 		if !isConflict(err) {
 			return err
 		}
-		if err := l.scan(&l.Offset, "SELECT _offset FROM "+l.queue+" "+l.held(), AtLeast("latest")); err != nil {
+		var distant int64
+		sql := "SELECT _offset, CASE WHEN _due >= _timestamp + $1::INTERVAL THEN 1 ELSE 0 END FROM " + l.queue + " " + l.held()
+		if err := l.scan([]*int64{&l.Offset, &distant}, sql, Params(interval(l.length/2)), AtLeast("latest")); err != nil {
 			return err
 		}
 		if l.Offset == tried {
 			return err
 		}
-		l.updated, l.outlasted = err, 0
+		l.updated, l.distant, l.outlasted = err, distant == 1, 0
 	}
 }
 
@@ -157,13 +147,18 @@ func (l *lease) postpone(delay time.Duration, cause error) error {
 	return err
 }
 
-// scan sets n to the value that a statement returns, if it returns a row.
-func (l *lease) scan(n *int64, sql string, options ...Option) error {
+// scan sets values to the integers that a statement returns, if it returns a row.
+func (l *lease) scan(values []*int64, sql string, options ...Option) error {
 	results, err := l.exec(sql, options...)
-	if err == nil && len(results) > 0 && len(results[0].Rows) > 0 {
-		*n, err = strconv.ParseInt(string(results[0].Rows[0][0]), 10, 64)
+	if err != nil || len(results) == 0 || len(results[0].Rows) == 0 {
+		return err
 	}
-	return err
+	for i, n := range values {
+		if *n, err = strconv.ParseInt(string(results[0].Rows[0][i]), 10, 64); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func interval(d time.Duration) string { return fmt.Sprintf("%d milliseconds", d.Milliseconds()) }

@@ -37,7 +37,7 @@ export class Lease {
   #length = 0; // of the lease, if the handler has used a notable part of it
   /** @type {unknown} the conflict that has revealed an update by the handler */
   #updated;
-  #distant = false; // the last update has left so much time that no renewal was needed
+  #distant = false; // the last update has set a time at least half a lease away
   #outlasted = 0; // renewals since a distant update
 
   /**
@@ -122,7 +122,8 @@ export class Lease {
       [pause, failure] = [length / 5 || shortestRenewal, undefined];
       try {
         if (length) {
-          await this.#renewOnce(length);
+          await this.#whileHeld(() => this.#extend(length, 0.45), length);
+          if (this.#distant) this.#outlasted++;
         } else {
           const left = Date.parse(this.#taken._due) - Date.parse((await this.#row('SELECT now() AS now', {})).now);
           length = Math.max(left + performance.now() - began, shortestRenewal);
@@ -134,22 +135,6 @@ export class Lease {
     }
     if (performance.now() - began > 0.1 * length) this.#length = length;
     return isConflict(failure) ? undefined : failure;
-  }
-
-  /**
-   * Extends the lease if that is necessary, and keeps track of updates by the handler.
-   * @param {number} length
-   */
-  async #renewOnce(length) {
-    const known = this.#updated;
-    try {
-      await this.#whileHeld(() => this.#extend(length, 0.45));
-    } catch (error) {
-      if (this.#updated !== known) this.#distant = isConflict(error);
-      throw error;
-    }
-    if (this.#updated !== known) this.#distant = false;
-    else if (this.#distant) this.#outlasted++;
   }
 
   /**
@@ -165,16 +150,20 @@ export class Lease {
   /**
    * Repeats a write for as long as it conflicts with an update by the handler.
    * @param {() => Promise<void>} write
+   * @param {number} length of the lease
    */
-  async #whileHeld(write) {
+  async #whileHeld(write, length = 0) {
     for (;;) {
       try {
         return await write();
       } catch (error) {
+        if (!isConflict(error)) throw error;
         const tried = this.#offset;
-        if (isConflict(error)) this.#follow(await this.#row(`SELECT _offset FROM ${this.#queue} ${this.#held}`, { atLeast: 'latest' }));
+        const sql = `SELECT _offset, (_due >= _timestamp + $1::INTERVAL) IS TRUE AS distant FROM ${this.#queue} ${this.#held}`;
+        const row = await this.#row(sql, { params: [interval(length / 2)], atLeast: 'latest' });
+        this.#follow(row);
         if (this.#offset === tried) throw error;
-        [this.#updated, this.#outlasted] = [error, 0];
+        [this.#updated, this.#distant, this.#outlasted] = [error, row.distant, 0];
       }
     }
   }

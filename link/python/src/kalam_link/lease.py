@@ -53,7 +53,7 @@ class Lease:
         self._failure: Exception | None = None  # of the last renewal
         self._length = 0.0  # of the lease, if the handler has used a notable part of it
         self._updated: KalamError | None = None  # the conflict that has revealed an update by the handler
-        self._distant = False  # the last update has left so much time that no renewal was needed
+        self._distant = False  # the last update has set a time at least half a lease away
         self._outlasted = 0  # renewals since a distant update
 
     @contextlib.contextmanager
@@ -122,7 +122,8 @@ class Lease:
             pause, self._failure = length / 5 or _SHORTEST_RENEWAL, None
             try:
                 if length:
-                    self._renew_once(length)
+                    self._while_held(functools.partial(self._extend, length, 0.45), length)
+                    self._outlasted += self._distant
                 else:
                     left = (self._due - self._rows("SELECT now() AS now")[0]["now"]).total_seconds()
                     length = max(left + time.monotonic() - began, _SHORTEST_RENEWAL)
@@ -134,20 +135,6 @@ class Lease:
         if time.monotonic() - began > 0.1 * length:
             self._length = length
 
-    def _renew_once(self, length: float) -> None:
-        """Extend the lease if that is necessary, and keep track of updates by the handler."""
-        known = self._updated
-        try:
-            self._while_held(functools.partial(self._extend, length, 0.45))
-        except KalamError as error:
-            if self._updated is not known:
-                self._distant = _is_conflict(error)
-            raise
-        if self._updated is not known:
-            self._distant = False
-        elif self._distant:
-            self._outlasted += 1
-
     def _extend(self, length: float, share: float) -> None:
         """Restore the lease if less than a share of its length remains, or raise a conflict."""
         sql = (
@@ -156,19 +143,23 @@ class Lease:
         )
         self._follow(self._rows(sql, _interval(length), _interval(share * length)))
 
-    def _while_held(self, write: Callable[[], None]) -> None:
+    def _while_held(self, write: Callable[[], None], length: float = 0.0) -> None:
         """Repeat a write for as long as it conflicts with an update by the handler."""
         while True:
             try:
                 write()
                 return
             except KalamError as error:
+                if not _is_conflict(error):
+                    raise
                 tried = self._offset
-                if _is_conflict(error):
-                    self._follow(self._rows(f"SELECT _offset FROM {self._queue} {self._held}", at_least="latest"))
+                distant = "(_due >= _timestamp + $1::INTERVAL) IS TRUE AS distant"
+                sql = f"SELECT _offset, {distant} FROM {self._queue} {self._held}"
+                rows = self._rows(sql, _interval(length / 2), at_least="latest")
+                self._follow(rows)
                 if self._offset == tried:
                     raise
-                self._updated, self._outlasted = error, 0
+                self._updated, self._distant, self._outlasted = error, rows[0]["distant"], 0
 
     def _unchanged(self) -> str:
         return f"WHERE _job = {self._id:d} AND _offset = {self._offset:d}"
