@@ -1,19 +1,24 @@
 package flusher
 
 import (
+	"math"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
+	"kalamlog.dev/kalam/materializer/kafkastate"
 )
 
 // recordOf makes a batch of one record, which a producer sends in a transaction if it has an id.
@@ -112,6 +117,61 @@ func TestEmptyCleanupPolicyKeepsAllRecords(t *testing.T) {
 		}
 		n.write(ms...)
 		n.write(kafkarecord.PublishBatch(topic, 0, recordOf(-1, "a")))
+		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != job.Completed {
+			t.Fatalf("%+v, %v", s, err)
+		}
+		if err := n.flusher.newRetention().Enforce(t.Context(), topic); err != nil {
+			t.Fatal(err)
+		}
+		if got := n.log.Start(topic.BatchPartition(0)); got != wantStart {
+			t.Errorf("policy %q: the batches begin at %d, want %d", policy, got, wantStart)
+		}
+	}
+}
+
+func TestIdleProducersOfATableAreForgotten(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, t.TempDir())
+	def := people(1)
+	def.Namespace, def.Kind = catalog.DefaultNamespace, catalog.Shared
+	table, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(def, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.write(ms...)
+	for producer := range int64(100) {
+		b := kmsg.RecordBatch{Magic: 2, ProducerID: producer, NumRecords: 1}
+		n.write(kafkarecord.RowsSent(table, 0, b.AppendTo(nil)), person(&rig{ledger: &ledger{t: t}}, table, "ann", producer))
+	}
+	for _, idle := range []time.Duration{0, 2 * kafkastate.IdleProducers} {
+		later := *n.flusher.node
+		later.Clock = clock.NewManual(time.Now().Add(idle))
+		if err := retention.New(&later, retention.Options{Retention: limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}}).Enforce(t.Context(), table); err != nil {
+			t.Fatal(err)
+		}
+		if left, err := n.m.Forget(table, math.MaxInt64, 1000); err != nil || (len(left) == 0) != (idle > 0) {
+			t.Errorf("after %s, %d partitions have producers: %v", idle, len(left), err)
+		}
+	}
+}
+
+func TestCompactedTopicLosesOldBatchesOnlyWithDelete(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, t.TempDir())
+	ms, err := ddl.Edit(n.m.Catalog()).CreateNamespace(catalog.TopicNamespace, 1).Result()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.write(ms...)
+	for policy, wantStart := range map[string]log.Offset{"compact,delete": 1, "compact": 0} {
+		def := catalog.NewTopicTable("events"+strconv.Itoa(len(policy)), catalog.Topic{Partitions: 1, Config: map[string]string{catalog.CleanupPolicy: policy}})
+		def.Options.Age = 1
+		topic, ms, err := ddl.Edit(n.m.Catalog()).CreateTable(def, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.write(ms...)
+		n.write(kafkarecord.PublishBatch(topic, 0, keyed(-1, 0, "a=1")))
 		if s, err := flushAndWait(t, n.flusher, topic); err != nil || s.State != job.Completed {
 			t.Fatalf("%+v, %v", s, err)
 		}

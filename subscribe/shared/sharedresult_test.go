@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/ddl"
 )
 
 // TestResultLeftDuringBuild closes the last subscriber while the result is built, for the first
@@ -100,4 +101,18 @@ func TestResultFailureIsFinal(t *testing.T) {
 	s.Close()
 	r.write(r.remove(table, len("no number")))
 	expectResult(t, r.open(q, nil, true), `row {"row":{"n":1}}`)
+}
+
+func TestResumeAfterTheTableWasDropped(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	table := r.create("t", 1, "id BIGINT")
+	result, from := newLiveResult(&r.results.options, r.compile(table, "SELECT count(*) FROM t")), r.log.Position()
+	defer result.close()
+	drop, err := ddl.Edit(r.state.Catalog()).DropTable(table, false).Result()
+	r.must(err)
+	r.write(drop...)
+	if err := result.startBuildAt(from); !problem.Is(err, problem.UnknownTable) {
+		t.Errorf("got %v", err)
+	}
 }
