@@ -342,3 +342,26 @@ func TestOpenValidatesOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestProposeAllRefusals(t *testing.T) {
+	t.Parallel()
+	p := Partition{Table: 1, ID: 0}
+	batches := [][]byte{batchOf(write{p, "a"}), make([]byte, 1001), batchOf(write{p, "b"})}
+	o := testOptions(t.TempDir())
+	o.MaxBatchBytes = 1000
+	l := openTestLog(t, o)
+	answers := l.ProposeAll(testContext(t), firstGroup, batches, ProposeOptions{})
+	if answers[0].Err != nil || !problem.Is(answers[1].Err, problem.BodyTooLarge) || answers[2].Err != nil || l.End(p) != 2 {
+		t.Errorf("with one large batch: %+v, and %d changes", answers, l.End(p))
+	}
+
+	o = testOptions(t.TempDir())
+	o.MinFreeBytes = 1 << 60
+	full := openTestLog(t, o)
+	answers = full.ProposeAll(testContext(t), firstGroup, batches, ProposeOptions{})
+	for i := range batches {
+		if !problem.Is(answers[i].Err, problem.DiskFull) || full.End(p) != 0 {
+			t.Errorf("batch %d on a full disk: %v, and %d changes", i, answers[i].Err, full.End(p))
+		}
+	}
+}

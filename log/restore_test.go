@@ -441,3 +441,38 @@ func TestFollowerKilledWhileItInstallsASnapshot(t *testing.T) {
 	compareNodes(t, logs[1:])
 	closeNodes(t, logs[1:]...)
 }
+
+func TestRestoringAppliesEachBatchAfterTheGap(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := datadir.PrepareRestore(dir); err != nil {
+		t.Fatal(err)
+	}
+	o := testOptions(dir)
+	o.Identity = datadir.FirstIdentity(1, 1)
+	r, err := BeginRestore(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	p := Partition{Table: 1, ID: 0}
+	batches := [][]byte{batchOf(write{p, "a"}), batchOf(write{p, "b"})}
+	if answers := r.ProposeAll(t.Context(), firstGroup, batches, ProposeOptions{}); answers[0].Err == nil || answers[1].Err == nil {
+		t.Errorf("before the gap is placed: %+v", answers)
+	}
+	gaps, err := r.Gaps()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, a := range r.ProposeAll(t.Context(), firstGroup, batches, ProposeOptions{}) {
+		if want := gaps[0].To + Index(i); a.Err != nil || a.Receipt.Position.Part(firstGroup).Index != want {
+			t.Errorf("batch %d: %+v, want index %d", i, a, want)
+		}
+	}
+	if got := allOf(t, r.log, p); !slices.Equal(got, []string{"a", "b"}) {
+		t.Errorf("the partition has %q", got)
+	}
+	if err := r.Finish(1); err == nil || !strings.Contains(err.Error(), "not in the state") {
+		t.Errorf("finishing without the gap in the state returns %v", err)
+	}
+}
