@@ -31,6 +31,7 @@ import (
 	"kalamlog.dev/kalam/flusher/lake"
 	"kalamlog.dev/kalam/flusher/lake/upload"
 	"kalamlog.dev/kalam/flusher/shard"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -59,6 +60,7 @@ type Server struct {
 	uploader    *upload.Uploader
 	hooks       Hooks
 	metrics     *prometheus.Registry
+	admission   *admission.Monitor
 	notReady    readiness.Reasons
 	certified   certificates
 	peers       *peers
@@ -169,6 +171,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	metric.New(s.metrics, "kalam_").Gauges("build_info", "Always 1; the labels tell the build.", "version", "go").
 		WithLabelValues(s.version, runtime.Version()).Set(1)
+	s.admission = admission.NewMonitor(s.logger.With("part", "admission"), s.metrics)
 	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
 		return err
 	}
