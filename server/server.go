@@ -61,6 +61,7 @@ type Server struct {
 	hooks       Hooks
 	metrics     *prometheus.Registry
 	admission   *admission.Monitor
+	memory      *admission.MemoryBudget
 	notReady    readiness.Reasons
 	certified   certificates
 	peers       *peers
@@ -172,6 +173,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 	metric.New(s.metrics, "kalam_").Gauges("build_info", "Always 1; the labels tell the build.", "version", "go").
 		WithLabelValues(s.version, runtime.Version()).Set(1)
 	s.admission = admission.NewMonitor(s.logger.With("part", "admission"), s.metrics)
+	s.memory = admission.NewMemoryBudget(s.admission, int64(s.config.RequestMemory()))
 	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
 		return err
 	}

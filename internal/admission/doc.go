@@ -7,5 +7,6 @@
 //   - A [Gate] is a semaphore whose waiters take turns. The other mechanisms are built from it.
 //   - A [Window] limits the writes in progress in a Raft group to what the group applies quickly.
 //   - A [Throttle] slows the writers of a table whose background work is behind.
+//   - A [MemoryBudget] limits the memory of requests and of live results.
 //   - A [Monitor] reports what is being slowed, and why.
 package admission

@@ -67,3 +67,7 @@ func (c Config) GoMemory() size.Bytes {
 	memtables, reserve := l.Memory/16, l.Memory/16
 	return max(l.Memory-l.QueryMemory-c.Storage.Cache-memtables-reserve-code, l.Memory/4)
 }
+
+// RequestMemory returns the budget for requests and live results, or 0 for none. It is half of
+// GoMemory; other budgets and garbage take the rest.
+func (c Config) RequestMemory() size.Bytes { return c.GoMemory() / 2 }
