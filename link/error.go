@@ -25,7 +25,7 @@ type Error struct {
 
 	Position  int // 1-based character in the statement; 0: none
 	Statement int // 1-based statement of several; 0: none
-	// after which trying again makes sense, of rate_limited; 0: not known
+	// how long the server asks the client to wait before a retry; 0: not known
 	RetryAfter time.Duration
 	RowsKept   int64 // of a write that is stored in steps: number of rows stored before the error
 	Conflict   *wire.Conflict
@@ -51,6 +51,9 @@ func newError(w *wire.Error, status int) *Error {
 		Schema: w.Schema, Table: w.Table, Column: w.Column, Detail: w.Detail,
 		RetryAfter: time.Duration(w.RetryAfter * float64(time.Second)),
 	}
+	if e.RetryAfter == 0 && e.Code == "overloaded" && status == http.StatusServiceUnavailable {
+		e.RetryAfter = time.Second // the value of Retry-After, which an answer on a WebSocket lacks
+	}
 	if w.RowsKept != nil {
 		e.RowsKept = *w.RowsKept
 	}
@@ -69,6 +72,14 @@ func refusalOf(r *http.Response, body []byte) error {
 		Code: "http_status", Message: "the answer was " + r.Status, Hint: "the answer may be from a proxy, and a write may have been applied",
 		Status: r.StatusCode, RetryAfter: time.Duration(max(seconds, 0)) * time.Second,
 	}
+}
+
+// retryAfter returns how long the server has asked the client to wait after err.
+func retryAfter(err error) time.Duration {
+	if refusal, ok := errors.AsType[*Error](err); ok {
+		return refusal.RetryAfter
+	}
+	return 0
 }
 
 // isProxyFailure reports whether a proxy has answered with a server error of its own. Live queries

@@ -20,19 +20,19 @@ var defaultBackoff = backoff{first: 100 * time.Millisecond, longest: 10 * time.S
 // clients of a server that restarts do not all come back at the same moment.
 func (b backoff) pause(n int) time.Duration {
 	most := b.longest
-	if n < 32 && b.first<<n > 0 {
-		most = min(most, b.first<<n)
+	if b.first <= b.longest>>n {
+		most = b.first << n
 	}
 	return rand.N(most) + 1
 }
 
 // after returns how long to wait after the n-th failure in a row, which was err: not less than the
-// server asks for.
+// server asks for. The random part grows from that time, or the clients that were refused together
+// would return together.
 func (b backoff) after(err error, n int) time.Duration {
-	if refusal, ok := errors.AsType[*Error](err); ok {
-		return refusal.RetryAfter + b.pause(n)
-	}
-	return b.pause(n)
+	asked := retryAfter(err)
+	b.first = max(b.first, min(asked, b.longest))
+	return asked + b.pause(n)
 }
 
 // wait waits for d, or until a browser is online again. If ctx ends first it returns the cause.
@@ -91,6 +91,7 @@ func (c *Client) again(ctx context.Context, s *settings, r *request, do func(con
 func beforeRetry(ctx context.Context, s *settings, t *turn, err error, n int, failed time.Time) error {
 	patience, cancel := context.WithDeadline(ctx, failed.Add(s.backoff.patience))
 	defer cancel()
+	t.postpone(retryAfter(err))
 	if patience.Err() == nil {
 		t.failed(err)
 	}

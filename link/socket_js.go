@@ -32,8 +32,8 @@ const (
 
 	idleTime = time.Second / 2 // for which the connection stays open without live queries
 
-	// limitedTime replaces idleTime after the rate limit has refused a live query. A new connection
-	// would use up the one request that the limit allows after the pause.
+	// limitedTime replaces idleTime after a live query was refused for now. A new connection would add
+	// to the load, or use up the one request that the rate limit allows after the pause.
 	limitedTime = 30 * time.Second
 )
 
@@ -119,7 +119,7 @@ func (s *socket) subscribe(body []byte) *feed {
 // unsubscribe ends a live query, unless the server has ended it. f must have been stopped.
 func (s *socket) unsubscribe(f *feed) {
 	idle := idleTime
-	if status, _ := f.wait(); status == http.StatusTooManyRequests {
+	if status, _ := f.wait(); status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
 		idle = limitedTime
 	}
 	s.mu.Lock()

@@ -204,10 +204,15 @@ func (s *Subscription) run(ctx context.Context, yield func(Event, error) bool) e
 	}
 	var refused time.Time // since when the source of tokens has had no valid one
 	for failures := 0; ; failures++ {
+		began := now()
 		delivered, err := s.follow(ctx, yield)
 		s.client.seen.forgetIfLost(err)
 		if delivered {
-			failures, refused = 0, time.Time{}
+			refused = time.Time{}
+		}
+		// A server under load may accept a connection and end it soon afterward.
+		if delivered && time.Since(began) >= s.settings.backoff.longest {
+			failures = 0
 		}
 		switch {
 		case errors.Is(err, errLeft):

@@ -42,6 +42,7 @@ type writeQueue struct {
 
 	outage      error // the last failure since a write was answered; nil: none
 	outageBegan time.Time
+	resume      time.Time // until when the server has asked for a pause
 }
 
 // turn is the place of one write. Its methods do nothing if it is nil.
@@ -144,20 +145,35 @@ func (t *turn) failed(err error) {
 	}
 }
 
+// postpone notes that the server has asked for a pause. During an outage, the pause also applies to
+// the writes that follow this one if it gives up.
+func (t *turn) postpone(pause time.Duration) {
+	if t == nil || pause <= 0 {
+		return
+	}
+	t.order.mu.Lock()
+	defer t.order.mu.Unlock()
+	t.queue.resume = now().Add(pause)
+}
+
 // wait returns when the write may be sent. It gives up when it has waited for patience during an
 // outage. since is when the outage began for this write, zero if there is none.
 func (t *turn) wait(ctx context.Context, patience time.Duration) (since time.Time, err error) {
 	for t != nil {
 		t.order.mu.Lock()
 		ready, outage, began := t.ready, t.queue.outage, t.queue.outageBegan
+		pause := t.queue.resume.Sub(now())
 		t.order.mu.Unlock()
 		left := max(patience, leastOverdue)
 		if since = (time.Time{}); outage != nil {
 			since = t.called.Add(max(began.Sub(t.called), 0))
 			left = since.Add(patience).Sub(now())
 		}
-		if ready == nil {
+		if ready == nil && (outage == nil || pause <= 0) {
 			break
+		}
+		if ready == nil {
+			left = min(left, pause)
 		}
 		if left <= 0 {
 			return since, fmt.Errorf("link: gave up waiting for an earlier write: %w", outage)

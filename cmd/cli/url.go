@@ -59,7 +59,7 @@ func connect(cmd *cobra.Command) (*shell.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	server := &shell.Server{URL: address, HTTP: client}
+	server := &shell.Server{URL: address, HTTP: client, Slow: notice(cmd)}
 	sign := signing{by: client, host: u.Host, authorization: func(context.Context) (string, error) { return authorization, nil }}
 	if file := os.Getenv(config.EnvTokenFile); authorization == "" && file != "" {
 		server.Token = func(context.Context) (string, error) { return readToken(file) }
@@ -171,8 +171,12 @@ func httpClient(cmd *cobra.Command) (*http.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	slow := func(message string) { fmt.Fprintln(cmd.ErrOrStderr(), "kalam:", message) }
-	return &http.Client{Transport: &reach.Transport{By: network, Slow: slow}}, nil
+	return &http.Client{Transport: &reach.Transport{By: network, Slow: notice(cmd)}}, nil
+}
+
+// notice returns a function that tells the user why a command is waiting.
+func notice(cmd *cobra.Command) func(message string) {
+	return func(message string) { fmt.Fprintln(cmd.ErrOrStderr(), "kalam:", message) }
 }
 
 // network returns the connections of a client command, with the authorities that it trusts.

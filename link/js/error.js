@@ -23,7 +23,8 @@ export class KalamError extends Error {
     this.column = /** @type {string} */ (error.column ?? '');
     this.status = status;
     this.statement = Number(error.statement ?? 0);
-    this.retryAfter = Number(error.retry_after ?? 0);
+    // The default is the value of Retry-After, which an answer on a WebSocket lacks.
+    this.retryAfter = Number(error.retry_after ?? (error.code === 'overloaded' && status === 503 ? 1 : 0));
     this.rowsKept = Number(error.rows_kept ?? 0);
     this.results = results;
     const { key, row = 0, current_version: version = null } = error.conflict ?? {};
@@ -100,6 +101,14 @@ export function mayPass(error) {
 /** @param {unknown} error */
 export function isRateLimited(error) {
   return error instanceof KalamError && error.status === 429;
+}
+
+/**
+ * Returns for how many ms the server has asked the client to wait.
+ * @param {unknown} error
+ */
+export function askedPause(error) {
+  return error instanceof KalamError ? error.retryAfter * 1000 : 0;
 }
 
 /**

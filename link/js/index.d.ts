@@ -404,7 +404,7 @@ export class KalamError extends Error {
   readonly status: number;
   /** 1-based statement of several; 0: none. */
   readonly statement: number;
-  /** Seconds after which trying again makes sense, of `rate_limited`; 0: not known. */
+  /** The seconds that the server asks the client to wait before a retry; 0: not known. */
   readonly retryAfter: number;
   /** Of a write that is stored in steps: number of rows stored before the error. */
   readonly rowsKept: number;

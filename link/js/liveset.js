@@ -34,6 +34,7 @@ export class LiveSet {
   /** @type {{ since: number, lists: Set<RowList> }} the request, until it delivers a state */
   #unanswered = { since: 0, lists: new Set() };
   #failures = 0; // consecutive requests in which a query has failed temporarily
+  #completeSince = Infinity; // since when all queries have been running
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #retry;
 
@@ -146,7 +147,7 @@ export class LiveSet {
       }
       if (event !== 'consistent') continue;
       const ready = [...open].filter(([i, { list, frames }]) => data.queries[i] && this.#advance(list, frames, data.queries[i]));
-      if (ready.length === queries.length) this.#failures = 0;
+      if (ready.length === queries.length) this.#completeSince = Math.min(this.#completeSince, performance.now());
       const results = new Map(ready.map(([, { list }]) => [list, { rows: list.rows, columns: list.columns }]));
       yield { position: data.position, includes, results };
     }
@@ -179,7 +180,11 @@ export class LiveSet {
     if (patience) list.awaitTable(patience);
     // A migration can pass through other errors, such as a missing grant on the new table.
     const temporary = mayPass(error) || error.code === 'invalid_position' || performance.now() < list.missingUntil;
-    if (temporary) this.#retry ??= setTimeout(() => this.restart(), pause(this.#client.settings.backoff, this.#failures++, error));
+    const { backoff } = this.#client.settings;
+    // A server under load may accept a query and end it soon afterward.
+    if (performance.now() - this.#completeSince >= (mayPass(error) ? backoff.longest : 0)) this.#failures = 0;
+    this.#completeSince = Infinity;
+    if (temporary) this.#retry ??= setTimeout(() => this.restart(), pause(backoff, this.#failures++, error));
     this.#report([list], error, temporary);
   }
 

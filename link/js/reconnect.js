@@ -1,4 +1,4 @@
-import { isProxyFailure, isRateLimited, mayPass } from './error.js';
+import { askedPause, isProxyFailure, isRateLimited, mayPass } from './error.js';
 import { patienceEnds, pause, wait } from './retry.js';
 import { isUnauthorized } from './tokens.js';
 
@@ -35,11 +35,12 @@ export async function* reconnecting(session, signal, connect, lost) {
       failure = error;
       session.outage.note(error, received ? performance.now() : began);
     }
-    if (received) failures = 0;
+    // A server under load may accept a connection and end it soon afterward.
+    if (received && performance.now() - began >= session.settings.backoff.longest) failures = 0;
     signal.throwIfAborted();
     lost?.(failure);
     const paused = wait(pause(session.settings.backoff, failures, failure), signal);
-    // A new WebSocket would use up the one request that the limit allows after the pause.
-    await (isRateLimited(failure) ? session.lines.keepOpen(paused) : paused);
+    // A new WebSocket would add to the load, or use up the one request that the limit allows after the pause.
+    await (isRateLimited(failure) || askedPause(failure) > 0 ? session.lines.keepOpen(paused) : paused);
   }
 }

@@ -1,4 +1,4 @@
-import { KalamError, mayPass, Silence } from './error.js';
+import { askedPause, mayPass, Silence } from './error.js';
 import { whenOnline } from './online.js';
 
 /** @import { ClientOptions } from './index.js' */
@@ -7,14 +7,15 @@ import { whenOnline } from './online.js';
 /**
  * Returns the pause in ms after the n-th failure in a row, from 0. It is random, so that the
  * clients of a server that restarts do not all come back at the same moment, and not shorter than
- * the server asks for.
+ * the server asks for. The random part grows from that time, or the clients that were refused
+ * together would return together.
  * @param {Required<ClientOptions>['backoff']} backoff
  * @param {number} n
  * @param {unknown} [error]
  */
 export function pause(backoff, n, error) {
-  const asked = error instanceof KalamError ? error.retryAfter * 1000 : 0;
-  return asked + Math.random() * Math.min(backoff.longest, backoff.first * 2 ** n);
+  const asked = askedPause(error);
+  return asked + Math.random() * Math.min(backoff.longest, Math.max(backoff.first, asked) * 2 ** n);
 }
 
 /**

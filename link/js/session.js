@@ -82,12 +82,14 @@ export class Session {
    * @param {Request} request
    * @param {AbortSignal} [signal]
    * @param {Patience} [patience]
+   * @param {unknown} [refusal] an earlier answer that counts as the failure of the first attempt
    * @returns {Promise<any>}
    */
-  async send(request, signal, patience) {
+  async send(request, signal, patience, refusal) {
     const call = this.begin(signal);
     const deadline = new Deadline(this, request);
-    const attempt = () => this.#attempt(request, deadline, call.signal);
+    const refusals = refusal && deadline.repeatable ? [refusal] : [];
+    const attempt = () => (refusals.length > 0 ? Promise.reject(refusals.pop()) : this.#attempt(request, deadline, call.signal));
     try {
       return await (deadline.repeatable ? again(this, call.signal, attempt, patience) : attempt());
     } finally {

@@ -1,4 +1,4 @@
-import { errorOf, KalamError, mayPass } from './error.js';
+import { askedPause, errorOf, KalamError, mayPass } from './error.js';
 import { randomKey } from './key.js';
 import { patienceEnds } from './retry.js';
 import { unlessAborted, whenAborted } from './signal.js';
@@ -13,6 +13,7 @@ import { unlessAborted, whenAborted } from './signal.js';
  * @property {AbortSignal | undefined} signal
  * @property {import('./deliveries.js').Delivery} delivery
  * @property {number} called performance.now() at the call
+ * @property {KalamError} [refusal] its answer in a shared request, if that may pass
  * @property {(reply: any) => void} resolve
  * @property {(error: unknown) => void} reject
  */
@@ -140,14 +141,14 @@ export class WriteQueue {
 
   /**
    * Ends a write with its answer, and reports whether that is final. After an error that may pass
-   * the write is repeated in a request of its own.
+   * the write is repeated in a request of its own, after a pause.
    * @param {Write} write
    * @param {{ status: number, body: any }} answer
    */
   #settle(write, { status, body }) {
     const error = status < 300 ? undefined : errorOf(body, status, this.#session.settings.integers);
     if (!error) write.resolve(body);
-    else if (mayPass(error)) write.shared = undefined;
+    else if (mayPass(error)) [write.shared, write.refusal] = [undefined, error];
     else write.reject(error);
     return write.shared !== undefined;
   }
@@ -159,8 +160,10 @@ export class WriteQueue {
    */
   async #send(request, signal, first) {
     const patience = this.#patienceOf(first);
+    // A pause that the server has asked for outlasts the write that has given up.
+    const refusal = first.refusal ?? (askedPause(this.#outage?.error) > 0 ? this.#outage?.error : undefined);
     try {
-      const reply = await this.#session.send(request, signal, patience);
+      const reply = await this.#session.send(request, signal, patience, refusal);
       this.#outage = undefined;
       return reply;
     } catch (error) {

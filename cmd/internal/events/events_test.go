@@ -130,6 +130,15 @@ func TestANamedQueryIsAcknowledged(t *testing.T) {
 	}
 }
 
+func TestAnOverloadedServerIsTriedAgain(t *testing.T) {
+	t.Parallel()
+	s := play(t, event("error", "", `{"error":{"code":"overloaded","message":"busy"}}`), first)
+	got, notes := printed(t, &Query{URL: s.URL, SQL: "SELECT", Count: 1}, JSON)
+	if !strings.Contains(got, `"event":"row"`) || !strings.Contains(notes, "overloaded: busy") {
+		t.Errorf("got\n%s\nwith the notes\n%s", got, notes)
+	}
+}
+
 func TestTheFirstConnectionIsTriedOnce(t *testing.T) {
 	t.Parallel()
 	s := play(t)

@@ -100,9 +100,10 @@ func (f *follower) run(ctx context.Context) error {
 
 // retry is called by the loop of run before it connects again.
 func (f *follower) retry(err error) {
+	refusal, refused := errors.AsType[*link.Error](err)
 	switch {
 	case f.left || f.fault != nil:
-	case !f.begun:
+	case !f.begun && (!refused || refusal.Code != "overloaded"):
 		f.fault = err
 		f.stop()
 	default:

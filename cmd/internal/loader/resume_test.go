@@ -51,7 +51,7 @@ func (f *fakeTable) RoundTrip(r *http.Request) (*http.Response, error) {
 	w, key := httptest.NewRecorder(), r.Header.Get("Idempotency-Key")
 	reply, replayed := f.replies[key]
 	switch {
-	case key == "":
+	case r.URL.Path == "/v1/sql":
 		f.query(w, string(body))
 		return w.Result(), nil
 	case replayed:

@@ -141,7 +141,7 @@ func (j *job) deliver(ctx context.Context, p *part) (reply *written, key string,
 		reply, err = j.rows(ctx, tablePath(target.namespace, target.name, query), key, p.body)
 		refused, ok := errors.AsType[*refusal](err)
 		if ok && refused.code != string(problem.AlreadyApplied) &&
-			(refused.aboutRow() || refused.status < http.StatusInternalServerError && j.pending[p.places[0]] == nil) {
+			(refused.aboutRow() || refused.status < http.StatusInternalServerError && !refused.passes() && j.pending[p.places[0]] == nil) {
 			j.journal.record(entry{Key: request.Key}) // nothing was written
 		}
 		if err != nil || !reply.replayed || repeatable || j.stands(ctx, reply) {

@@ -3,17 +3,18 @@ package loader
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cmd/internal/reach"
 	"kalamlog.dev/kalam/internal/format/jsontext"
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -39,6 +40,7 @@ type refusal struct {
 	code   string
 	text   string
 	hint   string
+	pause  time.Duration // that the server asks for before a retry
 }
 
 // Error implements error.
@@ -69,7 +71,8 @@ func (s *Server) sql(ctx context.Context, text string, params ...string) ([][]st
 	return rows, err
 }
 
-// sqlAt is sql that also returns the position of the result.
+// sqlAt is sql that also returns the position of the result. It repeats the statement only while the
+// server asks for a pause, so that a wrong address fails at once.
 func (s *Server) sqlAt(ctx context.Context, text string, params ...string) (rows [][]string, position string, err error) {
 	request := wire.SQLRequest{SQL: text, AtLeast: "latest"}
 	for _, p := range params {
@@ -80,7 +83,13 @@ func (s *Server) sqlAt(ctx context.Context, text string, params ...string) (rows
 		return nil, "", err
 	}
 	var reply wire.SQLReply
-	if err := s.post(ctx, "/v1/sql", http.Header{"Content-Type": {"application/json"}}, body, &reply); err != nil || len(reply.Results) == 0 {
+	header := http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {rand.Text()}}
+	err = repeat(ctx, func() (again bool, err error) {
+		err = s.post(ctx, "/v1/sql", header, body, &reply)
+		refused, ok := errors.AsType[*refusal](err)
+		return ok && refused.pause > 0, err
+	})
+	if err != nil || len(reply.Results) == 0 {
 		return nil, "", err
 	}
 	for _, values := range reply.Results[0].Rows {
@@ -93,25 +102,39 @@ func (s *Server) sqlAt(ctx context.Context, text string, params ...string) (rows
 	return rows, reply.Results[0].Position, nil
 }
 
-// rows writes NDJSON, and repeats the request while the server cannot be reached: the key makes it
-// take effect once.
+// rows writes NDJSON, and repeats the request while the server is overloaded or cannot be reached:
+// the key makes it take effect once.
 func (s *Server) rows(ctx context.Context, path, key string, body []byte) (*written, error) {
+	header := http.Header{"Content-Type": {"application/x-ndjson"}, "Idempotency-Key": {key}}
+	var reply written
+	err := repeat(ctx, func() (again bool, err error) {
+		reply = written{}
+		err = s.post(ctx, path, header, body, &reply)
+		refused, ok := errors.AsType[*refusal](err)
+		return err != nil && (!ok || refused.passes()), err
+	})
+	return &reply, err
+}
+
+// repeat calls attempt with growing pauses for as long as it asks for that, or until patience ends.
+func repeat(ctx context.Context, attempt func() (again bool, err error)) error {
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
-	header := http.Header{"Content-Type": {"application/x-ndjson"}, "Idempotency-Key": {key}}
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
-		reply := &written{}
-		err := s.post(ctx, path, header, body, reply)
-		var refused *refusal
-		if err == nil || errors.As(err, &refused) && !refused.passes() {
-			return reply, err
+	for n := 0; ; n++ {
+		again, err := attempt()
+		if !again {
+			return err
+		}
+		var asked time.Duration
+		if refused, ok := errors.AsType[*refusal](err); ok {
+			asked = refused.pause
 		}
 		select {
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(reach.Pause(asked, n)):
 		case <-deadline.C:
-			return nil, fmt.Errorf("the server could not be reached for %s: %w", patience, err)
+			return fmt.Errorf("the server was unavailable for %s: %w", patience, err)
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }
@@ -138,7 +161,7 @@ func (s *Server) post(ctx context.Context, path string, header http.Header, body
 		return fmt.Errorf("the reply is not Kalam's: status %d", answer.StatusCode)
 	}
 	if failed.Error != nil {
-		return &refusal{answer.StatusCode, failed.Error.Code, failed.Error.Message, optionsAsFlags.Replace(failed.Error.Hint)}
+		return &refusal{answer.StatusCode, failed.Error.Code, failed.Error.Message, optionsAsFlags.Replace(failed.Error.Hint), reach.AskedPause(failed.Error)}
 	}
 	if w, ok := reply.(*written); ok {
 		w.replayed = answer.Header.Get("Idempotency-Replayed") != ""

@@ -18,6 +18,9 @@ type Server struct {
 
 	// Token returns the token with which it does, when that expires; nil: it does not.
 	Token func(context.Context) (string, error)
+
+	// Slow is called once for a request that the server has postponed for a noticeable time. It may be nil.
+	Slow func(message string)
 }
 
 // The media types of results.
@@ -27,8 +30,8 @@ const (
 	mediaCSV    = "text/csv"
 )
 
-// post sends a request. To close its context cancels the statements.
-func (s *Server) post(ctx context.Context, accept, key string, r *wire.SQLRequest) (*http.Response, error) {
+// postOnce sends a request. To close its context cancels the statements.
+func (s *Server) postOnce(ctx context.Context, accept, key string, r *wire.SQLRequest) (*http.Response, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)

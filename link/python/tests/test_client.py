@@ -327,7 +327,8 @@ def test_a_live_query_goes_on_when_its_tokens_expire(url: str, root: Client, tab
     assert len(seen) > 10
 
 
-def test_nothing_is_lost_or_doubled_over_restarts() -> None:
+def test_nothing_is_lost_or_doubled_over_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kalam_link.retry._LONGEST", 0.1)  # no connection lasts
     server = Rig("python")
     client = Client(server.url, patience=180, on_retry=lambda _: None)
     client.exec("DROP TABLE IF EXISTS numbers CASCADE; CREATE TABLE numbers (id BIGINT PRIMARY KEY)")

@@ -45,8 +45,8 @@ class KalamError(Exception):
         """HTTP status; 0 if the error ended a live query or came after earlier statements."""
         self.statement: int = error.get("statement", 0)
         """1-based statement of several; 0: none."""
-        self.retry_after: float = error.get("retry_after", 0)
-        """Seconds after which trying again makes sense; 0: not known."""
+        self.retry_after: float = error.get("retry_after", 1 if (self.code, status) == ("overloaded", 503) else 0)
+        """Seconds that the server asks the client to wait before a retry; 0: not known."""
         self.rows_kept: int = error.get("rows_kept", 0)
         """Of a write that is stored in steps: number of rows stored before the error."""
         self.results = results or []

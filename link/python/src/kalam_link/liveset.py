@@ -17,7 +17,7 @@ from .error import KalamError, may_pass
 from .order import Turn
 from .pendingwrites import PendingWrites, State, Write
 from .reconnect import reconnecting, renew
-from .retry import pause
+from .retry import has_lasted, pause
 from .rowlist import Changes, RowList
 from .scope import Cancelled, Scope, current_scope
 from .session import Session
@@ -76,6 +76,7 @@ class LiveSet:
         self._starting = self._confirming = False
         self._delay: threading.Timer | None = None  # runs while writes delay all states
         self._failures = 0  # consecutive requests in which a query has failed temporarily
+        self._complete_since: float | None = None  # since when all queries have been running
 
     def forked(self) -> None:
         """Fail the results that a child process has inherited without their thread."""
@@ -272,8 +273,8 @@ class LiveSet:
                 lists[i].advance(changes, position)
                 lists[i].missing_until = 0
                 state.results[lists[i]] = lists[i].rows, changes.columns
-        if len(state.results) == len(lists):
-            self._failures = 0
+        if len(state.results) == len(lists) and self._complete_since is None:
+            self._complete_since = time.monotonic()
         self._replaceable.set()
         self.writes.offer(state)
         self._show()
@@ -290,6 +291,9 @@ class LiveSet:
         if error.code in _MISSING_TABLE:
             rows.await_table(_MISSING_TABLE[error.code])
         temporary = may_pass(error) or error.code == "invalid_position" or time.monotonic() < rows.missing_until
+        if self._complete_since is not None and (not may_pass(error) or has_lasted(self._complete_since)):
+            self._failures = 0
+        self._complete_since = None
         if temporary and self._retried is not request:
             self._retried = request
             self._later(pause(self._failures, error), retry)

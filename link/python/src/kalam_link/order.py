@@ -47,6 +47,7 @@ class WriteOrder:
         self._latency = 0.0  # moving average of writes that were answered
         self._room = 0  # how many more may join the line while none is failing
         self._outage: tuple[float, Exception] | None = None  # its start and its last failure
+        self._resume = 0.0  # until when the server has asked for a pause
 
     def enter(self) -> Turn:
         """Give a write its place. The caller calls leave."""
@@ -84,6 +85,22 @@ class WriteOrder:
             self._outage = (self._outage[0] if self._outage else time.monotonic(), error)
             if turn is not self._turns[0]:
                 turn.ready.clear()
+
+    def postpone(self, seconds: float) -> None:
+        """Note that the server has asked for a pause, which outlasts a write that gives up."""
+        self._resume = max(self._resume, time.monotonic() + seconds)
+
+    def remaining_pause(self, deadline: float) -> float:
+        """Return the seconds until writes may be sent again during an outage.
+
+        If that is after the deadline, raise the error of the earlier write.
+        """
+        outage, left = self._outage, self._resume - time.monotonic()
+        if not outage or left <= 0:
+            return 0.0
+        if self._resume > deadline:
+            raise outage[1]
+        return left
 
     def wait(self, turn: Turn, patience: float) -> float | None:
         """Return when the write may be sent, with the time at which an outage began for it.

@@ -10,7 +10,7 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from .error import KalamError, TokenError, is_proxy_failure, may_pass
-from .retry import pause
+from .retry import has_lasted, pause
 from .scope import check_cancelled
 from .session import Session
 from .transport import Request, Transport
@@ -53,9 +53,11 @@ def reconnecting(
             elif not may_pass(error) and not is_proxy_failure(error):
                 raise failure from failure.__cause__
             transport.outage.note(failure, time.monotonic() if told else began)
-        failures = 0 if told else failures + 1
+        if told and has_lasted(began):
+            failures = 0
         lost(failure or ConnectionError("the connection was lost"))
-        session.sleep(pause(max(failures - 1, 0), failure), wake)
+        session.sleep(pause(failures, failure), wake)
+        failures += 1
 
 
 def renew(transport: Transport, session: Session, query: str, closed: Callable[[], bool]) -> None:

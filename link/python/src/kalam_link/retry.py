@@ -15,15 +15,32 @@ _log = logging.getLogger("kalam_link")
 _TELL_AFTER = 2.0
 """Seconds of failures after which there is a warning."""
 
+_FIRST, _LONGEST = 0.1, 10.0
+"""The range in seconds within which the random part of a pause grows."""
+
+
+def asked_pause(error: Exception | None) -> float:
+    """Return the seconds that the server has asked the client to wait."""
+    return error.retry_after if isinstance(error, KalamError) else 0.0
+
+
+def has_lasted(since: float) -> bool:
+    """Report whether a connection has worked for so long that the pauses start over.
+
+    A server under load may accept a connection and end it soon afterward.
+    """
+    return time.monotonic() - since >= _LONGEST
+
 
 def pause(n: int, error: Exception | None) -> float:
     """Return the seconds to wait after the n-th failure in a row, from 0.
 
     They are random, so that the clients of a server that restarts do not all come back at the same
-    moment, and not fewer than the server asks for.
+    moment, and not fewer than the server asks for. The random part grows from that time, or the
+    clients that were refused together would return together.
     """
-    asked = error.retry_after if isinstance(error, KalamError) else 0.0
-    return asked + random.random() * min(10.0, 0.1 * 2 ** min(n, 10))
+    asked = asked_pause(error)
+    return asked + random.random() * min(_LONGEST, max(_FIRST, asked) * 2.0 ** min(n, 10))
 
 
 class Outage:

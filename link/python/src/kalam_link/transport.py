@@ -23,7 +23,7 @@ from .connections import SILENCE, Connections, Reply, Stream
 from .error import KalamError, SilenceError, TokenError, may_pass, refusal
 from .order import Turn
 from .position import Frontier
-from .retry import Outage, pause
+from .retry import Outage, asked_pause, pause
 from .session import Session
 from .values import decode, encode
 
@@ -169,6 +169,9 @@ class Transport:
         while True:
             if turn:
                 since = session.writes.wait(turn, self.patience)
+                if since and (seconds := session.writes.remaining_pause(since + self.patience)):
+                    session.sleep(seconds, threading.Event())
+                    continue
                 failed, turn.attempted = failed or since, True
             began = time.monotonic()
             try:
@@ -178,6 +181,8 @@ class Transport:
                 self.seen.forget_if_lost(caught)
                 error = caught.error if isinstance(caught, TokenError) else caught
                 now, seconds = time.monotonic(), pause(n, error)
+                if turn:
+                    session.writes.postpone(asked_pause(error))
                 if failed is None or (isinstance(error, SilenceError) and error.reachable):
                     failed = now
                 passing = may_pass(caught) or (session.tokens and session.tokens.are_late(error))
