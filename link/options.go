@@ -143,8 +143,8 @@ func TokenFrom(f func(context.Context) (string, error)) Option {
 
 // Backoff sets the pauses before a request is sent again and before a live query connects again.
 // They are random: up to first after the first failure, then growing up to longest. The default is
-// 100 ms and 10 s. A time that the server asks for is added, and replaces first if it is longer. The
-// pauses of a live query start over only after a connection has lasted for longest.
+// 100 ms and 10 s. A time that the server asks for is added, and replaces first if it is longer.
+// The pauses of a live query start over only after a connection has lasted for longest.
 func Backoff(first, longest time.Duration) Option {
 	return Option{name: "Backoff", uses: forClient, set: func(s *settings) error {
 		if first <= 0 || longest < first {

@@ -15,7 +15,8 @@ import (
 
 const overloadedBody = `{"error":{"code":"overloaded","retry_after":1}}`
 
-// timedServer answers in place of a server, and records the time and idempotency key of each request.
+// timedServer answers in place of a server, and records the time and idempotency key of each
+// request.
 type timedServer struct {
 	answer func(r *http.Request, n int) *http.Response
 
@@ -130,7 +131,8 @@ func TestOverloadedWriteWithoutKeyIsSentOnce(t *testing.T) {
 	}
 }
 
-// writeSteadily starts a write every 10 ms, with the keys k, kk and so on, and returns their errors.
+// writeSteadily starts a write every 10 ms, with the keys k, kk and so on, and returns their
+// errors.
 func writeSteadily(t *testing.T, c *Client, n int) []error {
 	errs := make([]error, n)
 	var writes sync.WaitGroup

@@ -40,7 +40,8 @@ export async function* reconnecting(session, signal, connect, lost) {
     signal.throwIfAborted();
     lost?.(failure);
     const paused = wait(pause(session.settings.backoff, failures, failure), signal);
-    // A new WebSocket would add to the load, or use up the one request that the limit allows after the pause.
+    // A new WebSocket would add to the load, or use up the one request that the limit allows after
+    // the pause.
     await (isRateLimited(failure) || askedPause(failure) > 0 ? session.lines.keepOpen(paused) : paused);
   }
 }

@@ -3,7 +3,6 @@ package system
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"sync"
@@ -14,31 +13,17 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-// capMemory moves a server into a new cgroup below that of the test. It needs root, and with cgroup
-// version 2 a delegated memory controller.
+// capMemory moves a server into a new cgroup, which lasts until the end of the test.
 func capMemory(t *testing.T, s *process.Server, bytes int) error {
-	own, err := os.ReadFile("/proc/self/cgroup")
+	c, err := process.NewMemoryCap(int64(bytes))
 	if err != nil {
-		return err
-	}
-	parent, limit := "", "memory.max"
-	if m := regexp.MustCompile(`:memory:(.*)`).FindSubmatch(own); m != nil {
-		parent, limit = "memory"+string(m[1]), "memory.limit_in_bytes"
-	} else if m := regexp.MustCompile(`0::(.*)`).FindSubmatch(own); m != nil {
-		parent = string(m[1])
-	}
-	dir := filepath.Join("/sys/fs/cgroup", parent, "kalam-test-"+strconv.Itoa(s.PID()))
-	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
 	t.Cleanup(func() {
 		s.Kill()
-		os.Remove(dir)
+		c.Remove()
 	})
-	if err := os.WriteFile(filepath.Join(dir, limit), []byte(strconv.Itoa(bytes)), 0o644); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(s.PID())), 0o644)
+	return c.Add(s.PID())
 }
 
 // Together, the transactions would need twice the memory that the server has, unless they move to disk.

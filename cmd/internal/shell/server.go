@@ -19,7 +19,8 @@ type Server struct {
 	// Token returns the token with which it does, when that expires; nil: it does not.
 	Token func(context.Context) (string, error)
 
-	// Slow is called once for a request that the server has postponed for a noticeable time. It may be nil.
+	// Slow is called once for a request that the server has postponed for a noticeable time. It may be
+	// nil.
 	Slow func(message string)
 }
 
