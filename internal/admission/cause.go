@@ -16,7 +16,6 @@ const (
 	Apply      Resource = "apply"
 	Flush      Resource = "flush"
 	View       Resource = "view"
-	Compaction Resource = "compaction"
 	Memory     Resource = "memory"
 	Processors Resource = "processors"
 	Requests   Resource = "requests"
@@ -27,7 +26,6 @@ var explanations = map[Resource]struct{ reason, remedy string }{
 	Apply:      {"writes arrive faster than they can be applied", "write less, or spread the tables over more Raft groups"},
 	Flush:      {"writes arrive faster than they can be flushed", "system.jobs shows the progress and the errors of flushes"},
 	View:       {"a materialized view or queue is too far behind", "system.materialized_views shows the pending changes"},
-	Compaction: {"compaction is too far behind", "system.jobs shows the progress and the errors of compactions"},
 	Memory:     {"other requests hold the memory", "send smaller requests, or raise limits.memory"},
 	Processors: {"all processors are busy", "run fewer expensive statements at a time"},
 	Requests:   {"too many requests are in progress", "send fewer at a time, or raise limits.in_flight"},

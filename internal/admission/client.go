@@ -59,7 +59,7 @@ type Holder interface {
 
 type holderKey struct{}
 
-// WithHolder returns a context whose request calls h whenever it waits at a Gate.
+// WithHolder returns a context whose request calls h whenever it waits at a Gate that lends.
 func WithHolder(ctx context.Context, h Holder) context.Context {
 	return context.WithValue(ctx, holderKey{}, h)
 }

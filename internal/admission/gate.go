@@ -10,16 +10,18 @@ type GateOptions struct {
 	Limit int64 // units that can be held at once
 	// Overdraws admits a request while any unit is free, and not only if all of its units are.
 	Overdraws bool
-	Cause     Cause    // what a wait at this gate is reported as
-	Monitor   *Monitor // may be nil
+	// Lends makes a waiting request lend what its Holder holds.
+	Lends   bool
+	Cause   Cause    // what a wait at this gate is reported as
+	Monitor *Monitor // may be nil
 }
 
 // Gate is a weighted semaphore whose waiters take turns by user and then by connection. Each gets
 // the same number of units over time. A request above the limit is admitted when no units are held.
 // It is safe for concurrent use.
 type Gate struct {
-	overdraws bool
-	monitor   *Monitor
+	overdraws, lends bool
+	monitor          *Monitor
 
 	mu    sync.Mutex
 	cause Cause
@@ -30,7 +32,7 @@ type Gate struct {
 
 // NewGate returns a Gate of which no units are held.
 func NewGate(o GateOptions) *Gate {
-	return &Gate{overdraws: o.Overdraws, monitor: o.Monitor, cause: o.Cause, limit: o.Limit}
+	return &Gate{overdraws: o.Overdraws, lends: o.Lends, monitor: o.Monitor, cause: o.Cause, limit: o.Limit}
 }
 
 // Acquire waits for n units. If ctx ends first, it holds nothing and returns a *problem.Error:
@@ -46,7 +48,9 @@ func (g *Gate) Acquire(ctx context.Context, n int64) error {
 	g.admitLocked()
 	g.mu.Unlock()
 
-	defer lend(ctx)()
+	if g.lends {
+		defer lend(ctx)()
+	}
 	wait := g.monitor.Begin(ctx, cause)
 	select {
 	case <-w.admitted:

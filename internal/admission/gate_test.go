@@ -90,7 +90,7 @@ func (h *countingHolder) Lend() func() {
 func TestRefusedRequestHoldsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := NewGate(GateOptions{Limit: 10, Cause: Cause{Memory, "uploads"}})
+		g := NewGate(GateOptions{Limit: 10, Lends: true, Cause: Cause{Memory, "uploads"}})
 		holder := &countingHolder{}
 		ctx := WithHolder(connect(t.Context(), "ann"), holder)
 		if err := g.Acquire(ctx, 6); err != nil || holder.lent != 0 {
@@ -127,7 +127,7 @@ func TestLimitHoldsWhileRequestsGiveUp(t *testing.T) {
 			all.Go(func() {
 				random, ctx := rand.New(rand.NewPCG(1, uint64(i))), connect(t.Context(), string(rune('a'+i%5)))
 				for range 200 {
-					units := random.Int64N(limit * 12 / 10)
+					units := 1 + random.Int64N(limit*12/10)
 					limited, cancel := context.WithTimeout(ctx, time.Duration(random.IntN(50))*time.Millisecond)
 					if g.Acquire(limited, units) == nil {
 						if total := held.Add(units); total > max(limit, units) {

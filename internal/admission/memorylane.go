@@ -26,7 +26,7 @@ type memoryShare struct {
 }
 
 func newMemoryGate(m *Monitor) *Gate {
-	return NewGate(GateOptions{Overdraws: true, Cause: Cause{Resource: Memory}, Monitor: m})
+	return NewGate(GateOptions{Overdraws: true, Lends: true, Cause: Cause{Resource: Memory}, Monitor: m})
 }
 
 func newMemoryLane(m *Monitor, limit int64) *memoryLane {

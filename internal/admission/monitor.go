@@ -223,7 +223,14 @@ var delayDescription = prometheus.NewDesc("kalam_admission_delay_seconds",
 func (delayCollector) Describe(to chan<- *prometheus.Desc) { to <- delayDescription }
 
 func (c delayCollector) Collect(to chan<- prometheus.Metric) {
+	delays := map[Cause]time.Duration{}
+	for resource := range explanations {
+		delays[Cause{Resource: resource}] = 0
+	}
 	for _, s := range c.monitor.Slowdowns() {
-		to <- prometheus.MustNewConstMetric(delayDescription, prometheus.GaugeValue, s.Delay.Seconds(), string(s.Resource), s.Subject)
+		delays[s.Cause] = s.Delay
+	}
+	for cause, delay := range delays {
+		to <- prometheus.MustNewConstMetric(delayDescription, prometheus.GaugeValue, delay.Seconds(), string(cause.Resource), cause.Subject)
 	}
 }

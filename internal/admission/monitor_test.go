@@ -52,8 +52,8 @@ func TestMonitorReportsWhatIsSlowed(t *testing.T) {
 				}
 			}
 		}
-		if !slices.Equal(values, []float64{2, 1, 6}) {
-			t.Errorf("the delay, the refusals and the total wait are %v", values)
+		if !slices.Equal(values, []float64{0, 2, 1, 6}) {
+			t.Errorf("the delays of the node and the table, the refusals and the total wait are %v", values)
 		}
 
 		time.Sleep(2 * period)

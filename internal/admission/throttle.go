@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -22,7 +23,13 @@ const (
 	fullRate = 256 << 20
 	halvings = 6
 
-	debtLifetime = 100 * time.Millisecond // of a measurement
+	// A measurement is repeated after debtLifetime if the debt is considerable or remeasuredUnits
+	// have been written, and otherwise after longestLifetime.
+	debtLifetime    = 100 * time.Millisecond
+	longestLifetime = 5 * time.Second
+	remeasuredUnits = 1 << 20
+	considerable    = 0.5
+
 	// A lane saves up this much time, so that short delays need no timer.
 	burst = 10 * time.Millisecond
 )
@@ -36,51 +43,55 @@ type Throttle[Table comparable] struct {
 	measure func(Table) Debt
 	monitor *Monitor
 
-	mu       sync.Mutex
-	measured time.Time
-	debts    map[Table]Debt
-	slowed   map[Table]*slowedTable
+	mu     sync.Mutex
+	tables map[Table]*account
+	swept  time.Time // when unused accounts were last removed
 }
 
-type slowedTable struct {
-	writers int // guarded by Throttle.mu
-	lanes   [lanes]struct {
-		turn *Gate     // has one holder
-		paid time.Time // until when the rate has been used; guarded by turn
-	}
+// account is the state of a table that has been written recently. Throttle.mu guards it.
+type account struct {
+	debt     Debt
+	measured time.Time
+	written  int64        // units since then
+	lanes    *[lanes]lane // nil until the table is slowed
+}
+
+type lane struct {
+	turn *Gate     // has one holder
+	paid time.Time // until when the rate has been used; guarded by turn
 }
 
 // NewThrottle returns a Throttle that calls measure for the largest debt of a table, at most ten times
 // per second. The monitor may be nil.
 func NewThrottle[Table comparable](m *Monitor, measure func(Table) Debt) *Throttle[Table] {
-	return &Throttle[Table]{measure: measure, monitor: m, debts: map[Table]Debt{}, slowed: map[Table]*slowedTable{}}
+	return &Throttle[Table]{measure: measure, monitor: m, tables: map[Table]*account{}}
 }
 
 // Wait returns when a write of the given size may proceed. The errors are those of Gate.Acquire.
 func (t *Throttle[Table]) Wait(ctx context.Context, table Table, bytes int) error {
-	debt := t.debt(table)
+	i, units := classify(bytes)
+	debt := t.debt(table, units)
 	if debt.Ratio <= 1 {
 		return nil
 	}
-	s := t.join(table)
-	defer t.leave(s)
-	i, units := classify(bytes)
-	lane := &s.lanes[i]
-	lane.turn.setCause(debt.Cause)
-	if err := lane.turn.Acquire(ctx, units); err != nil {
-		return err
-	}
-	defer lane.turn.Release(units)
-	if earliest := now().Add(-burst); lane.paid.Before(earliest) {
-		lane.paid = earliest
-	}
-	return t.pay(ctx, table, &lane.paid, float64(units))
+	l := &t.lanesOf(table)[i]
+	l.turn.setCause(debt.Cause)
+	return waitPatiently(ctx, func(ctx context.Context) error {
+		if err := l.turn.Acquire(ctx, units); err != nil {
+			return err
+		}
+		defer l.turn.Release(units)
+		if earliest := now().Add(-burst); l.paid.Before(earliest) {
+			l.paid = earliest
+		}
+		return t.pay(ctx, table, &l.paid, float64(units))
+	})
 }
 
 // pay waits until the table's rate, which changes meanwhile, has allowed for the units.
 func (t *Throttle[Table]) pay(ctx context.Context, table Table, paid *time.Time, units float64) error {
 	var wait *Wait
-	for debt := t.debt(table); debt.Ratio > 1 && units > 0; debt = t.debt(table) {
+	for debt := t.debt(table, 0); debt.Ratio > 1 && units > 0; debt = t.debt(table, 0) {
 		step := min(units/debt.rate(), debtLifetime.Seconds())
 		units = math.Floor(units - step*debt.rate() + 0.5)
 		*paid = paid.Add(time.Duration(step * float64(time.Second)))
@@ -102,50 +113,50 @@ func (t *Throttle[Table]) pay(ctx context.Context, table Table, paid *time.Time,
 	return nil
 }
 
-func (t *Throttle[Table]) debt(table Table) Debt {
+// debt returns the debt of a table to which the units are about to be written.
+func (t *Throttle[Table]) debt(table Table, units int64) Debt {
+	at := now()
 	t.mu.Lock()
-	if at := now(); at.Sub(t.measured) >= debtLifetime {
-		t.measured = at
-		t.expireLocked()
+	a := t.accountLocked(table, at)
+	a.written += units
+	debt, age := a.debt, at.Sub(a.measured)
+	due := age >= longestLifetime || age >= debtLifetime && (debt.Ratio >= considerable || a.written >= remeasuredUnits)
+	if due {
+		a.measured, a.written = at, 0
 	}
-	debt, ok := t.debts[table]
 	t.mu.Unlock()
-	if ok {
+	if !due {
 		return debt
 	}
 	debt = t.measure(table) // without the lock, which the writers of all tables need
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.debts[table] = debt
+	a.debt = debt
 	return debt
 }
 
-func (t *Throttle[Table]) expireLocked() {
-	for table, s := range t.slowed {
-		if s.writers == 0 && t.debts[table].Ratio <= 1 {
-			delete(t.slowed, table)
-		}
+func (t *Throttle[Table]) accountLocked(table Table, at time.Time) *account {
+	if at.Sub(t.swept) >= longestLifetime {
+		t.swept = at
+		maps.DeleteFunc(t.tables, func(_ Table, a *account) bool { return at.Sub(a.measured) >= longestLifetime })
 	}
-	clear(t.debts)
+	a := t.tables[table]
+	if a == nil {
+		a = &account{}
+		t.tables[table] = a
+	}
+	return a
 }
 
-func (t *Throttle[Table]) join(table Table) *slowedTable {
+func (t *Throttle[Table]) lanesOf(table Table) *[lanes]lane {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.slowed[table]
-	if s == nil {
-		s = &slowedTable{}
-		for i := range s.lanes {
-			s.lanes[i].turn = NewGate(GateOptions{Monitor: t.monitor})
+	a := t.accountLocked(table, now())
+	if a.lanes == nil {
+		a.lanes = new([lanes]lane)
+		for i := range a.lanes {
+			a.lanes[i].turn = NewGate(GateOptions{Lends: true, Monitor: t.monitor})
 		}
-		t.slowed[table] = s
 	}
-	s.writers++
-	return s
-}
-
-func (t *Throttle[Table]) leave(s *slowedTable) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s.writers--
+	return a.lanes
 }

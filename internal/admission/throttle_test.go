@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -80,9 +81,29 @@ func TestThrottledWriteEndsWithItsDebtOrItsDeadline(t *testing.T) {
 		if err := throttle.Wait(t.Context(), "t", 1); err != nil || time.Since(start) > 5*time.Second+2*debtLifetime {
 			t.Errorf("after %v: %v", time.Since(start), err)
 		}
-		time.Sleep(time.Second)
-		if err := throttle.Wait(t.Context(), "other", 1); err != nil || len(throttle.slowed) != 0 {
-			t.Errorf("%d tables remain slowed: %v", len(throttle.slowed), err)
+		time.Sleep(longestLifetime)
+		if err := throttle.Wait(t.Context(), "other", 1); err != nil || len(throttle.tables) != 1 {
+			t.Errorf("%d tables are remembered: %v", len(throttle.tables), err)
+		}
+	})
+}
+
+func TestDebtOfAQuietTableIsRarelyMeasured(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		measured := map[string]int{}
+		throttle := NewThrottle(nil, func(table string) Debt {
+			measured[table]++
+			return Debt{}
+		})
+		for range 1000 {
+			if err := errors.Join(throttle.Wait(t.Context(), "quiet", 100), throttle.Wait(t.Context(), "busy", 1<<20)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		if measured["quiet"] != 2 || measured["busy"] != 100 {
+			t.Errorf("in ten seconds: %v", measured)
 		}
 	})
 }

@@ -18,9 +18,12 @@ const (
 	writeOverhead = 256      // what a write costs beyond its bytes, in bytes
 )
 
+// IsSmall reports whether a write of the given size is admitted apart from the large ones.
+func IsSmall(bytes int) bool { return bytes <= largestSmall }
+
 // classify returns the lane and the units of a write of the given size.
 func classify(bytes int) (lane int, units int64) {
-	if bytes > largestSmall {
+	if !IsSmall(bytes) {
 		lane = largeLane
 	}
 	return lane, int64(bytes) + writeOverhead
@@ -56,7 +59,7 @@ func NewWindow(m *Monitor, subject string) *Window {
 	w := &Window{}
 	for lane := range lanes {
 		w.limits[lane] = firstWindow
-		w.gates[lane] = NewGate(GateOptions{Limit: firstWindow, Overdraws: true, Cause: Cause{Apply, subject}, Monitor: m})
+		w.gates[lane] = NewGate(GateOptions{Limit: firstWindow, Overdraws: true, Lends: true, Cause: Cause{Apply, subject}, Monitor: m})
 	}
 	return w
 }
@@ -82,9 +85,12 @@ func (w *Window) Enter(ctx context.Context, bytes int) (Ticket, error) {
 	if gate.Held() == 0 {
 		w.restartIfUnused(lane)
 	}
-	if err := gate.Acquire(ctx, units); err != nil {
-		return Ticket{}, err
+	if !gate.TryAcquire(units) {
+		if err := waitPatiently(ctx, func(ctx context.Context) error { return gate.Acquire(ctx, units) }); err != nil {
+			return Ticket{}, err
+		}
 	}
+	markAdmitted(ctx)
 	t := Ticket{window: w, lane: lane, units: units, load: gate.Held(), admitted: now()}
 	t.alone = lane == smallLane && t.load == units && w.gates[largeLane].Held() == 0
 	return t, nil

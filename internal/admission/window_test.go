@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kalamlog.dev/kalam/internal/problem"
 )
 
 // group models a Raft group that replicates writes concurrently and applies them in order.
@@ -111,6 +113,28 @@ func TestOwnWritesNeverWait(t *testing.T) {
 		ticket.Done(true)
 		if _, err := w.Enter(connect(ctx, "bob"), 16<<20); err == nil {
 			t.Error("a client's write is admitted to a full window")
+		}
+	})
+}
+
+func TestPatienceEndsWithTheFirstAdmission(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, r := NewWindow(nil, "group 1"), &Request{Patience: time.Second}
+		ctx := WithRequest(connect(t.Context(), "ann"), r)
+		blocker, err := w.Enter(connect(t.Context(), "bob"), 16<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Minute, func() { blocker.Done(false) })
+		if _, err := w.Enter(ctx, 1<<20); !problem.Is(err, problem.Overloaded) || r.Delay() != time.Second {
+			t.Errorf("the first write returns %v after %v", err, r.Delay())
+		}
+		if _, err := w.Enter(ctx, 100); err != nil {
+			t.Errorf("a small write returns %v", err)
+		}
+		if _, err := w.Enter(ctx, 1<<20); err != nil || r.Delay() != 59*time.Second {
+			t.Errorf("the next write returns %v after %v", err, r.Delay())
 		}
 	})
 }
