@@ -114,13 +114,16 @@ func (f *Flusher) flush(ctx context.Context, r *job.Run) (err error) {
 		r.RecordEnd(ctx)
 	}
 	f.metrics.committed(c)
+	if ratio, _ := f.ratio(&p.backlog); ratio >= urgentRatio/2 { // the next flush may be due, and the log too large
+		f.wake(r.Table)
+	}
 	return nil
 }
 
 // route reads the changes of p, partition by partition, and hands each to the file of its shard.
 func (f *Flusher) route(ctx context.Context, r *job.Run, p *plan, w *fileset.Writer, s *fileset.Superseded) error {
-	const hurryAt = 4 // with this many times Options.Rows, a flush is behind the writers and does not pause
-	rows, pace := int64(0), r.Pace()
+	const checkEvery = 16 // chunks
+	rows, pace, chunks, behind := int64(0), r.Pace(), 0, false
 	for i := range p.table.Partitions {
 		part := log.Partition{Table: p.table.ID, ID: log.PartitionID(i)}
 		end, ok := p.ends[part.ID]
@@ -142,11 +145,21 @@ func (f *Flusher) route(ctx context.Context, r *job.Run, p *plan, w *fileset.Wri
 			from += log.Offset(n)
 			rows += int64(n)
 			r.Progress(ctx, rows, float64(rows)/float64(p.total))
-			if p.total/hurryAt < int64(f.options.Rows) {
+			if !behind && chunks%checkEvery == 0 {
+				behind = f.isBehind(p.table.ID)
+			}
+			chunks++
+			if !behind {
 				pace.Pause(ctx)
 			}
 		}
 	}
 	r.Status.Rows = rows
 	return nil
+}
+
+// isBehind reports whether a table has so many unflushed changes by now that its flush must not pause.
+func (f *Flusher) isBehind(id log.TableID) bool {
+	ratio, changes := f.unflushed(id)
+	return ratio >= urgentRatio || changes/allowedFlushes >= int64(f.options.Rows)
 }

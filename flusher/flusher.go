@@ -51,6 +51,9 @@ type Flusher struct {
 	flushing   job.Slots // a running flush holds one
 	compacting job.Slots // a running compaction or repair holds one
 
+	flushStates flushStates
+	urgent      chan log.TableID // see wake
+
 	recovered chan struct{} // closed after the first recovery; this node's jobs run from then on
 	starved   atomic.Bool   // a job has run out of space, or retention has yet to free more
 	stop      context.CancelFunc
@@ -68,6 +71,7 @@ func New(o Options) (*Flusher, error) {
 	m := newMetrics(o.Registerer)
 	life, stop := context.WithCancel(context.Background())
 	f := &Flusher{options: o, metrics: m, flushing: job.Slots{Size: o.Jobs}, compacting: job.Slots{Size: 1}, recovered: make(chan struct{}), stop: stop}
+	f.urgent = make(chan log.TableID, o.Mailbox)
 	f.assemble(life)
 	f.owned.Go(f.jobs.Loop)
 	f.owned.Go(func() { f.lead(life) })

@@ -103,6 +103,8 @@ type Options struct {
 	// FileGrace is how long a data file stays that no manifest names any more, for queries that
 	// still read it. Default 10 min; negative: it is removed at once.
 	FileGrace time.Duration
+
+	leastBytes limit.Bytes // default leastFlushBytes; tests lower it
 }
 
 func (o *Options) setDefaults() {
@@ -146,6 +148,7 @@ func (o *Options) setDefaults() {
 	o.Memory = cmp.Or(o.Memory, 64<<20)
 	o.Rows = cmp.Or(o.Rows, 1_000_000)
 	o.Bytes = cmp.Or(o.Bytes, 256<<20)
+	o.leastBytes = cmp.Or(o.leastBytes, leastFlushBytes)
 	o.Interval = cmp.Or(o.Interval, limit.Duration(5*time.Minute))
 	o.CheckInterval = cmp.Or(o.CheckInterval, 5*time.Second)
 	o.Retention = o.Retention.Or(limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited})

@@ -66,11 +66,28 @@ func (f *Flusher) lead(life context.Context) {
 		Recover: s.recoverOnce,
 		Step: func(ctx context.Context) bool {
 			s.tick(ctx)
+			s.rest(ctx, f.options.CheckInterval-leastInterval)
 			return true
 		},
-		Interval:      f.options.CheckInterval, // negative: no scheduler
+		Interval:      min(f.options.CheckInterval, leastInterval), // negative: no scheduler
 		RetryInterval: host.LeadInterval,
 	}.Run(life)
+}
+
+// leastInterval is the pause between two checks while a table is urgent.
+const leastInterval = 500 * time.Millisecond
+
+// rest waits for d, or until a table is urgent.
+func (s *scheduler) rest(ctx context.Context, d time.Duration) {
+	select {
+	case id := <-s.flusher.urgent:
+		s.retention.MakeDue(id)
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	for range len(s.flusher.urgent) {
+		s.retention.MakeDue(<-s.flusher.urgent)
+	}
 }
 
 // recoverOnce calls recover and reports whether it has succeeded.
@@ -272,6 +289,9 @@ func (s *scheduler) isDue(v *materializer.View, t *catalog.Table, seen map[log.T
 		return true, nil
 	case o.Bytes == limit.Unlimited: // the log need not be read
 		return false, nil
+	}
+	if ratio, err := s.flusher.ratio(&b); err != nil || ratio >= urgentRatio {
+		return err == nil, err
 	}
 	size, err := b.bytes(s.node.Log)
 	return size >= int64(o.Bytes), err

@@ -83,8 +83,6 @@ func (p *proposer) take(b *bundle) bool {
 		runtime.Gosched()
 		p.mu.Lock()
 	}
-	p.mu.bytes -= b.size
-	p.wakeRoomLocked()
 	if len(p.mu.waiting) > 0 {
 		p.work.Signal()
 	}
@@ -182,7 +180,6 @@ func (p *proposer) fail(b *bundle, err error) {
 			continue
 		}
 		w.encoded = nil
-		p.mu.bytes += len(w.batch)
 		again = append(again, w)
 	}
 	p.mu.waiting = append(again, p.mu.waiting...)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/layout"
@@ -28,6 +29,7 @@ type group struct {
 	dir      string
 	store    *segment.Store // of replica
 	replica  *replica.Replica
+	window   *admission.Window // admits the batches of clients to proposer
 	proposer *proposer
 	leader   leadership
 	started  chan struct{} // closed when Raft runs the replica
@@ -100,7 +102,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	}
 	g.replica, g.store, g.incoming, g.outgoing = r, r.Store, transfer.NewReceiver(t), &transfer.Sender{Options: t}
 	if !o.Offline {
-		g.proposer = g.newProposer()
+		g.window, g.proposer = admission.NewWindow(o.Admission, fmt.Sprint("group ", id)), g.newProposer()
 	}
 	return g, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -39,6 +40,7 @@ type Options struct {
 	Logger     *slog.Logger          // default slog.Default()
 	Registerer prometheus.Registerer // gets the metrics kalam_log_*; nil: none
 	NotReady   *readiness.Reasons    // receives what the log waits for; may be nil
+	Admission  *admission.Monitor    // receives the waits of writers; may be nil
 
 	// Fold is the state of the first group. It is required. Open opens it and Close closes it.
 	Fold Fold
@@ -62,7 +64,6 @@ type Options struct {
 	OpenFiles     int   // segment files that each group keeps open when idle, default 256
 	MaxEntryBytes int   // how much one Raft entry takes of waiting batches, default 1 MiB
 	MaxBatchBytes int   // size above which a batch is refused, default 16 MiB
-	QueueBytes    int   // waiting batches above which Propose waits, default 64 MiB
 	Senders       int   // Raft entries in flight, default 8
 
 	// ProposeTimeout is the time after which the outcome of an entry counts as unknown if nothing
@@ -120,7 +121,6 @@ func (o *Options) setDefaults() {
 	o.OpenFiles = cmp.Or(o.OpenFiles, 256)
 	o.MaxEntryBytes = cmp.Or(o.MaxEntryBytes, 1<<20)
 	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, 16<<20)
-	o.QueueBytes = cmp.Or(o.QueueBytes, 64<<20)
 	o.Senders = cmp.Or(o.Senders, 8)
 	o.ProposeTimeout = cmp.Or(o.ProposeTimeout, 10*time.Second)
 	o.CheckpointEntries = cmp.Or(o.CheckpointEntries, 100_000)
@@ -151,7 +151,7 @@ func (o *Options) prepare() error {
 	check(o.Dir != "", "Options.Dir is required")
 	check(o.Fold != nil, "Options.Fold is required")
 	check(len(o.Others)+1 == o.Identity.GroupCount(), fmt.Sprintf("the data are of %d Raft groups, not of %d", o.Identity.GroupCount(), len(o.Others)+1))
-	check(o.SegmentBytes > 0 && o.MaxEntryBytes > 0 && o.MaxBatchBytes > 0 && o.QueueBytes > 0, "sizes must be positive")
+	check(o.SegmentBytes > 0 && o.MaxEntryBytes > 0 && o.MaxBatchBytes > 0, "sizes must be positive")
 	check(o.MaxBatchBytes <= 1<<30, "Options.MaxBatchBytes must be at most 1 GiB")
 	check(o.OpenFiles > 0 && o.Senders > 0, "Options.OpenFiles and Senders must be positive")
 	check(o.RTT >= time.Millisecond, "Options.RTT must be at least a millisecond")
@@ -207,16 +207,22 @@ func (l *Log) Propose(ctx context.Context, batch []byte) (Receipt, error) {
 // survives the loss of any minority of nodes. Many callers share an entry and a sync. ProposeTo
 // does not retain batch.
 //
+// A client's batch first waits until the group's admission.Window admits it. From then on, the
+// deadline of ctx ends the wait only if the group has stopped applying entries.
+//
 // A *problem.Error Timeout means that the outcome is unknown. BodyTooLarge, DiskFull, Overloaded,
 // Cancelled and ShuttingDown mean that nothing was written.
 func (l *Log) ProposeTo(ctx context.Context, id GroupID, batch []byte, o ProposeOptions) (Receipt, error) {
 	l.metrics.Proposals.Inc()
-	if err := l.admit(len(batch), o); err != nil {
+	g := l.groups()[id-1]
+	ticket, err := l.admit(ctx, g, len(batch), o)
+	if err != nil {
 		l.metrics.Refused.Inc()
 		return Receipt{}, err
 	}
 	defer l.space.Done(len(batch))
-	r, err := l.groups()[id-1].proposer.propose(ctx, batch, o)
+	r, err := g.proposer.propose(ctx, batch, o)
+	ticket.Done(err == nil)
 	if err != nil {
 		l.metrics.Refused.Inc()
 	}
@@ -231,25 +237,42 @@ func (l *Log) ProposeAll(ctx context.Context, id GroupID, batches [][]byte, o Pr
 	for _, batch := range batches {
 		size += len(batch)
 	}
-	if err := l.admit(size, o); err != nil {
+	g := l.groups()[id-1]
+	ticket, err := l.admit(ctx, g, size, o)
+	if err != nil {
 		l.metrics.Refused.Add(float64(len(batches)))
 		return slices.Repeat([]Answer{{Err: err}}, len(batches))
 	}
 	defer l.space.Done(size)
-	answers := l.groups()[id-1].proposer.proposeAll(ctx, batches, o)
+	answers, applied := g.proposer.proposeAll(ctx, batches, o), false
 	for _, a := range answers {
 		if a.Err != nil {
 			l.metrics.Refused.Inc()
 		}
+		applied = applied || a.Err == nil
 	}
+	ticket.Done(applied)
 	return answers
 }
 
-// admit refuses writes that this node cannot take. Whoever may go on calls Space.Done afterwards.
-func (l *Log) admit(size int, o ProposeOptions) error {
+// admit waits for the turn of a write, and refuses it if this node cannot take it. Unless it fails,
+// the caller calls Ticket.Done and Space.Done afterwards.
+func (l *Log) admit(ctx context.Context, g *group, size int, o ProposeOptions) (ticket admission.Ticket, err error) {
 	if l.options.Offline {
-		return problem.New(problem.Unsupported, "the log is open for reading alone")
+		return ticket, problem.New(problem.Unsupported, "the log is open for reading alone")
 	}
+	if !o.UsesReserved { // otherwise it continues a commit, which cannot be refused any more
+		if ticket, err = g.window.Enter(ctx, size); err != nil {
+			return ticket, err
+		}
+	}
+	if err = l.admitToDisk(size, o); err != nil {
+		ticket.Done(false)
+	}
+	return ticket, err
+}
+
+func (l *Log) admitToDisk(size int, o ProposeOptions) error {
 	if err := l.space.Admit(size, o.FreesSpace); err != nil || o.FreesSpace || o.UsesReserved {
 		return err
 	}

@@ -96,7 +96,7 @@ func (g *group) newProposer() *proposer {
 	p := &proposer{
 		group: g.id, clock: o.Clock, metrics: l.metrics, failure: l.failure, leader: &g.leader, barrier: g.barrier, applies: g.replica.Applies,
 		limits: proposerLimits{
-			entry: o.MaxEntryBytes, batch: o.MaxBatchBytes, queue: o.QueueBytes, timeout: o.ProposeTimeout, senders: o.Senders,
+			entry: o.MaxEntryBytes, batch: o.MaxBatchBytes, timeout: o.ProposeTimeout, senders: o.Senders,
 			takeover: takeoverTicks * o.RTT,
 		},
 	}

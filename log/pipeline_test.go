@@ -120,7 +120,7 @@ func TestPipelineKeepsOrderAtALeaderChange(t *testing.T) {
 	p := &proposer{
 		host: host, clock: clock.System{}, metrics: m, failure: replica.NewFailure(func(error) {}), leader: &leader,
 		barrier: func(context.Context) (Position, error) { return Position{}, nil },
-		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 2},
+		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 2},
 	}
 	p.start()
 	defer p.close()

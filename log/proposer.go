@@ -38,11 +38,6 @@ type proposer struct {
 		// those that have proposals in an entry in flight
 		pipelines map[*Pipeline]*bundle
 
-		bytes int // of waiting batches
-
-		// closed when waiting batches were taken; nil if nobody waits for room
-		room chan struct{}
-
 		closed bool
 		taken  uint64 // bundles so far
 	}
@@ -53,7 +48,6 @@ type proposer struct {
 type proposerLimits struct {
 	entry   int           // bytes of batches that share an entry
 	batch   int           // bytes of one batch
-	queue   int           // bytes of waiting batches
 	timeout time.Duration // for one entry, and more if it is large
 
 	// for an entry proposed before an election, once what the new leader took over is applied
@@ -104,7 +98,6 @@ func (p *proposer) close() {
 	p.mu.closed = true
 	waiting := p.mu.waiting
 	p.mu.waiting = nil
-	p.wakeRoomLocked()
 	p.work.Broadcast()
 	p.mu.Unlock()
 	for _, w := range waiting {
@@ -127,7 +120,7 @@ func (p *proposer) propose(ctx context.Context, batch []byte, o ProposeOptions) 
 	if err != nil {
 		return Receipt{}, err
 	}
-	if err := p.enqueue(ctx, len(batch), w); err != nil {
+	if err := p.enqueue(ctx, w); err != nil {
 		return Receipt{}, err
 	}
 	if o.Queued != nil {
@@ -139,15 +132,14 @@ func (p *proposer) propose(ctx context.Context, batch []byte, o ProposeOptions) 
 // proposeAll is Log.ProposeAll.
 func (p *proposer) proposeAll(ctx context.Context, batches [][]byte, o ProposeOptions) []Answer {
 	answers := make([]Answer, len(batches))
-	all, size := make([]*proposal, 0, len(batches)), 0
+	all := make([]*proposal, 0, len(batches))
 	for i, batch := range batches {
 		w, err := p.newProposal(batch, i, o)
 		if answers[i].Err = err; err == nil {
 			all = append(all, w)
-			size += len(batch)
 		}
 	}
-	err := p.enqueue(ctx, size, all...)
+	err := p.enqueue(ctx, all...)
 	if err == nil && o.Queued != nil {
 		o.Queued()
 	}
@@ -175,54 +167,46 @@ func (p *proposer) newProposal(batch []byte, i int, o ProposeOptions) (*proposal
 	return &proposal{batch: batch, pipeline: o.Pipeline, repeatable: repeatable, answer: make(chan Answer, 1)}, nil
 }
 
-// await returns what became of a proposal that is queued.
+// stallTime is how long a group must have applied nothing for a late writer to give up.
+const stallTime = 500 * time.Millisecond
+
+// await returns what became of a proposal that is queued. A writer whose deadline has passed keeps
+// waiting while the group applies entries, because an unknown outcome would cause a duplicate.
 func (p *proposer) await(ctx context.Context, w *proposal) (Receipt, error) {
 	select {
 	case a := <-w.answer:
 		return a.Receipt, a.Err
 	case <-ctx.Done():
-		return p.abandon(ctx, w)
 	}
-}
-
-// enqueue waits for room for proposals of a size, and puts them behind those that wait.
-func (p *proposer) enqueue(ctx context.Context, size int, all ...*proposal) error {
-	for {
-		if err := ctx.Err(); err != nil {
-			return errNotSent(ctx)
-		}
-		if err := p.failure.Err(); err != nil {
-			return errFailed(err)
-		}
-		p.mu.Lock()
-		if p.mu.closed {
-			p.mu.Unlock()
-			return types.ErrClosing()
-		}
-		if p.mu.bytes == 0 || p.mu.bytes+size <= p.limits.queue {
-			p.mu.waiting = append(p.mu.waiting, all...)
-			p.mu.bytes += size
-			p.work.Signal()
-			p.mu.Unlock()
-			return nil
-		}
-		if p.mu.room == nil {
-			p.mu.room = make(chan struct{})
-		}
-		room := p.mu.room
-		p.mu.Unlock()
+	p.mu.Lock()
+	w.repeatable = false
+	p.mu.Unlock()
+	for errors.Is(context.Cause(ctx), context.DeadlineExceeded) && p.applies(stallTime) {
 		select {
-		case <-room:
-		case <-ctx.Done():
+		case a := <-w.answer:
+			return a.Receipt, a.Err
+		case <-time.After(stallTime / 5):
 		}
 	}
+	return p.abandon(ctx, w)
 }
 
-func (p *proposer) wakeRoomLocked() {
-	if p.mu.room != nil {
-		close(p.mu.room)
-		p.mu.room = nil
+// enqueue puts proposals behind those that wait.
+func (p *proposer) enqueue(ctx context.Context, all ...*proposal) error {
+	if err := ctx.Err(); err != nil {
+		return errNotSent(ctx)
 	}
+	if err := p.failure.Err(); err != nil {
+		return errFailed(err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.closed {
+		return types.ErrClosing()
+	}
+	p.mu.waiting = append(p.mu.waiting, all...)
+	p.work.Signal()
+	return nil
 }
 
 // abandon ends the wait for w: a batch that still waits is taken back, the outcome of one in flight
@@ -230,12 +214,9 @@ func (p *proposer) wakeRoomLocked() {
 func (p *proposer) abandon(ctx context.Context, w *proposal) (Receipt, error) {
 	p.mu.Lock()
 	encoded, unknown := w.encoded, w.unknown
-	w.repeatable = false
 	if encoded == nil {
 		if i := slices.Index(p.mu.waiting, w); i >= 0 {
 			p.mu.waiting = slices.Delete(p.mu.waiting, i, i+1)
-			p.mu.bytes -= len(w.batch)
-			p.wakeRoomLocked()
 		}
 	}
 	p.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/seed"
@@ -112,30 +113,41 @@ func waitingBatches(l *Log) int {
 	return len(l.groups()[0].proposer.mu.waiting)
 }
 
-func TestQueueIsBounded(t *testing.T) {
+// A write that misses its deadline before it is admitted is never applied. One that was admitted gets
+// its outcome, however late.
+func TestDeadlineBeforeAndAfterAdmission(t *testing.T) {
 	t.Parallel()
-	l, _, gate := gatedLog(t, func(o *Options) { o.QueueBytes = 1000 })
-	batch := batchOf(write{Partition{Table: 1, ID: 0}, strings.Repeat("x", 390)})
-	var wg sync.WaitGroup
-	for range 10 {
-		wg.Go(func() {
-			if _, err := l.Propose(testContext(t), batch); err != nil {
-				t.Error(err)
-			}
-		})
+	l, _, gate := gatedLog(t, func(*Options) {})
+	p, large := Partition{Table: 1, ID: 0}, strings.Repeat("x", 2<<20)
+	propose := func(ctx context.Context, data string) (expire func(), _ <-chan error) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		answer := make(chan error, 1)
+		go func() { _, err := l.Propose(ctx, batchOf(write{p, data})); answer <- err }()
+		return func() { cancel(context.DeadlineExceeded) }, answer
 	}
-	waitFor(t, func() bool { return waitingBatches(l) == 2 && l.groups()[0].replica.Applying() > 0 })
-	ctx, cancel := context.WithCancel(testContext(t))
-	refused := make(chan error)
-	go func() { _, err := l.Propose(ctx, batch); refused <- err }()
-	cancel()
-	if err := <-refused; !problem.Is(err, problem.Cancelled) {
-		t.Errorf("cancelled before there was room: %v", err)
+	client := func() context.Context { return admission.NewConnection(testContext(t)) }
+	expireAdmitted, admitted := propose(client(), "a"+large)
+	waitFor(t, func() bool { return l.groups()[0].replica.Busy() && waitingBatches(l) == 0 })
+	expireAdmitted()
+	expireLate, late := propose(client(), "b"+large)
+	_, small := propose(client(), "c")
+	waitFor(t, func() bool { return waitingBatches(l) > 0 })
+	_, own := propose(testContext(t), "d"+large)
+	waitFor(t, func() bool { return waitingBatches(l) > 1 })
+	expireLate()
+	if err := <-late; !problem.Is(err, problem.Overloaded) {
+		t.Errorf("the write that was not admitted returns %v", err)
 	}
 	close(gate)
-	wg.Wait()
-	if end := l.End(Partition{Table: 1, ID: 0}); end != 10 {
-		t.Errorf("%d changes, want 10", end)
+	if err := errors.Join(<-admitted, <-small, <-own); err != nil {
+		t.Error(err)
+	}
+	got := ""
+	for _, data := range allOf(t, l, p) {
+		got += data[:1]
+	}
+	if got != "acd" {
+		t.Errorf("the writes %q are applied", got)
 	}
 }
 
@@ -225,7 +237,7 @@ func TestEntryOnItsWayToAFormerLeader(t *testing.T) {
 				return Position{}, ctx.Err()
 			}
 		},
-		limits: proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 1},
+		limits: proposerLimits{entry: 1 << 20, batch: 1 << 20, timeout: time.Hour, takeover: time.Millisecond, senders: 1},
 	}
 	p.start()
 	defer p.close()

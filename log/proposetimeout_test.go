@@ -50,7 +50,7 @@ func TestEntryThatNobodyCommits(t *testing.T) {
 	p := &proposer{
 		host: deafHost{make(chan struct{}, 1)}, clock: clock.System{}, metrics: m, failure: replica.NewFailure(func(error) {}), leader: &leader,
 		applies: func(time.Duration) bool { return false },
-		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, queue: 1 << 20, timeout: time.Millisecond, senders: 1},
+		limits:  proposerLimits{entry: 1 << 20, batch: 1 << 20, timeout: time.Millisecond, senders: 1},
 	}
 	p.start()
 	defer p.close()

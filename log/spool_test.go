@@ -263,7 +263,7 @@ func TestBufferOfAnUnansweredSpooledEntryIsNotReused(t *testing.T) {
 	p.limits.timeout, p.limits.senders = time.Millisecond, 0 // the test acts as the sender
 	p.start()
 	w := &proposal{batch: batchOf(write{largeBatches, largeBatch("late")})}
-	if err := p.enqueue(testContext(t), len(w.batch), w); err != nil {
+	if err := p.enqueue(testContext(t), w); err != nil {
 		t.Fatal(err)
 	}
 	var b bundle

@@ -14,11 +14,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/internal/backpressure"
 	"kalamlog.dev/kalam/materializer/internal/codec"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -163,13 +163,17 @@ func TestViewBacklogDelaysWrites(t *testing.T) {
 		s := l.begin()
 		s.entry(e...)
 		s.commit()
-		w := &Writer{catalog: l.m.Catalog, throttle: &backpressure.Throttle{Backlog: func(id log.TableID) int64 { return l.m.readiness.Backlog(id) * 1e12 }}}
+		w := &Writer{throttle: admission.NewThrottle(nil, func(id log.TableID) admission.Debt {
+			debt := l.m.debt(id, func(*catalog.Table) admission.Debt { return admission.Debt{} })
+			debt.Ratio *= 1e12
+			return debt
+		})}
 		for _, table := range l.m.Catalog().Tables() {
 			write := func(op mutation.Op) error {
-				return w.awaitViews(ended, &mutation.Batch{Mutations: []mutation.Mutation{{Op: op, Partition: log.Partition{Table: table.ID}}}})
+				return w.awaitBackgroundWork(ended, []*mutation.Batch{{Mutations: []mutation.Mutation{{Op: op, Partition: log.Partition{Table: table.ID}}}}})
 			}
 			behind := l.m.readiness.Backlog(table.ID) > 0
-			if problem.Is(write(mutation.Insert), problem.Overloaded) != behind || write(mutation.Advance) != nil {
+			if problem.Is(write(mutation.Insert), problem.Cancelled) != behind || write(mutation.Advance) != nil {
 				t.Fatalf("%s: only rows must wait, and only for a backlog; it has one: %t", table.QualifiedName(), behind)
 			}
 			seen[behind] = true

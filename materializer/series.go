@@ -10,11 +10,6 @@ import (
 // WriteSeries is WriteAll for the server's own batches of any tables of the first Raft group. Each must
 // have a precondition that fails unless its predecessor was applied. It returns the first error.
 func (w *Writer) WriteSeries(ctx context.Context, batches []*mutation.Batch) error {
-	for _, b := range batches[1:] {
-		if err := w.awaitViews(ctx, b); err != nil {
-			return err
-		}
-	}
 	for _, written := range w.WriteAll(ctx, batches, log.ProposeOptions{}) {
 		if written.Err != nil {
 			return written.Err

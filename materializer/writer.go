@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -47,7 +48,7 @@ type Writer struct {
 	catalog           func() *catalog.Catalog // has the limits of roles; nil: there are none
 	locking           *Materializer           // nil: it waits for no locks
 	pacer             *backpressure.Pacer
-	throttle          *backpressure.Throttle // nil during a restore, when nothing maintains views
+	throttle          *admission.Throttle[log.TableID] // nil: background work slows no writer
 	revisions         *revision.Gate
 	progress          Progress   // nil during a restore, whose batches have no revisions
 	host              large.Host // likewise
@@ -78,9 +79,6 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w.keeping, w.isEmpty, w.revisions = make(chan struct{}, 1), m.isEmpty, m.revisions
 	w.progress, _ = p.(Progress)
 	w.host, _ = p.(large.Host)
-	if w.progress != nil {
-		w.throttle = &backpressure.Throttle{Backlog: m.readiness.Backlog}
-	}
 	return w
 }
 
@@ -172,14 +170,15 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 	return w.awaitApplied(ctx, out)
 }
 
-// admit waits until the caller may propose b, and returns its group.
-func (w *Writer) admit(ctx context.Context, b *mutation.Batch) (log.GroupID, error) {
+// admit waits until the caller may propose batches of the same tables, and returns their group.
+func (w *Writer) admit(ctx context.Context, batches ...*mutation.Batch) (log.GroupID, error) {
+	b := batches[0]
 	if w.pacer != nil && w.pacer.IsActive() && w.statementLimit(ctx) > 0 {
 		if err := w.pacer.Wait(ctx, b.Caller); err != nil {
 			return 0, err
 		}
 	}
-	if err := w.awaitViews(ctx, b); err != nil {
+	if err := w.awaitBackgroundWork(ctx, batches); err != nil {
 		return 0, err
 	}
 	if err := w.keepTopics(ctx, b); err != nil {
@@ -209,7 +208,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 		}
 		return all
 	}
-	group, err := w.admit(ctx, batches[0])
+	group, err := w.admit(ctx, batches...)
 	if err == nil {
 		var pass lock.Pass
 		pass, err = w.awaitLocks(ctx, batches...)
@@ -372,28 +371,4 @@ func (w *Writer) settle(ctx context.Context, group log.GroupID, b *mutation.Batc
 // again reports whether a further proposal may succeed where this one failed.
 func again(err error) bool {
 	return problem.Is(err, problem.Timeout) || problem.Is(err, problem.Overloaded) || problem.Is(err, problem.DiskFull)
-}
-
-// awaitViews delays a batch that writes rows to tables whose views are far behind.
-func (w *Writer) awaitViews(ctx context.Context, b *mutation.Batch) error {
-	if w.throttle == nil {
-		return nil
-	}
-	rows := 0
-	for i := range b.Mutations {
-		m := &b.Mutations[i]
-		if m.Op.IsRowOp() && m.Op != mutation.Check {
-			rows++
-		}
-		if rows == 0 || i+1 < len(b.Mutations) && b.Mutations[i+1].Partition.Table == m.Partition.Table {
-			continue
-		}
-		if len(w.catalog().Readers(m.Partition.Table)) > 0 {
-			if err := w.throttle.Wait(ctx, m.Partition.Table, rows); err != nil {
-				return err
-			}
-		}
-		rows = 0
-	}
-	return nil
 }

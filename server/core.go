@@ -34,7 +34,7 @@ type core struct {
 }
 
 func (s *Server) openCore(ctx context.Context) (err error) {
-	s.peers.hooks = s.hooks
+	s.peers.hooks, s.peers.admission = s.hooks, s.admission
 	open := func(ctx context.Context) (err error) {
 		s.core, err = openCore(ctx, s.config, s.peers, s.clock, s.logger, s.metrics)
 		return err
@@ -51,6 +51,7 @@ func (s *Server) openCore(ctx context.Context) (err error) {
 	if err != nil {
 		return errors.Join(err, s.timekeeper.Close())
 	}
+	s.core.writer = s.core.writer.WithThrottle(s.admission, s.filesDebt)
 	s.stores.add(s.core.close)
 	s.stores.add(s.timekeeper.Close)
 	s.audit = audit.New(audit.Options{
@@ -87,7 +88,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 		StoredBytes:  storedBytes(settings.Server.Data),
 		DataFiles:    newDataFiles(settings.Server.Data, m),
 		Compacted:    compacted(m),
-		QueueBytes:   int(settings.Limits.Share(16, 64<<20)),
+		Admission:    p.admission,
 	}
 	if settings.Archive.URL != "" {
 		o.KeepBytes = int64(settings.Archive.MaxBacklog)

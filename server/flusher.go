@@ -8,10 +8,12 @@ import (
 
 	"kalamlog.dev/kalam/flusher"
 	"kalamlog.dev/kalam/flusher/purge"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -54,10 +56,18 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		return fmt.Errorf("start flusher: %w", err)
 	}
 	s.stores.add(s.flusher.Close)
+	s.debts.Store(s.flusher)
 	s.jobs = s.cluster.Jobs(s.flusher)
 	s.engine.SetJobs(s.jobs)
 	fileRepairs{s}.start()
 	return nil
+}
+
+func (s *Server) filesDebt(t *catalog.Table) admission.Debt {
+	if f := s.debts.Load(); f != nil {
+		return f.Debt(t)
+	}
+	return admission.Debt{}
 }
 
 // groupLeaders implements host.Leaders.

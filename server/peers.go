@@ -14,6 +14,7 @@ import (
 
 	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/cluster/backup"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/net/certificate"
@@ -41,8 +42,9 @@ type peers struct {
 	// checkClock runs before the first proposal. It is nil in the offline tools.
 	checkClock func(context.Context, *log.Log) error
 
-	hooks    Hooks
-	notReady *readiness.Reasons // nil in the offline tools
+	hooks     Hooks
+	notReady  *readiness.Reasons // nil in the offline tools
+	admission *admission.Monitor // likewise
 }
 
 func (s *Server) openPeers(ctx context.Context) (err error) {

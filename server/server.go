@@ -79,6 +79,7 @@ type Server struct {
 	engine      *query.Engine
 	strategies  *shard.Registry
 	flusher     *flusher.Flusher
+	debts       atomic.Pointer[flusher.Flusher] // flusher, for the writers that start before it
 	repairs     autorepair.Trigger
 	disputed    atomic.Bool // see compare.Options.Disputed
 	jobs        *cluster.Jobs

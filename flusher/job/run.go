@@ -30,9 +30,10 @@ type Run struct {
 	node     *host.Node
 	actor    *Actor
 	job      *Job
-	reported time.Time // when progress was last written
-	retryID  string    // replaces the job's ID in the folders of a repeated attempt
-	batches  int       // written so far; numbers their idempotency keys
+	reported time.Time     // when progress was last written
+	reports  chan struct{} // closed when that write has ended; nil before the first
+	retryID  string        // replaces the job's ID in the folders of a repeated attempt
+	batches  int           // written so far; numbers their idempotency keys
 }
 
 // PurgeRun returns a Run for a step of a purge, which is not listed in system.jobs. Its ID is part of
@@ -93,6 +94,7 @@ func (r *Run) InSlot(ctx context.Context, of *Slots, run func(context.Context, *
 
 // record writes the status to system.jobs and tells it to the actor.
 func (r *Run) record(ctx context.Context) error {
+	r.awaitReport()
 	r.tell()
 	if err := Record(ctx, r.node, &r.Status); err != nil {
 		return fmt.Errorf("record job %s as %s: %w", r.Status.ID, r.Status.State, err)
@@ -105,22 +107,44 @@ func (r *Run) tell() {
 	r.actor.mailbox <- func() { r.actor.update(r.job, s) }
 }
 
-// Progress updates the status, and writes it to system.jobs at most every progressInterval. A failed
-// write is only logged.
+// Progress updates the status, and writes it to system.jobs at most every progressInterval. It does not
+// wait for the write, which is slow exactly when the job must be fast. A failed write is only logged.
 func (r *Run) Progress(ctx context.Context, rows int64, part float64) {
 	r.Status.Rows, r.Status.Progress = rows, part
 	now := r.node.Clock.Now()
-	if now.Sub(r.reported) < progressInterval {
+	if now.Sub(r.reported) < progressInterval || r.isReporting() {
 		return
 	}
-	r.reported = now
-	if err := r.record(ctx); err != nil && ctx.Err() == nil {
-		r.node.Logger.Warn("flush progress not recorded", "job", r.Status.ID, "error", err)
+	r.tell()
+	status, done := r.Status, make(chan struct{})
+	r.reported, r.reports = now, done
+	go func() {
+		defer close(done)
+		if err := Record(ctx, r.node, &status); err != nil && ctx.Err() == nil {
+			r.node.Logger.Warn("flush progress not recorded", "job", status.ID, "error", err)
+		}
+	}()
+}
+
+func (r *Run) isReporting() bool {
+	select {
+	case <-r.reports:
+		return false
+	default:
+		return r.reports != nil
+	}
+}
+
+// awaitReport precedes every other write of the status, which the progress must not overwrite.
+func (r *Run) awaitReport() {
+	if r.reports != nil {
+		<-r.reports
 	}
 }
 
 // finish records how the job ended. A flush that was committed is recorded by its own batch.
 func (r *Run) finish(ctx context.Context, err error) {
+	r.awaitReport()
 	logger := r.node.Logger
 	switch {
 	case err == nil && r.Status.State == Completed:
@@ -154,6 +178,7 @@ func (r *Run) finish(ctx context.Context, err error) {
 
 // RecordEnd writes the final status even if the job was cancelled.
 func (r *Run) RecordEnd(ctx context.Context) {
+	r.awaitReport()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
 	if err := Record(ctx, r.node, &r.Status); err != nil {
@@ -230,6 +255,7 @@ func (r *Run) Commit(ctx context.Context, table log.TableID, plan host.Plan) err
 // WriteAll applies batches in order. After an error, sure reports that the last one will never be
 // applied.
 func (r *Run) WriteAll(ctx context.Context, batches []*mutation.Batch) (sure bool, err error) {
+	r.awaitReport()
 	for i, b := range batches {
 		b.IdempotencyKey = fmt.Sprintf("flusher/%s/%d", r.Status.ID, r.batches)
 		r.batches++

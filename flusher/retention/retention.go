@@ -71,6 +71,9 @@ func (r *Enforcer) Run(ctx context.Context) error {
 // Reschedule makes all tables due.
 func (r *Enforcer) Reschedule() { clear(r.next) }
 
+// MakeDue makes one table due.
+func (r *Enforcer) MakeDue(id log.TableID) { delete(r.next, id) }
+
 // Enforce enforces the limits of t now.
 func (r *Enforcer) Enforce(ctx context.Context, t *catalog.Table) error {
 	if err := r.table(ctx, t); err != nil {

@@ -25,8 +25,8 @@ func (r *Tracker) Backlog(id log.TableID) (largest int64) {
 	return largest
 }
 
-// backlogOf omits what slower writers would not reduce: the existing rows in a build, the records of
-// topics, and changes that wait for a stopped view. A failed read counts as no backlog.
+// backlogOf omits what slower writers would not reduce: the existing rows in a build, and changes
+// that wait for a stopped view. A failed read counts as no backlog.
 func (r *Tracker) backlogOf(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) int64 {
 	s, err := r.ViewStatus(t, g)
 	if err != nil {
@@ -40,7 +40,7 @@ func (r *Tracker) backlogOf(c *catalog.Catalog, t *catalog.Table, g *catalog.Gen
 		if r.ViewFailure(in.Table) != nil {
 			return s.Backlog
 		}
-		if in.Table == nil || in.Direct || in.Table.Topic != nil {
+		if in.Table == nil || in.Direct {
 			continue
 		}
 		if ends, err := in.Table.Ends(r.state.VisibleEnd); err == nil {

@@ -1,3 +1,4 @@
+// Package backpressure slows the users whose writes are expensive to apply.
 package backpressure
 
 import (
