@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/produce"
 	"kalamlog.dev/kalam/api/postgres"
 	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -27,6 +28,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 	}
 	proxies.Headers = remote.Headers(s.config.Server.ProxyHeaders)
 	s.http, err = httpapi.New(httpapi.Options{
+		Admission:    s.admission,
 		Auth:         s.auth,
 		Audit:        s.audit,
 		Clock:        s.clock,
@@ -122,6 +124,12 @@ func (s *Server) openKafka(context.Context) error {
 		Retention:         s.config.Retention,
 		KeepsOffsets:      func() bool { return s.expiry.Holds(0) },
 		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
+
+		Memory: s.memory,
+		Drafts: admission.NewGate(admission.GateOptions{
+			Limit: int64(s.config.Limits.Share(16, 256<<20)), Overdraws: true,
+			Cause: admission.Cause{Resource: admission.Memory, Subject: "rows from Kafka producers"}, Monitor: s.admission,
+		}),
 
 		MaxTransactionTimeout: s.config.Kafka.MaxTransactionTimeout,
 	})

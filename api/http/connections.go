@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"kalamlog.dev/kalam/api/http/sqlapi"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
 )
@@ -22,7 +23,7 @@ func (s *Server) beginSession(ctx context.Context, c net.Conn) context.Context {
 	if s.isFull() {
 		ctx = context.WithValue(ctx, excessKey{}, true)
 	}
-	return sqlapi.WithSession(ctx, session)
+	return sqlapi.WithSession(admission.NewConnection(ctx), session)
 }
 
 // endSession ends the session of a connection that was closed or hijacked.

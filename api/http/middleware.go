@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/rowapi"
 	"kalamlog.dev/kalam/api/http/sqlapi"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
@@ -151,7 +152,7 @@ func (s *Server) inSlot(next echo.HandlerFunc) echo.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		r.Context = ctx
+		r.Context = admission.WithRequest(ctx, &admission.Request{Patience: s.options.Limits.SlotWait})
 		defer func() {
 			failure, _ := c.Get(sqlapi.FailureKey).(error)
 			slot.End(failure)

@@ -26,6 +26,7 @@ import (
 	"kalamlog.dev/kalam/api/http/ws"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/api/schemaregistry"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/net/fastlane"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/readiness"
@@ -46,6 +47,8 @@ import (
 
 // Options configures a Server. A zero field selects the default.
 type Options struct {
+	Admission *admission.Monitor // receives the waits of requests; may be nil
+
 	Engine       *query.Engine              // required
 	Registry     *subscribe.Registry        // required
 	Log          *log.Log                   // required
@@ -176,7 +179,7 @@ func New(o Options) (*Server, error) {
 		DefaultRates: func() rights.ByteRates { return profile.DefaultRates(o.Materializer.Catalog()) },
 	})
 	s.metrics = metrics.New(o.Registerer, s.connections)
-	s.slots = slots.New(o.Limits.InFlight, o.Limits.SlotWait, s.quotas, o.Registry.Callers())
+	s.slots = slots.New(o.Limits.InFlight, o.Limits.SlotWait, s.quotas, o.Registry.Callers(), o.Admission)
 	o.Log.OnIsolated(s.hijacked.Dismiss)
 	s.createHandlers()
 	s.addRoutes()

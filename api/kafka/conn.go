@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/fetch"
 	"kalamlog.dev/kalam/api/kafka/produce"
 	"kalamlog.dev/kalam/api/kafka/protocol"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/callers"
@@ -33,6 +35,9 @@ type conn struct {
 
 	// busy is set while a request is being answered: a connection is idle only when it is not.
 	busy atomic.Bool
+	// producer is the caller of the last request, if it may produce. Nobody else can reserve memory.
+	producer atomic.Pointer[identity.Caller]
+	slowed   bool // the last records have waited noticeably for admission
 }
 
 // peer is what handlers know of the client.
@@ -45,6 +50,9 @@ type peer struct {
 
 	consumer fetch.Connection
 	producer produce.Connection
+
+	requestSent time.Time       // when the client has sent the request at hand
+	writes      context.Context // ends hangUpGrace after the connection
 
 	sent func()        // to be called when the response at hand is sent; nil: nothing
 	wait time.Duration // that a byte rate imposes after the request at hand
@@ -63,12 +71,6 @@ type peer struct {
 // client describes p to the group coordinator.
 func (p *peer) client() *coordinator.Client {
 	return &coordinator.Client{ID: p.clientID, Host: p.remote, Software: p.software, User: p.caller.Name}
-}
-
-// request is a frame as read.
-type request struct {
-	protocol.Header
-	rest []byte
 }
 
 // writeChunk is what must go out within WriteTimeout: a response with the megabyte of records that
@@ -104,8 +106,12 @@ func (c *conn) stopReading() { _ = c.net.SetReadDeadline(time.Unix(1, 0)) }
 // serve answers requests until the client hangs up, breaks the protocol or is idle, or the server
 // drains.
 func (c *conn) serve() {
-	ctx, gone := context.WithCancel(c.s.ctx)
+	life, gone := context.WithCancel(c.s.ctx)
 	defer gone()
+	writes, endWrites := outlive(life)
+	defer endWrites()
+	c.peer.writes = writes
+	ctx := admission.NewConnection(life)
 	requests := make(chan request)
 	var readErr error
 	stop := make(chan struct{})
@@ -113,15 +119,26 @@ func (c *conn) serve() {
 	defer idle.Stop()
 	go func() {
 		defer close(requests)
-		readErr = c.read(requests, stop, idle)
+		readErr = c.read(ctx, requests, stop, idle)
 		gone()
 	}()
 	answerErr := c.answerAll(ctx, requests, idle)
 	c.s.fetch.Disconnect(&c.peer.consumer)
 	c.peer.unwatchLogin()
-	_ = c.net.Close()
+	lingers := errors.Is(answerErr, errLate) || errors.Is(answerErr, errLagging)
+	if lingers {
+		c.beginLinger()
+	} else {
+		_ = c.net.Close()
+	}
+	gone()
 	close(stop)
-	for range requests { // until the reader has ended
+	for q := range requests { // until the reader has ended
+		q.release()
+	}
+	if lingers {
+		_, _ = io.Copy(io.Discard, c.net)
+		_ = c.net.Close()
 	}
 	c.report(answerErr, readErr)
 }
@@ -133,30 +150,6 @@ func (c *conn) stopIfIdle() {
 	}
 }
 
-// read passes requests on until there are no more, or stop is closed.
-func (c *conn) read(requests chan<- request, stop <-chan struct{}, idle *time.Timer) error {
-	for {
-		h, rest, err := protocol.ReadFrame(c.net, c.limit)
-		if err != nil {
-			return err
-		}
-		idle.Reset(c.s.o.IdleTimeout)
-		select {
-		case requests <- request{h, rest}:
-		case <-stop:
-			return nil
-		}
-	}
-}
-
-// limit is how large a frame may be.
-func (c *conn) limit(h protocol.Header) int {
-	if h.Key == protocol.NoKey || h.Key == produceCode {
-		return max(c.s.o.MaxFrameBytes, c.s.o.MaxProduceBytes)
-	}
-	return c.s.o.MaxFrameBytes
-}
-
 // promise is a response that is complete once done is closed. Until then the connection takes further
 // requests that are answered in this way, and sends the responses in order: so who commits each
 // record without waiting for the one before does not wait for the disk each time.
@@ -164,21 +157,32 @@ type promise struct {
 	kmsg.Response
 	done  <-chan struct{}
 	spare bool // the request's bytes are of no use to anybody then
+
+	request *admission.Request // of records, else nil
+	cancel  func()             // to be called when done is closed; may be nil
 }
 
 // A connection has up to maxPromised requests in progress at a time, and up to maxProducing with
-// records, as many as Kafka's producers send ahead.
+// records, as many as Kafka's producers send ahead. While its records are slowed, further ones would
+// only hold memory that the producers of other topics need.
 const (
 	maxPromised  = 1000
 	maxProducing = 5
+	maxSlowed    = 2
+
+	slowedFrom      = 100 * time.Millisecond // of waiting for admission
+	longestThrottle = time.Second
 )
 
 // mayTake reports whether a connection takes another request before the promised ones are answered.
-func mayTake(promised []reply) bool {
-	if len(promised) > 0 && promised[0].key == produceCode {
-		return len(promised) < maxProducing
+func (c *conn) mayTake(promised []reply) bool {
+	switch {
+	case len(promised) == 0 || promised[0].key != produceCode:
+		return len(promised) < maxPromised
+	case c.slowed:
+		return len(promised) < maxSlowed
 	}
-	return len(promised) < maxPromised
+	return len(promised) < maxProducing
 }
 
 // joins reports whether a request may begin before the promised ones are answered: one of their
@@ -196,17 +200,22 @@ type reply struct {
 	done        <-chan struct{} // of a promise, else nil
 	spare       []byte          // to be given back with the response
 	wait        time.Duration   // see peer.wait
+
+	request *admission.Request // see promise
 }
 
 func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *time.Timer) error {
 	var promised []reply
 	for {
+		if c.peer.producer.IsLate() {
+			return cmp.Or(c.sendAll(ctx, promised), errLate)
+		}
 		var first <-chan struct{}
 		if len(promised) > 0 {
 			first = promised[0].done
 		}
 		next := requests
-		if !mayTake(promised) {
+		if !c.mayTake(promised) {
 			next = nil
 		}
 		var err error
@@ -225,6 +234,8 @@ func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *tim
 			}
 			if err == nil {
 				promised, err = c.answer(ctx, q, promised)
+			} else {
+				q.release()
 			}
 		}
 		if err != nil {
@@ -240,6 +251,9 @@ func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *tim
 // answer serves one request, and sends its response or appends it to those that are promised.
 func (c *conn) answer(ctx context.Context, q request, promised []reply) ([]reply, error) {
 	r, err := c.respond(ctx, q)
+	if r.done == nil {
+		q.release()
+	}
 	if err == nil && r.done != nil {
 		if r.wait > 0 { // the next request must not begin before the wait has ended
 			return nil, c.sendAll(ctx, append(promised, r))
@@ -311,10 +325,22 @@ func (c *conn) throttle(r reply) time.Duration {
 		caller := c.s.callerOf(&c.peer)
 		wait = max(wait, c.s.o.Throttle(&caller))
 	}
-	if wait > 0 {
-		told.SetThrottle(int32(max(wait.Milliseconds(), 1)))
+	if asked := max(wait, c.pauseAfter(r.request)); asked > 0 {
+		told.SetThrottle(int32(max(asked.Milliseconds(), 1)))
 	}
 	return wait
+}
+
+// pauseAfter returns the throttle time for a client whose records have waited for admission. The server
+// does not enforce it, because the next records wait for admission too.
+func (c *conn) pauseAfter(r *admission.Request) time.Duration {
+	if r == nil {
+		return 0
+	}
+	if c.slowed = r.Delay() >= slowedFrom; !c.slowed {
+		return 0
+	}
+	return min(r.Delay()/2, longestThrottle)
 }
 
 // respond serves a request.
@@ -341,7 +367,7 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	c.peer.clientID = id
+	c.peer.clientID, c.peer.requestSent = id, q.sent
 	if k.access != identity.Public && c.s.tokenEnded(&c.peer) {
 		return r, errTokenEnded
 	}
@@ -351,7 +377,14 @@ func (c *conn) respond(ctx context.Context, q request) (r reply, err error) {
 		return r, fmt.Errorf("serve %s: %w", k.name, err)
 	}
 	if later, ok := r.response.(*promise); ok {
-		r.response, r.done = later.Response, later.done
+		r.response, r.done, r.request = later.Response, later.done, later.request
+		if later.cancel != nil {
+			go func() {
+				<-later.done
+				later.cancel()
+				q.release()
+			}()
+		}
 		if later.spare {
 			r.spare = q.rest
 		}
@@ -379,6 +412,11 @@ func (c *conn) dispatch(ctx context.Context, k *apiKey, q kmsg.Request) (kmsg.Re
 	caller := c.s.callerOf(&c.peer)
 	if c.peer.signedIn && caller.Name == "" && k.access != identity.Public { // which signs in anew
 		c.peer.refused = true
+	}
+	if mayProduce(&caller) {
+		c.producer.Store(&caller)
+	} else {
+		c.producer.Store(nil)
 	}
 	return c.s.handle(identity.NewContext(ctx, caller), k, &c.peer, q)
 }
@@ -411,7 +449,7 @@ func (c *conn) report(answerErr, readErr error) {
 		fallthrough
 	case errors.Is(err, errLagging):
 		c.s.o.Logger.Warn("kafka: connection closed", "client", c.peer.remote, "client_id", c.peer.clientID, "error", err)
-	case err == nil || isDisconnect(err):
+	case err == nil || isDisconnect(err) || errors.Is(err, errLate): // admission logs the cause
 		c.s.o.Logger.Debug("kafka: connection ended", "client", c.peer.remote, "error", err)
 	default:
 		c.s.o.Logger.Error("kafka: request failed", "client", c.peer.remote, "client_id", c.peer.clientID, "error", err)

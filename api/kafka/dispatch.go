@@ -2,11 +2,9 @@ package kafka
 
 import (
 	"context"
-	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
@@ -45,34 +43,6 @@ func (s *Server) refuse(p *peer, q kmsg.Request) (kmsg.Response, error) {
 
 // produceCode is the key of the only requests that carry records.
 const produceCode = 0
-
-// errSilentProducer ends the connection of a producer that wants no responses and whose records
-// were refused: it learns in no other way.
-var errSilentProducer = errors.New("records without acknowledgement were refused")
-
-// serveProduce lets the connection accept further requests while the batches are written, unless the
-// client wants no response.
-func (s *Server) serveProduce(ctx context.Context, p *peer, q *kmsg.ProduceRequest) (kmsg.Response, error) {
-	p.wait = s.countProduced(ctx, q)
-	r, done, retains := s.produce.Produce(ctx, &p.producer, q)
-	if q.Acks == 0 {
-		<-done
-		return nil, refusedSilently(r)
-	}
-	return &promise{Response: r, done: done, spare: !retains}, nil
-}
-
-// refusedSilently returns an error if something was refused.
-func refusedSilently(r *kmsg.ProduceResponse) error {
-	for i := range r.Topics {
-		for j := range r.Topics[i].Partitions {
-			if r.Topics[i].Partitions[j].ErrorCode != errcode.None {
-				return errSilentProducer
-			}
-		}
-	}
-	return nil
-}
 
 func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (kmsg.Response, error) {
 	limited := s.limitFetch(ctx, q)

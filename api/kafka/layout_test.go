@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"reflect"
 	"testing"
 
@@ -159,7 +160,7 @@ func FuzzRequest(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		h, rest, err := protocol.ReadFrame(bytes.NewReader(raw), func(protocol.Header) int { return 1 << 16 })
+		h, rest, err := readFrame(bytes.NewReader(raw), func(protocol.Header) int { return 1 << 16 })
 		if err != nil {
 			return
 		}
@@ -184,4 +185,13 @@ func FuzzRequest(f *testing.F) {
 			t.Fatalf("%s version %d: %v", k.name, h.Version, err)
 		}
 	})
+}
+
+func readFrame(r io.Reader, limit func(protocol.Header) int) (protocol.Header, []byte, error) {
+	h, size, err := protocol.ReadHeader(r, limit)
+	if err != nil {
+		return h, nil, err
+	}
+	rest, err := protocol.ReadRest(r, size)
+	return h, rest, err
 }

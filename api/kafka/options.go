@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/rowrecord"
 	"kalamlog.dev/kalam/api/kafka/security"
 	"kalamlog.dev/kalam/api/kafka/txn"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -110,6 +111,9 @@ type Options struct {
 	IdleTimeout   time.Duration // without a request, default 10 minutes: clients close after 9
 	WriteTimeout  time.Duration // for each megabyte of a response, default 1 minute
 	DrainTimeout  time.Duration // for requests in progress on Close, default 5 seconds
+
+	Memory *admission.MemoryBudget // has the requests with records; nil: no limit
+	Drafts *admission.Gate         // has the bytes of the rows that are made of them; nil: no limit
 
 	// MaxTransactionTimeout limits what producers may ask for, default 15 minutes. It must be less than
 	// kafkastate.IdleProducers.

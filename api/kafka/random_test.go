@@ -58,7 +58,7 @@ func TestRandomRequests(t *testing.T) {
 	k := startStack(t, nil)
 	k.put(k.sensors(2), 1, 2, 3)
 	r := seed.Rand(t)
-	p := &peer{local: k.addr, remote: "10.0.0.1", clientID: "random"}
+	p := &peer{writes: t.Context(), local: k.addr, remote: "10.0.0.1", clientID: "random"}
 	for range 3_000 {
 		key := k.server.keys.keys[r.IntN(len(k.server.keys.keys))]
 		q := key.request()
@@ -70,6 +70,7 @@ func TestRandomRequests(t *testing.T) {
 			t.Fatalf("%s version %d: %v", key.name, version, err)
 		}
 		ctx, cancel := context.WithTimeout(identity.NewContext(t.Context(), identity.Root), time.Millisecond)
+		p.requestSent = time.Now()
 		response, err := key.serve(ctx, p, decoded)
 		cancel()
 		if produce, ok := decoded.(*kmsg.ProduceRequest); ok && produce.Acks == 0 {

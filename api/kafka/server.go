@@ -46,6 +46,8 @@ type Server struct {
 	drain context.CancelFunc
 	wg    sync.WaitGroup // connections and background work
 
+	writes context.Context // ends hangUpGrace after ctx
+
 	// mu guards what follows. It is not held while anything blocks.
 	mu        sync.Mutex
 	draining  bool
@@ -61,6 +63,7 @@ func New(o Options) (*Server, error) {
 	}
 	s := &Server{o: o, listeners: make(map[net.Listener]struct{}), conns: make(map[*conn]struct{})}
 	s.ctx, s.drain = context.WithCancel(context.Background())
+	s.writes, _ = outlive(s.ctx)
 	s.assemble()
 	var err error
 	if s.keys, err = newRegistry(s); err != nil {
@@ -95,7 +98,7 @@ func (s *Server) assemble() {
 	s.produce, s.transactions = produce.New(produce.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, ACLs: s.acls, Log: o.Log, Materializer: o.Materializer,
 		Definitions: o.Definitions, Rows: o.Rows, Grower: o.Grower, Schemas: o.Schemas, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
-		BeginLarge: o.BeginLarge, Registerer: o.Registerer,
+		BeginLarge: o.BeginLarge, Registerer: o.Registerer, Drafts: o.Drafts,
 	}, txn.Options{
 		Node: s.node, Groups: s.groups, Log: o.Log, Materializer: o.Materializer,
 		IDs: o.IDs, MaxTimeout: o.MaxTransactionTimeout, Clock: o.Clock, Logger: o.Logger,

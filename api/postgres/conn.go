@@ -16,6 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -48,7 +49,7 @@ type conn struct {
 
 func newConn(s *Server, socket net.Conn) *conn {
 	c := &conn{transport: transport{server: s, socket: socket, channel: socket, in: newReader(socket), maxMessage: maxCredentialBytes}}
-	c.life, c.end = context.WithCancelCause(context.Background())
+	c.life, c.end = context.WithCancelCause(admission.NewConnection(context.Background()))
 	c.address, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.block.conn = c
 	c.objects = objects{statements: map[string]*statement{}, portals: map[string]*portal{}}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -21,14 +22,15 @@ type Pool struct {
 	quotas    *quota.Quotas
 	callers   *callers.Watcher
 	maxWait   time.Duration
-	slots     chan struct{} // one for each statement or write in progress
-	shares    *share.Gate   // each user's share of the slots
+	slots     *admission.Gate // one for each statement or write in progress
+	shares    *share.Gate     // each user's share of the slots
 	lockWaits lockWaits
 }
 
 // New returns a Pool of n slots, for which a request waits up to maxWait.
-func New(n int, maxWait time.Duration, q *quota.Quotas, c *callers.Watcher) *Pool {
-	return &Pool{quotas: q, callers: c, maxWait: maxWait, slots: make(chan struct{}, n), shares: share.NewGate(n / userShare)}
+func New(n int, maxWait time.Duration, q *quota.Quotas, c *callers.Watcher, m *admission.Monitor) *Pool {
+	gate := admission.NewGate(admission.GateOptions{Limit: int64(n), Cause: admission.Cause{Resource: admission.Requests}, Monitor: m})
+	return &Pool{quotas: q, callers: c, maxWait: maxWait, slots: gate, shares: share.NewGate(n / userShare)}
 }
 
 // Load returns the number of slots in use and of requests that wait for locks.
@@ -38,7 +40,7 @@ func (s *Pool) Load() (held, waiting int) {
 	for _, waits := range s.lockWaits.byUser {
 		waiting += len(waits)
 	}
-	return len(s.slots), waiting
+	return int(s.slots.Held()), waiting
 }
 
 // Stop interrupts all current and future waits for locks.
@@ -83,23 +85,18 @@ func (s *Pool) acquire(ctx context.Context, units int) (share.Pass, error) {
 		return pass, cmp.Or[error](ctx.Err(), problem.New(problem.RateLimited, "%s has too many requests in progress", caller.Describe()).
 			WithHint("send fewer at a time, and read their replies").RetryIn(time.Second))
 	}
-	select {
-	case s.slots <- struct{}{}:
+	if s.slots.TryAcquire(1) {
 		return pass, nil
-	default:
 	}
-	select {
-	case s.slots <- struct{}{}:
-		return pass, nil
-	case <-wait().Done():
+	if err := s.slots.Acquire(wait(), 1); err != nil {
 		pass.Leave()
-		return share.Pass{}, cmp.Or[error](ctx.Err(), problem.New(problem.Overloaded, "%d requests are in progress", cap(s.slots)).
-			WithHint("retry later, or raise limits.in_flight"))
+		return share.Pass{}, cmp.Or(ctx.Err(), err)
 	}
+	return pass, nil
 }
 
 // Slot is the slot of a request. The request gives it up while it waits for a lock, so that the
-// holder of the lock can commit.
+// holder of the lock can commit, and while its writes wait for admission, so that others can read.
 type Slot struct {
 	pool  *Pool
 	ctx   context.Context //nolint:containedctx // of the request
@@ -117,7 +114,7 @@ func (s *Pool) Hold(ctx context.Context, units int) (context.Context, *Slot, err
 		return ctx, nil, err
 	}
 	h := &Slot{pool: s, ctx: ctx, units: units, pass: pass, held: true}
-	return lock.WithWaiter(ctx, h), h, nil
+	return admission.WithHolder(lock.WithWaiter(ctx, h), h), h, nil
 }
 
 // End releases the slot. If the request failed with err because it exceeded a limit, the user's
@@ -138,11 +135,29 @@ func (h *Slot) releaseLocked(pause time.Duration) {
 		return
 	}
 	h.held = false
-	<-h.pool.slots
+	h.pool.slots.Release(1)
 	if pause > 0 {
 		time.AfterFunc(pause, h.pass.Leave)
 	} else {
 		h.pass.Leave()
+	}
+}
+
+// Lend implements admission.Holder. The request takes its slot back even beyond the limit, because it
+// has been admitted and others wait for it.
+func (h *Slot) Lend() (reclaim func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.releaseLocked(0)
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.held || h.ended {
+			return
+		}
+		caller, _ := identity.FromContext(h.ctx)
+		h.pool.slots.Take(1)
+		h.pass, h.held = h.pool.shares.TryEnter(share.UserOf(&caller), h.units), true
 	}
 }
 
@@ -157,12 +172,29 @@ func (h *Slot) Suspend(interrupt context.CancelCauseFunc) (resume func()) {
 	return func() {
 		unwatch()
 		defer remove()
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if !h.held && !h.ended {
-			pass, err := h.pool.acquire(h.ctx, h.units)
-			h.pass, h.held = pass, err == nil // it now has locks, so it continues even without a slot
-		}
+		h.retake()
+	}
+}
+
+// retake waits for a slot without the mutex, which Lend must get at once. The request now has locks, so
+// it continues even without a slot.
+func (h *Slot) retake() {
+	h.mu.Lock()
+	needed := !h.held && !h.ended
+	h.mu.Unlock()
+	if !needed {
+		return
+	}
+	pass, err := h.pool.acquire(h.ctx, h.units)
+	if err != nil {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.releaseLocked(0)
+	h.pass, h.held = pass, true
+	if h.ended {
+		h.releaseLocked(0)
 	}
 }
 

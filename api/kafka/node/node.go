@@ -68,13 +68,28 @@ func (n *Node) Leads() bool {
 // CatchUpTimeout bounds the wait for the newest entries of the log.
 const CatchUpTimeout = 5 * time.Second
 
-// WriteTimeout bounds a write, which is not canceled when its connection closes.
+// WriteTimeout bounds a write whose request has no deadline.
 const WriteTimeout = 10 * time.Second
 
-// Write writes to topics and system tables. A write is not canceled when its connection
-// closes, because that would needlessly leave its outcome unknown.
+type deadlineKey struct{}
+
+// WithDeadline returns the context of a request whose writes may wait until a deadline.
+func WithDeadline(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
+	return context.WithDeadline(context.WithValue(ctx, deadlineKey{}, true), deadline)
+}
+
+// WriteContext returns the context for a write of the request in ctx. Without WithDeadline, the write
+// is not canceled when its connection closes, because that would needlessly leave its outcome unknown.
+func WriteContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, limited := ctx.Deadline(); limited && ctx.Value(deadlineKey{}) != nil {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), WriteTimeout)
+}
+
+// Write writes to topics and system tables in the WriteContext.
 func (n *Node) Write(ctx context.Context, b *mutation.Batch) (materializer.WriteReceipt, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), WriteTimeout)
+	ctx, cancel := WriteContext(ctx)
 	defer cancel()
 	return n.o.Writer.Write(ctx, b)
 }

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/revision"
 )
 
@@ -17,7 +18,15 @@ type Connection struct {
 	last   *produceTurn
 	memory producerMemory
 	order  revision.Order
+	late   atomic.Bool
 }
+
+// IsLate reports whether a batch without sequence numbers has missed its deadline. All later batches
+// are then refused, and the connection must end after their responses. They would otherwise be written
+// before the client repeats that batch.
+func (c *Connection) IsLate() bool { return c.late.Load() }
+
+var errLate = problem.New(problem.Overloaded, "the server is overloaded, and did not reach the records within the request's timeout").NothingWritten()
 
 // produceTurn is a request with batches.
 type produceTurn struct {
@@ -28,11 +37,12 @@ type produceTurn struct {
 	queued chan struct{} // closed when all batches are on their way, or have their answers
 	done   chan struct{} // closed when all batches have their answers, and those of the requests before
 	left   atomic.Int32  // until queued is closed: batches, and 1 until all are announced
+	late   *atomic.Bool  // of the Connection; nil if the batches are not from one
 }
 
 // next begins the turn of a request.
 func (c *Connection) next() *produceTurn {
-	t := &produceTurn{queued: make(chan struct{}), done: make(chan struct{})}
+	t := &produceTurn{queued: make(chan struct{}), done: make(chan struct{}), late: &c.late}
 	t.left.Store(1)
 	if c.last != nil {
 		t.queuedBefore, t.before = c.last.queued, c.last.done
@@ -56,11 +66,16 @@ func (t *produceTurn) leave() {
 	}
 }
 
-// waitInLine returns when a batch may be queued: once those of the requests before are.
-func (t *produceTurn) waitInLine() {
+// waitInLine returns when a batch may be queued: once those of the requests before are. It fails if
+// one of them was late.
+func (t *produceTurn) waitInLine() error {
 	if t.queuedBefore != nil {
 		<-t.queuedBefore
 	}
+	if t.late != nil && t.late.Load() {
+		return errLate
+	}
+	return nil
 }
 
 // end is called when all batches have their answers. The turn is done once those before it are: a batch

@@ -50,6 +50,9 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 	offset, err := p.append(ctx)
 	if err != nil {
 		r.ErrorCode, r.ErrorMessage = protocol.ErrorFields(err)
+		if r.ErrorCode == errcode.RequestTimedOut && ctx.Err() != nil && p.header.ProducerID < 0 {
+			p.turn.late.Store(true)
+		}
 		if bad, ok := errors.AsType[badRecords](err); ok {
 			r.ErrorCode, r.ErrorMessage = errcode.InvalidRecord, new(bad.Error())
 			bad.enter(r)
@@ -162,7 +165,9 @@ func (p *produced) authorize(ctx context.Context) error {
 // writeInOrder queues b after the earlier batches of the connection, without waiting for their
 // results.
 func (p *produced) writeInOrder(b *mutation.Batch, write func() (materializer.WriteReceipt, error)) (materializer.WriteReceipt, error) {
-	p.turn.waitInLine()
+	if err := p.turn.waitInLine(); err != nil {
+		return materializer.WriteReceipt{}, err
+	}
 	queued := p.queued
 	if p.header.BaseSequence == 0 {
 		// A partition that may have forgotten the producer accepts any sequence number, so the next

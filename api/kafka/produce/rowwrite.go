@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/rowrecord"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -49,12 +50,19 @@ type rowWrite struct {
 
 // appendRows writes the batch to a table.
 func (p *produced) appendRows(ctx context.Context) (int64, error) {
-	p.turn.waitInLine() // generated values ascend with the records
 	h, err := p.checkHeader()
 	if err != nil {
 		return 0, err
 	}
 	p.header = h
+	if err := p.turn.waitInLine(); err != nil { // generated values ascend with the records
+		return 0, err
+	}
+	release, err := p.reserveDrafts(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer release()
 	w := &rowWrite{produced: p}
 	if h.Transactional {
 		return -1, w.stage(ctx)
@@ -64,6 +72,23 @@ func (p *produced) appendRows(ctx context.Context) (int64, error) {
 	}
 	w.batch.Fingerprint = mutation.Produced
 	return w.write(ctx)
+}
+
+// draftBytes is the memory that a record takes as a mutation and its outcome, without its values.
+const draftBytes = 400
+
+// reserveDrafts waits for the memory of the batch's rows, which can be many times that of the request.
+// It refuses a batch whose deadline has passed, before any work is spent on it.
+func (p *produced) reserveDrafts(ctx context.Context) (release func(), err error) {
+	if ctx.Err() != nil {
+		return nil, errLate
+	}
+	rows := min(max(int(p.header.Records), 0), catalog.MaxUnpacked)
+	bytes, gate := 2*len(p.part.Records)+rows*draftBytes, p.s.o.Drafts
+	if gate == nil || admission.IsSmall(bytes) {
+		return func() {}, nil
+	}
+	return func() { gate.Release(int64(bytes)) }, gate.Acquire(ctx, int64(bytes))
 }
 
 // write writes the rows, and puts the bad records aside or refuses the batch.
@@ -227,7 +252,7 @@ func (w *rowWrite) commit(ctx context.Context) (int64, error) {
 		return -1, nil
 	}
 	write := func() (materializer.WriteReceipt, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), node.WriteTimeout)
+		ctx, cancel := node.WriteContext(ctx)
 		defer cancel()
 		if w.records[0] < 0 {
 			w.batch.Mutations[0] = w.sequences()

@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/rowrecord"
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/api/kafka/txn"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
@@ -65,6 +66,7 @@ type Options struct {
 	Grower       rowjson.Grower        // nil: plain NUMERIC columns keep their scale
 	BeginLarge   BeginLarge            // nil: transactions of more than one log entry cannot commit
 	Registerer   prometheus.Registerer // may be nil
+	Drafts       *admission.Gate       // bytes of the rows that are being written; nil: no limit
 	Schemas      rowrecord.Payloads
 	IDs          *drafting.IDs
 	Clock        clock.Clock

@@ -18,6 +18,8 @@ const (
 	lengthBytes = 4
 	// HeaderBytes is the size of a Header, and so the minimum size of a frame.
 	HeaderBytes = 8
+	// PrefixBytes is what ReadHeader reads.
+	PrefixBytes = lengthBytes + HeaderBytes
 	// frameChunk is how much of a frame is allocated ahead of its bytes' arrival.
 	frameChunk = 64 << 10
 )
@@ -34,27 +36,25 @@ func Malformed(format string, args ...any) error {
 	return &MalformedError{why: fmt.Sprintf(format, args...)}
 }
 
-// ReadFrame reads one request, and returns its header and the remaining bytes. limit returns the
-// maximum size of a request with a given header. Memory is allocated only as the bytes arrive. The
-// error is io.EOF between frames.
-func ReadFrame(r io.Reader, limit func(Header) int) (Header, []byte, error) {
-	var prefix [lengthBytes + HeaderBytes]byte
+// ReadHeader reads the start of a request, and returns its header and the number of bytes that follow.
+// limit returns the maximum size of a request with a given header. The error is io.EOF between frames.
+func ReadHeader(r io.Reader, limit func(Header) int) (_ Header, rest int, _ error) {
+	var prefix [PrefixBytes]byte
 	if _, err := io.ReadFull(r, prefix[:lengthBytes]); err != nil {
-		return Header{}, nil, err
+		return Header{}, 0, err
 	}
 	size := int64(int32(binary.BigEndian.Uint32(prefix[:])))
 	if err := checkLength(prefix[:lengthBytes], size, int64(limit(Header{Key: NoKey}))); err != nil {
-		return Header{}, nil, err
+		return Header{}, 0, err
 	}
 	if _, err := io.ReadFull(r, prefix[lengthBytes:]); err != nil {
-		return Header{}, nil, unexpectedEOF(err)
+		return Header{}, 0, unexpectedEOF(err)
 	}
 	h := parseHeader(prefix[lengthBytes:])
 	if most := int64(limit(h)); size > most {
-		return h, nil, Malformed("request of %d bytes for API key %d, which takes at most %d", size, h.Key, most)
+		return h, 0, Malformed("request of %d bytes for API key %d, which takes at most %d", size, h.Key, most)
 	}
-	rest, err := readGrowing(r, int(size)-HeaderBytes)
-	return h, rest, err
+	return h, int(size) - HeaderBytes, nil
 }
 
 // NoKey asks a limit function for the maximum size of any request.
@@ -81,9 +81,9 @@ func parseHeader(b []byte) Header {
 	}
 }
 
-// readGrowing reads n bytes into a buffer that grows as they arrive. A large buffer comes from the
-// pool.
-func readGrowing(r io.Reader, n int) ([]byte, error) {
+// ReadRest reads the n bytes after a header into a buffer that grows as they arrive. A large buffer
+// comes from the pool.
+func ReadRest(r io.Reader, n int) ([]byte, error) {
 	var buf []byte
 	if n > frameChunk {
 		buf = *largeBuffer()
@@ -133,7 +133,7 @@ func SplitClientID(rest []byte, flexible bool) (clientID string, body []byte, er
 	return string(id[:n]), w.src, nil
 }
 
-// ReleaseFrame recycles bytes that ReadFrame has returned. The caller must not use them afterwards.
+// ReleaseFrame recycles bytes that ReadRest has returned. The caller must not use them afterwards.
 func ReleaseFrame(rest []byte) {
 	if cap(rest) > frameChunk {
 		recycle(new(rest))

@@ -26,15 +26,15 @@ func TestReadFrame(t *testing.T) {
 	payload := bytes.Repeat([]byte("kalam"), frameChunk)
 	stream := append(rawFrame(3, 12, 7, payload...), rawFrame(18, 0, 8)...)
 	r := iotest.HalfReader(bytes.NewReader(stream))
-	h, rest, err := ReadFrame(r, limitOf(1<<20))
+	h, rest, err := readFrame(r, limitOf(1<<20))
 	if err != nil || h != (Header{3, 12, 7}) || !bytes.Equal(rest, payload) {
 		t.Fatalf("first frame: %+v, %d bytes, %v", h, len(rest), err)
 	}
-	h, rest, err = ReadFrame(r, limitOf(1<<20))
+	h, rest, err = readFrame(r, limitOf(1<<20))
 	if err != nil || h != (Header{18, 0, 8}) || len(rest) != 0 {
 		t.Fatalf("second frame: %+v, %d bytes, %v", h, len(rest), err)
 	}
-	if _, _, err = ReadFrame(r, limitOf(1<<20)); !errors.Is(err, io.EOF) {
+	if _, _, err = readFrame(r, limitOf(1<<20)); !errors.Is(err, io.EOF) {
 		t.Fatalf("after the last frame: %v", err)
 	}
 }
@@ -50,7 +50,7 @@ func TestReadFrameRefuses(t *testing.T) {
 		"cut in header":   {"\x00\x00\x00\x20\x00\x01", "EOF"},
 		"cut in the rest": {string(rawFrame(1, 4, 1, 1, 2, 3)[:14]), "EOF"},
 	} {
-		_, _, err := ReadFrame(strings.NewReader(c.bytes), limitOf(1<<20))
+		_, _, err := readFrame(strings.NewReader(c.bytes), limitOf(1<<20))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -63,7 +63,7 @@ func TestReadFrameAllocatesWhatArrives(t *testing.T) {
 	binary.BigEndian.PutUint32(claim, 1<<30)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if _, _, err := ReadFrame(bytes.NewReader(claim), limitOf(1<<30)); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, _, err := readFrame(bytes.NewReader(claim), limitOf(1<<30)); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Fatal(err)
 	}
 	runtime.ReadMemStats(&after)
@@ -86,4 +86,13 @@ func TestSplitClientID(t *testing.T) {
 			t.Errorf("%v passes", broken)
 		}
 	}
+}
+
+func readFrame(r io.Reader, limit func(Header) int) (Header, []byte, error) {
+	h, size, err := ReadHeader(r, limit)
+	if err != nil {
+		return h, nil, err
+	}
+	rest, err := ReadRest(r, size)
+	return h, rest, err
 }

@@ -86,6 +86,16 @@ func (g *Gate) Enter(u User, n int, wait func() context.Context) (Pass, error) {
 	return p, nil
 }
 
+// TryEnter is like Enter, but returns the zero Pass instead of waiting.
+func (g *Gate) TryEnter(u User, n int) Pass {
+	p, _ := g.Enter(u, n, func() context.Context {
+		ended, cancel := context.WithCancel(context.Background())
+		cancel()
+		return ended
+	})
+	return p
+}
+
 func acquire(s *semaphore.Weighted, n int64, wait func() context.Context) error {
 	if s.TryAcquire(n) {
 		return nil
