@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
@@ -123,6 +124,8 @@ type Options struct {
 	Storages func() []Storage
 	// of system.subscriptions; likewise
 	Subscriptions func() []Subscription
+	// Admission has the rows of system.slowdowns. It may be nil.
+	Admission *admission.Monitor
 	// of CREATE TABLE, default catalog.DefaultPartitions
 	DefaultPartitions int
 	// PlaceBySchema puts the new tables of a schema into one Raft group. Otherwise they are spread.
@@ -234,7 +237,8 @@ func New(o Options) (*Engine, error) {
 	e.unflushed = f.Counters("unflushed_changes_total", "Changes that were read from the log into memory before they were flushed: ahead of queries, or because a query waited for them.", "read")
 	system := describe.System{
 		Log: o.Log, Materializer: o.Materializer, Logger: o.Logger, Sessions: e.sessions, Settings: o.Settings, Storages: o.Storages, Subscriptions: o.Subscriptions, Caches: e.caches,
-		Clock: o.Clock, Activity: e.activity,
+		Admission: o.Admission,
+		Clock:     o.Clock, Activity: e.activity,
 	}
 	var err error
 	e.reads, err = read.New(read.Options{

@@ -50,6 +50,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		Storages:          s.storages,
 		Remote:            s.store,
 		Subscriptions:     s.subscriptions,
+		Admission:         s.admission,
 		Undo:              undo.Options{Period: s.config.Storage.UndropPeriod, Archive: s.archive, ExpiryTime: s.expiry.Now},
 		DefaultHistory:    s.config.Compaction.History,
 		DefaultRetention:  s.config.Retention.Age,

@@ -14,6 +14,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader: check the other nodes and the network between them"
+      - alert: KalamOverloaded
+        expr: kalam_admission_delay_seconds > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} slows requests because of {{ $labels.resource }}: see system.slowdowns"
       - alert: KalamDiskFull
         expr: kalam_log_disk_full == 1
         labels: {severity: critical}

@@ -226,6 +226,19 @@ tests:
           - exp_labels: {severity: warning, job: kalam, instance: started}
             exp_annotations: {summary: "started has found objects missing from the archive: see kalam backup list"}
 
+  - name: overload
+    interval: 1m
+    input_series:
+      - {series: 'kalam_admission_delay_seconds{job="kalam", instance="flooded", resource="flush", subject="kafka.t"}', values: "3x10"}
+      - {series: 'kalam_admission_delay_seconds{job="kalam", instance="loading", resource="apply", subject="group 1"}', values: "0.3x10"}
+      - {series: 'kalam_admission_delay_seconds{job="kalam", instance="burst", resource="apply", subject="group 1"}', values: "0x6 9x3"}
+    alert_rule_test:
+      - alertname: KalamOverloaded
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kalam, instance: flooded, resource: flush, subject: kafka.t}
+            exp_annotations: {summary: "flooded slows requests because of flush: see system.slowdowns"}
+
   - name: expiry
     interval: 5m
     input_series:

@@ -3,6 +3,7 @@ package describe
 import (
 	"log/slog"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -33,4 +34,5 @@ type System struct {
 	Storages      func() []Storage      // called for each query of them; nil: there are none
 	Subscriptions func() []Subscription // likewise
 	Caches        func(*catalog.Catalog) []Cache
+	Admission     *admission.Monitor // may be nil
 }

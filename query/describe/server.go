@@ -58,6 +58,16 @@ func (s *System) subscriptions(*catalog.Catalog) (rows [][]datum.Value) {
 	return rows
 }
 
+func (s *System) slowdowns(*catalog.Catalog) (rows [][]datum.Value) {
+	for _, one := range s.Admission.Slowdowns() {
+		rows = append(rows, []datum.Value{
+			datum.TextOf(string(one.Resource)), nonEmpty(one.Subject), datum.TextOf(one.Reason()), bigint(int64(one.Waiting)),
+			bigint(one.Delay.Milliseconds()), bigint(int64(one.Refused)), nonEmpty(one.User),
+		})
+	}
+	return rows
+}
+
 // clientSessions lists the sessions of this node in the order of their beginning. One that has not
 // run a statement yet has no user.
 func (s *System) clientSessions(*catalog.Catalog) (rows [][]datum.Value) {

@@ -26,6 +26,8 @@ func (s *System) Tables() []*duck.Computed {
 			"name", text, "value", text, "default", text, "description", text)},
 		&duck.Computed{Namespace: "system", Name: "storages", Live: true, Rows: s.storages, Columns: fields(
 			"name", text, "kind", text, "place", text, "bytes", number, "free_bytes", number, "endpoint", text, "error", text)},
+		&duck.Computed{Namespace: "system", Name: "slowdowns", Live: true, Rows: s.slowdowns, Columns: fields(
+			"resource", text, "subject", text, "reason", text, "waiting", number, "delay_ms", number, "refused", number, "user", text)},
 		&duck.Computed{Namespace: "system", Name: "sessions", Live: true, Rows: s.clientSessions, Shows: ofUser(1), Columns: fields(
 			"id", number, "user", text, "since", instant, "statements", number, "last_used", instant)},
 		&duck.Computed{Namespace: "system", Name: "subscriptions", Live: true, Rows: s.subscriptions, Shows: ofUser(2), Columns: fields(

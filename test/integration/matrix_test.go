@@ -322,7 +322,7 @@ func forWatchers() []string {
 		"system.consumer_groups", "system.pending_offsets", "system.group_members", "system.transactions", "system.data_files", "system.flushed",
 		"system.superseded", "system.removed", "system.lake_snapshots", "system.log_starts", "system.nodes",
 		"system.cluster", "system.policies", "system.audit_log", "system.schemas", "system.schema_versions", "system.schema_settings",
-		"system.purges", "system.log_positions", "system.lock_waits", "system.sequences", "system.sequence_counters",
+		"system.purges", "system.log_positions", "system.lock_waits", "system.slowdowns", "system.sequences", "system.sequence_counters",
 	}
 }
 

@@ -13,6 +13,7 @@ import { Chart } from '../ui/chart';
 import { Card, Header, hrefOf, Scroll } from '../ui/layout';
 import { List } from '../ui/list';
 import { Badge, Empty, Loaded } from '../ui/status';
+import { Slowdowns } from './slowdowns';
 
 const windowSeconds = 300;
 
@@ -241,6 +242,7 @@ export default function Overview(): ReactNode {
             </Empty>
           </div>
         )}
+        {monitor && <Slowdowns />}
         {monitor && <Metrics activity={activity} />}
         <div className="halves">
           {relations && relations.length > 0 && (
