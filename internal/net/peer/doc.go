@@ -1,6 +1,6 @@
 // Package peer connects the nodes of a cluster. Each node has one listener for its peers. The
 // listener accepts Raft messages and snapshots, in checksummed frames, and HTTP requests from other
-// nodes.
+// nodes. Heartbeats and votes have a connection of their own, so they never wait for entries.
 //
 // Nodes identify each other by targets, which are permanent names such as "node-2". A [Book] maps
 // each target to its current address. A node can therefore change its address, and a single node

@@ -8,7 +8,6 @@ import (
 	"math"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/lni/dragonboat/v4/config"
@@ -70,11 +69,10 @@ func (t *transport) Close() error {
 
 // GetConnection implements raftio.ITransport.
 func (t *transport) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
-	l, err := t.net.connect(ctx, target)
+	l, err := t.net.openLanes(ctx, target)
 	if err != nil {
 		return nil, err
 	}
-	l.reconnect = func() (*link, error) { return t.net.connect(ctx, target) }
 	return l, nil
 }
 
@@ -83,11 +81,10 @@ func (t *transport) GetSnapshotConnection(ctx context.Context, target string) (r
 	return t.net.connect(ctx, target)
 }
 
-// link is a connection that carries Raft to another node. dragonboat uses it from one goroutine.
+// link is a connection that carries Raft to another node. Only one goroutine may write to it.
 type link struct {
-	conn      net.Conn
-	buf       []byte
-	reconnect func() (*link, error) // set for messages, not for snapshots
+	conn net.Conn
+	buf  []byte
 }
 
 // keepBuffer is the size of the largest buffer that a link keeps.
@@ -119,6 +116,8 @@ func (n *Net) open(ctx context.Context, target string, patience time.Duration) (
 	if err != nil {
 		return nil, err
 	}
+	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
+	defer stop()
 	if err := n.handshake(c, target, patience); err != nil {
 		_ = c.Close()
 		return nil, err
@@ -155,25 +154,12 @@ func (l *link) room(size int) []byte {
 	return buf
 }
 
-// SendMessageBatch implements raftio.IConnection. If the connection was reset, it sends the batch on
-// a new one: after an error dragonboat drops all messages for about half of an election timeout.
-// The batch cannot arrive twice, because a failed write has not sent the whole frame.
-func (l *link) SendMessageBatch(batch raftpb.MessageBatch) error {
+func (l *link) sendMessages(batch *raftpb.MessageBatch) error {
 	buf := l.room(batch.SizeUpperLimit())
 	n, err := batch.MarshalTo(buf[frameHead:])
 	if err != nil {
 		return fmt.Errorf("encode raft messages: %w", err)
 	}
-	err = writeFrame(l.conn, kindMessages, buf[:frameHead+n])
-	if !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-		return err
-	}
-	l.Close()
-	next, err := l.reconnect()
-	if err != nil {
-		return err
-	}
-	l.conn = next.conn
 	return writeFrame(l.conn, kindMessages, buf[:frameHead+n])
 }
 
@@ -187,7 +173,7 @@ func (l *link) SendChunk(chunk raftpb.Chunk) error {
 	return writeFrame(l.conn, kindChunk, buf[:frameHead+n])
 }
 
-// Close implements raftio.IConnection.
+// Close implements raftio.ISnapshotConnection.
 func (l *link) Close() { _ = l.conn.Close() }
 
 // acceptRaft serves the connections that carry Raft to this node.
