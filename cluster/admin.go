@@ -64,6 +64,7 @@ func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 func (c *Cluster) describe(ctx context.Context, n Node, members log.Members, leaders []log.Leader) wire.ClusterNode {
 	w := wire.ClusterNode{
 		Node: uint64(n.ID), Replica: uint64(n.Replica), Raft: n.Raft, HTTP: n.HTTP, Kafka: n.Kafka, Version: n.Version, Role: "unknown",
+		Drained: c.isDrained(n.ID),
 	}
 	for _, l := range leaders {
 		if l.Node() == n.ID {
@@ -203,7 +204,7 @@ func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
 		return unknownNode(node)
 	}
 	if node == c.o.Identity.Node { // it would end before it has changed all groups and removed its row
-		if other, ok := otherVoter(members, node, c.answering(ctx, members)); ok {
+		if other, ok := c.otherVoter(members, node, c.answering(ctx, members)); ok {
 			return c.leave(ctx, q, other)
 		}
 	}
@@ -281,7 +282,7 @@ func (c *Cluster) prepareRemoval(ctx context.Context, members log.Members, m log
 	if err != nil {
 		return err
 	}
-	return c.relieve(ctx, members, node, states)
+	return c.relieve(ctx, members, m, states)
 }
 
 func errRunning(node log.NodeID) error {
@@ -347,6 +348,8 @@ func (c *Cluster) Transfer(ctx context.Context, node log.NodeID) error {
 		return errPartial(m)
 	case !m.Voter:
 		return problem.New(problem.NotFound, "there is no node %d that votes in the cluster", node).WithHint("only a voter can lead")
+	case c.isDrained(node):
+		return problem.New(problem.BadRequest, "node %d is drained", node).WithHint(`run "kalam cluster undrain %d" first`, node)
 	case !states[node].Ready: // writes would stall while the leader waits for it
 		return errDown(node)
 	case states[node].DiskFull && !states[c.o.Log.Leader().Node()].DiskFull:

@@ -22,6 +22,7 @@ const (
 	pathAdd     = "/peer/v1/add"
 	pathRemove  = "/peer/v1/remove"
 	pathLead    = "/peer/v1/lead"
+	pathResign  = "/peer/v1/resign"
 	pathSpread  = "/peer/v1/spread"
 	pathMissing = "/peer/v1/missing"
 	pathCheck   = "/peer/v1/check"

@@ -42,6 +42,9 @@ type Log interface {
 	MarkDiverged(reason string)
 	Leaving() <-chan struct{}
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error
+	HandOver(ctx context.Context, group log.GroupID, r log.ReplicaID) error
+	Resign(ctx context.Context) error
+	Prefer(preferred func(log.NodeID) bool)
 	Barrier(ctx context.Context) (log.Position, error)
 	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
 	GroupOf(p log.Partition) log.GroupID
@@ -118,6 +121,7 @@ type Cluster struct {
 	owned     sync.WaitGroup
 
 	answered atomic.Pointer[map[log.NodeID]State] // who did at the last look, nil before the first
+	fit      atomic.Pointer[[]log.NodeID]         // see fitNodes; nil before the first look
 	members  atomic.Pointer[log.Members]          // see noteMembers
 	left     atomic.Pointer[wire.ClusterStatus]   // the others' status after this node has removed itself
 	// closed when the others say that this replica is no member any more
@@ -167,6 +171,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 	c.owned.Go(func() { c.follow(life) })
 	if c.o.Net != nil {
 		c.o.Contacts.started()
+		c.o.Log.Prefer(c.prefers)
 		c.owned.Go(func() { c.files.tidy(life) })
 		c.owned.Go(func() { c.files.removeUnused(life) })
 		c.owned.Go(func() { c.files.repair(life) })

@@ -2,26 +2,47 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 )
 
-// balancer spreads the leaders of the Raft groups over the nodes. Each node looks for itself and
+// fitNodes returns the nodes of states that should lead, in ascending order: they are ready, have
+// disk space, are not drained, and have applied everything up to a recent position. Whether their
+// disks and links keep up is tested by the leader before each transfer.
+func fitNodes(states map[log.NodeID]State, recent log.Position, isDrained func(log.NodeID) bool) (fit []log.NodeID) {
+	for node, st := range states {
+		applied, err := log.ParsePosition(st.Position)
+		if err == nil && applied.Covers(recent) && st.Ready && !st.DiskFull && st.Waiting == "" && !isDrained(node) {
+			fit = append(fit, node)
+		}
+	}
+	slices.Sort(fit)
+	return fit
+}
+
+// prefers reports whether node was fit at the last look, and has not been drained since.
+func (c *Cluster) prefers(node log.NodeID) bool {
+	fit := c.fit.Load()
+	return (fit == nil || slices.Contains(*fit, node)) && !c.isDrained(node)
+}
+
+// balancer spreads the leaders of the Raft groups over the fit nodes. Each node looks for itself and
 // gives away only what it leads, one group at a time. Writes to a group stand still for a moment
 // while it is handed over, so nothing is done before all has been calm for a while, nor for a
-// difference of one.
+// difference of one. A drained node gives away all of its groups without waiting.
 type balancer struct {
 	self   log.NodeID
 	log    Log
 	logger *slog.Logger
 
 	leaders []log.NodeID // of each group, at the last look
-	live    []log.NodeID // likewise, ascending
+	fit     []log.NodeID // likewise, ascending
 	calm    int          // looks since either has changed
+	backoff backoff
 }
 
 // calmLooks is for how many looks nothing may have changed before a group is handed over.
@@ -30,32 +51,57 @@ const calmLooks = 5
 // movesPerLook limits the time for which a look delays the next one.
 const movesPerLook = 8
 
-// look takes in how the nodes are, and hands groups over if that is due.
-func (b *balancer) look(ctx context.Context, states map[log.NodeID]State) {
+// look takes in which nodes are fit, and hands groups over if that is due.
+func (b *balancer) look(ctx context.Context, fit []log.NodeID, drained bool) {
 	var leaders []log.NodeID
 	for _, l := range b.log.Leaders() {
 		leaders = append(leaders, l.Node())
 	}
-	if len(leaders) == 1 {
+	b.backoff.look(leaders, fit)
+	b.calm++
+	if !slices.Equal(leaders, b.leaders) || !slices.Equal(fit, b.fit) {
+		b.leaders, b.fit, b.calm = leaders, fit, 0
+	}
+	choose := surplus
+	if drained {
+		choose = anyGroup
+	} else if b.calm < calmLooks {
 		return
 	}
-	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready || st.DiskFull || st.Waiting != "" })
-	live := slices.Sorted(maps.Keys(states))
-	if !slices.Equal(leaders, b.leaders) || !slices.Equal(live, b.live) {
-		b.leaders, b.live, b.calm = leaders, live, 0
-		return
-	}
-	if b.calm++; b.calm < calmLooks {
-		return
-	}
+	takers := slices.DeleteFunc(slices.Clone(fit), b.backoff.holds)
 	for range movesPerLook {
-		group, to := surplus(b.leaders, live, b.self)
-		if to == 0 || !b.handOver(ctx, group, to) {
-			b.calm = 0 // a failed attempt is repeated as late
+		group, to := choose(b.leaders, takers, b.self)
+		if to == 0 {
 			return
 		}
+		if err := b.handOver(ctx, group, to); err != nil {
+			pause := b.backoff.failed(to)
+			b.logger.Info("a Raft group was not handed over, and the node is passed over for a while", "group", group, "to", to, "for", pause, "error", err)
+			b.calm = 0
+			return
+		}
+		b.logger.Info("a Raft group was handed over", "group", group, "to", to, "drained", drained)
+		b.backoff.gave(group, to)
 		b.leaders[group-1] = to
 	}
+}
+
+func countLeads(leaders []log.NodeID) map[log.NodeID]int {
+	leads := map[log.NodeID]int{}
+	for _, node := range leaders {
+		leads[node]++
+	}
+	return leads
+}
+
+// anyGroup returns a group that self leads and the one of takers that leads fewest, or 0.
+func anyGroup(leaders, takers []log.NodeID, self log.NodeID) (group log.GroupID, to log.NodeID) {
+	i := slices.Index(leaders, self)
+	if i < 0 || len(takers) == 0 {
+		return 0, 0
+	}
+	leads := countLeads(leaders)
+	return log.GroupID(i + 1), slices.MinFunc(takers, func(a, b log.NodeID) int { return leads[a] - leads[b] })
 }
 
 // surplus returns a group that self leads and the node that it should go to, or 0: from the node
@@ -66,10 +112,7 @@ func surplus(leaders, live []log.NodeID, self log.NodeID) (group log.GroupID, to
 	if slices.Contains(leaders, 0) || len(live) == 0 {
 		return 0, 0
 	}
-	leads := map[log.NodeID]int{}
-	for _, node := range leaders {
-		leads[node]++
-	}
+	leads := countLeads(leaders)
 	most, least := live[0], live[0]
 	for _, node := range live {
 		if leads[node] > leads[most] {
@@ -91,23 +134,18 @@ func surplus(leaders, live []log.NodeID, self log.NodeID) (group log.GroupID, to
 	return 0, 0
 }
 
-func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeID) (done bool) {
+func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	members, err := b.log.Members(ctx)
 	if err != nil {
-		return false
+		return err
 	}
 	m, ok := members.Of(to)
 	if !ok || !m.Voter {
-		return false
+		return fmt.Errorf("node %d does not vote", to)
 	}
-	if err := b.log.TransferLeader(ctx, group, m.Replica); err != nil {
-		b.logger.Info("a Raft group was not handed over, trying again later", "group", group, "to", to, "error", err)
-		return false
-	}
-	b.logger.Info("a Raft group was handed over, to spread the leaders", "group", group, "to", to)
-	return true
+	return b.log.HandOver(ctx, group, m.Replica)
 }
 
 // transferLeader makes to the leader of group. Raft ignores such a request from a node that does
@@ -127,4 +165,16 @@ func (c *Cluster) serveLead(ctx context.Context, group log.GroupID) (struct{}, e
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return struct{}{}, c.o.Log.TransferLeader(ctx, group, c.o.Identity.Replica)
+}
+
+// resign asks a member to transfer its groups. Only a leader knows which followers keep up.
+func (c *Cluster) resign(ctx context.Context, m log.Member) error {
+	if m.Replica == c.o.Identity.Replica {
+		return c.o.Log.Resign(ctx)
+	}
+	return c.caller.call(ctx, m.Target, pathResign, struct{}{}, new(struct{}))
+}
+
+func (c *Cluster) serveResign(ctx context.Context, _ struct{}) (struct{}, error) {
+	return struct{}{}, c.o.Log.Resign(ctx)
 }

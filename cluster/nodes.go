@@ -149,12 +149,16 @@ func (c *Cluster) put(ctx context.Context, n Node, o log.ProposeOptions) error {
 	return nil
 }
 
-// drop removes a node's row.
+// drop removes a node's row, and forgets that it was drained.
 func (c *Cluster) drop(ctx context.Context, id log.NodeID) error {
 	m, err := c.table(catalog.SystemNodes).KeyMutation(mutation.Remove, []datum.Value{datum.IntOf(datum.BigInt, int64(id))})
+	if err != nil {
+		return fmt.Errorf("write system.nodes: %w", err)
+	}
+	m.Miss = mutation.Skip
+	undrain, err := c.undrainMutation(id)
 	if err == nil {
-		m.Miss = mutation.Skip
-		err = c.writeWith(ctx, useReserve, m)
+		err = c.writeWith(ctx, useReserve, m, undrain)
 	}
 	if err != nil {
 		return fmt.Errorf("write system.nodes: %w", err)

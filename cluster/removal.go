@@ -135,12 +135,16 @@ func describePartial(m log.Member, n wire.ClusterNode) string {
 	return text
 }
 
-// relieve transfers the groups that node leads before it is removed, so that writes need not wait
-// for an election.
-func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
-	successor, ok := otherVoter(members, node, states)
+// relieve transfers the groups that m leads before it is removed, so that writes need not wait for
+// an election. If m cannot choose its successors, as in release 0.4, this node does.
+func (c *Cluster) relieve(ctx context.Context, members log.Members, m log.Member, states map[log.NodeID]State) error {
+	node := m.Replica.Node()
+	successor, ok := c.otherVoter(members, node, states)
 	if !ok {
 		return nil // nobody can take over: removing the last voter is refused
+	}
+	if states[node].Ready && c.leadsAny(node) && c.resign(ctx, m) == nil {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -155,13 +159,16 @@ func (c *Cluster) relieve(ctx context.Context, members log.Members, node log.Nod
 	return nil
 }
 
-// otherVoter returns a voter other than node that is ready, if possible one with disk space.
-func otherVoter(members log.Members, node log.NodeID, states map[log.NodeID]State) (other log.Member, ok bool) {
+// otherVoter returns a voter other than node that is ready: if possible a fit one, or else one with
+// disk space.
+func (c *Cluster) otherVoter(members log.Members, node log.NodeID, states map[log.NodeID]State) (other log.Member, ok bool) {
 	for _, m := range members.List {
-		if st := states[m.Replica.Node()]; m.Voter && m.Replica.Node() != node && st.Ready {
-			if !st.DiskFull {
-				return m, true
-			}
+		st := states[m.Replica.Node()]
+		switch {
+		case !m.Voter || m.Replica.Node() == node || !st.Ready:
+		case !st.DiskFull && c.prefers(m.Replica.Node()):
+			return m, true
+		case !ok || !st.DiskFull:
 			other, ok = m, true
 		}
 	}

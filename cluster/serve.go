@@ -27,6 +27,7 @@ func (c *Cluster) handler() http.Handler {
 	handleCall(mux, pathSpread, c.files.take)
 	handleCall(mux, pathRemove, c.serveRemove)
 	handleCall(mux, pathLead, c.serveLead)
+	handleCall(mux, pathResign, c.serveResign)
 	handleCall(mux, pathMissing, c.files.serveMissing)
 	handleCall(mux, pathCheck, c.serveCheck)
 	handleCall(mux, pathDiverged, c.serveDiverged)

@@ -19,6 +19,7 @@ func (c *Cluster) watch(ctx context.Context) {
 	defer tick.Stop()
 	balance := balancer{self: c.o.Identity.Node, log: c.o.Log, logger: c.o.Logger}
 	completed := c.o.Identity.InitialGroups()
+	applied := c.o.Log.Position() // at the previous look
 	for {
 		select {
 		case <-ctx.Done():
@@ -29,6 +30,7 @@ func (c *Cluster) watch(ctx context.Context) {
 		if err != nil {
 			continue // the state is closing
 		}
+		now := c.o.Log.Position()
 		states := c.states(ctx, nodes)
 		c.answered.Store(new(maps.Clone(states)))
 		c.noteMembers(ctx, nodes)
@@ -45,7 +47,10 @@ func (c *Cluster) watch(ctx context.Context) {
 				c.o.Log.MarkLeaving()
 			}
 		}
-		balance.look(ctx, states)
+		fit := fitNodes(states, applied, c.isDrained)
+		c.fit.Store(&fit)
+		applied = now
+		balance.look(ctx, fit, c.isDrained(c.o.Identity.Node))
 		completed = c.completeGroups(ctx, completed)
 	}
 }

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -36,12 +37,17 @@ func newNetwork(t *testing.T, n int) *network {
 
 func (w *network) join(t *testing.T, node NodeID) {
 	t.Helper()
+	w.joinWith(t, node, nil)
+}
+
+func (w *network) joinWith(t *testing.T, node NodeID, dial func(context.Context, string, string) (net.Conn, error)) {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.book.Set(datadir.TargetOf(node), l.Addr().String())
-	one, err := peer.Open(peer.Options{Listener: l, Self: datadir.TargetOf(node), Book: w.book})
+	one, err := peer.Open(peer.Options{Listener: l, Self: datadir.TargetOf(node), Book: w.book, Dial: dial})
 	if err != nil {
 		t.Fatal(err)
 	}

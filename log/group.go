@@ -41,7 +41,8 @@ type group struct {
 	outgoing       *transfer.Sender   // sends replicas
 	incoming       *transfer.Receiver // receives replicas
 	timeoutNow     timeoutNowRepeater // repeats the leader's request to take over
-	forwarded      forwardedProposals // delayed while this node resigns
+	forwarded      forwardedProposals // delayed while this node transfers the group
+	heartbeats     heartbeats         // repeated while this node is busy
 	silentTicks    atomic.Int64       // maintenance ticks since the last message from a leader
 	neglectedTicks atomic.Int64       // the same for messages that a leader sends only to members
 
@@ -58,7 +59,7 @@ type group struct {
 	// time since the last attempt; used by the maintenance alone
 	sinceHandOver time.Duration
 	sinceYield    time.Duration
-	lastAsked     atomic.Uint64 // the ReplicaID that was asked to lead last
+	lastAsked     atomic.Uint64 // the ReplicaID that should not be asked to lead again
 }
 
 // Groups returns how many groups there are: 1 to Groups. The number can increase.

@@ -1,11 +1,9 @@
 package log
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -43,62 +41,42 @@ func (g *group) aborted(to ReplicaID) {
 	}
 }
 
-// handOver asks another node to lead g, because this node could not send a replica. last is the
-// replica that was asked previously. It returns the replica that was asked most recently.
-func (g *group) handOver(ctx context.Context, u failedSend, last ReplicaID) ReplicaID {
+// handOver asks another node to lead g, because this node could not send a replica. The next attempt
+// prefers a different node, because this one may have corrupt data too.
+func (g *group) handOver(ctx context.Context, u failedSend) {
 	logger := g.log.options.Logger.With("group", g.id, "to", u.to.Node(), "error", u.err)
-	next, err := g.nextVoter(ctx, u.to, last)
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	able, err := g.successors(ctx, u.to)
 	switch {
 	case err != nil:
 		logger.Error("a replica cannot be sent to another node, and the members are not known", "members", err)
-		return last
-	case next == 0:
+		return
+	case len(able) == 0:
 		logger.Error("a replica cannot be sent to another node, and no other node can lead: restore a backup")
-		return last
+		return
 	}
+	next := able[0]
+	g.lastAsked.Store(uint64(next))
 	logger.Error("a replica cannot be sent to another node: another one is asked to lead and to send it; replace this node", "leader", next.Node())
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-	defer cancel()
 	if err := g.log.TransferLeader(ctx, g.id, next); err != nil {
 		logger.Warn("the other node does not lead", "leader", next.Node(), "transfer", err)
 	}
-	return next
 }
 
-// yield asks the next voter to lead g, if that voter is responsive.
+// yield asks the best successor to lead g. If that fails, the next attempt prefers another one.
 func (g *group) yield(ctx context.Context, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, yieldPause)
 	defer cancel()
-	next, err := g.nextVoter(ctx, 0, ReplicaID(g.lastAsked.Load()))
-	if err != nil || next == 0 {
+	able, err := g.successors(ctx, 0)
+	if err != nil || len(able) == 0 {
 		return
 	}
-	g.lastAsked.Store(uint64(next))
-	if !g.followers.isResponsive(next) {
-		return
+	g.log.options.Logger.Warn("another node is asked to lead", "reason", reason, "group", g.id, "leader", able[0].Node())
+	g.lastAsked.Store(uint64(able[0]))
+	if g.log.TransferLeader(ctx, g.id, able[0]) == nil {
+		g.lastAsked.Store(0)
 	}
-	g.log.options.Logger.Warn("another node is asked to lead", "reason", reason, "group", g.id, "leader", next.Node())
-	_ = g.log.TransferLeader(ctx, g.id, next) // the next attempt asks the next node
-}
-
-// nextVoter returns the voter after last in round-robin order, skipping this replica and lacking.
-// It returns 0 if there is none.
-func (g *group) nextVoter(ctx context.Context, lacking, last ReplicaID) (ReplicaID, error) {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-	defer cancel()
-	s, err := readAgain(ctx, g, g.readMembers)
-	if err != nil {
-		return 0, membersError(err)
-	}
-	able := membershipOf(g, s).votersExcept(g.log.options.Identity.Replica)
-	able = slices.DeleteFunc(able, func(r ReplicaID) bool { return r == lacking })
-	slices.Sort(able)
-	for _, r := range able {
-		if r > last {
-			return r, nil
-		}
-	}
-	return append(able, 0)[0], nil
 }
 
 // handOverIfUnable starts handOver in the background if a replica could not be sent and
@@ -110,7 +88,7 @@ func (m *maintenance) handOverIfUnable(ctx context.Context, g *group) {
 	select {
 	case u := <-g.failedSends:
 		g.sinceHandOver = 0
-		m.done.Go(func() { g.lastAsked.Store(uint64(g.handOver(ctx, u, ReplicaID(g.lastAsked.Load())))) })
+		m.done.Go(func() { g.handOver(ctx, u) })
 	default:
 	}
 }
@@ -139,42 +117,26 @@ func (l *Log) Resign(ctx context.Context) error {
 }
 
 func (g *group) resign(ctx context.Context) error {
-	timeout := electionTicks * g.log.options.RTT
-	reading, cancel := context.WithTimeout(ctx, timeout)
+	choosing, cancel := context.WithTimeout(ctx, (electionTicks+promptTicks)*g.log.options.RTT)
 	defer cancel()
-	// This read needs responses from a majority, so it also shows which followers are running.
-	members, err := readAgain(reading, g, g.readMembers)
+	able, err := g.successors(choosing, 0)
 	if err != nil {
-		return membersError(err)
+		return err
 	}
 	g.forwarded.hold()
 	defer g.forwarded.release()
-	for _, next := range g.followers.rank(membershipOf(g, members).votersExcept(g.log.options.Identity.Replica)) {
+	for _, next := range able {
 		if !g.leads() || ctx.Err() != nil {
 			break
 		}
-		attempt, cancel := context.WithTimeout(ctx, timeout) // Raft abandons a transfer after this time
-		err = g.log.TransferLeader(attempt, g.id, next)
-		cancel()
+		err = g.transferOnce(ctx, next)
 	}
 	return err
 }
 
-// rank reduces voters to the responsive ones, and orders them by how soon they can lead.
-func (f *followers) rank(voters []ReplicaID) []ReplicaID {
-	voters = slices.DeleteFunc(voters, func(r ReplicaID) bool { return !f.isResponsive(r) })
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	slices.SortFunc(voters, func(a, b ReplicaID) int {
-		x, y := f.known[a], f.known[b]
-		return cmp.Or(cmp.Compare(y.matchIndex, x.matchIndex), y.lastContact.Compare(x.lastContact))
-	})
-	return voters
-}
-
-// forwardedProposals delays the proposals of other nodes while this node resigns. dragonboat would
-// drop them without a response, and their writers would get an unknown outcome. After the transfer,
-// it forwards them to the new leader. Each node has at most Options.Senders entries in flight.
+// forwardedProposals delays the proposals of other nodes while this node transfers a group. dragonboat
+// would drop them without a response, and their writers would get an unknown outcome. After the
+// transfer, it forwards them to the new leader. Each node has at most Options.Senders entries in flight.
 type forwardedProposals struct {
 	mu      sync.Mutex
 	holding bool

@@ -190,6 +190,9 @@ type Log struct {
 
 	isLeaving atomic.Bool
 	leaving   chan struct{} // see Leaving
+
+	inbox     inbox
+	preferred atomic.Pointer[func(NodeID) bool] // see Prefer
 }
 
 // Receipt answers a proposal.

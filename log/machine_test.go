@@ -139,14 +139,17 @@ func TestDamagedLeaderWithoutASuccessorAsksNoNode(t *testing.T) {
 	w := newNetwork(t, 2)
 	logs := openNodes(t, w.options(t.TempDir(), datadir.FirstIdentity(1, 1, 2)), w.options(t.TempDir(), datadir.FirstIdentity(2, 1, 2)))
 	g, other := logs[0].groups()[0], logs[1].identity().Replica
-	if asked := g.handOver(testContext(t), failedSend{to: other, err: errInjected}, 0); asked != 0 {
+	g.handOver(testContext(t), failedSend{to: other, err: errInjected})
+	if asked := g.lastAsked.Load(); asked != 0 {
 		t.Errorf("replica %d is asked to lead, although it lacks the data", asked)
 	}
 	closeNodes(t, logs[1])
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	const previous = 7
-	if asked := g.handOver(ended, failedSend{to: 3, err: errInjected}, previous); asked != previous {
+	g.lastAsked.Store(previous)
+	g.handOver(ended, failedSend{to: 3, err: errInjected})
+	if asked := g.lastAsked.Load(); asked != previous {
 		t.Errorf("replica %d is asked to lead, although the members are unknown", asked)
 	}
 }

@@ -30,6 +30,7 @@ func (m *monitor) start() (stop func()) {
 				return
 			case <-tick:
 			}
+			awaitTurn() // a busy process must read its messages before it counts their absence
 			m.reportStart()
 			m.checkIsolation()
 			m.yieldIfLeaving(ctx)

@@ -39,6 +39,7 @@ type raftOptions struct {
 	identity Identity
 	network  Network       // nil: there are no peers
 	groups   func() groups // observe and filter incoming messages
+	inbox    *inbox        // required with network
 	tick     time.Duration
 	inMemory uint64 // limit on a group's unapplied entries, in bytes
 	store    RaftStore
@@ -129,7 +130,7 @@ func hostConfig(o raftOptions) config.NodeHostConfig {
 	}
 	c.Expert.TransportFactory = soloTransport{}
 	if o.network != nil {
-		c.Expert.TransportFactory = filteringTransport{TransportFactory: o.network.Transport(datadir.ValidTarget), groups: o.groups}
+		c.Expert.TransportFactory = filteringTransport{TransportFactory: o.network.Transport(datadir.ValidTarget), groups: o.groups, inbox: o.inbox}
 	}
 	return c
 }
@@ -190,6 +191,7 @@ func (l *Log) raftOptions() raftOptions {
 		identity: l.identity(),
 		network:  o.Network,
 		groups:   l.groups,
+		inbox:    &l.inbox,
 		tick:     o.RTT,
 		inMemory: uint64(o.inMemory()),
 		store:    l.raftStore,

@@ -36,6 +36,13 @@ func (s *savedEnd) add(u *raftpb.Update) {
 	}
 }
 
+// next returns the index after the last saved entry.
+func (s *savedEnd) next() Index {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Index(s.index + 1)
+}
+
 // await returns when this node has saved the term of an outgoing message, and the entries that the
 // message commits.
 func (s *savedEnd) await(ctx context.Context, m *raftpb.Message) error {

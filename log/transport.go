@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
@@ -20,10 +21,13 @@ import (
 type filteringTransport struct {
 	config.TransportFactory
 	groups func() groups
+	inbox  *inbox
 }
 
 // Create implements config.TransportFactory.
 func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
+	t.inbox.open(&c, handle)
+	alive := &keepAlive{groups: t.groups, inbox: t.inbox, tick: time.Duration(c.RTTMillisecond) * time.Millisecond, header: headerOf(&c)}
 	transport := t.TransportFactory.Create(c, func(b raftpb.MessageBatch) {
 		n := 0
 		for i := range b.Requests {
@@ -37,6 +41,7 @@ func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.Messag
 			if !admit || m.Type == raftpb.Propose && t.hasGroup(m) && t.groups()[m.ShardID-1].forwarded.delay(&b, m, handle) {
 				continue
 			}
+			alive.record(m, nil)
 			if n < i {
 				b.Requests[n] = b.Requests[i]
 			}
@@ -45,7 +50,7 @@ func (t filteringTransport) Create(c config.NodeHostConfig, handle raftio.Messag
 		b.Requests = b.Requests[:n]
 		handle(b)
 	}, chunks)
-	return replicaTransport{ITransport: transport, groups: t.groups}
+	return replicaTransport{ITransport: transport, groups: t.groups, keepAlive: alive}
 }
 
 func (t filteringTransport) hasGroup(m *raftpb.Message) bool {
@@ -102,7 +107,21 @@ func (soloTransport) GetSnapshotConnection(context.Context, string) (raftio.ISna
 // replicaTransport is a transport whose connections are savedFirstLinks and replicaLinks.
 type replicaTransport struct {
 	raftio.ITransport
-	groups func() groups
+	groups    func() groups
+	keepAlive *keepAlive
+}
+
+// Start implements raftio.ITransport.
+func (t replicaTransport) Start() error {
+	t.keepAlive.start()
+	return t.ITransport.Start()
+}
+
+// Close implements raftio.ITransport.
+func (t replicaTransport) Close() error {
+	t.keepAlive.close()
+	t.keepAlive.inbox.close()
+	return t.ITransport.Close()
 }
 
 // GetConnection implements raftio.ITransport.
@@ -111,7 +130,7 @@ func (t replicaTransport) GetConnection(ctx context.Context, target string) (raf
 	if err != nil {
 		return nil, err
 	}
-	return savedFirstLink{IConnection: conn, ctx: ctx, groups: t.groups}, nil
+	return savedFirstLink{IConnection: &sharedLink{keepAlive: t.keepAlive, conn: conn}, ctx: ctx, groups: t.groups}, nil
 }
 
 // GetSnapshotConnection implements raftio.ITransport.

@@ -26,6 +26,8 @@ func (obedient) Add(context.Context, wire.ClusterChange) error      { return nil
 func (obedient) Remove(context.Context, wire.ClusterChange) error   { return nil }
 func (obedient) Replace(context.Context, wire.ClusterChange) error  { return nil }
 func (obedient) Promote(context.Context, log.NodeID) error          { return nil }
+func (obedient) Drain(context.Context, log.NodeID) error            { return nil }
+func (obedient) Undrain(context.Context, log.NodeID) error          { return nil }
 func (obedient) Transfer(context.Context, log.NodeID) error         { return nil }
 
 // TestAuditLog changes the cluster and sends many invalid tokens, which must be aggregated into a

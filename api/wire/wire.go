@@ -186,12 +186,14 @@ type ClusterNode struct {
 	Kafka    string `json:"kafka,omitempty"`
 	Version  string `json:"version,omitempty"`
 	DiskFull bool   `json:"disk_full,omitempty"` // it refuses writes
+	Drained  bool   `json:"drained,omitempty"`   // it gives its Raft groups to other nodes
 	Problem  string `json:"problem,omitempty"`   // why it does not answer
 
 	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"` // the highest that it supports; 0: not known
 }
 
-// ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote, transfer and add-group.
+// ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote, transfer, drain,
+// undrain and add-group.
 type ClusterChange struct {
 	Node    uint64 `json:"node"`
 	Address string `json:"address,omitempty"` // of add: where the node listens for peers

@@ -44,6 +44,8 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("replace NODE", "Let a node start again after its data were lost or damaged: stop it, run this, copy and empty its data directory, start it", 1, namedNode),
 		clusterVerb("promote NODE", "Make a read replica a voter", 1, namedNode),
 		clusterVerb("transfer NODE", "Make a node the leader", 1, namedNode),
+		clusterVerb("drain NODE", "Move all leaders off a node, and keep them off until undrain", 1, namedNode),
+		clusterVerb("undrain NODE", "Let a drained node lead again", 1, namedNode),
 		clusterVerb("add-group [GROUP]", "Add the next Raft group, or all groups up to a number; a group cannot be removed", 1, namedGroup),
 		clusterVerb("pause-expiry", "Delete no data because of its age until resume-expiry", 0, noArgument),
 		clusterVerb("resume-expiry", "Let ttl, retention and history delete data again, also after a restore", 0, noArgument),
@@ -217,6 +219,9 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 		trouble := n.Problem
 		if n.DiskFull {
 			trouble = "disk full"
+		}
+		if n.Drained {
+			n.Role += ", drained"
 		}
 		supports := ""
 		if n.MaxFeatureVersion > 0 {

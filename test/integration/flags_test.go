@@ -149,7 +149,7 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 		"kalam health --url":   {[]string{"health", "--url", s.URL}, "GET /health"},
 		"kalam health --ready": {[]string{"health", "--url", s.URL, "--ready"}, "GET /ready"},
 	}
-	for verb, arg := range map[string]string{"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "promote": "4", "transfer": "4", "add-group": "1", "pause-expiry": "", "resume-expiry": ""} {
+	for verb, arg := range map[string]string{"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "promote": "4", "transfer": "4", "drain": "4", "undrain": "4", "add-group": "1", "pause-expiry": "", "resume-expiry": ""} {
 		args := []string{"cluster", verb}
 		if arg != "" {
 			args = append(args, arg)

@@ -45,6 +45,8 @@ type Cluster interface {
 	Replace(ctx context.Context, q wire.ClusterChange) error
 	Promote(ctx context.Context, node log.NodeID) error
 	Transfer(ctx context.Context, node log.NodeID) error
+	Drain(ctx context.Context, node log.NodeID) error
+	Undrain(ctx context.Context, node log.NodeID) error
 	AddGroups(ctx context.Context, last uint64) error
 	PauseExpiry(ctx context.Context) error
 	ResumeExpiry(ctx context.Context) error
@@ -105,6 +107,10 @@ func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChang
 		return s.Cluster.Promote(ctx, node)
 	case "transfer":
 		return s.Cluster.Transfer(ctx, node)
+	case "drain":
+		return s.Cluster.Drain(ctx, node)
+	case "undrain":
+		return s.Cluster.Undrain(ctx, node)
 	case "add-group":
 		return s.Cluster.AddGroups(ctx, q.Group)
 	case "pause-expiry":
@@ -112,7 +118,7 @@ func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChang
 	case "resume-expiry":
 		return s.Cluster.ResumeExpiry(ctx)
 	}
-	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer, add-group, pause-expiry and resume-expiry")
+	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer, drain, undrain, add-group, pause-expiry and resume-expiry")
 }
 
 // Comparer compares the replicas of the cluster and checks their files.

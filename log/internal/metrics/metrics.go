@@ -15,7 +15,7 @@ type Metrics struct {
 	Batches, Commit, Apply                                  prometheus.Observer
 	Checkpoints, SyncErrors, Deleted, Freed                 prometheus.Counter
 	RefusedFull, Postponed                                  prometheus.Counter
-	Received, Unsent, ReceivedBytes, Diverged               prometheus.Counter
+	Received, Unsent, ReceivedBytes, Diverged, Repeated     prometheus.Counter
 	Free, Full, MissingBytes                                prometheus.Gauge
 }
 
@@ -47,6 +47,7 @@ func New(r prometheus.Registerer) *Metrics {
 
 		ReceivedBytes: f.Counter("replica_received_bytes_total", "Bytes of whole replicas received from other nodes."),
 		Diverged:      f.Counter("partitions_diverged_total", "Partitions whose changes differed from the leader's, and were replaced by a transfer."),
+		Repeated:      f.Counter("heartbeats_repeated_total", "Raft heartbeats and responses that were repeated because a sync or the processors delayed the next one."),
 		MissingBytes:  f.Gauge("replica_missing_bytes", "Bytes that this node still lacks of the replicas that it is receiving."),
 	}
 }

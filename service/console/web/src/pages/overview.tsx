@@ -121,6 +121,7 @@ interface Node {
   http?: string;
   version?: string;
   disk_full?: boolean;
+  drained?: boolean;
   problem?: string;
 }
 
@@ -156,7 +157,7 @@ function Nodes(): ReactNode {
                   <Badge>{n.up ? 'up' : 'down'}</Badge> {n.disk_full && 'disk full'}
                 </p>
               ),
-              Role: (n) => n.role.replace('_', ' '),
+              Role: (n) => `${n.role.replace('_', ' ')}${n.drained ? ', drained' : ''}`,
               Address: (n) => n.http,
               Position: (n) => n.position,
             }}
