@@ -23,7 +23,7 @@ type congestion struct {
 func congest(t *testing.T, k *stack, table string) *congestion {
 	c := &congestion{monitor: admission.NewMonitor(k.server.o.Logger, nil)}
 	k.stopServer()
-	k.writer = k.writer.WithThrottle(c.monitor, func(t *catalog.Table) admission.Debt {
+	k.writer = k.state.Writer(k.log).WithThrottle(c.monitor, func(t *catalog.Table) admission.Debt {
 		if t.Name != strings.TrimPrefix(table, "iot.") || c.cleared.Load() {
 			return admission.Debt{}
 		}

@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 var (
@@ -44,17 +43,13 @@ func produceDeadline(q *kmsg.ProduceRequest, sent time.Time) time.Time {
 	return sent.Add(max(timeout*4/5, leastTimeout))
 }
 
-// outlive returns a context that ends hangUpGrace after ctx, as if its deadline had passed.
+// outlive returns a context that ends hangUpGrace after ctx, as if its deadline had passed, or when end
+// is called.
 func outlive(ctx context.Context) (_ context.Context, end func()) {
 	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() {
-		clock.Sleep(longer, hangUpGrace)
-		cancel(context.DeadlineExceeded)
-	})
-	return longer, func() {
-		stop()
-		cancel(context.DeadlineExceeded)
-	}
+	expire := func() { cancel(context.DeadlineExceeded) }
+	context.AfterFunc(ctx, func() { time.AfterFunc(hangUpGrace, expire) })
+	return longer, expire
 }
 
 // serveProduce lets the connection accept further requests while the batches are written, unless the
