@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -65,18 +66,25 @@ type Producer struct {
 // Producers calls f for each producer that a batch partition knows.
 func (r Reader) Producers(p log.Partition, f func(Producer)) error {
 	return r.scan(p, topicProducer, 0, func(e storage.Entry) (bool, error) {
-		s, err := decodeProducer(e.Value)
-		if err != nil {
-			return false, err
+		of, err := describeProducer(e)
+		if err == nil {
+			f(of)
 		}
-		of := Producer{ID: int64(binary.BigEndian.Uint64(e.Key[3:])), Epoch: s.epoch, LastSequence: -1, Used: s.lastUsed, InTransaction: s.open, First: s.first}
-		of.Transaction = s.transaction
-		if n := len(s.sent); n > 0 {
-			of.LastSequence = s.sent[n-1].last
-		}
-		f(of)
-		return true, nil
+		return true, err
 	})
+}
+
+func describeProducer(e storage.Entry) (Producer, error) {
+	s, err := decodeProducer(e.Value)
+	if err != nil {
+		return Producer{}, err
+	}
+	of := Producer{ID: int64(binary.BigEndian.Uint64(e.Key[3:])), Epoch: s.epoch, LastSequence: -1, Used: s.lastUsed, InTransaction: s.open, First: s.first}
+	of.Transaction = s.transaction
+	if n := len(s.sent); n > 0 {
+		of.LastSequence = s.sent[n-1].last
+	}
+	return of, nil
 }
 
 // EndedTransaction is a committed or aborted transaction in one partition of a topic.
@@ -92,19 +100,28 @@ func appendEnded(dst []byte, producer int64, first log.Offset) []byte {
 
 // OpenTransactions calls f for each producer that has an open transaction in a batch partition.
 func (r Reader) OpenTransactions(p log.Partition, f func(Producer)) error {
-	open := map[int64]bool{}
+	var open []uint64
 	err := r.scan(p, topicOpen, 0, func(e storage.Entry) (bool, error) {
-		open[int64(binary.BigEndian.Uint64(e.Value))] = true
+		open = append(open, binary.BigEndian.Uint64(e.Value))
 		return true, nil
 	})
-	if err != nil || len(open) == 0 {
+	if err != nil {
 		return err
 	}
-	return r.Producers(p, func(of Producer) {
-		if open[of.ID] && of.InTransaction {
-			f(of)
+	slices.Sort(open)
+	for _, id := range slices.Compact(open) {
+		err := r.scan(p, topicProducer, log.Offset(id), func(e storage.Entry) (bool, error) {
+			of, err := describeProducer(e)
+			if err == nil && uint64(of.ID) == id && of.InTransaction {
+				f(of)
+			}
+			return false, err
+		})
+		if err != nil {
+			return err
 		}
-	})
+	}
+	return nil
 }
 
 // Aborted calls f for each transaction in a batch partition that was aborted at or after an offset,

@@ -38,12 +38,15 @@ type Rows interface {
 // Log is the part of *log.Log that the coordinator uses.
 type Log interface {
 	Corrected(stored int64) int64
+	End(p log.Partition) log.Offset
+	Read(p log.Partition, from log.Offset, maxBytes int) ([]log.Record, error)
 }
 
 // Materializer is the part of *materializer.Materializer that the coordinator uses.
 type Materializer interface {
 	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
+	End(p log.Partition) (log.Offset, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
 	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
 	Preview(b *mutation.Batch, now int64) (*materializer.Preview, error)
@@ -68,9 +71,14 @@ type Options struct {
 type Coordinator struct {
 	o     Options
 	locks idLocks
+	open  openSet
 
+	// Only Step uses the following fields.
+	sweep          idSweep
 	hangingChecked time.Time // when Step last looked for hanging transactions
 }
 
 // New returns a Coordinator.
-func New(o Options) *Coordinator { return &Coordinator{o: o, hangingChecked: o.Clock.Now()} }
+func New(o Options) *Coordinator {
+	return &Coordinator{o: o, open: openSet{log: o.Log, state: o.Materializer}, hangingChecked: o.Clock.Now()}
+}

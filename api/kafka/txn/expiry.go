@@ -2,38 +2,48 @@ package txn
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // finishTimeout is how long the end of a transaction may take before the coordinator completes it.
 // The node that stored the outcome is then assumed to be down or slow.
 const finishTimeout = 2 * time.Second
 
-// idExpiration is how long the coordinator keeps an unused transactional ID.
-const idExpiration = 7 * 24 * time.Hour
+const (
+	// idExpiration is how long the coordinator keeps an unused transactional ID.
+	idExpiration = 7 * 24 * time.Hour
+	// idSweepInterval is the time between two passes that look for expired IDs, as in Kafka.
+	idSweepInterval = time.Hour
+	// IDsPerStep is the number of IDs that one step of such a pass reads.
+	IDsPerStep = 5000
+)
 
 // Step does the periodic work: it ends transactions that have timed out or were left incomplete,
 // removes unused transactional IDs, and aborts hanging transactions. Call it about once a second
 // while this node leads, from one goroutine. It logs errors, and a later call retries.
 func (c *Coordinator) Step(ctx context.Context) {
-	all, err := c.List()
+	open, err := c.open.list()
 	if err != nil {
 		c.o.Logger.Warn("kafka: transactions cannot be read", "error", err)
 		return
 	}
-	for _, t := range all {
-		now := clock.Micros(c.o.Clock)
-		if c.overdue(t, now) {
+	for _, t := range open {
+		if c.overdue(t, clock.Micros(c.o.Clock)) {
 			c.endOverdue(ctx, t.ID)
 		}
-		if c.expired(t, now) {
-			c.removeID(ctx, t)
-		}
+	}
+	if err := c.sweep.step(ctx, c); err != nil {
+		c.o.Logger.Warn("kafka: unused transactional IDs are not removed yet", "error", err)
 	}
 	if now := c.o.Clock.Now(); clock.Elapsed(c.hangingChecked, now, hangingInterval) {
 		c.hangingChecked = now
@@ -70,19 +80,59 @@ func (c *Coordinator) endOverdue(ctx context.Context, id string) {
 	}
 }
 
-func (c *Coordinator) expired(t *Transaction, now int64) bool {
-	idle := now - c.o.Log.Corrected(t.updated)
-	return t.State != Ongoing && !t.ending() && idle > idExpiration.Microseconds()
+// idSweep tracks a pass over all transactional IDs. It is not safe for concurrent use.
+type idSweep struct {
+	began time.Time // of the last pass
+	from  []byte    // the key at which the pass continues, nil between passes
 }
 
-// removeID removes a transactional ID, unless it has been used since t was read.
-func (c *Coordinator) removeID(ctx context.Context, t *Transaction) {
-	m, err := c.table().KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(t.ID)})
-	if err == nil {
-		m.Version, m.Miss = t.Version, mutation.Skip
-		_, err = c.write(ctx, m)
+// step removes the expired ones of the next IDs if a pass is due. An error ends the pass.
+func (s *idSweep) step(ctx context.Context, c *Coordinator) error {
+	if s.from == nil {
+		now := c.o.Clock.Now()
+		if !clock.Elapsed(s.began, now, idSweepInterval) {
+			return nil
+		}
+		s.began = now
+	}
+	removals, next, err := c.expiredIDs(s.from)
+	if err == nil && len(removals) > 0 {
+		_, err = c.write(ctx, removals...)
 	}
 	if err != nil {
-		c.o.Logger.Warn("kafka: a transactional id that nobody uses stays", "transactional_id", t.ID, "error", err)
+		next = nil
 	}
+	s.from = next
+	return err
+}
+
+// expiredIDs reads IDsPerStep IDs, and returns the key of the next one, or nil. Its mutations remove the
+// expired IDs, unless they are used in the meantime.
+func (c *Coordinator) expiredIDs(from []byte) (removals []mutation.Mutation, next []byte, err error) {
+	view, err := c.o.Materializer.View()
+	if err != nil {
+		return nil, nil, fmt.Errorf("open view of transactions: %w", err)
+	}
+	defer func() { err = errors.Join(err, view.Close()) }()
+	table, read := view.Catalog().TableByID(catalog.SystemTransactions), 0
+	oldest := clock.Micros(c.o.Clock) - idExpiration.Microseconds()
+	for row, err := range view.Scan(table, 0, storage.Range{Start: from}) {
+		if err != nil {
+			return nil, nil, err
+		}
+		read++
+		if read > IDsPerStep {
+			return removals, slices.Clone(row.Key), nil
+		}
+		if isOpen(&row) || c.o.Log.Corrected(row.Row.Column(columnModified).Int()) >= oldest {
+			continue
+		}
+		m, err := table.KeyMutation(mutation.Remove, []datum.Value{row.Row.Column(columnID)})
+		if err != nil {
+			return nil, nil, err
+		}
+		m.Version, m.Miss = int64(row.Version), mutation.Skip
+		removals = append(removals, m)
+	}
+	return removals, nil, nil
 }

@@ -3,6 +3,7 @@ package txn
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
@@ -36,6 +37,13 @@ func (c *Coordinator) AbortHanging(ctx context.Context) error {
 	if err != nil || len(open) == 0 {
 		return err
 	}
+	running, err := c.open.list()
+	if err != nil {
+		return err
+	}
+	if open = c.unowned(open, running); len(open) == 0 { // the usual case needs no list of all IDs
+		return nil
+	}
 	if c.o.Node.CatchUpFully(ctx) != errcode.None { // the transactions must not be older than the partitions
 		return errBehind
 	}
@@ -65,6 +73,18 @@ func (c *Coordinator) AbortHanging(ctx context.Context) error {
 		}
 	}
 	return errors.Join(failed...)
+}
+
+// unowned removes from open what belongs to one of the running transactions.
+func (c *Coordinator) unowned(open []openTransaction, running []*Transaction) []openTransaction {
+	byProducer := make(map[int64]*Transaction, len(running))
+	for _, t := range running {
+		byProducer[t.ProducerID] = t
+	}
+	return slices.DeleteFunc(open, func(h openTransaction) bool {
+		t := byProducer[h.ID]
+		return t != nil && t.owns(c.o.Materializer.Catalog(), &h)
+	})
 }
 
 // idleOpen returns the open transactions that have had no writes for hangingIdleTime.

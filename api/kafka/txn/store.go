@@ -65,6 +65,12 @@ func decode(row materializer.KeyedRow) (*Transaction, error) {
 	return t, nil
 }
 
+// isOpen reports whether a row has a transaction that is ongoing or ending. It is much cheaper than decode.
+func isOpen(row *materializer.KeyedRow) bool {
+	state := State(row.Row.Column(columnState).Str())
+	return state == Ongoing || state == PrepareCommit || state == PrepareAbort
+}
+
 // List returns the state of all transactional IDs as this node knows it.
 func (c *Coordinator) List() (all []*Transaction, err error) {
 	view, err := c.o.Materializer.View()
