@@ -106,7 +106,7 @@ func (f *Flusher) assemble(life context.Context) {
 	}
 	f.compactor = compact.New(f.node, compact.Options{
 		Jobs: f.jobs, Locks: &f.locks, Commits: f.commits, Compacted: f.metrics.compacted,
-		FileRows: o.FileRows, CompactAfter: o.CompactAfter, Bandwidth: o.Bandwidth,
+		FileRows: o.FileRows, CompactAfter: o.CompactAfter, Bandwidth: o.Bandwidth, Lifetime: f.newRetention().Lifetime,
 	})
 	f.tiering = tiering.New(f.node, tiering.Options{Locks: &f.locks, Commits: f.commits, Limits: f.newRetention().TotalLimits})
 	f.purger = purge.New(f.node, purge.Options{
@@ -118,7 +118,7 @@ func (f *Flusher) assemble(life context.Context) {
 func (f *Flusher) newRetention() *retention.Enforcer {
 	return retention.New(f.node, retention.Options{
 		Jobs: f.jobs, Locks: &f.locks, Garbage: f.garbage, Retention: f.options.Retention, RetentionInterval: f.options.RetentionInterval,
-		UndoPeriod: f.options.UndoPeriod, ExpiryTime: f.options.ExpiryTime, AnyDiskFull: f.options.AnyDiskFull,
+		UndoPeriod: f.options.UndoPeriod, ExpiryTime: f.options.ExpiryTime, AnyDiskFull: f.options.AnyDiskFull, TopicTTL: f.options.TopicTTL,
 	})
 }
 

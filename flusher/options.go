@@ -88,6 +88,9 @@ type Options struct {
 	// Retention limits the flushed changes in the log of tables that do not say. Default 7 days and
 	// any size.
 	Retention limit.Retention
+	// TopicTTL is the TTL of topics that have none, and may be limit.WithRetention. It never shortens
+	// their retention. Default: unlimited.
+	TopicTTL limit.Duration
 	// RetentionInterval is the longest pause between two looks for changes to remove. Default 1
 	// min.
 	RetentionInterval time.Duration

@@ -47,6 +47,7 @@ func (s *Server) openFlusher(context.Context) (err error) {
 		Interval:        s.config.Flush.Interval,
 		Bandwidth:       s.config.Compaction.Bandwidth,
 		Retention:       s.config.Retention,
+		TopicTTL:        s.config.Kafka.TTL(),
 		UndoPeriod:      s.config.Storage.UndropPeriod,
 		AnyDiskFull:     func() bool { return large.IsDiskExhausted(s.core.log) || s.cluster.AnyDiskFull() },
 		AuditAge:        s.config.Audit.Age,

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -21,90 +22,90 @@ const (
 	fullWarningInterval = time.Minute
 )
 
-// limitedListener limits the number of open TCP connections. At the limit, a new connection
-// displaces the oldest connection that has not sent any data. If there is none, the new connection
-// waits until another is closed. Later connections wait in the kernel's backlog, where they need no
-// file descriptor.
+// limitedListener limits its TCP connections to its share of a connectionPool. At the limit, a new
+// connection displaces the oldest connection that has not sent any data, for which it waits at most
+// silenceGrace. If there is none, the new connection is closed, so that its client can try another node.
 type limitedListener struct {
 	net.Listener
-	limit  int
-	logger *slog.Logger
+	pool    *connectionPool
+	share   connectionShare
+	logger  *slog.Logger
+	refused prometheus.Counter
 
-	freed   chan struct{} // signalled when a connection is closed
 	closed  chan struct{}
 	closing sync.Once
+	warned  time.Time // only Accept uses it
 
-	mu     sync.Mutex
-	open   int
+	// These are changed under pool.mu.
+	open   atomic.Int64
 	silent list.List // of *limitedConn, oldest first
-	warned time.Time
 }
 
-func newLimitedListener(l net.Listener, limit int, logger *slog.Logger) *limitedListener {
-	return &limitedListener{
-		Listener: l, limit: limit, logger: logger,
-		freed: make(chan struct{}, 1), closed: make(chan struct{}),
-	}
-}
+func (l *limitedListener) count() int { return int(l.open.Load()) }
+
+// served returns the number of connections above which the protocol should reject requests.
+func (l *limitedListener) served() int { return max(l.pool.capacity(l)-l.share.spare, 1) }
 
 // Accept implements net.Listener. Calls must not be concurrent.
 func (l *limitedListener) Accept() (net.Conn, error) {
-	accepted, err := l.Listener.Accept()
-	tcp, ok := accepted.(*net.TCPConn)
-	if !ok { // an error, or an embedding program's connection, whose type must be preserved
-		return accepted, err
+	for {
+		accepted, err := l.Listener.Accept()
+		tcp, ok := accepted.(*net.TCPConn)
+		if !ok { // an error, or an embedding program's connection, whose type must be preserved
+			return accepted, err
+		}
+		if c := (&limitedConn{TCPConn: tcp, listener: l}); l.makeRoom(c) {
+			return c, nil
+		}
+		l.refused.Inc()
+		_ = tcp.Close()
 	}
-	c := &limitedConn{TCPConn: tcp, listener: l}
+}
+
+// makeRoom reports whether c was admitted, if necessary in place of a silent connection.
+func (l *limitedListener) makeRoom(c *limitedConn) bool {
 	for !l.admit(c) {
-		if l.displace() {
-			continue
+		now := clock.System{}.Now()
+		if now.Sub(l.warned) >= fullWarningInterval {
+			l.warned = now
+			l.logger.Warn("too many connections: silent ones are closed and new ones are refused; raise "+l.limitedBy(), "connections", l.count())
 		}
-		select {
-		case <-l.freed:
-		case <-time.After(silenceGrace / 16):
-		case <-l.closed:
-			_ = tcp.Close()
-			return nil, net.ErrClosed
+		switch oldest := l.pool.oldestSilent(l); {
+		case oldest == nil:
+			return l.admit(c) // one may have been closed just now
+		case oldest.hasInput(): // the client has sent data that the server has not read yet
+			oldest.markHeard()
+		case now.Sub(oldest.admitted) >= silenceGrace:
+			_ = oldest.Close()
+		default:
+			select {
+			case <-time.After(silenceGrace / 64):
+			case <-l.closed:
+				return false
+			}
 		}
 	}
-	return c, nil
+	return true
+}
+
+// limitedBy names the limit that l has reached.
+func (l *limitedListener) limitedBy() string {
+	if l.pool.capacity(l) == l.share.most {
+		return "limits.memory"
+	}
+	return "the limit of open files (ulimit -n)"
 }
 
 // admit counts c and returns true, unless the limit is reached.
 func (l *limitedListener) admit(c *limitedConn) bool {
 	now := clock.System{}.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.open < l.limit {
-		l.open++
-		c.admitted, c.element = now, l.silent.PushBack(c)
-		return true
-	}
-	if now.Sub(l.warned) >= fullWarningInterval {
-		l.warned = now
-		l.logger.Warn("too many connections: silent ones are closed and new ones wait; "+
-			"raise the limit of open files (ulimit -n)", "connections", l.open)
-	}
-	return false
-}
-
-// displace removes the oldest connection from the silent list if its grace period has ended, and
-// closes it unless it has unread input. It reports whether it removed a connection.
-func (l *limitedListener) displace() bool {
-	var oldest *limitedConn
-	l.mu.Lock()
-	if first := l.silent.Front(); first != nil {
-		oldest, _ = first.Value.(*limitedConn)
-	}
-	l.mu.Unlock()
-	if oldest == nil || (clock.System{}).Now().Sub(oldest.admitted) < silenceGrace {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	if l.count() >= l.pool.capacity(l) {
 		return false
 	}
-	if oldest.hasInput() { // the client has sent data that the server has not read yet
-		oldest.markHeard()
-	} else {
-		_ = oldest.Close()
-	}
+	l.open.Add(1)
+	c.admitted, c.element = now, l.silent.PushBack(c)
 	return true
 }
 
@@ -136,8 +137,8 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 
 func (c *limitedConn) markHeard() {
 	c.heard.Store(true)
-	c.listener.mu.Lock()
-	defer c.listener.mu.Unlock()
+	c.listener.pool.mu.Lock()
+	defer c.listener.pool.mu.Unlock()
 	c.listener.silent.Remove(c.element)
 }
 
@@ -157,14 +158,10 @@ func (c *limitedConn) Close() error {
 	err := c.TCPConn.Close()
 	c.closing.Do(func() {
 		l := c.listener
-		l.mu.Lock()
-		defer l.mu.Unlock()
+		l.pool.mu.Lock()
+		defer l.pool.mu.Unlock()
 		l.silent.Remove(c.element)
-		l.open--
-		select {
-		case l.freed <- struct{}{}:
-		default:
-		}
+		l.open.Add(-1)
 	})
 	return err
 }

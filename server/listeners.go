@@ -12,13 +12,19 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/config"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/system/descriptors"
 )
 
 // listeners holds the server's listeners. A field is nil if its listener is not configured. The
 // listeners are opened before the other components, so that a port conflict is reported
 // immediately.
-type listeners struct{ http, kafka, postgres, raft, pprof net.Listener }
+type listeners struct {
+	http, kafka, postgres, raft, pprof net.Listener
+
+	// These return how many connections the protocols may serve now.
+	httpCapacity, postgresCapacity func() int
+}
 
 // listen opens the configured listeners, except those that were passed in Options.
 func (s *Server) listen(ctx context.Context) error {
@@ -66,54 +72,51 @@ func (l *listeners) close() error {
 	return errors.Join(errs...)
 }
 
-// connectionLimits holds the maximum number of connections for each listener, or 0 if the listener
-// is not configured. The sum fits within the open file limit.
-type connectionLimits struct{ http, kafka, postgres, raft, pprof int }
+// The memory that limits.memory must have for each connection, and the number that is always allowed.
+const (
+	kafkaConnectionBytes    = 32 << 10
+	postgresConnectionBytes = 128 << 10
+	leastConnections        = 4096
+)
 
-func (l *listeners) limits() (limits connectionLimits) {
-	left := descriptors.OfProcess().Clients()
-	take := func(from net.Listener, n int) int {
-		if from == nil {
+// limit makes the listeners share a pool. memory is limits.memory.
+func (l *listeners) limit(pool *connectionPool, memory size.Bytes) {
+	add := func(setting string, to *net.Listener, share connectionShare) (served func() int) {
+		if *to == nil {
+			return nil
+		}
+		limited := pool.add(setting, *to, share)
+		*to = limited
+		return limited.served
+	}
+	fitting := func(each size.Bytes) int {
+		if memory == 0 {
 			return 0
 		}
-		left -= n
-		return max(n, 1)
+		return max(int(memory/each), leastConnections)
 	}
-	limits.pprof = take(l.pprof, min(left/32, 64))
-	limits.raft = take(l.raft, min(left/4, 4096))
-	limits.kafka = take(l.kafka, min(left/2, 4096))
-	limits.postgres = take(l.postgres, min(left/8, 4096))
-	limits.http = take(l.http, left)
-	return limits
+	reserved := min(pool.size/16, leastConnections)
+	spare := min(reserved/2, 512)
+	l.httpCapacity = add("server.http", &l.http, connectionShare{reserved: reserved, spare: spare})
+	l.postgresCapacity = add("server.postgres", &l.postgres, connectionShare{reserved: reserved, spare: spare, most: fitting(postgresConnectionBytes)})
+	add("server.kafka", &l.kafka, connectionShare{reserved: reserved, most: fitting(kafkaConnectionBytes)})
+	add("cluster.raft", &l.raft, connectionShare{reserved: min(pool.size/4, 1024)})
+	add("server.pprof", &l.pprof, connectionShare{reserved: min(pool.size/32, 64)})
 }
 
 // limitConnections prevents connections from using up the file descriptors that storage needs.
 func (s *Server) limitConnections(context.Context) error {
-	limit := func(setting string, l *net.Listener, n int) {
-		if *l != nil {
-			*l = newLimitedListener(*l, n, s.logger.With("listener", setting))
-		}
-	}
-	limits := s.listeners.limits()
-	limit("server.http", &s.listeners.http, limits.http)
-	limit("server.kafka", &s.listeners.kafka, limits.kafka)
-	limit("server.postgres", &s.listeners.postgres, limits.postgres)
-	limit("cluster.raft", &s.listeners.raft, limits.raft)
-	limit("server.pprof", &s.listeners.pprof, limits.pprof)
-	if wanted, allowed := s.config.Limits.Connections, s.httpConnections(); wanted > allowed {
+	s.listeners.limit(newConnectionPool(descriptors.OfProcess().Clients(), s.logger, s.metrics), s.config.Limits.Memory)
+	if allowed := s.listeners.httpCapacity(); s.config.Limits.Connections > allowed {
 		s.logger.Warn("limits.connections is more than the limit of open files (ulimit -n) allows",
 			"connections", allowed)
 	}
 	return nil
 }
 
-// httpConnections returns the number of HTTP connections above which API requests are rejected. The
-// listener accepts additional connections to send these rejections and to serve health checks.
-func (s *Server) httpConnections() int { return s.allowedOf(s.listeners.limits().http) }
-
-// allowedOf returns how many of the connections that a listener accepts are served.
-func (s *Server) allowedOf(accepted int) int {
-	allowed := accepted - min(accepted/8, 1024)
+// postgresConnections returns how many PostgreSQL sessions there may be now.
+func (s *Server) postgresConnections() int {
+	allowed := s.listeners.postgresCapacity()
 	return min(cmp.Or(s.config.Limits.Connections, allowed), allowed)
 }
 
@@ -134,6 +137,6 @@ func (s *Server) openProfiler(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle(profiles, http.DefaultServeMux)
 	s.profiler = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
-	s.profiler.SetKeepAlivesEnabled(false) // the listener allows only a few connections
+	s.profiler.SetKeepAlivesEnabled(false) // only a few connections are reserved for it
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	httpapi "kalamlog.dev/kalam/api/http"
 	"kalamlog.dev/kalam/api/http/fileprogram"
 	"kalamlog.dev/kalam/api/kafka"
@@ -61,7 +63,8 @@ func (s *Server) openHTTP(context.Context) (err error) {
 			Row:           int(s.config.Limits.Row),
 			InFlight:      s.config.Limits.InFlight,
 			ClientTimeout: s.config.Limits.ClientTimeout,
-			Connections:   s.httpConnections(),
+			Connections:   s.config.Limits.Connections,
+			Capacity:      s.listeners.httpCapacity,
 			User: rights.Limits{
 				Requests: s.config.Limits.UserRequests, Connections: s.config.Limits.UserConnections, LiveQueries: s.config.Limits.UserLiveQueries,
 			},
@@ -122,6 +125,10 @@ func (s *Server) openKafka(context.Context) error {
 		NoAutoCreation:    !s.config.Kafka.AutoCreateTopics,
 		DefaultPartitions: s.config.Kafka.DefaultPartitions,
 		Retention:         s.config.Retention,
+		TopicTTL:          s.config.Kafka.TTL(),
+		DiskSpace:         s.diskSpace,
+		SessionBytes:      int(max(s.config.Limits.Share(32, 1<<30), 32<<20)),
+		MaxGroups:         max(int(s.config.Limits.Share(1, 16<<30)/kafkaConnectionBytes), 10_000),
 		KeepsOffsets:      func() bool { return s.expiry.Holds(0) },
 		FetchMemory:       int(s.config.Limits.Share(32, 1<<30)),
 
@@ -134,6 +141,15 @@ func (s *Server) openKafka(context.Context) error {
 		MaxTransactionTimeout: s.config.Kafka.MaxTransactionTimeout,
 	})
 	return err
+}
+
+// diskSpace returns the size of the data directory's file system and its free bytes, or -1 for both.
+func (s *Server) diskSpace() (total, usable int64) {
+	usage, err := vfs.Default.GetDiskUsage(s.config.Server.Data)
+	if err != nil || usage.TotalBytes == 0 {
+		return -1, -1
+	}
+	return int64(usage.TotalBytes), int64(usage.AvailBytes)
 }
 
 // unseen is a result sink that discards the results of statements.
@@ -155,7 +171,7 @@ func (s *Server) openPostgres(context.Context) (err error) {
 		Admit:          s.http.Admit,
 		Logger:         s.logger.With("part", "postgres"),
 		Registerer:     s.metrics,
-		MaxConnections: s.allowedOf(s.listeners.limits().postgres),
+		MaxConnections: s.postgresConnections,
 		MaxMessage:     int(s.config.Limits.Body),
 		ClientTimeout:  s.config.Limits.ClientTimeout,
 		SpoolDir:       filepath.Join(s.config.Server.Data, "tmp", "cursors"),

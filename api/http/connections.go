@@ -1,7 +1,9 @@
 package http
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -40,9 +42,16 @@ func (s *Server) endSession(c net.Conn, state http.ConnState) {
 // connections returns the number of open connections.
 func (s *Server) connections() int { return int(s.httpConns.Load()) + s.hijacked.Len() }
 
-func (s *Server) isFull() bool {
-	return s.options.Limits.Connections > 0 && s.connections() > s.options.Limits.Connections
+// connectionLimit returns how many connections are served.
+func (s *Server) connectionLimit() int {
+	limit := cmp.Or(s.options.Limits.Connections, math.MaxInt)
+	if capacity := s.options.Limits.Capacity; capacity != nil {
+		return min(limit, capacity())
+	}
+	return limit
 }
+
+func (s *Server) isFull() bool { return s.connections() > s.connectionLimit() }
 
 // excessKey marks the context of a connection that was accepted above the limit.
 type excessKey struct{}
@@ -51,7 +60,7 @@ type excessKey struct{}
 // capacity: the connection exceeds the limit, or more than half of the limit is in use and the
 // request is not for the API. A monitor that leaks connections therefore cannot lock out clients.
 func (s *Server) serveConnected(w http.ResponseWriter, r *http.Request) {
-	if limit := s.options.Limits.Connections; limit > 0 && s.connections() > limit/2 {
+	if s.connections() > s.connectionLimit()/2 {
 		if !strings.HasPrefix(r.URL.Path, "/v1/") || s.isExcess(r) {
 			w.Header().Set(echo.HeaderConnection, "close")
 		}

@@ -104,6 +104,9 @@ type RequestLimits struct {
 	// Connections is the maximum number of connections, including streams and WebSockets. It is
 	// unlimited by default. Requests on excess connections are rejected.
 	Connections int
+	// Capacity returns a further limit of connections, which changes with those of other protocols. It
+	// may be nil.
+	Capacity func() int
 	// User limits each user, and Address each unauthenticated address. The default is no limit.
 	User, Address rights.Limits
 	Total         rights.Limits // limits each address across all callers; default no limit

@@ -31,7 +31,6 @@ type conn struct {
 	s    *Server
 	net  net.Conn
 	peer peer
-	out  []byte // the response in the making, reused
 
 	// busy is set while a request is being answered: a connection is idle only when it is not.
 	busy atomic.Bool
@@ -76,9 +75,6 @@ func (p *peer) client() *coordinator.Client {
 // writeChunk is what must go out within WriteTimeout: a response with the megabyte of records that
 // clients ask for by default. In smaller pieces it takes longer.
 const writeChunk = 1<<20 + 64<<10
-
-// keptOut is how large a response buffer a connection keeps.
-const keptOut = 64 << 10
 
 // errTokenEnded ends the connection of a client that goes on after its token has ended. Like Kafka's
 // brokers the server says nothing, so that the client connects anew, with another token: it would take
@@ -296,14 +292,10 @@ func (c *conn) send(ctx context.Context, r reply) (err error) {
 		return nil
 	}
 	wait := c.throttle(r)
-	all := protocol.EncodeResponse(c.out, r.correlation, r.flexible, r.response)
-	err = c.write(all)
+	err = protocol.WriteResponse(c.write, r.correlation, r.flexible, r.response)
 	if sent := c.peer.sent; sent != nil {
 		c.peer.sent = nil
 		sent()
-	}
-	if c.out = all[0][:0]; cap(c.out) > keptOut {
-		c.out = nil
 	}
 	if err == nil && wait > 0 {
 		clock.Sleep(ctx, wait) // as Kafka does, for clients that do not wait

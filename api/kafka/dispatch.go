@@ -44,6 +44,9 @@ func (s *Server) refuse(p *peer, q kmsg.Request) (kmsg.Response, error) {
 // produceCode is the key of the only requests that carry records.
 const produceCode = 0
 
+// syncGroupCode is the key of the request that carries the assignments of all members of a group.
+const syncGroupCode = 14
+
 func (s *Server) serveFetch(ctx context.Context, p *peer, q *kmsg.FetchRequest) (kmsg.Response, error) {
 	limited := s.limitFetch(ctx, q)
 	r, sent, err := s.fetch.Fetch(ctx, &p.consumer, q)

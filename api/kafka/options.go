@@ -103,11 +103,12 @@ type Options struct {
 	// id of the cluster that the tables were made in, default ClusterID; topic ids are made from it
 	Origin          string
 	MaxFrameBytes   int // of a request without records, default 1 MiB
-	MaxProduceBytes int // of a request with records, default 32 MiB
+	MaxProduceBytes int // of a request with records or assignments, default 32 MiB
 	// of records in one response, default 8 MiB; a larger single record still comes whole
 	MaxFetchBytes int
 	FetchMemory   int           // of records in the responses to all consumers, default 1 GiB
 	SessionBytes  int           // of all fetch sessions, default 32 MiB
+	MaxGroups     int           // that have members, default 10,000
 	IdleTimeout   time.Duration // without a request, default 10 minutes: clients close after 9
 	WriteTimeout  time.Duration // for each megabyte of a response, default 1 minute
 	DrainTimeout  time.Duration // for requests in progress on Close, default 5 seconds
@@ -123,6 +124,9 @@ type Options struct {
 	DefaultPartitions int  // of a topic whose creator names no number, default 1
 
 	Retention limit.Retention // of tables that set none, for DescribeConfigs; default 7 days and any size
+	TopicTTL  limit.Duration  // of topics that set none, for DescribeConfigs; default unlimited
+	// DiskSpace returns the size of the disk and its free bytes, or -1 if they are unknown. It may be nil.
+	DiskSpace func() (total, usable int64)
 	// KeepsOffsets reports whether the expiry of committed offsets is paused. It may be nil.
 	KeepsOffsets func() bool
 }

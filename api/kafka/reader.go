@@ -67,7 +67,7 @@ func (c *conn) readRequest(ctx context.Context, arrived *arrivals) (q request, e
 
 // limit is how large a frame may be.
 func (c *conn) limit(h protocol.Header) int {
-	if h.Key == protocol.NoKey || h.Key == produceCode {
+	if h.Key == protocol.NoKey || h.Key == produceCode || h.Key == syncGroupCode {
 		return max(c.s.o.MaxFrameBytes, c.s.o.MaxProduceBytes)
 	}
 	return c.s.o.MaxFrameBytes

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/produce"
 	"kalamlog.dev/kalam/api/kafka/security"
 	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/api/kafka/topicconfig"
 	"kalamlog.dev/kalam/api/kafka/txn"
 	"kalamlog.dev/kalam/internal/concurrent/leader"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -92,7 +93,7 @@ func (s *Server) assemble() {
 	})
 	s.groups = coordinator.New(coordinator.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, Log: o.Log, Materializer: o.Materializer,
-		KeepsOffsets: o.KeepsOffsets, Clock: o.Clock, Logger: o.Logger,
+		KeepsOffsets: o.KeepsOffsets, MaxGroups: o.MaxGroups, Clock: o.Clock, Logger: o.Logger,
 	})
 	s.acls = acl.New(o.Materializer.Catalog, s.topics, s.groups)
 	s.produce, s.transactions = produce.New(produce.Options{
@@ -112,7 +113,8 @@ func (s *Server) assemble() {
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, ACLs: s.acls, Groups: s.groups, Transactions: s.transactions,
 		Log: o.Log, Materializer: o.Materializer, Definitions: o.Definitions, Schemas: o.Schemas,
 		Clock: o.Clock, Logger: o.Logger, NoAutoCreation: o.NoAutoCreation, DefaultPartitions: o.DefaultPartitions,
-		Retention: o.Retention, MaxTransactionTimeout: o.MaxTransactionTimeout,
+		Defaults: topicconfig.Defaults{Retention: o.Retention, TTL: o.TopicTTL}, MaxTransactionTimeout: o.MaxTransactionTimeout,
+		DiskSpace: o.DiskSpace,
 	})
 	s.security = security.New(security.Options{
 		Node: s.node, Topics: s.topics, Log: o.Log, Materializer: o.Materializer,

@@ -39,7 +39,7 @@ type Options struct {
 	// TLS may be nil. Otherwise, clients must use it.
 	TLS *tls.Config
 
-	MaxConnections int
+	MaxConnections func() int    // changes with the connections of other protocols
 	MaxMessage     int           // in bytes; does not apply to CopyData
 	ClientTimeout  time.Duration // for the start-up, and for each write
 	SpoolDir       string        // for the rows of cursors; New empties it
@@ -145,9 +145,9 @@ func (s *Server) connections() []*conn {
 func (s *Server) register(c *conn) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.sessions) >= s.MaxConnections {
-		return pgError("53300", "too many clients: this node allows %d connections", s.MaxConnections).
-			WithHint("use a connection pool; limits.connections and the open file limit (ulimit -n) determine the number")
+	if most := s.MaxConnections(); len(s.sessions) >= most {
+		return pgError("53300", "too many clients: this node allows %d connections", most).
+			WithHint("use a connection pool; limits.connections, limits.memory and the open file limit (ulimit -n) determine the number")
 	}
 	s.sessions[c.session.ProcessID()] = c
 	return nil

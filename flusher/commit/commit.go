@@ -154,13 +154,15 @@ func (s *Step) errNumberTaken() *problem.Error {
 }
 
 // Replace replaces consecutive runs with one that has the newest schema and the rows that fill adds.
-// The caller holds the lock of the table.
-func (w *Writer) Replace(ctx context.Context, r *job.Run, old *history.Table, runs []manifest.Run, fill func(*fileset.Writer) error) (err error) {
+// fill omits the rows before expired. The caller holds the lock of the table.
+func (w *Writer) Replace(
+	ctx context.Context, r *job.Run, old *history.Table, runs []manifest.Run, expired manifest.Cutoffs, fill func(*fileset.Writer) error,
+) (err error) {
 	s, err := w.Begin(r, old.Catalog, old.Definition, old.Flush)
 	if err != nil {
 		return err
 	}
-	c, kept := &manifest.Commit{Table: s.table, Flush: s.Number}, int64(0)
+	c, kept := &manifest.Commit{Table: s.table, Flush: s.Number, Expired: expired}, int64(0)
 	for _, run := range runs {
 		c.Replaced = append(c.Replaced, run.Files...)
 		c.Now = max(c.Now, run.Files[0].Created)

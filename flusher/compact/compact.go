@@ -16,9 +16,11 @@ import (
 	"kalamlog.dev/kalam/flusher/history"
 	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/flusher/job"
+	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
@@ -28,6 +30,7 @@ type Options struct {
 	Locks     *job.TableLocks
 	Commits   *commit.Writer
 	Compacted prometheus.Counter // bytes of the replaced files
+	Lifetime  func(*catalog.Table) retention.Lifetime
 
 	FileRows     int64
 	CompactAfter int
@@ -122,16 +125,17 @@ const throttleRows = 1024
 // rewrite replaces the runs of a step with one that has the newest schema and no removed rows. The
 // caller holds the lock of the table.
 func (c *compaction) rewrite(ctx context.Context, old *history.Table, s *compactionStep) error {
-	err := c.options.Commits.Replace(ctx, c.run, old, s.runs, func(w *fileset.Writer) error { return c.copyRows(ctx, old, s, w) })
+	err := c.options.Commits.Replace(ctx, c.run, old, s.runs, s.expired, func(w *fileset.Writer) error { return c.copyRows(ctx, old, s, w) })
 	if err == nil {
 		c.options.Compacted.Add(float64(s.bytes))
 	}
 	return err
 }
 
-// copyRows adds the rows of a step that are not removed to w.
+// copyRows adds the rows of a step that are neither removed nor expired to w.
 func (c *compaction) copyRows(ctx context.Context, old *history.Table, s *compactionStep, w *fileset.Writer) error {
-	reader := fileset.NewReader(c.node.Files(ctx), old.Removed.Contains)
+	omitted := func(p log.PartitionID, at log.Offset) bool { return at < s.expired[p] || old.Removed.Contains(p, at) }
+	reader := fileset.NewReader(c.node.Files(ctx), omitted)
 	rowBytes := float64(s.bytes) / float64(s.rows) * (1 + float64(s.kept)/float64(s.rows)) // read and written
 	before := c.read
 	for _, run := range s.runs {
@@ -141,7 +145,7 @@ func (c *compaction) copyRows(ctx context.Context, old *history.Table, s *compac
 	}
 	for p := range log.PartitionID(old.Definition.Partitions) {
 		for r, err := range reader.Rows(old.Definition, s.runs, p) {
-			if err == nil && !old.Removed.Contains(p, r.Offset) {
+			if err == nil && !omitted(p, r.Offset) {
 				err = w.AddRow(&r)
 				c.run.Status.Rows++
 			}

@@ -34,13 +34,32 @@ const (
 type compactionStep struct {
 	runs              []manifest.Run
 	rows, kept, bytes int64
-	needed            bool // one of the runs would be rewritten even alone
+	needed            bool             // one of the runs would be rewritten even alone
+	expired           manifest.Cutoffs // the rows that are omitted
+}
+
+// add appends a run to the step, and reports whether the step is full.
+func (s *compactionStep) add(run manifest.Run, fileRows int64) bool {
+	s.runs = append(s.runs, run)
+	s.rows, s.kept, s.bytes = s.rows+run.Rows, s.kept+run.Kept, s.bytes+run.Bytes
+	return s.kept >= stepFiles*fileRows || s.bytes >= stepBytes
+}
+
+// wouldProlong reports whether merging run into the step could let rows outlive their lifetime by more
+// than its slack. A run expires as a whole.
+func (s *compactionStep) wouldProlong(run *manifest.Run, l retention.Lifetime) bool {
+	window := max(1, l.Slack.Microseconds())
+	return len(s.runs) > 0 && run.Files[0].Created/window != s.runs[0].Files[0].Created/window
 }
 
 // compactionSteps returns the worthwhile steps over runs.
 func (c *Compactor) compactionSteps(ctx context.Context, files *history.Table, runs []manifest.Run, full bool) (steps []compactionStep) {
 	var s compactionStep
 	t, place := files.Definition, c.options.Commits.PlaceOf(files.Catalog, files.Definition)
+	lifetime := c.options.Lifetime(t)
+	if first, ok := c.expiryStep(files, runs, lifetime, full); ok {
+		return []compactionStep{first}
+	}
 	end := func(closed bool) {
 		if s.needed || len(s.runs) > 1 && (full || closed || len(s.runs) >= c.options.CompactAfter) {
 			steps = append(steps, s)
@@ -53,13 +72,11 @@ func (c *Compactor) compactionSteps(ctx context.Context, files *history.Table, r
 			end(false)
 			continue
 		}
-		// A run expires as a whole, so merging may prolong the life of a row by a tenth at most.
-		if len(s.runs) > 0 && run.Files[0].Created/ttlWindow(t) != s.runs[0].Files[0].Created/ttlWindow(t) {
+		if s.wouldProlong(&run, lifetime) {
 			end(false)
 		}
-		s.runs, s.needed = append(s.runs, run), s.needed || needed
-		s.rows, s.kept, s.bytes = s.rows+run.Rows, s.kept+run.Kept, s.bytes+run.Bytes
-		if s.kept >= stepFiles*c.options.FileRows || s.bytes >= stepBytes {
+		s.needed = s.needed || needed
+		if s.add(run, c.options.FileRows) {
 			end(true)
 		}
 	}
@@ -74,11 +91,6 @@ func hasDirectCast(t *catalog.Table, run *manifest.Run) bool {
 		casts := row.Casts(t.Versions[run.Files[0].Schema-1:], c.ID)
 		return len(casts) > 0 && casts[0].From == nil
 	})
-}
-
-// ttlWindow returns a tenth of the TTL of t in microseconds.
-func ttlWindow(t *catalog.Table) int64 {
-	return max(1, time.Duration(retention.TTL(t)/10).Microseconds())
 }
 
 // needsRewrite reports whether a run is rewritten regardless of its size. It must be false for the

@@ -69,7 +69,7 @@ func (c *fileRepair) correct(ctx context.Context, v *materializer.View, run mani
 	if err != nil {
 		return err
 	}
-	err = c.options.Commits.Replace(ctx, c.run, files, []manifest.Run{run}, func(w *fileset.Writer) error {
+	err = c.options.Commits.Replace(ctx, c.run, files, []manifest.Run{run}, nil, func(w *fileset.Writer) error {
 		superseded := fileset.NewSuperseded()
 		for p := range log.PartitionID(files.Definition.Partitions) {
 			if err := c.copyCorrected(ctx, files, run, p, w, superseded); err != nil {

@@ -153,7 +153,7 @@ func (c *fileRepair) rebuild(ctx context.Context, s *salvage, run manifest.Run) 
 	if err != nil {
 		return err
 	}
-	err = c.options.Commits.Replace(ctx, c.run, current, []manifest.Run{run}, func(w *fileset.Writer) error {
+	err = c.options.Commits.Replace(ctx, c.run, current, []manifest.Run{run}, nil, func(w *fileset.Writer) error {
 		rows, err := s.copyRun(ctx, run, current.Removed, w)
 		c.run.Status.Rows += rows
 		return err

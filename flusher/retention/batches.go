@@ -1,37 +1,18 @@
 package retention
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/tier"
 )
-
-// forgetAtOnce is how much of a topic's state is removed in one write.
-const forgetAtOnce = 10_000
-
-// forgetProducers deletes a SQL table's state of idle producers.
-func (r *Enforcer) forgetProducers(ctx context.Context, t *catalog.Table) error {
-	forget, err := r.node.State.Forget(t, r.node.Now()-kafkastate.IdleProducers.Microseconds(), forgetAtOnce)
-	if err != nil || len(forget) == 0 {
-		return err
-	}
-	_, err = r.node.Writer.Write(ctx, &mutation.Batch{Mutations: forget})
-	if problem.Is(err, problem.UnknownTable) {
-		return nil
-	}
-	return err
-}
 
 // moveBatches plans where the batches of a topic are to begin: behind those whose records are rows
 // that have left the log, since what is left of the rows refers to them.
@@ -65,16 +46,11 @@ func (r *Enforcer) moveBatches(v *materializer.View, t *catalog.Table) (*mutatio
 			return nil, nil, gone(err)
 		}
 	}
-	forget, err := r.node.State.Forget(t, r.node.Now()-kafkastate.IdleProducers.Microseconds(), forgetAtOnce)
-	if err != nil || len(starts)+len(forget) == 0 {
-		return nil, nil, err
+	if len(starts) == 0 {
+		return nil, nil, nil
 	}
 	b, err := manifest.MoveStarts(v, t, starts, r.node.Now())
-	if err != nil {
-		return nil, nil, err
-	}
-	b.Mutations = append(b.Mutations, forget...)
-	return b, nil, nil
+	return b, nil, err
 }
 
 // unneeded returns the offset before which no batch of a partition is needed any more.
@@ -128,11 +104,12 @@ func (r *Enforcer) lastRemoved(p log.Partition, start log.Start) (log.Index, err
 }
 
 // shortenTopic plans to remove the rows of batches that clients have deleted, and of the oldest ones
-// of partitions with more than most bytes, as Kafka does. Partitions
-// whose rows lie together give them up together.
+// of partitions with more than most bytes, as Kafka does. If partitions share a partition of rows, its
+// start stays before the oldest batch that any of them keeps.
 func (r *Enforcer) shortenTopic(t *catalog.Table, logs []*partitionLog, most limit.Bytes) error {
+	kept := make([]log.Offset, t.Topic.Partitions) // the first offset that stays
 	removable := map[*partitionLog]log.Index{}
-	for number := range t.Topic.Partitions {
+	for number := range kept {
 		p := t.BatchPartition(int32(number))
 		before, err := r.node.State.Deleted(p)
 		if err == nil {
@@ -146,10 +123,21 @@ func (r *Enforcer) shortenTopic(t *catalog.Table, logs []*partitionLog, most lim
 			return fmt.Errorf("shorten topic %s, partition %d: %w", t.Name, number, err)
 		}
 		l := logs[t.RowsOf(p).ID]
-		if others, shared := removable[l]; shared {
-			last = min(last, others)
+		kept[number], removable[l] = max(before, r.node.Log.Start(p)), max(removable[l], last)
+	}
+	for number, first := range kept {
+		p := t.BatchPartition(int32(number))
+		l := logs[t.RowsOf(p).ID]
+		if removable[l] == 0 || first >= r.node.Log.End(p) {
+			continue
 		}
-		removable[l] = last
+		next, err := r.node.Log.Read(p, first, 1)
+		if err != nil {
+			return fmt.Errorf("shorten topic %s, partition %d: %w", t.Name, number, err)
+		}
+		if len(next) > 0 { // compaction may have removed the remaining batches
+			removable[l] = min(removable[l], next[0].Index-1)
+		}
 	}
 	for l, last := range removable {
 		if last == 0 {

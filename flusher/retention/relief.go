@@ -85,7 +85,7 @@ func (r *Enforcer) planRelief(v *materializer.View, t *catalog.Table) (relief, e
 			return relief{}, err
 		}
 		if compressed > logged*3/4 { // Parquet would take as much space as the log
-			if step, err := r.planDiscard(v, t); err != nil || step.discard != nil || TTL(t) == limit.Unlimited {
+			if step, err := r.planDiscard(v, t); err != nil || step.discard != nil || r.ttl(t) == limit.Unlimited {
 				return step, err
 			}
 		}

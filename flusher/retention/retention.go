@@ -31,6 +31,7 @@ type Options struct {
 	Garbage *garbage.Collector
 
 	Retention         limit.Retention
+	TopicTTL          limit.Duration
 	RetentionInterval time.Duration
 	UndoPeriod        time.Duration
 	ExpiryTime        func() int64
@@ -39,12 +40,13 @@ type Options struct {
 
 // Enforcer removes flushed changes from the log when they are too old or take too much space. It
 // also removes the data files of streams from their manifests when their TTL has passed. Only
-// TrimBatches, KeepPositions and PlanCut are safe for concurrent use.
+// TrimBatches, KeepPositions, PlanCut and Lifetime are safe for concurrent use.
 type Enforcer struct {
 	node    *host.Node
 	options Options
 	next    map[log.TableID]time.Time   // when a table is looked at again
 	oldest  map[log.Partition]firstKept // so that what does not change is read once
+	swept   map[log.TableID]sweep       // the last search for idle producers that found none
 }
 
 // firstKept is the first change of a partition that the log has.
@@ -55,7 +57,10 @@ type firstKept struct {
 
 // New returns an Enforcer for which all tables are due.
 func New(n *host.Node, o Options) *Enforcer {
-	return &Enforcer{node: n, options: o, next: map[log.TableID]time.Time{}, oldest: map[log.Partition]firstKept{}}
+	return &Enforcer{
+		node: n, options: o,
+		next: map[log.TableID]time.Time{}, oldest: map[log.Partition]firstKept{}, swept: map[log.TableID]sweep{},
+	}
 }
 
 // Run enforces the limits of the tables that are due.
@@ -141,6 +146,7 @@ func (r *Enforcer) tables(wanted func(*catalog.Table) bool) (due []*catalog.Tabl
 	}
 	r.next = seen
 	maps.DeleteFunc(r.oldest, func(p log.Partition, _ firstKept) bool { return seen[p.Table].IsZero() })
+	maps.DeleteFunc(r.swept, func(id log.TableID, _ sweep) bool { return seen[id].IsZero() })
 	return due, nil
 }
 
@@ -181,12 +187,8 @@ func (r *Enforcer) TotalLimits(t *catalog.Table) limit.Retention {
 	if !catalog.KeepsLog(t.ID) {
 		return unflushedLimits()
 	}
-	own := t.Options.Retention
-	if t.Topic.KeepsAll() {
-		own = limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
-	}
-	l := own.Or(r.options.Retention)
-	l.Age = min(l.Age, TTL(t), history.Age(t), cmp.Or(t.Options.LocalRetention, limit.Unlimited))
+	l := r.retention(t)
+	l.Age = min(l.Age, ownTTL(t), history.Age(t), cmp.Or(t.Options.LocalRetention, limit.Unlimited))
 	if isCompacted(t) {
 		l.Age = min(l.Age, compactAfter, limit.Duration(CompactionDelay(t)))
 	}
@@ -196,12 +198,12 @@ func (r *Enforcer) TotalLimits(t *catalog.Table) limit.Retention {
 	return l
 }
 
-// TTL is how long the rows of t live.
-func TTL(t *catalog.Table) limit.Duration {
-	if t.Kind != catalog.Stream {
-		return limit.Unlimited
+// retention returns the retention that t or the server has set.
+func (r *Enforcer) retention(t *catalog.Table) limit.Retention {
+	if t.Topic.KeepsAll() {
+		return limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
 	}
-	return cmp.Or(t.Options.TTL, limit.Unlimited)
+	return t.Options.Retention.Or(r.options.Retention)
 }
 
 func (r *Enforcer) table(ctx context.Context, t *catalog.Table) error {
@@ -215,12 +217,12 @@ func (r *Enforcer) table(ctx context.Context, t *catalog.Table) error {
 			return err
 		}
 	}
-	if t.Topic == nil && t.ID >= catalog.FirstUserTable {
+	if t.ID >= catalog.FirstUserTable {
 		if err := r.forgetProducers(ctx, t); err != nil {
 			return err
 		}
 	}
-	if TTL(t) == limit.Unlimited {
+	if r.ttl(t) == limit.Unlimited {
 		return nil
 	}
 	return errors.Join(r.write(ctx, t, r.redate), r.options.Locks.Soon(t.ID, func() error { return r.write(ctx, t, r.expire) }))
@@ -457,26 +459,4 @@ func (r *Enforcer) byBytes(logs []*partitionLog, most int64) error {
 		total -= oldest.Bytes
 	}
 	return nil
-}
-
-// redate plans to correct the times of the data files that were written before a reset of the time.
-func (r *Enforcer) redate(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
-	b, err := manifest.Redate(v, t, r.node.Log.Corrected)
-	return b, nil, err
-}
-
-// expire plans which data files of a stream go.
-func (r *Enforcer) expire(v *materializer.View, t *catalog.Table) (*mutation.Batch, func(), error) {
-	if r.node.Held(t.Created) {
-		return nil, nil, nil
-	}
-	now := r.node.Now()
-	b, files, err := manifest.Expire(v, t, now-time.Duration(TTL(t)).Microseconds(), now)
-	if b == nil || err != nil {
-		return nil, nil, err
-	}
-	return b, func() {
-		r.options.Garbage.MarkObsolete(files)
-		r.node.Logger.Info("data files expired", "table", t.QualifiedName(), "files", len(files))
-	}, nil
 }

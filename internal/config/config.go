@@ -125,6 +125,23 @@ type Kafka struct {
 	DefaultPartitions int  `koanf:"default_partitions" doc:"Number of partitions for a topic that is created automatically or without a partition count. Corresponds to num.partitions."`
 
 	MaxTransactionTimeout time.Duration `koanf:"max_transaction_timeout" doc:"Maximum transaction.timeout.ms that a producer may request, up to 12h. Corresponds to transaction.max.timeout.ms."`
+
+	TopicTTL string `koanf:"topic_ttl" doc:"When the rows of a topic without its own ttl expire from Parquet: unlimited, retention (with the topic's retention), or after a duration such as 720h. It also applies to existing topics, and never removes records for consumers."`
+}
+
+// TTL returns the value of TopicTTL, or 0 if it is invalid.
+func (k Kafka) TTL() limit.Duration {
+	switch k.TopicTTL {
+	case "unlimited":
+		return limit.Unlimited
+	case "retention":
+		return limit.WithRetention
+	}
+	d, err := time.ParseDuration(k.TopicTTL)
+	if err != nil || d < 0 {
+		return 0
+	}
+	return limit.OfSetting[limit.Duration](int64(d))
 }
 
 // QueryCache limits the cache of query plans.
@@ -279,7 +296,7 @@ func Default() Config {
 		S3:           S3{CacheBytes: 4 << 30, Timeout: 20 * time.Second, MetadataLookup: true},
 		Archive:      Archive{Retention: 7 * 24 * time.Hour, BackupInterval: 24 * time.Hour, Interval: time.Second, MaxBacklog: 4 << 30, ShutdownTimeout: 5 * time.Second},
 		Retention:    limit.Retention{Age: limit.Duration(7 * 24 * time.Hour), Bytes: limit.Unlimited},
-		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute},
+		Kafka:        Kafka{AutoCreateTopics: true, DefaultPartitions: 1, MaxTransactionTimeout: 15 * time.Minute, TopicTTL: "unlimited"},
 		Audit:        Audit{Age: limit.Duration(90 * 24 * time.Hour), Rows: 100_000},
 		Limits: Limits{
 			Body: 64 << 20, Row: 4 << 20, InFlight: 512, ExpressionSteps: 1 << 26, ClientTimeout: time.Minute, Transactions: 100, IdleTransaction: time.Minute,

@@ -225,6 +225,9 @@ func (c Config) choices() []error {
 	}
 	oneOf("storage.backend", c.Storage.Backend, Backends()...)
 	faults = append(faults, c.Storage.redis()...)
+	if c.Kafka.TTL() == 0 {
+		faults = append(faults, fmt.Errorf("kafka.topic_ttl: %q is not unlimited, retention or a duration such as 720h", c.Kafka.TopicTTL))
+	}
 	oneOf("log.level", c.Log.Level, "debug", "info", "warn", "error")
 	oneOf("log.format", c.Log.Format, "text", "json")
 	return faults

@@ -125,7 +125,7 @@ type TableOptions struct {
 	PartitionBy []string `json:"partition_by,omitempty"`
 
 	Sharding string         `json:"sharding,omitempty"` // strategy name
-	TTL      limit.Duration `json:"ttl,omitempty"`      // of stream rows, default unlimited
+	TTL      limit.Duration `json:"ttl,omitempty"`      // of stream rows; a topic may have limit.WithRetention
 
 	// Retention applies to flushed changes in the log.
 	limit.Retention

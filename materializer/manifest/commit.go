@@ -24,6 +24,8 @@ type Commit struct {
 
 	// that Files hold the rows of: no manifest names them any more
 	Replaced []File
+	// Expired has the offsets before which Files omit the rows of Replaced, and no other file has any.
+	Expired Cutoffs
 
 	Flushed    map[log.PartitionID]log.Offset // new ends of the partitions that the flush has moved
 	Superseded Offsets
@@ -60,6 +62,11 @@ func (c *Commit) Batches(v *materializer.View, limit int) ([]*mutation.Batch, er
 		}
 		last = append(last, m)
 	}
+	expiring, err := withExpired(last, v, c.Table, c.Expired, c.Now)
+	if err != nil {
+		return nil, err
+	}
+	last = expiring.Mutations
 	bitmaps, err := changeOffsets(v, catalog.SystemSuperseded, c.Table.ID, c.Superseded, roaring.Or)
 	if err != nil {
 		return nil, err

@@ -72,3 +72,39 @@ func (m *Manifest) Stored(t *catalog.Table, set Offsets) Offsets {
 	}
 	return stored
 }
+
+// Cutoffs has, for each partition of a stream, the offset before which its rows have expired.
+type Cutoffs map[log.PartitionID]log.Offset
+
+// Cover reports whether all rows of a run have expired.
+func (c Cutoffs) Cover(run *Run) bool {
+	for p, r := range run.Offsets {
+		if r.Last >= c[p] {
+			return false
+		}
+	}
+	return true
+}
+
+// CountIn returns how many rows of a run have expired. It is an upper bound if the run has gaps.
+func (c Cutoffs) CountIn(run *Run) (n int64) {
+	for p, r := range run.Offsets {
+		if end := min(c[p], r.Last+1); end > r.First {
+			n += int64(end - r.First)
+		}
+	}
+	return min(n, run.Rows)
+}
+
+// Within returns the lowest cutoffs that expire the same rows of runs as c does.
+func (c Cutoffs) Within(runs []Run) Cutoffs {
+	within := Cutoffs{}
+	for _, run := range runs {
+		for p, r := range run.Offsets {
+			if end := min(c[p], r.Last+1); end > r.First {
+				within[p] = max(within[p], end)
+			}
+		}
+	}
+	return within
+}

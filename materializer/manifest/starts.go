@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -89,24 +88,18 @@ func Redate(v *materializer.View, t *catalog.Table, corrected func(int64) int64)
 	return newBatch(ms), nil
 }
 
-// Expire takes the oldest flushes of a stream out of its manifest: those committed before created
-// (microseconds) whose changes are no longer in the log either. It returns a batch and the files
-// that no manifest names once it is applied; none if nothing has expired. The batch is refused if
-// the manifest has changed since v, and makes flushes fail that were planned before it.
-func Expire(v *materializer.View, t *catalog.Table, created, now int64) (*mutation.Batch, []File, error) {
-	files, err := Files(v, t.ID)
-	if err != nil {
-		return nil, nil, err
-	}
-	starts := map[log.PartitionID]log.Offset{}
-	for p := range t.Partitions {
-		s, err := v.Start(log.Partition{Table: t.ID, ID: log.PartitionID(p)})
-		if err != nil {
-			return nil, nil, err
+// Expire takes those of the oldest runs of a stream out of its manifest that have only rows before the
+// cutoffs, which must not lie after the starts of the log. It returns a batch and the files that no
+// manifest names once it is applied; none if nothing has expired. The batch is refused if the manifest
+// has changed since v, and makes flushes fail that were planned before it.
+func Expire(v *materializer.View, t *catalog.Table, runs []Run, before Cutoffs, now int64) (*mutation.Batch, []File, error) {
+	var gone []File
+	for i := range runs {
+		if !before.Cover(&runs[i]) {
+			break
 		}
-		starts[log.PartitionID(p)] = s.Offset
+		gone = append(gone, runs[i].Files...)
 	}
-	gone := expired(files, starts, created)
 	if len(gone) == 0 {
 		return nil, nil, nil
 	}
@@ -114,29 +107,12 @@ func Expire(v *materializer.View, t *catalog.Table, created, now int64) (*mutati
 	return b, gone, err
 }
 
-// expired returns the files of the leading flushes of which nothing is needed any more.
-func expired(files []File, starts map[log.PartitionID]log.Offset, created int64) []File {
-	files = slices.Clone(files)
-	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(a.Flush, b.Flush) })
-	for i := range files {
-		f := &files[i]
-		needed := f.Created >= created
-		for p, r := range f.Offsets {
-			needed = needed || r.Last >= starts[p]
-		}
-		if needed { // and so are the other files of its flush
-			return slices.DeleteFunc(files[:i], func(other File) bool { return other.Flush == f.Flush })
-		}
-	}
-	return files
-}
-
 func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*mutation.Batch, error) {
 	ms, err := renumber(v, t, nil)
 	if err != nil {
 		return nil, err
 	}
-	ends := map[log.PartitionID]log.Offset{}
+	ends := Cutoffs{}
 	for i := range gone {
 		m, err := removal(v, t, &gone[i])
 		if err != nil {
@@ -147,5 +123,10 @@ func expiry(v *materializer.View, t *catalog.Table, gone []File, now int64) (*mu
 			ends[p] = max(ends[p], r.Last+1)
 		}
 	}
-	return withStarts(ms, v, t, ends, now, func(s *logstart.Record, end log.Offset) { s.Expired = max(s.Expired, end) })
+	return withExpired(ms, v, t, ends, now)
+}
+
+// withExpired returns a batch of ms that also records that no data file has the rows before the cutoffs.
+func withExpired(ms []mutation.Mutation, v *materializer.View, t *catalog.Table, before Cutoffs, now int64) (*mutation.Batch, error) {
+	return withStarts(ms, v, t, before, now, func(s *logstart.Record, end log.Offset) { s.Expired = max(s.Expired, end) })
 }

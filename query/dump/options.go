@@ -97,7 +97,14 @@ func (o *options) table(t catalog.TableOptions) {
 	if t.Iceberg {
 		*o = append(*o, "iceberg = true")
 	}
-	o.duration("ttl", time.Duration(t.TTL))
+	switch t.TTL {
+	case limit.Unlimited:
+		o.text("ttl", "unlimited")
+	case limit.WithRetention:
+		o.text("ttl", "retention")
+	default:
+		o.duration("ttl", time.Duration(t.TTL))
+	}
 	if t.Age == limit.Unlimited {
 		o.text("retention", "unlimited")
 	} else {

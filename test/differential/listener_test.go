@@ -22,7 +22,7 @@ func (s *server) connect() *pgtest.Conn {
 	s.must(err)
 	front, err := postgres.New(postgres.Options{
 		Engine: s.engine, Live: s.live, Auth: users, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
-		MaxConnections: 1, MaxMessage: 1 << 20, ClientTimeout: patience, SpoolDir: s.t.TempDir(),
+		MaxConnections: func() int { return 1 }, MaxMessage: 1 << 20, ClientTimeout: patience, SpoolDir: s.t.TempDir(),
 		Quotas: quota.New(quota.Options{Clock: clock.System{}, Rights: func() *rights.Rights { return state.Catalog().Rights() }}),
 		Admit:  func(ctx context.Context) (context.Context, func(error), error) { return ctx, func(error) {}, nil },
 	})

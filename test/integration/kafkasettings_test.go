@@ -24,6 +24,16 @@ DescribeConfigs v4 ResourceType=4 ConfigNames=num.partitions -> Value=3`)
 InitProducerID v4 TransactionalID=longer TransactionTimeoutMillis=3600001 -> Error=INVALID_TRANSACTION_TIMEOUT
 DescribeConfigs v4 ResourceType=4 ConfigNames=transaction.max.timeout.ms -> Value=3600000`)
 		}},
+		{"kafka.topic_ttl", `"retention"`, func(s *served) {
+			s.sql(`CREATE TOPIC brief WITH (retention = '1s'); CREATE TOPIC exempt WITH (partitions = 1, retention = '1s', ttl = 'unlimited');
+				INSERT INTO kafka.exempt (value) VALUES ('a'); INSERT INTO kafka.brief (value) VALUES ('a')`)
+			s.sql(`FLUSH TABLE kafka.exempt`)
+			s.sql(`FLUSH TABLE kafka.brief`)
+			s.await(`SELECT count(*) FROM kafka.brief`, "0")
+			s.script(`until ListOffsets v7 Topic=exempt Timestamp=-2 -> Offset=1
+DescribeConfigs v4 ResourceType=2 ResourceName=brief ConfigNames=ttl -> Value=retention`)
+			s.want(s.cell(`SELECT count(*) FROM kafka.exempt`), "1")
+		}},
 	}
 }
 

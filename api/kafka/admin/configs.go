@@ -31,7 +31,7 @@ func (s *Service) DescribeConfigs(ctx context.Context, local string, q *kmsg.Des
 			t, code := topics.Find(asked.ResourceName)
 			d.ErrorCode = orInvalid(code, asked.ResourceName)
 			if code == errcode.None {
-				d.Configs = topicconfig.Describe(t.Table, s.o.Retention)
+				d.Configs = topicconfig.Describe(t.Table, s.o.Defaults)
 			}
 		case kmsg.ConfigResourceTypeBroker:
 			d.Configs = s.describeBroker(local)
@@ -85,7 +85,7 @@ func (s *Service) describeBroker(local string) []kmsg.DescribeConfigsResponseRes
 		{"delete.topic.enable", "true"},
 		{"log.cleanup.policy", topicconfig.Default(topicconfig.CleanupPolicy)},
 		{"log.message.timestamp.type", topicconfig.Default(topicconfig.TimestampType)},
-		{"log.retention.ms", topicconfig.FormatLimit(s.o.Retention.Age, limit.Duration(time.Millisecond))},
+		{"log.retention.ms", topicconfig.FormatLimit(s.o.Defaults.Retention.Age, limit.Duration(time.Millisecond))},
 		{"message.max.bytes", topicconfig.Default(topicconfig.MaxMessageBytes)},
 		{"min.insync.replicas", "1"},
 		{"num.partitions", strconv.Itoa(s.o.DefaultPartitions)},

@@ -59,55 +59,6 @@ func (s *Service) deleteRecords(ctx context.Context, t *topic.Topic, partition i
 	return int64(s.o.Offsets.Start(t, at)), errcode.None
 }
 
-// DescribeLogDirs returns the local size of each partition. The real path is not disclosed.
-func (s *Service) DescribeLogDirs(ctx context.Context, q *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
-	r := kmsg.NewPtrDescribeLogDirsResponse()
-	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir = "log"
-	topics := s.o.Topics.For(ctx, identity.Consume|identity.Produce|identity.Monitor)
-	if q.Topics == nil {
-		for _, t := range topics.Listed() {
-			if topics.May(t) {
-				dir.Topics = append(dir.Topics, s.describeSizes(t, nil))
-			}
-		}
-	}
-	for i := range q.Topics {
-		if t, code := topics.Find(q.Topics[i].Topic); code == errcode.None {
-			dir.Topics = append(dir.Topics, s.describeSizes(t, q.Topics[i].Partitions))
-		}
-	}
-	r.Dirs = append(r.Dirs, dir)
-	return r
-}
-
-// describeSizes lists the given partitions of a topic, or all.
-func (s *Service) describeSizes(t *topic.Topic, partitions []int32) kmsg.DescribeLogDirsResponseDirTopic {
-	d := kmsg.NewDescribeLogDirsResponseDirTopic()
-	d.Topic = t.Name
-	if len(partitions) == 0 {
-		for i := range t.Partitions() {
-			partitions = append(partitions, int32(i))
-		}
-	}
-	for _, number := range partitions {
-		if !t.Has(number) {
-			continue
-		}
-		p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		p.Partition = number
-		segments, err := s.o.Log.Segments(t.Partition(number))
-		if err != nil {
-			s.o.Logger.Warn("kafka: the size of a partition cannot be told", "topic", t.Name, "partition", number, "error", err)
-		}
-		for _, segment := range segments {
-			p.Size += segment.Bytes
-		}
-		d.Partitions = append(d.Partitions, p)
-	}
-	return d
-}
-
 // DescribeProducers lists the producers that the partitions know.
 func (s *Service) DescribeProducers(ctx context.Context, q *kmsg.DescribeProducersRequest) *kmsg.DescribeProducersResponse {
 	r := kmsg.NewPtrDescribeProducersResponse()

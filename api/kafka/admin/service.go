@@ -14,10 +14,11 @@ import (
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/offsets"
 	"kalamlog.dev/kalam/api/kafka/topic"
+	"kalamlog.dev/kalam/api/kafka/topicconfig"
 	"kalamlog.dev/kalam/api/kafka/txn"
-	"kalamlog.dev/kalam/internal/config/limit"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 )
@@ -31,6 +32,7 @@ type Log interface {
 
 // Materializer is the part of *materializer.Materializer that this package uses.
 type Materializer interface {
+	View() (*materializer.View, error)
 	Producers(p log.Partition, f func(kafkastate.Producer)) error
 }
 
@@ -58,13 +60,14 @@ type Options struct {
 	Materializer Materializer
 	Definitions  Definitions // nil: topics cannot be created or changed
 	Schemas      Schemas
+	DiskSpace    func() (total, usable int64) // nil: unknown
 	Clock        clock.Clock
 	Logger       *slog.Logger
 
 	// The settings of the broker, as in kafka.Options.
 	NoAutoCreation        bool
 	DefaultPartitions     int
-	Retention             limit.Retention
+	Defaults              topicconfig.Defaults
 	MaxTransactionTimeout time.Duration
 }
 

@@ -120,7 +120,7 @@ func (s *Service) describeCreated(ctx context.Context, local string, change *cat
 		r.TopicID, table = t.ID, t.Table
 	}
 	r.NumPartitions = int32(table.Topic.Partitions)
-	for _, setting := range topicconfig.Describe(table, s.o.Retention) {
+	for _, setting := range topicconfig.Describe(table, s.o.Defaults) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.Source = setting.Name, setting.Value, int8(setting.Source)
 		r.Configs = append(r.Configs, c)

@@ -25,6 +25,8 @@ type Group struct {
 	owners map[Partition]*Member
 	// ids of members that are not as they were when Changed was called last
 	changed map[string]struct{}
+	// No member expires between these times, so a heartbeat need not check all others.
+	checked, due time.Time
 }
 
 // New returns a group without members.
@@ -111,7 +113,8 @@ func (g *Group) Unsaved(changed map[string]*Member) {
 	}
 }
 
-func (g *Group) note(m *Member) { g.changed[m.ID] = struct{}{} }
+// note records a change of m, which may also make it expire earlier.
+func (g *Group) note(m *Member) { g.changed[m.ID], g.due = struct{}{}, time.Time{} }
 
 func (g *Group) hold(m *Member) {
 	for p := range m.Assigned {
@@ -172,12 +175,12 @@ func (g *Group) Heartbeat(h *Heartbeat, now time.Time) (Answer, error) {
 
 // find returns the member that a heartbeat is from, or a new one if it joins.
 func (g *Group) find(h *Heartbeat) (*Member, error) {
-	if h.Instance != "" {
-		if m := g.instance(h.Instance); m != nil {
-			return g.findStatic(m, h)
+	m := g.members[h.Member]
+	if h.Instance != "" && (m == nil || m.Instance != h.Instance) {
+		if static := g.instance(h.Instance); static != nil {
+			return g.findStatic(static, h)
 		}
 	}
-	m := g.members[h.Member]
 	switch {
 	case m != nil && m.Instance != h.Instance && h.Instance != "":
 		return nil, errcode.Errorf(errcode.UnknownMemberID, "instance %q is not in the group", h.Instance)
@@ -200,12 +203,10 @@ func (g *Group) instance(id string) *Member {
 	return nil
 }
 
-// findStatic returns the member with the instance id of h. One that has restarted has another
-// member id, and goes on with what it had.
+// findStatic handles a heartbeat with the instance id of m and another member id. A member that has
+// restarted goes on with what it had.
 func (g *Group) findStatic(m *Member, h *Heartbeat) (*Member, error) {
 	switch {
-	case m.ID == h.Member:
-		return m, m.checkEpoch(h)
 	case h.Epoch != joining:
 		return nil, errcode.Errorf(errcode.FencedInstanceID, "another member has the instance id %q", h.Instance)
 	case m.Epoch != leftForNow && !h.Classic:
@@ -262,11 +263,22 @@ func (g *Group) remove(m *Member) {
 // Expire removes the members that have not been heard of for a session, and those that do not give
 // back what they have to.
 func (g *Group) Expire(now time.Time) {
+	if !now.Before(g.checked) && !now.After(g.due) {
+		return
+	}
+	due := now.Add(time.Second) // at the latest, because the clock may be set back
 	for _, m := range g.members {
-		if now.Sub(m.seen) > cmp.Or(m.Session, g.limits.Session) || len(m.Revoking) > 0 && now.After(m.revokeBy) {
+		deadline := m.seen.Add(cmp.Or(m.Session, g.limits.Session))
+		if len(m.Revoking) > 0 && m.revokeBy.Before(deadline) {
+			deadline = m.revokeBy
+		}
+		if now.After(deadline) {
 			g.remove(m)
+		} else if deadline.Before(due) {
+			due = deadline
 		}
 	}
+	g.checked, g.due = now, due
 }
 
 // assign decides anew who shall have what if that is due.

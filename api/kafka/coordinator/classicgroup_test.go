@@ -23,7 +23,7 @@ type harness struct {
 
 func withGroupSet(t *testing.T, f func(t *testing.T, k *harness)) {
 	synctest.Test(t, func(t *testing.T) {
-		k := &harness{t: t, c: newGroupSet(slog.New(slog.DiscardHandler))}
+		k := &harness{t: t, c: newGroupSet(slog.New(slog.DiscardHandler), defaultMaxGroups)}
 		f(t, k)
 		k.c.close()
 	})
@@ -519,4 +519,26 @@ func (k *harness) work(stop context.Context, patience time.Duration, results cha
 			k.c.leave("g", id, nil)
 		}
 	}
+}
+
+func TestGroupWithThousandsOfMembers(t *testing.T) {
+	t.Parallel()
+	withGroupSet(t, func(t *testing.T, k *harness) {
+		const members = 2000
+		var joins []<-chan *kmsg.JoinGroupResponse
+		for range members {
+			joins = append(joins, k.goJoin(t.Context(), joinRequest("", func(q *kmsg.JoinGroupRequest) { q.Version = memberIDRequired - 1 })))
+		}
+		listed := 0
+		for _, join := range joins {
+			r := <-join
+			if r.ErrorCode != errcode.None {
+				t.Fatalf("error %d", r.ErrorCode)
+			}
+			listed += len(r.Members)
+		}
+		if listed != members {
+			t.Errorf("the leader learns of %d members", listed)
+		}
+	})
 }

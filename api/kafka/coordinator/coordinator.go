@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -36,6 +37,7 @@ type Options struct {
 	Log          Log
 	Materializer Materializer
 	KeepsOffsets func() bool // reports that their expiry is paused; may be nil
+	MaxGroups    int         // that have members; may be 0 for the default
 	Clock        clock.Clock
 	Logger       *slog.Logger
 }
@@ -68,7 +70,7 @@ type Coordinator struct {
 // New returns a Coordinator. It loads the stored groups when it is first asked to coordinate.
 func New(o Options) *Coordinator {
 	c := &Coordinator{
-		o: o, groups: newGroupSet(o.Logger), stored: newGroupStore(),
+		o: o, groups: newGroupSet(o.Logger, cmp.Or(o.MaxGroups, defaultMaxGroups)), stored: newGroupStore(),
 		tables: systemTables{o.Materializer, o.Topics, o.Log, o.Clock},
 		expiry: offsetExpiry{ended: o.Clock.Now()},
 	}

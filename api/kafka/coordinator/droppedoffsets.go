@@ -17,17 +17,19 @@ type droppedOffsets struct {
 	version uint64 // the catalog version when the last pass started
 	began   time.Time
 	after   string // the last group that the pass has checked, empty between passes
+	steps   int    // of the pass, or of the last one between passes
 }
 
 // step processes the next groups if a pass is due.
 func (d *droppedOffsets) step(ctx context.Context, c *Coordinator) {
 	if d.after == "" {
 		version, now := c.o.Materializer.Catalog().Version(), c.o.Clock.Now()
-		if version == d.version && !clock.Elapsed(d.began, now, expiryInterval) {
+		if version == d.version && !clock.Elapsed(d.began, now, pauseAfter(d.steps)) {
 			return
 		}
-		d.version, d.began = version, now
+		d.version, d.began, d.steps = version, now, 0
 	}
+	d.steps++
 	groups, more, err := c.tables.commitsAfter(d.after)
 	if err == nil {
 		err = c.removeDropped(ctx, groups)

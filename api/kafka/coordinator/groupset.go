@@ -14,13 +14,14 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // Limits on groups. The session timeouts match those of other brokers, except for a lower minimum.
 const (
-	maxGroups         = 10_000
-	maxGroupMembers   = 1_000
-	MaxGroupID        = 1_024 // bytes
+	defaultMaxGroups  = 10_000
+	maxGroupMembers   = catalog.MaxTopicPartitions // one for each partition of the largest topic
+	MaxGroupID        = 1_024                      // bytes
 	minSessionTimeout = time.Second
 	maxSessionTimeout = 30 * time.Minute
 )
@@ -30,6 +31,7 @@ const (
 // groupSet.mu, and never while groupSet.mu is held.
 type groupSet struct {
 	logger  *slog.Logger
+	limit   int                // of groups
 	onEmpty func(group string) // called when a classic group loses its last member; may be nil
 
 	// mu guards the following fields.
@@ -40,8 +42,8 @@ type groupSet struct {
 	consumer map[string]*consumerGroup
 }
 
-func newGroupSet(logger *slog.Logger) *groupSet {
-	return &groupSet{logger: logger, classic: make(map[string]*classicGroup), consumer: make(map[string]*consumerGroup)}
+func newGroupSet(logger *slog.Logger, limit int) *groupSet {
+	return &groupSet{logger: logger, limit: limit, classic: make(map[string]*classicGroup), consumer: make(map[string]*consumerGroup)}
 }
 
 // ValidGroupID reports whether id is a valid group ID. IDs are stored as TEXT.
@@ -66,7 +68,7 @@ func (s *groupSet) classicGroup(id string, create bool) *classicGroup {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g := s.classic[id]
-	if g == nil && create && !s.closed && len(s.classic)+len(s.consumer) < maxGroups && s.consumer[id] == nil {
+	if g == nil && create && !s.closed && len(s.classic)+len(s.consumer) < s.limit && s.consumer[id] == nil {
 		g = newClassicGroup(s, id)
 		s.classic[id] = g
 	}
@@ -251,7 +253,7 @@ func (s *groupSet) consumerGroup(id string, create bool) (*consumerGroup, error)
 		return nil, errcode.New(errcode.UnknownMemberID, "the member is not in the group")
 	case s.classic[id] != nil:
 		return nil, errClassicGroup
-	case s.closed || len(s.classic)+len(s.consumer) >= maxGroups:
+	case s.closed || len(s.classic)+len(s.consumer) >= s.limit:
 		return nil, errcode.New(errcode.CoordinatorNotAvailable, "there are too many groups")
 	}
 	g = &consumerGroup{id: id, state: consumergroup.New(consumerLimits())}

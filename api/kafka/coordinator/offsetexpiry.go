@@ -27,17 +27,24 @@ import (
 const (
 	// OffsetsRetention is Kafka's offsets.retention.minutes.
 	OffsetsRetention = 7 * 24 * time.Hour
-	// expiryInterval is the time between two passes over all groups.
+	// expiryInterval is the shortest time between two passes over all groups.
 	expiryInterval = 10 * time.Minute
 	// OffsetsPerStep is the number of offsets after which a step stops at the end of a group.
 	OffsetsPerStep = 2000
 )
+
+// pauseAfter returns the time between a pass of so many steps and the next. It grows with the pass, so that
+// unused groups do not raise the idle cost, and stays small compared to OffsetsRetention.
+func pauseAfter(steps int) time.Duration {
+	return min(max(time.Duration(steps)*time.Minute, expiryInterval), OffsetsRetention/28)
+}
 
 // offsetExpiry tracks a pass over all groups. It is not safe for concurrent use.
 type offsetExpiry struct {
 	ended time.Time // when the last pass ended
 	reset int64     // the last reset of the log's time that a pass has handled
 	after string    // the last group that the pass has checked, empty at its start
+	steps int       // of the pass, or of the last one between passes
 }
 
 // step processes the next groups if a pass is due.
@@ -46,9 +53,13 @@ func (e *offsetExpiry) step(ctx context.Context, c *Coordinator) {
 	if reset := c.o.Log.ResetAt(); reset != e.reset && now.Sub(time.UnixMicro(reset)) < expiryInterval {
 		*e = offsetExpiry{reset: reset} // start a pass now, to redate the offsets
 	}
-	if !clock.Elapsed(e.ended, now, expiryInterval) {
-		return
+	if e.after == "" {
+		if !clock.Elapsed(e.ended, now, pauseAfter(e.steps)) {
+			return
+		}
+		e.steps = 0
 	}
+	e.steps++
 	last, err := c.ExpireOffsets(ctx, e.after)
 	if err != nil {
 		c.o.Logger.Warn("kafka: offsets of groups that nobody uses stay", "error", err)

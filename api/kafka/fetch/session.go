@@ -1,8 +1,10 @@
 package fetch
 
 import (
+	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -77,6 +79,7 @@ type sessionCache struct {
 	byID   map[int32]*fetchSession
 	byUser map[sessionUser]int // bytes
 	bytes  int
+	swept  time.Time // when idle sessions were last removed
 }
 
 func newFetchSessions(c clock.Clock, limit int) *sessionCache {
@@ -128,11 +131,7 @@ func (c *sessionCache) replace(q *kmsg.FetchRequest, s *fetchSession) {
 		return
 	}
 	s.used = c.clock.Now()
-	for _, other := range c.byID {
-		if !other.busy && s.used.Sub(other.used) > sessionIdle {
-			c.removeLocked(other)
-		}
-	}
+	c.removeIdleLocked(s.used)
 	if !c.makeRoomLocked(s) {
 		return
 	}
@@ -141,6 +140,20 @@ func (c *sessionCache) replace(q *kmsg.FetchRequest, s *fetchSession) {
 	}
 	c.byID[s.id] = s
 	c.chargeLocked(s, sessionBytes+s.bytes)
+}
+
+// removeIdleLocked removes the idle sessions, at most once a second: a consumer that got no session asks
+// again with each request.
+func (c *sessionCache) removeIdleLocked(now time.Time) {
+	if !clock.Elapsed(c.swept, now, time.Second) {
+		return
+	}
+	c.swept = now
+	for _, s := range c.byID {
+		if !s.busy && now.Sub(s.used) > sessionIdle {
+			c.removeLocked(s)
+		}
+	}
 }
 
 // resume finds the session of an incremental request. The sessions of other users do not exist.
@@ -181,19 +194,26 @@ func (c *sessionCache) makeRoomLocked(s *fetchSession) bool {
 	}
 	need := sessionBytes + s.bytes - s.charged
 	for c.bytes+need > c.limit {
-		var victim *fetchSession
-		for _, other := range c.byID {
-			greedy := c.byUser[other.user] > c.byUser[s.user]+need
-			if greedy && (victim == nil || other.used.Before(victim.used)) {
-				victim = other
-			}
-		}
+		victim := c.victimLocked(c.byUser[s.user] + need)
 		if victim == nil {
 			return false
 		}
 		c.removeLocked(victim)
 	}
 	return true
+}
+
+// victimLocked returns the least recently used session of the users who have more than so many bytes, or nil.
+func (c *sessionCache) victimLocked(bytes int) (victim *fetchSession) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(c.byUser)), func(n int) bool { return n > bytes }) {
+		return nil // there are far fewer users than sessions
+	}
+	for _, s := range c.byID {
+		if c.byUser[s.user] > bytes && (victim == nil || s.used.Before(victim.used)) {
+			victim = s
+		}
+	}
+	return victim
 }
 
 func (c *sessionCache) chargeLocked(s *fetchSession, bytes int) {

@@ -2,9 +2,28 @@ package protocol
 
 import (
 	"encoding/binary"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+// responseBuffers pools the buffers of responses, so that an idle connection holds none.
+var responseBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// maxPooledResponse is the largest buffer in responseBuffers.
+const maxPooledResponse = 64 << 10
+
+// WriteResponse passes the pieces of EncodeResponse to write, which must not retain them.
+func WriteResponse(write func([][]byte) error, correlation int32, flexible bool, r kmsg.Response) error {
+	buf, _ := responseBuffers.Get().(*[]byte)
+	all := EncodeResponse(*buf, correlation, flexible, r)
+	*buf = all[0][:0]
+	err := write(all)
+	if cap(*buf) <= maxPooledResponse {
+		responseBuffers.Put(buf)
+	}
+	return err
+}
 
 // EncodeResponse returns the frame of r in pieces. The first piece reuses the memory of buf, and the
 // others may refer to the records in r.

@@ -16,6 +16,9 @@ import (
 
 // Set validates and changes a setting. A nil value restores its default.
 func Set(t *catalog.TopicChange, name string, value *string) error {
+	if name == configTTL {
+		return setTTL(t, value)
+	}
 	s := settingNamed(name)
 	if s == nil {
 		return errcode.New(errcode.InvalidConfig, "unknown topic config name: "+name)
@@ -41,7 +44,8 @@ func Set(t *catalog.TopicChange, name string, value *string) error {
 	return nil
 }
 
-// Replace sets the given settings, and resets all others to their defaults.
+// Replace sets the given settings, and resets all others to their defaults. It keeps a TTL that is not
+// given, because programs that were written for Apache Kafka do not know that setting.
 func Replace(t *catalog.TopicChange, configs []kmsg.AlterConfigsRequestResourceConfig) error {
 	clear(t.Config)
 	for _, c := range configs {

@@ -183,26 +183,38 @@ func Number(t *catalog.Table, name string) int64 {
 	return n
 }
 
-// Describe lists the settings of the topic of t, given the server's default retention. Those of a SQL
-// table are read-only.
-func Describe(t *catalog.Table, defaults limit.Retention) []kmsg.DescribeConfigsResponseResourceConfig {
-	all := make([]kmsg.DescribeConfigsResponseResourceConfig, 0, len(topicSettings))
+// Defaults has the server's settings for topics that have none of their own.
+type Defaults struct {
+	Retention limit.Retention
+	TTL       limit.Duration // 0: unlimited
+}
+
+// Describe lists the settings of the topic of t. Those of a SQL table are read-only.
+func Describe(t *catalog.Table, defaults Defaults) []kmsg.DescribeConfigsResponseResourceConfig {
+	all := make([]kmsg.DescribeConfigsResponseResourceConfig, 0, len(topicSettings)+1)
 	for i := range topicSettings {
-		value, own := settingInForce(t, &topicSettings[i], defaults)
-		c := kmsg.NewDescribeConfigsResponseResourceConfig()
-		c.Name, c.Value, c.IsDefault, c.ReadOnly = topicSettings[i].name, &value, !own, t.Topic == nil
-		c.Source = kmsg.ConfigSourceDefaultConfig
-		if own {
-			c.Source = kmsg.ConfigSourceDynamicTopicConfig
-		}
-		all = append(all, c)
+		value, own := settingInForce(t, &topicSettings[i], defaults.Retention)
+		all = append(all, describe(t, topicSettings[i].name, value, own))
+	}
+	if t.Topic != nil {
+		all = append(all, describeTTL(t, defaults))
 	}
 	return all
 }
 
+func describe(t *catalog.Table, name, value string, own bool) kmsg.DescribeConfigsResponseResourceConfig {
+	c := kmsg.NewDescribeConfigsResponseResourceConfig()
+	c.Name, c.Value, c.IsDefault, c.ReadOnly = name, &value, !own, t.Topic == nil
+	c.Source = kmsg.ConfigSourceDefaultConfig
+	if own {
+		c.Source = kmsg.ConfigSourceDynamicTopicConfig
+	}
+	return c
+}
+
 // settingInForce returns the value of a setting, and whether it is the topic's own. Retention comes
 // from the options of the table, which both Kafka clients and SQL set, or else from the server. The
-// TTL is not shown: a client that writes the settings back would make it the retention.
+// TTL does not count: a client that writes the settings back would make it the retention.
 func settingInForce(t *catalog.Table, setting *topicSetting, defaults limit.Retention) (value string, own bool) {
 	var config map[string]string
 	if t.Topic != nil {

@@ -24,6 +24,10 @@ type (
 	Count int64
 )
 
+// WithRetention is the TTL of a topic whose rows expire with its retention. It is stored like any other
+// duration, so an older release treats it as a TTL that never ends.
+const WithRetention Duration = Unlimited - 1
+
 // Setting returns l as a setting says it: 0 for Unlimited.
 func Setting[L ~int64](l L) int64 {
 	if l == Unlimited {

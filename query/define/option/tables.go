@@ -42,6 +42,10 @@ func (s *Tables) Set(def *catalog.Table, o parse.Option) (err error) {
 			return s.CheckSharding(o.Value)
 		}
 	case "ttl":
+		if def.Topic != nil {
+			def.Options.TTL, err = TopicTTL(o)
+			break
+		}
 		def.Options.TTL, err = Duration(o)
 	case "retention":
 		if strings.EqualFold(o.Value, unlimited) {

@@ -109,6 +109,21 @@ func history(o parse.Option) (limit.Duration, error) {
 	return d, err
 }
 
+// TopicTTL reads the option ttl of a topic, which is 0 for the server's default.
+func TopicTTL(o parse.Option) (limit.Duration, error) {
+	switch strings.ToLower(o.Value) {
+	case unlimited:
+		return limit.Unlimited, nil
+	case "retention":
+		return limit.WithRetention, nil
+	}
+	d, err := Duration(o)
+	if err != nil || d < 0 {
+		return 0, Invalid(o, "a duration, 'retention' or 'unlimited'").WithHint("write a duration as '36h', '7 days' or a number of seconds")
+	}
+	return d, nil
+}
+
 // localRetention reads the value of the option local_retention, which is 0 for no limit.
 func localRetention(o parse.Option) (limit.Duration, error) {
 	if strings.EqualFold(o.Value, unlimited) {
