@@ -109,6 +109,8 @@ func (s *Server) openSubscriptions(context.Context) error {
 		BufferBytes:  int(s.config.Limits.Subscriber),
 		TotalBytes:   int(s.config.Limits.Subscribers),
 		ResultBytes:  int(s.config.Limits.LiveResult),
+		Memory:       s.memory,
+		Admission:    s.admission,
 		Node:         uint64(s.config.Cluster.NodeID),
 		Cluster:      s.cluster.ID(),
 		Origin:       origin,

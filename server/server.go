@@ -175,6 +175,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 		WithLabelValues(s.version, runtime.Version()).Set(1)
 	s.admission = admission.NewMonitor(s.logger.With("part", "admission"), s.metrics)
 	s.memory = admission.NewMemoryBudget(s.admission, int64(s.config.RequestMemory()))
+	s.memory.Register(s.metrics)
 	if err := inOrder(ctx, s.openIssuers, s.listen, s.limitConnections, s.openCertificates, s.openProfiler); err != nil {
 		return err
 	}

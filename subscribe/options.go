@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
@@ -40,6 +41,10 @@ type Options struct {
 	TotalBytes int
 	// ResultBytes is the approximate memory limit for the result of one query, default 16 MiB.
 	ResultBytes int
+	// Memory limits the results of all queries together. If it is nil, there is no limit.
+	Memory *admission.MemoryBudget
+	// Admission receives the waits of scans. It may be nil.
+	Admission *admission.Monitor
 	// Progress is the interval at which a subscriber without events receives the log's position,
 	// default 5 s.
 	Progress time.Duration

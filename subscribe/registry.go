@@ -60,7 +60,7 @@ func New(o Options) *Registry {
 		batches: event.Pool{BufferBytes: o.BufferBytes}, queries: compiled.Cache{Cluster: o.Cluster, Origin: o.Origin},
 	}
 	r.mu.subscriptions = make(map[string]*Subscription)
-	r.scanner = &scan.Scanner{Log: l, Materializer: m, RowsRead: r.metrics.rowsRead, Select: o.Select}
+	r.scanner = &scan.Scanner{Log: l, Materializer: m, RowsRead: r.metrics.rowsRead, Select: o.Select, Slots: scan.NewSlots(o.Admission)}
 	r.feeds = feed.NewHub(feed.Options{
 		Log: l, Materializer: m, Logger: o.Logger, Batches: &r.batches, Events: r.metrics.events, Attached: r.metrics.attached,
 		BufferBytes: o.BufferBytes, TotalBytes: o.TotalBytes, Progress: o.Progress,
@@ -69,11 +69,11 @@ func New(o Options) *Registry {
 		func() float64 { return float64(r.feeds.Backlog()) })
 	r.results = shared.New(shared.Options{
 		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, Watches: r.watches,
-		BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Progress: o.Progress,
+		BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Memory: o.Memory, Progress: o.Progress,
 	})
 	r.reruns = rerun.New(rerun.Options{
 		Log: l, Materializer: m, Evaluate: o.Evaluate, Registerer: o.Registerer, Watches: r.watches,
-		ResultBytes: o.ResultBytes, UserCores: o.UserCores, Progress: o.Progress,
+		ResultBytes: o.ResultBytes, Memory: o.Memory, UserCores: o.UserCores, Progress: o.Progress,
 	})
 	r.visibility = &visibility.Evaluator{
 		Log: l, Materializer: m, Callers: callers.New(m, o.Clock), Policies: policy.New(m, o.Log, o.Clock).Complete(), Feeds: r.feeds, Batches: &r.batches,

@@ -41,6 +41,7 @@ type rowSource struct {
 	resetReason  string                 // reason to start over; empty: none
 	view         *materializer.View     // source of initial
 	initial      scan.Initial           // still to be sent; nil: none
+	turns        scan.Turns             // of initial
 	readyDue     bool                   // Ready is still to be sent, after initial
 	from         log.Position           // the changes after it are to be sent
 	receivesFrom log.Position           // listener gets the events after it
@@ -119,7 +120,7 @@ func (s *rowSource) Advance(ctx context.Context) error {
 		case s.resetReason != "":
 			err = s.startOver(ctx)
 		case s.initial != nil:
-			done, failed := s.initial.Read(ctx, s.out.Batch(), s.out.Budget())
+			done, failed := s.readInitial(ctx)
 			if !done || failed != nil {
 				return failed
 			}
@@ -147,6 +148,20 @@ func (s *rowSource) Advance(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// readInitial adds initial rows, and reports whether they are complete.
+func (s *rowSource) readInitial(ctx context.Context) (done bool, err error) {
+	for paused := true; paused; paused = paused && !s.out.HasEvents() {
+		if !s.out.HasEvents() {
+			s.out.Release() // the wait for a slot may be long
+		}
+		paused, err = s.scanner.Step(ctx, &s.turns, func(ctx context.Context) (err error) {
+			done, err = s.initial.Read(ctx, s.out.Batch(), s.out.Budget())
+			return err
+		})
+	}
+	return done, err
 }
 
 // receive waits for events from the feed. If it returns none, Advance must continue.
@@ -373,5 +388,5 @@ func (s *rowSource) closeView() {
 	if err := s.view.Close(); err != nil {
 		s.options.Logger.Error("close view of live query", "id", s.entry.Key, "err", err)
 	}
-	s.view, s.initial = nil, nil
+	s.view, s.initial, s.turns = nil, nil, scan.Turns{}
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/scan"
 	"kalamlog.dev/kalam/subscribe/shared"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/visibility"
@@ -24,6 +25,7 @@ type tableQuery struct {
 	life     *lifetime
 	entry    *stored.Entry
 	out      *event.Buffer
+	client   context.Context //nolint:containedctx // of Subscribe, for its user and connection
 
 	guard         *visibility.Guard
 	listener      listener
@@ -58,7 +60,7 @@ var errLastRows = problem.New(problem.BadRequest, "last_rows is for queries whos
 
 // openTable opens s as a tableQuery. After an error, nothing remains open.
 func (s *Subscription) openTable(ctx context.Context, caller identity.Caller, statement *compiled.Statement, row *stored.Row) error {
-	q := &tableQuery{registry: s.registry, request: &s.request, life: &s.life, entry: s.entry, out: &s.out, subscribedDue: true}
+	q := &tableQuery{registry: s.registry, request: &s.request, life: &s.life, entry: s.entry, out: &s.out, client: ctx, subscribedDue: true}
 	if err := q.open(ctx, caller, statement, finder(caller, statement, s.request.Namespace), row); err != nil {
 		q.Close()
 		return err
@@ -139,7 +141,9 @@ func (s *tableQuery) openResult(compile func(*catalog.Catalog) (*compiled.Query,
 	if err != nil {
 		return err
 	}
-	s.source, err = r.results.Open(query, q.From, shared.Subscriber{Out: s.out, Guard: s.guard, Sent: s.entry.Sent, Snapshot: q.Snapshot, AtLeast: q.AtLeast})
+	s.source, err = r.results.Open(query, q.From, shared.Subscriber{
+		Client: s.client, Out: s.out, Guard: s.guard, Sent: s.entry.Sent, Snapshot: q.Snapshot, AtLeast: q.AtLeast,
+	})
 	return err
 }
 
@@ -163,7 +167,7 @@ func (s *tableQuery) next(ctx context.Context, work func(context.Context) error)
 }
 
 func (s *tableQuery) Advance(ctx context.Context) error {
-	err := s.advance(ctx)
+	err := s.advance(scan.WithClient(ctx, s.client))
 	if errors.Is(context.Cause(ctx), errStale) && event.IsEndOf(ctx, err) {
 		s.guard.MarkStale() // advance may have cleared it before the interruption, and must run again
 		return nil

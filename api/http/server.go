@@ -57,6 +57,7 @@ type Options struct {
 	IDs          *drafting.IDs              // required: the node's generator, for column defaults
 	Auth         *auth.Service              // required: authenticates callers
 	Audit        *audit.Log                 // records administrative actions; may be nil
+	Memory       *admission.MemoryBudget    // default: no limit
 	Clock        clock.Clock                // default: the system clock
 	Logger       *slog.Logger               // default: no logging
 	Registerer   prometheus.Registerer      // registers kalam_http_*; may be nil
@@ -205,7 +206,7 @@ func New(o Options) (*Server, error) {
 
 func (s *Server) createHandlers() {
 	o, timeout := &s.options, s.options.Limits.ClientTimeout
-	s.reader = &request.Reader{Log: o.Log, Auth: o.Auth, Quotas: s.quotas, Clock: o.Clock, ClientTimeout: timeout}
+	s.reader = &request.Reader{Log: o.Log, Auth: o.Auth, Quotas: s.quotas, Memory: o.Memory, Clock: o.Clock, ClientTimeout: timeout}
 	s.rows = &rowapi.Handler{
 		Engine: o.Engine, Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
 		Files: &fileprogram.Runner{Program: o.Files, MaxRow: o.Limits.Row}, Reader: s.reader, Metrics: s.metrics,

@@ -43,6 +43,7 @@ type conn struct {
 	reported map[string]string
 	block    block
 	objects  objects
+	memory   memory
 	skipping bool // until Sync, after an error
 	prepaid  bool // Parse has counted the request of the next Execute
 }
@@ -99,6 +100,8 @@ func (c *conn) closeSession() {
 
 // loop handles messages until the connection ends.
 func (c *conn) loop() {
+	c.memory.input, c.in.readLarge = c.server.Memory.NewInput(c.life, 0), c.readLarge
+	defer c.memory.free()
 	ctx, idle := c.cancellable(), true
 	for c.life.Err() == nil {
 		c.busy.Store(false)
@@ -109,11 +112,13 @@ func (c *conn) loop() {
 			ctx = c.cancellable()
 		}
 		if c.skipping && kind != 'S' && kind != 'X' {
+			c.memory.free()
 			continue
 		}
 		if err == nil {
 			err = c.handle(ctx, kind, body)
 		}
+		c.memory.endMessage(kind)
 		if c.life.Err() != nil {
 			return
 		}
@@ -133,6 +138,11 @@ func (c *conn) loop() {
 }
 
 func (c *conn) handle(ctx context.Context, kind byte, body []byte) error {
+	if kind == 'Q' || kind == 'P' || kind == 'B' {
+		if err := c.reserve(ctx, admission.StatementMemory(body)); err != nil {
+			return err
+		}
+	}
 	body, err := decodeTexts(c.session.Style().Encoding, kind, body)
 	if err != nil {
 		return err
@@ -253,6 +263,11 @@ func (c *conn) authorize(ctx context.Context, counted bool) error {
 
 // run runs a request in the session, within the limits of the server and the user.
 func (c *conn) run(ctx context.Context, r query.Request, out query.Sink) error {
+	if r.Task == nil { // the text may be that of a prepared statement
+		if err := c.reserve(ctx, admission.StatementMemory(r.SQL)); err != nil {
+			return err
+		}
+	}
 	ctx, done, err := c.server.Admit(ctx)
 	if err != nil {
 		return err

@@ -67,11 +67,18 @@ type copyIn struct {
 	copyStatement
 	conn   *conn
 	reader *copyformat.Reader
+	memory copyMemory
 	done   chan struct{}
 }
 
 func (in *copyIn) run(ctx context.Context, sql string) (int64, error) {
 	defer close(in.done)
+	s := in.conn.session
+	in.conn.memory.free()
+	defer in.conn.memory.free()
+	if s.Status() == query.Idle {
+		in.memory = copyMemory{input: in.conn.memory.input, steps: in.Steps || !in.Atomic && s.CopiesInSteps()}
+	}
 	task, out := &pgdriver.CopyFrom{Table: in.table, Steps: in.Steps, Atomic: in.Atomic, Open: in.open}, &rowWriter{conn: in.conn}
 	err := withoutPosition(in.conn.run(ctx, query.Request{SQL: sql, Task: task}, out))
 	if task.Failure == nil {
@@ -98,8 +105,13 @@ func (in *copyIn) open(ctx context.Context, columns []pgvalue.Column) (_ write.S
 	}
 	context.AfterFunc(ctx, in.endIfStalled)
 	c.send(copyResponse(in.Format, len(columns)))
+	waiting := c.withLocks(ctx)
 	return func() ([]datum.Value, int64, error) {
+		before := data.read
 		values, err := in.reader.Read()
+		if err == nil {
+			err = in.memory.add(waiting, data.read-before)
+		}
 		return values, in.reader.Line, err
 	}, c.flush()
 }
@@ -126,6 +138,7 @@ func (e *contextError) Unwrap() error { return e.error }
 type copyData struct {
 	receive func() (kind byte, body []byte, err error)
 	rest    []byte
+	read    int // bytes so far
 	err     error
 }
 
@@ -145,7 +158,7 @@ func (d *copyData) Read(p []byte) (int, error) {
 		}
 	}
 	n := copy(p, d.rest)
-	d.rest = d.rest[n:]
+	d.rest, d.read = d.rest[n:], d.read+n
 	return n, d.err
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -75,6 +76,7 @@ func (x extended) bind(ctx context.Context, body []byte) error {
 		return err
 	}
 	p := &portal{statement: st, columns: st.columns, formats: m.ResultFormatCodes, options: cursorNoScroll, bytes: len(body) + st.bytes}
+	p.memory = admission.StatementMemory(body) + admission.StatementMemory(st.sql)
 	if p.params, err = x.decodeParams(&m, st); err != nil {
 		return err
 	}
@@ -157,6 +159,11 @@ func (x extended) execute(ctx context.Context, body []byte) error {
 	}
 	if err != nil {
 		return err
+	}
+	if !p.started {
+		if err := x.reserve(ctx, p.memory); err != nil {
+			return err
+		}
 	}
 	o, err := p.execute(ctx, x.conn, max(0, int64(int32(m.MaxRows))), alone)
 	if err == nil {

@@ -31,8 +31,9 @@ type portal struct {
 	options   int32
 
 	created time.Time
-	serial  int // its place in the order of creation
-	bytes   int // counted against maxObjectBytes
+	serial  int   // its place in the order of creation
+	bytes   int   // counted against maxObjectBytes
+	memory  int64 // that it needs to run
 
 	started, failed bool
 	tag             string

@@ -25,12 +25,15 @@ type reader struct {
 	*bufio.Reader
 	unread int          // bytes of the current message
 	large  bytes.Buffer // for a body that does not fit in Reader
+
+	// readLarge replaces large after the start-up, except for CopyData.
+	readLarge func(body io.Reader, length int) ([]byte, error)
 }
 
 func newReader(r io.Reader) *reader { return &reader{Reader: bufio.NewReaderSize(r, readBufferBytes)} }
 
 // next returns a message whose body is valid until the next call of any method. It splits large
-// CopyData messages. After errOversized, skip must be called.
+// CopyData messages. After errOversized or problem.Overloaded, skip must be called.
 func (r *reader) next(limit int) (kind byte, body []byte, err error) {
 	if kind = 'd'; r.unread == 0 {
 		header, err := r.take(headerBytes)
@@ -48,6 +51,14 @@ func (r *reader) next(limit int) (kind byte, body []byte, err error) {
 		n = min(n, copyPartBytes)
 	} else if r.large = (bytes.Buffer{}); n > limit {
 		return kind, nil, errOversized
+	}
+	if kind != 'd' && n > r.Size() && r.readLarge != nil {
+		rest := &io.LimitedReader{R: r.Reader, N: int64(n)}
+		if body, err = r.readLarge(rest, n); err == nil && rest.N > 0 {
+			err = io.ErrUnexpectedEOF
+		}
+		r.unread = int(rest.N)
+		return kind, body, err
 	}
 	r.unread -= n
 	body, err = r.take(n)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
@@ -36,6 +37,8 @@ type Options struct {
 	Registerer prometheus.Registerer
 	// Admit waits until the caller in ctx may run a statement. done takes the statement's error.
 	Admit func(ctx context.Context) (_ context.Context, done func(error), err error)
+	// Memory may be nil.
+	Memory *admission.MemoryBudget
 	// TLS may be nil. Otherwise, clients must use it.
 	TLS *tls.Config
 

@@ -102,6 +102,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 		return withoutPosition(err)
 	}
 	defer live.Close()
+	c.memory.free()
 	commits := live.Commits()
 	for err = out.Begin(rows.describe()); err == nil; {
 		err = forward(ctx, commits, rows)

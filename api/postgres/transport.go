@@ -56,6 +56,10 @@ func (t *transport) receive(ctx context.Context) (kind byte, body []byte, err er
 		if err = t.in.skip(); err == nil {
 			return kind, nil, errOversized.WithHint("the limit is %s (limits.body); use COPY for many rows", size.Bytes(t.maxMessage))
 		}
+	} else if refusal := err; err != nil && problem.Is(refusal, problem.Overloaded) {
+		if err = t.in.skip(); err == nil {
+			return kind, nil, refusal
+		}
 	}
 	if err != nil {
 		return 0, nil, t.lost(err)

@@ -4,11 +4,17 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"kalamlog.dev/kalam/internal/system/metric"
 )
 
 const (
-	negligible    = 64 << 10 // bytes that a request may use without a reservation
-	largestMedium = 1 << 20  // bytes of a reservation in the medium lane
+	// Negligible is the number of bytes that a request may use without a reservation.
+	Negligible = 64 << 10
+
+	largestMedium = 1 << 20 // bytes of a reservation in the medium lane
 
 	// MemoryPatience is how long a request waits for memory if its client can be told to retry.
 	MemoryPatience = 5 * time.Second
@@ -24,7 +30,9 @@ type MemoryBudget struct {
 	limit   int64
 	monitor *Monitor
 
-	input     *memoryLane // see Input
+	input, bulk *memoryLane // see Input
+	bulkTurn    *Gate       // is held by the Input in bulk
+
 	medium    *memoryLane
 	large     *memoryLane // shrinks as the live results grow
 	oversized *memoryLane // for one request at a time
@@ -40,8 +48,8 @@ func NewMemoryBudget(m *Monitor, limit int64) *MemoryBudget {
 		return nil
 	}
 	b := &MemoryBudget{limit: limit, monitor: m, byUser: map[user]int64{}}
-	b.input, b.medium = newMemoryLane(m, limit/4), newMemoryLane(m, limit/8)
-	b.large, b.oversized = newMemoryLane(m, b.largeLimitLocked()), newMemoryLane(m, 0)
+	b.input, b.bulk, b.bulkTurn = newMemoryLane(m, limit/4), newMemoryLane(m, 0), newMemoryGate(m)
+	b.medium, b.large, b.oversized = newMemoryLane(m, limit/8), newMemoryLane(m, b.largeLimitLocked()), newMemoryLane(m, 0)
 	return b
 }
 
@@ -51,7 +59,7 @@ func (b *MemoryBudget) largeLimitLocked() int64 { return max(b.limit/8*5-b.resul
 // release. A request must not wait for a second reservation while it holds one. The errors are those of
 // Gate.Acquire.
 func (b *MemoryBudget) Reserve(ctx context.Context, bytes int64) (release func(), err error) {
-	if b == nil || bytes <= negligible {
+	if b == nil || bytes <= Negligible {
 		return func() {}, nil
 	}
 	lane, u := b.laneFor(bytes), userOf(ctx)
@@ -62,12 +70,19 @@ func (b *MemoryBudget) Reserve(ctx context.Context, bytes int64) (release func()
 	if spare, err = lane.acquire(ctx, u, bytes, spare); err != nil {
 		return nil, err
 	}
-	return sync.OnceFunc(func() {
-		lane.release(u, bytes)
-		if spare != nil {
-			spare.Release(1)
-		}
-	}), nil
+	return lane.releaser(u, bytes, spare), nil
+}
+
+// TryReserve is like Reserve, but returns nil instead of waiting.
+func (b *MemoryBudget) TryReserve(ctx context.Context, bytes int64) (release func()) {
+	if b == nil || bytes <= Negligible {
+		return func() {}
+	}
+	lane, u := b.laneFor(bytes), userOf(ctx)
+	if !lane.tryAcquire(u, bytes) {
+		return nil
+	}
+	return lane.releaser(u, bytes, nil)
 }
 
 func (b *MemoryBudget) laneFor(bytes int64) *memoryLane {
@@ -85,12 +100,25 @@ func (b *MemoryBudget) Used() (requests, results int64) {
 	if b == nil {
 		return 0, 0
 	}
-	for _, lane := range []*memoryLane{b.input, b.medium, b.large, b.oversized} {
+	for _, lane := range []*memoryLane{b.input, b.bulk, b.medium, b.large, b.oversized} {
 		requests += lane.node.Held()
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return requests, b.results
+}
+
+// Register registers the metrics of b.
+func (b *MemoryBudget) Register(r prometheus.Registerer) {
+	f := metric.New(r, "kalam_admission_")
+	f.GaugeFunc("request_bytes", "Memory that is reserved for statements and uploads.", func() float64 {
+		requests, _ := b.Used()
+		return float64(requests)
+	})
+	f.GaugeFunc("result_bytes", "Memory of the results of live queries.", func() float64 {
+		_, results := b.Used()
+		return float64(results)
+	})
 }
 
 type locksKey struct{}

@@ -50,8 +50,8 @@ func requireEmpty(t *testing.T, b *MemoryBudget) {
 	if requests, results := b.Used(); requests != 0 || results != 0 || len(b.byUser) > 0 {
 		t.Errorf("requests still hold %d bytes, and results %d", requests, results)
 	}
-	for _, l := range []*memoryLane{b.input, b.medium, b.large, b.oversized} {
-		if len(l.users) > 0 || l.spareForInput.Held()+l.spareForLocks.Held() > 0 {
+	for _, l := range []*memoryLane{b.input, b.bulk, b.medium, b.large, b.oversized} {
+		if len(l.users) > 0 || l.spareForInput.Held()+l.spareForLocks.Held()+b.bulkTurn.Held() > 0 {
 			t.Errorf("a lane still has %d users, or a spare is held", len(l.users))
 		}
 	}
@@ -121,7 +121,7 @@ func TestSmallerRequestsDoNotWaitForLargerOnes(t *testing.T) {
 				t.Errorf("requests of %d bytes get only %d bytes", piece, total)
 			}
 		}
-		if reserveWithin(ctx, t, b, negligible) == nil {
+		if reserveWithin(ctx, t, b, Negligible) == nil {
 			t.Error("a small request is refused")
 		}
 	})
@@ -183,7 +183,7 @@ func TestLiveResultsAreRefusedBeyondTheirShare(t *testing.T) {
 		for _, next := range []struct {
 			user  string
 			bytes int
-		}{{"ann", negligible}, {"bob", mib}, {"cy", mib}, {"dee", mib}} {
+		}{{"ann", Negligible}, {"bob", mib}, {"cy", mib}, {"dee", mib}} {
 			more := fill(connect(t.Context(), next.user), t, b, next.bytes)
 			if len(more) == 0 {
 				t.Errorf("%s gets no result of %d bytes", next.user, next.bytes)

@@ -82,7 +82,7 @@ func (a *MemoryAccount) userLimitLocked(n int64) int64 {
 	b := a.budget
 	others := b.results - b.byUser[a.user]
 	limit := (b.limit/4*3 - others) / 4 * 3
-	if !a.established && n > negligible {
+	if !a.established && n > Negligible {
 		limit -= limit / 8
 	}
 	return limit

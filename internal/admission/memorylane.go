@@ -131,3 +131,13 @@ func (l *memoryLane) release(u user, n int64) {
 	l.node.Release(n)
 	l.want(u, -n).Release(n)
 }
+
+// releaser returns an idempotent function that releases n bytes, and spare unless that is nil.
+func (l *memoryLane) releaser(u user, n int64, spare *Gate) func() {
+	return sync.OnceFunc(func() {
+		l.release(u, n)
+		if spare != nil {
+			spare.Release(1)
+		}
+	})
+}

@@ -28,6 +28,7 @@ type Session struct {
 	backend
 	manager *Manager
 	status  atomic.Int32
+	locking atomic.Bool
 
 	mu       sync.Mutex // held during a request
 	block    Block
@@ -70,6 +71,7 @@ func (s *Session) Publish() {
 	if s == nil {
 		return
 	}
+	s.locking.Store(s.block.tx != nil && s.block.tx.Locks.Mark() > 0 || s.block.local.Advisory.Lasting())
 	if s.status.Store(int32(s.block.Status())); s.visible.Load().Values != s.block.local.Settings.Values {
 		s.copySettings()
 	}
@@ -128,6 +130,9 @@ func (s *Session) Fail(ctx context.Context) {
 
 // Status returns the status after the last request.
 func (s *Session) Status() Status { return Status(s.status.Load()) }
+
+// HoldsLocks reports whether others may have to wait for the session after its last request.
+func (s *Session) HoldsLocks() bool { return s.locking.Load() }
 
 // Close waits for a running request, rolls back an open transaction, and releases the locks and
 // temporary objects. It is idempotent.

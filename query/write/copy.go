@@ -25,6 +25,14 @@ const (
 	copyStepBytes = 2 << 20
 )
 
+// EndsCopyBatch reports whether COPY commits the rows that it has collected, or without steps moves them to disk.
+func EndsCopyBatch(rows, bytes int, steps bool) bool {
+	if steps {
+		return rows == copyStepRows || bytes > copyStepBytes
+	}
+	return rows > maxInteractiveRows || bytes+rows*mutationOverhead > maxInteractiveBytes
+}
+
 // Source returns the next row of COPY FROM and its line, or io.EOF. The row is valid until the next call.
 type Source func() (values []datum.Value, line int64, err error)
 
@@ -91,9 +99,9 @@ func (c *copier) load(ctx context.Context, source Source) error {
 			return err
 		}
 		c.batch.lines = append(c.batch.lines, line)
-		if n := len(c.batch.lines); !c.Steps {
-			err = c.makeRoom(n > maxInteractiveRows || c.bytes+n*mutationOverhead > maxInteractiveBytes)
-		} else if n == copyStepRows || c.bytes > copyStepBytes {
+		if full := EndsCopyBatch(len(c.batch.lines), c.bytes, c.Steps); !c.Steps {
+			err = c.makeRoom(full)
+		} else if full {
 			err = c.flush(ctx)
 		}
 		if err != nil {

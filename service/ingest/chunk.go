@@ -38,6 +38,7 @@ type chunk struct {
 	first       int64  // number of its first row in the input, from 1
 	conditional []bool // which rows have a precondition; nil if none has
 	size        int
+	memory      int64           // counted in Loader.Memory
 	buffer      *mutationBuffer // backs batch.Mutations; nil if there are few
 
 	digest xxhash.Digest // hash of the input through this chunk, if there is an idempotency key

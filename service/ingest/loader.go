@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/format/charset"
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
@@ -39,6 +40,9 @@ type Loader struct {
 	Rejects *Rejects // receives invalid rows; if nil, the first invalid row ends the load
 
 	KeepFirst bool // see Result.First
+	// Memory counts the rows that wait to be written, and may be nil. Its Patience ends with the first
+	// write, after which a refusal would leave the load half done.
+	Memory *admission.Input
 
 	Result Result
 
@@ -80,7 +84,7 @@ func (in *Loader) writeChunks(ctx context.Context) error {
 	raw, err := in.nextRow()
 	for err == nil {
 		var c *chunk
-		c, raw, err = in.nextChunk(raw)
+		c, raw, err = in.nextChunk(ctx, raw)
 		if c == nil {
 			return err
 		}
@@ -129,7 +133,7 @@ func (in *Loader) onlyChunk() (*chunk, error) {
 		}
 		return nil, err
 	}
-	c, _, err := in.nextChunk(raw)
+	c, _, err := in.nextChunk(context.Background(), raw)
 	switch {
 	case errors.Is(err, io.EOF):
 		return c, nil
@@ -143,13 +147,16 @@ func (in *Loader) onlyChunk() (*chunk, error) {
 // nextChunk drafts rows into a chunk, starting with raw, until the chunk is full or the input ends
 // (io.EOF). It also returns the first row of the next chunk. If the input fails in the middle of a
 // chunk, no chunk is returned.
-func (in *Loader) nextChunk(raw []byte) (*chunk, []byte, error) {
+func (in *Loader) nextChunk(ctx context.Context, raw []byte) (*chunk, []byte, error) {
 	c := &chunk{batch: &mutation.Batch{Caller: in.Caller}, first: in.Rows.Rows()}
 	if in.Rejects != nil {
 		c.rejected = make(map[int]bool)
 	}
 	var err error
 	for err == nil && in.fits(c, raw) {
+		if failed := in.reserve(ctx, c, raw); failed != nil {
+			return nil, nil, failed
+		}
 		if failed := in.draft(c, raw); failed != nil {
 			if legacy := charset.CheckUTF8(raw); legacy != nil {
 				failed = legacy
@@ -263,6 +270,9 @@ func (in *Loader) FailedChunkMatches(table log.TableID, fingerprint uint64) bool
 // propose starts writing c, and finishChunk waits for the result. The last chunk of the input is
 // written synchronously.
 func (in *Loader) propose(ctx context.Context, c *chunk, last bool) {
+	if in.Memory != nil {
+		in.Memory.Patience = 0
+	}
 	if in.Order != nil {
 		c.batch.Propose = in.Order.ProposeOptions(last)
 	}
@@ -294,6 +304,7 @@ func (in *Loader) finishChunk() error {
 		return in.chunkError(w)
 	}
 	in.Result.add(w, in.KeepFirst)
+	in.Memory.Remove(w.chunk.memory)
 	w.chunk.release()
 	return nil
 }

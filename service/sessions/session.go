@@ -80,6 +80,9 @@ func (s *Session) leave() {
 // Status returns the status after the last request.
 func (s *Session) Status() query.Status { return s.sql.Status() }
 
+// HoldsLocks reports whether others may have to wait for the session after its last request.
+func (s *Session) HoldsLocks() bool { return s.sql.HoldsLocks() }
+
 // Close cancels a running request and rolls back an open transaction. It is idempotent.
 func (s *Session) Close(ctx context.Context) {
 	s.end()

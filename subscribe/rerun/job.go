@@ -53,6 +53,9 @@ func (q *query) retry(ctx context.Context, d demand, patient bool) (answer, erro
 	const attempts = 20
 	for n := 0; ; n++ {
 		a, err := q.obtain(ctx, &d)
+		if err == nil {
+			return a, q.reserveMemory(ctx, d.caller)
+		}
 		conflict := (problem.Is(err, problem.Serialization) || problem.Is(err, problem.Trimmed)) && (patient || n < attempts)
 		if !conflict && (!patient || !problem.Is(err, problem.Overloaded)) {
 			return a, err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/metric"
@@ -28,13 +29,14 @@ import (
 // Evaluator is query.Engine.Evaluate.
 type Evaluator func(context.Context, *read.LiveQuery, identity.Caller, read.Moment, result.Sink) (read.Evaluation, error)
 
-// Options configures Queries. Only Registerer may be zero.
+// Options configures Queries. Only Registerer and Memory may be zero.
 type Options struct {
 	Log          *changelog.Log
 	Materializer *materializer.Materializer
 	Watches      *watch.Hub
 	Evaluate     Evaluator
 	Registerer   prometheus.Registerer
+	Memory       *admission.MemoryBudget
 	ResultBytes  int           // memory limit of one result
 	UserCores    float64       // processor time of one user, as a number of cores
 	Progress     time.Duration // interval of Progress events
@@ -174,6 +176,7 @@ func (qs *Queries) release(q *query) {
 	if q.references > 0 {
 		return
 	}
+	q.closeAccount()
 	q.idle, q.idleSince, qs.idleBytes = qs.idle.PushBack(q), now(), qs.idleBytes+q.memory()
 	qs.evictLocked(time.Time{})
 	qs.scheduleSweepLocked()

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
@@ -32,8 +33,9 @@ type query struct {
 
 	mu      sync.Mutex
 	latest  *version
-	earlier []*content    // for subscribers that resume, oldest first
-	changed chan struct{} // is closed when latest is affected or replaced
+	earlier []*content               // for subscribers that resume, oldest first
+	changed chan struct{}            // is closed when latest is affected or replaced
+	account *admission.MemoryAccount // nil without references
 }
 
 // version is the result of one execution.
@@ -101,6 +103,28 @@ func (q *query) memory() int {
 		n += c.bytes
 	}
 	return n
+}
+
+// reserveMemory counts the results of q. The first caller since q was idle pays for them.
+func (q *query) reserveMemory(ctx context.Context, caller identity.Caller) error {
+	n := q.memory()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.account == nil {
+		q.account = q.node.options.Memory.NewAccount(identity.NewContext(ctx, caller))
+	}
+	if err := q.account.Resize(n); err != nil {
+		return err
+	}
+	q.account.Establish()
+	return nil
+}
+
+func (q *query) closeAccount() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.account.Close()
+	q.account = nil
 }
 
 // recall returns a recent content with a tag, or nil.

@@ -6,10 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/subscribe/event"
+	"kalamlog.dev/kalam/subscribe/result"
 )
 
 // Subscriber describes the recipient of a Reader's events.
@@ -30,7 +32,8 @@ type Reader struct {
 	caller  func() (identity.Caller, error)
 	query   *query
 	sender  sender
-	foreign bool // the version of sender was computed with other credentials
+	memory  *admission.MemoryAccount // of the initial rows in sender
+	foreign bool                     // the version of sender was computed with other credentials
 
 	job     *job      // nil: none is running
 	checked time.Time // when the last job that reports its position was started
@@ -66,6 +69,11 @@ func (qs *Queries) Open(ctx context.Context, request read.LiveQuery, sub Subscri
 	}
 	r.sender.moveTo(first, true)
 	r.basis.Store(first.basis)
+	r.memory = qs.options.Memory.NewAccount(ctx)
+	if err := r.memory.Resize(cap(r.sender.pending) * result.ChangeBytes); err != nil {
+		r.Close()
+		return nil, err
+	}
 	return r, nil
 }
 
@@ -123,6 +131,7 @@ func (r *Reader) Advance(ctx context.Context) error {
 		} else if r.sender.send() {
 			return nil
 		}
+		r.memory.Close()
 		latest, changed := r.query.current()
 		if r.job == nil {
 			r.startJob(caller, !allowed || latest != r.sender.version || latest.watch.IsAffected() || latest.basis.IsStale())
@@ -223,6 +232,7 @@ func (r *Reader) leave() {
 // Close must be called once.
 func (r *Reader) Close() {
 	r.closed.Store(true)
+	r.memory.Close()
 	r.node.snapshots.release(r.pin.Swap(nil))
 	r.leave()
 }

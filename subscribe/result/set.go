@@ -47,6 +47,9 @@ type Change struct {
 	From, To int
 }
 
+// ChangeBytes is the size of a Change, which shares its rows with the result.
+const ChangeBytes = 64
+
 // row is a row of a result.
 type row struct {
 	id   string        // unique within the result

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -24,6 +25,7 @@ type Scanner struct {
 	Log          *changelog.Log
 	Materializer *materializer.Materializer
 	RowsRead     prometheus.Counter // of keyed tables
+	Slots        *admission.Gate    // see Step; nil: no limit
 	// Select reads the rows of streams that have left the log. If it is nil, they are omitted.
 	Select func(ctx context.Context, sql string, row func([]datum.Value) error) error
 }

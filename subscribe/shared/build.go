@@ -31,6 +31,7 @@ type resultBuild struct {
 	changed *log.Tail         // changes before the view; nil: none, or all were read
 	old     map[string][]byte // rows at the earlier position, by scan.RowID; nil: no match
 	bytes   int               // size of old
+	turns   scan.Turns
 
 	choice  *scan.Choice // the alternatives to ordered scans; nil: the scans are final
 	skipped int          // rows of the scans that did not match
@@ -132,10 +133,8 @@ func (r *liveResult) continueBuild(ctx context.Context) ([]result.Change, error)
 		}
 	}
 	for len(b.scans) > 0 {
-		if done, err := b.scans[0].Each(ctx, r.addRow); err != nil {
+		if _, err := r.options.Scanner.Step(ctx, &b.turns, r.readScans); err != nil {
 			return nil, err
-		} else if done {
-			b.scans = b.scans[1:]
 		}
 	}
 	for id, raw := range b.old {
@@ -149,6 +148,18 @@ func (r *liveResult) continueBuild(ctx context.Context) ([]result.Change, error)
 	}
 	r.stopBuild()
 	return r.changes()
+}
+
+// readScans adds the rows of the view until ctx is done.
+func (r *liveResult) readScans(ctx context.Context) error {
+	for b := r.build; len(b.scans) > 0; {
+		if done, err := b.scans[0].Each(ctx, r.addRow); err != nil {
+			return err
+		} else if done {
+			b.scans = b.scans[1:]
+		}
+	}
+	return nil
 }
 
 // collectOldRows reads the changes between the earlier position and the view.

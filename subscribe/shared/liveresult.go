@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -22,8 +23,9 @@ type liveResult struct {
 	options *Options
 	query   *compiled.Query
 	output  *result.Result
-	started bool         // a build has started and was not abandoned
-	build   *resultBuild // the running build; nil: output is the result at `at`
+	memory  *admission.MemoryAccount // of output; empty while there are no subscribers
+	started bool                     // a build has started and was not abandoned
+	build   *resultBuild             // the running build; nil: output is the result at `at`
 	at      log.Position
 	tail    *log.Tail // of the changes after `at`; nil: not open
 	reserve int       // see result.Result.Reset
@@ -231,18 +233,22 @@ func (r *liveResult) changes() ([]result.Change, error) {
 	if err := r.checkMemory(); err != nil {
 		return nil, err
 	}
+	r.memory.Establish()
 	return r.output.Changes()
 }
 
-// checkMemory fails if the result exceeds its memory limit.
+// checkMemory fails if the result exceeds its own memory limit or that of the node.
 func (r *liveResult) checkMemory() error {
 	most := r.options.ResultBytes
 	if r.output.Memory() <= most {
-		return nil
+		return r.reserveMemory()
 	}
 	return problem.New(problem.BodyTooLarge, "the live result takes more than %d bytes of memory", most).
 		WithHint("narrow it with WHERE, have fewer groups or a smaller LIMIT, or raise limits.live_result")
 }
+
+// reserveMemory counts the result, and a quarter more for its earlier versions and their changes.
+func (r *liveResult) reserveMemory() error { return r.memory.Resize(r.output.Memory() / 4 * 5) }
 
 // close releases the result's inputs. A complete result can be advanced again. A running build is
 // abandoned and must start again, because output has only some of the rows. close is idempotent.

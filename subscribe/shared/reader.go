@@ -3,6 +3,7 @@ package shared
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -20,6 +21,7 @@ type Guard interface {
 
 // Subscriber describes the recipient of a Reader's events.
 type Subscriber struct {
+	Client   context.Context //nolint:containedctx // identifies its user
 	Out      *event.Buffer
 	Guard    Guard
 	Sent     func() log.Position // returns the cursor of the last event sent
@@ -39,6 +41,8 @@ type Reader struct {
 	began     log.Position  // log position at the start; no older result is sent
 	behind    bool          // resumed before Subscriber.AtLeast, so Ready is deferred
 
+	memory *admission.MemoryAccount // of restoring, or of the initial rows in pending
+
 	resetReason    string          // reason to start over; empty: none
 	pending        []result.Change // changes still to be sent
 	pendingInitial bool            // pending holds initial rows
@@ -49,7 +53,8 @@ type Reader struct {
 // Open returns a reader of the result of q. If from is not nil, the subscriber has the result at that
 // position. The caller must close the reader, even after an error.
 func (r *Results) Open(q *compiled.Query, from *log.Position, sub Subscriber) (*Reader, error) {
-	reader := &Reader{sub: sub, results: r, query: q, shared: r.acquire(q), began: r.options.Log.Position()}
+	reader := &Reader{sub: sub, results: r, query: q, shared: r.acquire(sub.Client, q), began: r.options.Log.Position()}
+	reader.memory = r.options.Memory.NewAccount(sub.Client)
 	reader.pin.moveTo(reader.shared)
 	if from == nil {
 		reader.startAtPresent()
@@ -61,6 +66,7 @@ func (r *Results) Open(q *compiled.Query, from *log.Position, sub Subscriber) (*
 		return reader, nil
 	}
 	reader.sent.until, reader.restoring = *from, newLiveResult(&r.options, q)
+	reader.restoring.memory = reader.memory
 	return reader, reader.resetIfTrimmed(reader.restoring.startBuildAt(*from))
 }
 
@@ -127,7 +133,7 @@ func (r *Reader) startOver(reason string) {
 // The subscriber receives the difference or, if other events are still unsent, starts over.
 func (r *Reader) replace(query *compiled.Query) {
 	before := r.shared
-	r.query, r.shared = query, r.results.acquire(query)
+	r.query, r.shared = query, r.results.acquire(r.sub.Client, query)
 	r.pin.moveTo(r.shared)
 	r.results.release(before)
 	if r.restoring != nil || len(r.pending) > 0 || r.closing != "" || !r.readySent {
@@ -189,6 +195,7 @@ func (r *Reader) emit() {
 			r.behind = false
 		}
 		r.pending, r.closing, r.pendingInitial = nil, "", false
+		r.memory.Close()
 	}
 }
 
@@ -208,6 +215,7 @@ func (r *Reader) stopRestoring() {
 		r.restoring.close()
 		r.restoring = nil
 	}
+	r.memory.Close()
 }
 
 // follow waits until the result has changed. If the progress interval passes without a change, it
@@ -242,6 +250,7 @@ func (r *Reader) follow(ctx context.Context) error {
 		r.readySent, r.closing = true, event.Ready
 		if r.sub.Snapshot {
 			r.pendingInitial, r.pending = true, before.rows.Diff(now.rows)
+			return r.memory.Resize(cap(r.pending) * result.ChangeBytes)
 		}
 	case before.number > 0 && before.number == now.number-1:
 		r.pending, r.closing = now.changes, event.Progress

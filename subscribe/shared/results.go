@@ -4,11 +4,13 @@
 package shared
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -18,13 +20,14 @@ import (
 	"kalamlog.dev/kalam/subscribe/watch"
 )
 
-// Options configures Results. All fields are required.
+// Options configures Results. Only Memory may be zero.
 type Options struct {
 	Log          *changelog.Log
 	Materializer *materializer.Materializer
 	Logger       *slog.Logger
 	Scanner      *scan.Scanner
 	Watches      *watch.Hub
+	Memory       *admission.MemoryBudget
 	BufferBytes  int           // memory limit of one subscriber
 	ResultBytes  int           // memory limit of one result
 	Progress     time.Duration // interval of Progress events
@@ -70,19 +73,27 @@ func (r *Results) FollowCatalog(c *catalog.Catalog) {
 	r.evictLocked(c)
 }
 
-// acquire returns the result of q, which all subscribers of q share. The caller must release
-// it.
-func (r *Results) acquire(q *compiled.Query) *sharedResult {
+// acquire returns the result of q, which all subscribers of q share. Its memory is charged to
+// the client of the first one. The caller must release it.
+func (r *Results) acquire(client context.Context, q *compiled.Query) *sharedResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.mu.results[q]
+	if s != nil && s.users == 0 {
+		r.mu.idle = slices.DeleteFunc(r.mu.idle, func(idle *sharedResult) bool { return idle == s })
+		s.result.memory = r.options.Memory.NewAccount(client)
+		if s.result.reserveMemory() != nil {
+			s = nil // its build is refused, unless there is room by then
+		} else {
+			s.result.memory.Establish()
+		}
+	}
 	if s == nil {
 		s = newSharedResult(newLiveResult(&r.options, q), &r.pinning)
+		s.result.memory = r.options.Memory.NewAccount(client)
 		r.mu.results[q] = s
 	}
-	if s.users++; s.users == 1 {
-		r.mu.idle = slices.DeleteFunc(r.mu.idle, func(idle *sharedResult) bool { return idle == s })
-	}
+	s.users++
 	return s
 }
 
@@ -96,6 +107,7 @@ func (r *Results) release(s *sharedResult) {
 		return
 	}
 	s.result.close()
+	s.result.memory.Close()
 	if r.mu.results[s.query] != s || !s.result.complete() {
 		r.removeLocked(s)
 		return

@@ -124,7 +124,7 @@ func (unrestricted) ReadBy() log.Position { return log.Position{} }
 
 func (r *rig) open(q *compiled.Query, from *log.Position, snapshot bool) *Reader {
 	reader, err := r.results.Open(q, from, Subscriber{
-		Out: &event.Buffer{Pool: &event.Pool{BufferBytes: 1 << 20}}, Guard: unrestricted{}, Snapshot: snapshot,
+		Client: r.t.Context(), Out: &event.Buffer{Pool: &event.Pool{BufferBytes: 1 << 20}}, Guard: unrestricted{}, Snapshot: snapshot,
 		Sent: func() log.Position { return log.Position{} },
 	})
 	r.t.Cleanup(reader.Close)

@@ -112,6 +112,7 @@ func (s *sharedResult) work(ctx context.Context, moved <-chan struct{}) error {
 	}
 	if err != nil {
 		s.result.started = false // a failed result is incomplete and must not be cached
+		s.result.memory.Close()  // at once, so that results that grow together do not all fail
 	}
 	s.publish(changes, err)
 	if ctx.Err() != nil {

@@ -144,20 +144,35 @@ const slowBody = time.Second
 // JSON decodes a body of at most limit bytes into v. shape is an example of a valid body for
 // error hints.
 func (s *Reader) JSON(c echo.Context, limit int64, v any, shape string) error {
-	began := s.Clock.Now()
+	raw, release, err := s.Buffer(c, limit)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return ParseJSON(raw, v, "body", shape)
+}
+
+// Buffer reads a body of at most limit bytes, whose memory is counted until release is called.
+func (s *Reader) Buffer(c echo.Context, limit int64) (raw []byte, release func(), err error) {
+	ctx, began := c.Request().Context(), s.Clock.Now()
 	in, done, err := s.Body(c, limit)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	defer done()
-	raw, err := io.ReadAll(in)
+	memory := s.NewInput(ctx)
+	raw, _, err = memory.ReadAll(ctx, in, c.Request().ContentLength)
 	if err == nil && s.Clock.Now().Sub(began) > slowBody {
-		err = s.CheckCallerAgain(c.Request().Context())
+		err = s.CheckCallerAgain(ctx)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		return raw, memory.Close, nil
 	}
-	return ParseJSON(raw, v, "body", shape)
+	memory.Close()
+	if problem.Is(err, problem.Overloaded) {
+		_, _ = io.Copy(io.Discard, in) // many clients read no response until they have sent everything
+	}
+	return nil, nil, err
 }
 
 // ParseJSON decodes one JSON object into v. what names raw in error messages. An unknown member is

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -23,6 +24,7 @@ type Reader struct {
 	Log           *log.Log
 	Auth          *auth.Service
 	Quotas        *quota.Quotas
+	Memory        *admission.MemoryBudget
 	Clock         clock.Clock
 	ClientTimeout time.Duration // how long a client may send nothing
 }

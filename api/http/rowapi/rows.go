@@ -115,9 +115,16 @@ func (s *Handler) newLoader(c echo.Context) (in *ingest.Loader, done func(), err
 	if err != nil {
 		return nil, nil, err
 	}
+	memory, release, err := s.uploadMemory(r, atomic)
+	if err != nil {
+		closeBody()
+		return nil, nil, err
+	}
+	body = &bufferCounter{body: body, ctx: r.Context(), memory: memory}
 	buf := response.TakeBuffer()
 	rows, endRows, err := s.rowsOf(r.Context(), format, body, *buf, drafter.Table)
 	if err != nil {
+		release()
 		closeBody()
 		return nil, nil, err
 	}
@@ -131,11 +138,12 @@ func (s *Handler) newLoader(c echo.Context) (in *ingest.Loader, done func(), err
 	}
 	in = &ingest.Loader{
 		Rows: rows, CSV: format.csv, Drafter: drafter, Write: s.writeWith(check), Key: key, Scope: scope, Caller: caller.Name, Atomic: atomic,
-		Order: writeorder.FromContext(r.Context()), Rejects: rejects, KeepFirst: returnsGenerated(drafter),
+		Order: writeorder.FromContext(r.Context()), Rejects: rejects, KeepFirst: returnsGenerated(drafter), Memory: memory,
 	}
 	return in, func() {
 		endRows()
 		response.ReleaseBuffer(buf)
+		release()
 		closeBody()
 	}, nil
 }

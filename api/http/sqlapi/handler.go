@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
+	"github.com/tidwall/gjson"
 
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/http/sink"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -59,7 +61,9 @@ func WithSocket(ctx context.Context) context.Context {
 // results are streamed while the statement runs, so the server buffers only a part of them.
 func (s *Handler) Run(c echo.Context) error {
 	var w wire.SQLRequest
-	if err := s.Reader.JSON(c, s.Reader.BodyLimit(c.Request().Context(), s.MaxBody), &w, sqlShape); err != nil {
+	release, err := s.read(c, &w)
+	defer release()
+	if err != nil {
 		return s.rejectSQL(c, &w, err)
 	}
 	q, err := s.sqlRequest(c, w)
@@ -82,6 +86,27 @@ func (s *Handler) Run(c echo.Context) error {
 		return results.Fail(err)
 	}
 	return results.Finish()
+}
+
+// read decodes a request once it has the memory to run. release must be called even after an error.
+func (s *Handler) read(c echo.Context, w *wire.SQLRequest) (release func(), err error) {
+	ctx, release := c.Request().Context(), func() {}
+	raw, done, err := s.Reader.Buffer(c, s.Reader.BodyLimit(ctx, s.MaxBody))
+	if err != nil {
+		return release, err
+	}
+	defer done()
+	if bytes := admission.StatementMemory(raw); bytes > admission.Negligible {
+		id := gjson.GetBytes(raw, "session").Str
+		if session, err := s.Sessions.Find(ctx, id); err == nil && session.HoldsLocks() {
+			ctx = admission.WithLocks(ctx)
+		}
+		if release, err = s.Reader.Reserve(ctx, bytes); err != nil {
+			w.Session = id
+			return func() {}, err
+		}
+	}
+	return release, request.ParseJSON(raw, w, "body", sqlShape)
 }
 
 func (s *Handler) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request, err error) {

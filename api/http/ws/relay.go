@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/tidwall/gjson"
 
+	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/http/rowapi"
 	"kalamlog.dev/kalam/api/wire"
@@ -30,8 +31,13 @@ const writesShape = `{"writes": [{"type": "rows", "table": "t", "body": [...]}, 
 // It stops at the first failure. Rejections are not stored under idempotency keys, so a retry could
 // otherwise apply a rejected write after those that followed it.
 func (s *Handler) PostWrites(c echo.Context) error {
+	raw, release, err := s.Reader.Buffer(c, s.Reader.BodyLimit(c.Request().Context(), maxWritesBody))
+	if err != nil {
+		return err
+	}
+	defer release()
 	var body wire.WritesRequest
-	if err := s.Reader.JSON(c, s.Reader.BodyLimit(c.Request().Context(), maxWritesBody), &body, writesShape); err != nil {
+	if err := request.ParseJSON(raw, &body, "body", writesShape); err != nil {
 		return err
 	}
 	if err := checkWrites(body.Writes); err != nil {
@@ -80,7 +86,7 @@ func (s *Handler) answerWrite(ctx context.Context, r *http.Request, m *wire.Sock
 // relay passes m, which arrived in the request outer, to the route for path. It returns the
 // wire.SocketAnswer that reply has collected.
 func (s *Handler) relay(ctx context.Context, outer *http.Request, m *wire.SocketRequest, path string, reply *socketReply) ([]byte, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(m.Body))
+	r, err := http.NewRequestWithContext(request.WithBuffered(ctx), http.MethodPost, path, bytes.NewReader(m.Body))
 	if err != nil {
 		return nil, err
 	}

@@ -175,7 +175,7 @@ func costOf(size int) int64 { return int64(min(size+socketRequestCost, maxSocket
 // too many bytes of requests are unanswered.
 func (k *socket) start(ctx context.Context, id string, size int, run func()) (began bool, err error) {
 	cost := costOf(size)
-	if err := k.pending.Acquire(ctx, cost); err != nil {
+	if err := k.acquire(ctx, cost); err != nil {
 		return false, err
 	}
 	if !k.Go(cost, run) {

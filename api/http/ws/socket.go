@@ -30,6 +30,7 @@ import (
 	"kalamlog.dev/kalam/api/http/sqlapi"
 	"kalamlog.dev/kalam/api/http/writeorder"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
@@ -91,6 +92,7 @@ type socket struct {
 	senders atomic.Int32        // goroutines that hold or wait for writing
 	writing sync.Mutex          // serializes messages in arrival order
 	pending *semaphore.Weighted // bytes of unanswered requests; reading stops at the limit
+	memory  *admission.Input    // the same bytes in the node's budget, and the message being read
 	large   chan struct{}       // the slot for the one response that may exceed a buffer
 	order   writeorder.Order    // used only by the reader
 	rows    *rowapi.Socket
@@ -130,6 +132,9 @@ func (s *Handler) Serve(c echo.Context) error {
 		handler: s, opened: r, cancel: cancel, pending: semaphore.NewWeighted(maxSocketMessage),
 		large: make(chan struct{}, 1), shuttingDown: make(chan struct{}),
 	}
+	// A request cannot be refused before its ID is known, so only a deadlock ends the wait.
+	k.memory = s.Reader.Memory.NewInput(ctx, admission.DeadlockPatience)
+	defer k.memory.Close()
 	k.mu.subscriptions = make(map[string]*socketSubscription)
 	k.rows = s.Rows.NewSocket(k, r, &k.order)
 	out := hijackable{Response: c.Response(), socket: k}
@@ -199,7 +204,7 @@ func (k *socket) read(ctx context.Context) error {
 				return err
 			}
 		}
-		raw, err := k.next(ctx)
+		raw, counted, err := k.next(ctx)
 		if err != nil {
 			return err
 		}
@@ -210,6 +215,7 @@ func (k *socket) read(ctx context.Context) error {
 		if err := k.dispatch(ctx, m, len(raw)); err != nil {
 			return err
 		}
+		k.memory.Remove(counted)
 	}
 }
 
@@ -247,16 +253,17 @@ func (k *socket) hasBufferedRequest() bool {
 }
 
 // next reads a message. The client may be idle indefinitely between messages, but not within one.
-func (k *socket) next(ctx context.Context) ([]byte, error) {
+// It also returns the bytes that it has added to k.memory.
+func (k *socket) next(ctx context.Context) ([]byte, int64, error) {
 	kind, in, err := k.conn.Reader(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("read message: %w", err)
+		return nil, 0, fmt.Errorf("read message: %w", err)
 	}
 	if kind != websocket.MessageText {
-		return nil, problem.New(problem.BadRequest, "messages are JSON in text frames, this one is binary")
+		return nil, 0, problem.New(problem.BadRequest, "messages are JSON in text frames, this one is binary")
 	}
 	k.tcp.inMessage.Store(true)
-	raw, err := io.ReadAll(io.LimitReader(in, maxSocketMessage+1))
+	raw, counted, err := k.memory.ReadAll(ctx, io.LimitReader(in, maxSocketMessage+1), 0)
 	k.tcp.inMessage.Store(false)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -264,7 +271,7 @@ func (k *socket) next(ctx context.Context) ([]byte, error) {
 	case err == nil && len(raw) > maxSocketMessage:
 		err = &http.MaxBytesError{Limit: maxSocketMessage}
 	}
-	return raw, err
+	return raw, counted, err
 }
 
 // reject reports an invalid message to the client and closes the connection.
@@ -272,6 +279,10 @@ func (k *socket) reject(err error) {
 	p := response.Problem(err)
 	if p.Code == problem.Internal || p.Code == problem.Cancelled {
 		return // the connection itself has ended
+	}
+	if p.Code == problem.Overloaded {
+		k.close(websocket.StatusTryAgainLater, p)
+		return
 	}
 	k.handler.Metrics.CutOff(metrics.Malformed)
 	code := websocket.StatusPolicyViolation
@@ -339,12 +350,29 @@ func (k *socket) write(message []byte) error {
 func (k *socket) Reserve(ctx context.Context, size int) (int64, error) {
 	cost := costOf(size)
 	if k.pending.TryAcquire(cost) {
-		return cost, nil
+		if k.memory.TryAdd(cost) {
+			return cost, nil
+		}
+		k.pending.Release(cost)
 	}
 	if err := k.flushDeferred(); err != nil {
 		return 0, err
 	}
-	return cost, k.pending.Acquire(ctx, cost)
+	return cost, k.acquire(ctx, cost)
+}
+
+// acquire waits until the connection and the node can hold another unanswered request. An error ends the
+// connection.
+func (k *socket) acquire(ctx context.Context, cost int64) error {
+	if err := k.pending.Acquire(ctx, cost); err != nil {
+		return err
+	}
+	return k.memory.Add(ctx, cost)
+}
+
+func (k *socket) release(cost int64) {
+	k.memory.Remove(cost)
+	k.pending.Release(cost)
 }
 
 // Go implements rowapi.Conn.
@@ -352,7 +380,7 @@ func (k *socket) Go(cost int64, f func()) bool {
 	k.mu.Lock()
 	if k.mu.draining {
 		k.mu.Unlock()
-		k.pending.Release(cost)
+		k.release(cost)
 		return false
 	}
 	k.work.Add(1)
@@ -366,7 +394,7 @@ func (k *socket) Go(cost int64, f func()) bool {
 func (k *socket) run(cost int64, f func()) {
 	k.handler.workers.run(func() {
 		defer k.work.Done()
-		defer k.pending.Release(cost)
+		defer k.release(cost)
 		defer func() {
 			if v := recover(); v != nil {
 				response.Describe(k.opened, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
