@@ -49,7 +49,8 @@ func (s constraintStep) AdmitParent(to catalog.TableKey, at mutation.Address) (s
 	if s.preview == nil {
 		return true, s.large.AdmitParent(to, at)
 	}
-	if settled = s.m.all.board.Records().IsSettled(s.m.backend, to, at); !settled {
+	settled = s.m.all.board.Records().IsSettled(s.m.backend, to, at) && (at.Key != "" || !s.mayHaveSeenCommit(to.Table.ID))
+	if !settled {
 		s.Claim(lock.OnTable(to.Table.ID, lock.KeyShare))
 	}
 	return settled, nil

@@ -134,7 +134,7 @@ func (w *Writer) copyDefinitions(ctx context.Context, b *mutation.Batch) {
 	}) {
 		return
 	}
-	_ = w.copyToAll(ctx, b.Propose.FreesSpace)
+	_ = w.copyToAll(context.WithValue(ctx, impatientKey{}, nil), b.Propose.FreesSpace) // PastFences would not repeat it
 }
 
 // CopyDefinitions brings the copies that the groups have of the catalog up to date.

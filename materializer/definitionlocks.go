@@ -77,7 +77,7 @@ func parentClaims(c *catalog.Catalog, mutations []mutation.Mutation) (claims []l
 				continue
 			}
 			if id := k.References.Table; id >= catalog.FirstUserTable && c.Committed().TableByID(id) != nil {
-				claims = append(claims, lock.OnTable(id, lock.KeyShare))
+				claims = append(claims, lock.OnTable(id, lock.NoKeyUpdate))
 			}
 		}
 	}

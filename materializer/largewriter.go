@@ -155,7 +155,7 @@ func (m *Materializer) AwaitLargeEnd(ctx context.Context, id large.ID) error {
 
 // AwaitFormerHolders is like AwaitLarge for the transactions that conflict with some locks on tables.
 func (m *Materializer) AwaitFormerHolders(ctx context.Context, tables []lock.Claim) error {
-	_, err := m.board.Await(ctx, func(r *large.Record) bool {
+	_, err := m.awaitFences(ctx, func(r *large.Record) bool {
 		return slices.ContainsFunc(tables, func(c lock.Claim) bool {
 			return r.MayRemove(c.Partition.Table) || c.Mode != lock.Reference && r.Writes(c.Partition.Table)
 		})
@@ -163,9 +163,42 @@ func (m *Materializer) AwaitFormerHolders(ctx context.Context, tables []lock.Cla
 	return err
 }
 
+// awaitFences is large.Board.Await for a writer, to whom a fence is like a lock on its table.
+func (m *Materializer) awaitFences(ctx context.Context, matches func(*large.Record) bool) (waited bool, _ error) {
+	open := m.board.Records()
+	i := slices.IndexFunc(open, matches)
+	if i < 0 {
+		return false, nil
+	}
+	if ctx.Value(impatientKey{}) != nil {
+		return false, large.FencedError{By: open[i].ID}
+	}
+	ctx, cancel := lock.WithinTimeout(ctx)
+	defer cancel()
+	_, err := m.board.Await(ctx, matches)
+	return true, err
+}
+
+type impatientKey struct{}
+
+// PastFences calls write until no large transaction is in its way. The waits happen between the calls, so a
+// time limit that write sets does not include them.
+func (m *Materializer) PastFences(ctx context.Context, write func(context.Context) error) error {
+	for {
+		err := write(context.WithValue(ctx, impatientKey{}, true))
+		fenced, ok := errors.AsType[large.FencedError](err)
+		if !ok {
+			return err
+		}
+		if err := m.board.AwaitEnd(ctx, fenced.By); err != nil {
+			return err
+		}
+	}
+}
+
 // awaitUnfenced waits for the large transactions that are known to reject some batches.
 func (w *Writer) awaitUnfenced(ctx context.Context, batches []*mutation.Batch) (waited bool, _ error) {
-	return w.locking.board.Await(ctx, func(r *large.Record) bool {
+	return w.locking.awaitFences(ctx, func(r *large.Record) bool {
 		return slices.ContainsFunc(batches, func(b *mutation.Batch) bool {
 			return slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return r.Blocks(m.Op, m.Partition.Table) })
 		})
@@ -184,7 +217,7 @@ func (w *Writer) pastFences(ctx context.Context, b *mutation.Batch, attempt func
 			return err
 		}
 		beforeRetry()
-		if err := w.locking.board.AwaitEnd(ctx, fenced.By); err != nil {
+		if _, err := w.locking.awaitFences(ctx, func(r *large.Record) bool { return r.ID == fenced.By }); err != nil {
 			return err
 		}
 		if isRedefined(before, w.catalog(), []*mutation.Batch{b}) {

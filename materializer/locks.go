@@ -156,15 +156,27 @@ func (s *step) Claim(c lock.Claim) {
 }
 
 // claimRow claims the row on which the effect of m depends. As in PostgreSQL, a row that does not
-// match is not locked.
+// match is not locked, unless a large commit may have written it only in part.
 func (s *step) claimRow(t *catalog.Table, m *mutation.Raw, e rowop.Effect) {
 	c, ok := RowClaim(t, m.Op, mutation.Address{Partition: m.Partition, Key: string(m.Key)})
 	if m.Op == mutation.Insert && e.Op == 0 {
 		c.Mode = lock.KeyShare // waits for a deletion of the existing row
 	}
-	if ok && (e.Op != 0 || e.Refused != nil || m.Op == mutation.Insert) {
+	switch {
+	case !ok:
+	case e.Op != 0 || e.Refused != nil || m.Op == mutation.Insert:
 		s.Claim(c)
+	case !s.mayHaveSeenCommit(t.ID):
+	case s.isOnDisk(): // it keeps the lock, and strengthening a shared one could deadlock
+		s.Claim(c)
+	default:
+		s.Claim(lock.Claim{Address: c.Address, Mode: lock.Share})
 	}
+}
+
+// mayHaveSeenCommit reports whether a preview may have read a table between the steps of a large transaction.
+func (s *step) mayHaveSeenCommit(id log.TableID) bool {
+	return s.m.all.board.MayHaveApplied(id, s.since)
 }
 
 // lockEpochs implements lock.Epochs.

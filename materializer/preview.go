@@ -163,6 +163,7 @@ func (p *Preview) fold(b *mutation.Batch) error {
 		return err
 	}
 	s := p.step
+	s.since = p.state.board.Now()
 	if err := p.load(b); err != nil {
 		s.overlay.Rollback()
 		return err

@@ -89,6 +89,7 @@ type step struct {
 
 	claiming bool // a Preview wants claims
 	claims   []lock.Claim
+	since    large.Moment // before its first read
 
 	sorter rowSorter
 

@@ -21,7 +21,7 @@ import (
 )
 
 // Workspace is like a Preview, but keeps its changes on disk, and evaluates statements of any size in
-// chunks. Nobody else may change the tables that it writes. It is not safe for concurrent use.
+// chunks. It is not safe for concurrent use.
 type Workspace struct {
 	// Preview has the definitions and the hooks, but no changes. Its Add must not be called.
 	Preview *Preview
@@ -38,8 +38,9 @@ type WorkspaceMark struct {
 	private     privateCatalog
 	postponed   constraint.Postponed
 	tables      map[log.TableID]large.Table
-	definitions []mutation.Mutation // what the commit must evaluate
-	first       *log.Partition      // of the first mutation, or nil
+	origins     map[log.TableID][]log.Offset // the ends of the shared tables at their first use
+	definitions []mutation.Mutation          // what the commit must evaluate
+	first       *log.Partition               // of the first mutation, or nil
 }
 
 // Chunk is a part of a statement. It must not separate an Arbitrate from its followers, nor definitions
@@ -60,7 +61,10 @@ type Chunk struct {
 	// Lock, if set, is called before the statement first uses a table in some way, and may wait.
 	Lock func(log.TableID, Use) error
 
-	// LockParent, if set, locks a referenced row in place of UseParent, and reports whether it needed a lock.
+	// Rows, if set, locks rows and values. Otherwise nobody else may change the tables that the chunk writes.
+	Rows RowLocker
+
+	// LockParent, if set and Rows is not, locks a referenced row in place of UseParent, and reports whether it needed a lock.
 	LockParent func(lock.Claim) (bool, error)
 
 	// Progress, if set, receives the number of changes of the statement while its actions run.
@@ -89,7 +93,7 @@ func (m *Materializer) NewWorkspace(now int64, o spill.Options) (*Workspace, err
 	if err != nil {
 		return nil, err
 	}
-	w := &Workspace{Preview: m.NewPreview(now), store: store, settled: &WorkspaceMark{Version: store.Snapshot(), tables: map[log.TableID]large.Table{}}}
+	w := &Workspace{Preview: m.NewPreview(now), store: store, settled: &WorkspaceMark{Version: store.Snapshot(), tables: map[log.TableID]large.Table{}, origins: map[log.TableID][]log.Offset{}}}
 	w.Preview.workspace = w
 	return w, nil
 }
@@ -128,6 +132,7 @@ func (w *Workspace) Write(ctx context.Context, c Chunk) error {
 	defer func() { file.Interrupt = nil }()
 	file.Fail(ctx.Err())
 	err := w.statement().evaluate(c)
+	w.open.lockRows(0) // a refusal also depends on its rows
 	if err = cmp.Or(file.Err(), err); err != nil {
 		w.Restore(w.settled)
 		return err
@@ -141,23 +146,23 @@ func (w *Workspace) Write(ctx context.Context, c Chunk) error {
 // statement returns the current statement, which it begins if necessary.
 func (w *Workspace) statement() *chunkEvaluator {
 	if w.open == nil {
-		w.open = &chunkEvaluator{preview: w.Preview, store: w.store, next: *w.settled, used: map[tableUse]bool{}}
-		w.open.next.tables = maps.Clone(w.settled.tables)
+		w.open = &chunkEvaluator{preview: w.Preview, store: w.store, next: *w.settled, used: map[tableUse]bool{}, shared: map[log.TableID]bool{}}
+		w.open.next.tables, w.open.next.origins = maps.Clone(w.settled.tables), maps.Clone(w.settled.origins)
 	}
 	return w.open
 }
 
 // Finish runs the deferred checks, and returns the transaction without its Header. It is valid until w
-// changes. locker is Chunk.Lock.
-func (w *Workspace) Finish(ctx context.Context, locker func(log.TableID, Use) error) (*large.Transaction, error) {
+// changes. last has no mutations.
+func (w *Workspace) Finish(ctx context.Context, last Chunk) (*large.Transaction, error) {
 	w.Preview.Commits = true
 	defer func() { w.Preview.Commits = false }()
-	if err := w.Write(ctx, Chunk{Lock: locker}); err != nil {
+	if err := w.Write(ctx, last); err != nil {
 		return nil, err
 	}
 	m, c := w.settled, w.Preview.Catalog()
 	remains := func(id log.TableID) bool { return c.StoredTable(id) != nil }
-	tx := &large.Transaction{Volume: m.Volume, Journal: m.journal(remains)}
+	tx := &large.Transaction{Volume: m.Volume, Journal: w.journal(m, remains)}
 	for _, id := range slices.Sorted(maps.Keys(m.tables)) {
 		if t := m.tables[id]; t.Definition != nil || remains(id) {
 			if !t.Written || t.Definition == nil {
@@ -171,18 +176,32 @@ func (w *Workspace) Finish(ctx context.Context, locker func(log.TableID, Use) er
 	return tx, w.Preview.CheckCatalog()
 }
 
-// journal yields the definitions, and then the rows of the selected tables.
-func (m *WorkspaceMark) journal(selects func(log.TableID) bool) iter.Seq2[[]mutation.Mutation, error] {
+// journal yields the definitions, and then the rows of the selected tables. It fails if another writer has
+// passed a lock of the transaction.
+func (w *Workspace) journal(m *WorkspaceMark, selects func(log.TableID) bool) iter.Seq2[[]mutation.Mutation, error] {
 	return func(yield func([]mutation.Mutation, error) bool) {
 		if len(m.definitions) > 0 && !yield(slices.Clone(m.definitions), nil) {
 			return
 		}
-		for page := range m.Journal(spill.Position{}, selects) {
+		changed, errEnds := w.changedTables(m)
+		backend, _, err := w.Preview.state.groupOf(m.Partition()).now()
+		if err := cmp.Or(errEnds, err); err != nil {
+			yield(nil, err)
+			return
+		}
+		committed := &storage.BurstReader{Backend: backend}
+		check := w.store.NewValidator(committed, changed)
+		committed.Begin()
+		defer committed.End()
+		for page := range m.Journal(spill.Position{}, selects, check) {
+			if committed.Refresh(); check.Err() != nil { // an open cursor could delay the staging
+				break
+			}
 			if !yield(page, nil) {
 				return
 			}
 		}
-		if err := m.File.Err(); err != nil {
+		if err := check.Err(); err != nil {
 			yield(nil, err)
 		}
 	}

@@ -27,7 +27,7 @@ func TestWorkspaceEqualsPreview(t *testing.T) {
 				x := &twin{script: small.script(), disk: r.workspace(spill.Options{BlockBytes: []int{1, 48, 0}[seed%3]}), rng: rng}
 				x.randomTransaction()
 				want := small.try(slices.Concat(x.kept...)...)
-				tx, err := x.disk.Finish(t.Context(), nil)
+				tx, err := x.disk.Finish(t.Context(), Chunk{})
 				if errorWithDetail(err) != errorWithDetail(want) {
 					t.Fatalf("the commit gives %s, want %s", errorWithDetail(err), errorWithDetail(want))
 				}
@@ -130,7 +130,7 @@ func TestWorkspaceUndoesAnInterruptedStatement(t *testing.T) {
 			t.Fatalf("a full disk at check %d gives %v", n, err)
 		}
 	}
-	tx, err := w.Finish(t.Context(), nil)
+	tx, err := w.Finish(t.Context(), Chunk{})
 	s.ok(err)
 	s.commit(tx)
 	small := newTree(t)
@@ -154,7 +154,7 @@ func TestWorkspaceAssumesWhatFollowsItsLock(t *testing.T) {
 			s.ok(s.try(s.children(5, 6).Mutations...))
 			want = 6
 		}
-		tx, err := w.Finish(t.Context(), nil)
+		tx, err := w.Finish(t.Context(), Chunk{})
 		s.ok(err)
 		_, err = s.w.WriteLarge(t.Context(), tx)
 		if rows := s.rows(s.table("tree")); problem.Is(err, problem.Serialization) != overtaken || len(rows) != want {

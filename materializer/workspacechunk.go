@@ -23,6 +23,7 @@ type chunkEvaluator struct {
 	step    *step         // nil before the first chunk
 	next    WorkspaceMark // the state that the statement will leave
 	used    map[tableUse]bool
+	shared  map[log.TableID]bool // see isShared
 	changes int64
 
 	chunk    Chunk
@@ -79,6 +80,7 @@ func (e *chunkEvaluator) begin() error {
 	}
 	if e.step == nil {
 		e.step = p.step
+		e.step.since = p.state.board.Now()
 		e.step.constraints.Attach(e, e.store.File, e.next.postponed)
 	}
 	if err := p.prepare(b); err != nil {
@@ -86,7 +88,7 @@ func (e *chunkEvaluator) begin() error {
 	}
 	s := e.step
 	s.beginFold(log.EntryMeta{Timestamp: p.now})
-	s.place = 0
+	s.place, s.claiming = 0, e.chunk.Rows != nil
 	for i := range b.Mutations {
 		if m := &b.Mutations[i]; m.Op.IsRowOp() && m.Op != mutation.Check {
 			e.Use(m.Partition.Table, UseWrite)
@@ -170,6 +172,7 @@ func (e *chunkEvaluator) Use(id log.TableID, use Use) {
 		e.forgetLookups() // the tables may change during the wait
 		file.Fail(e.chunk.Lock(id, use))
 	}
+	shared := e.isShared(id)
 	if _, known := e.next.tables[id]; !known && use != UseParent && use != UseSettled && use != UseReference {
 		e.next.tables[id] = large.Table{ID: id, Definition: s.candidate.Committed().TableByID(id), Catalog: s.candidate, KeepsKeys: true}
 	}
@@ -178,13 +181,17 @@ func (e *chunkEvaluator) Use(id log.TableID, use Use) {
 		e.next.tables[id] = assumed
 	}
 	if use == UseWrite {
-		file.Fail(e.beginWrites(t))
+		file.Fail(e.beginWrites(t, shared))
 	}
 }
 
 // HoldParent implements constraint.Workspace.
 func (e *chunkEvaluator) HoldParent(at mutation.Address) bool {
 	id, file := at.Partition.Table, e.store.File
+	if e.chunk.Rows != nil {
+		e.lockRows(maxPendingClaims)
+		return false
+	}
 	whole := tableUse{id, UseParent}
 	if e.used[whole] || file.Err() != nil {
 		return false
@@ -200,22 +207,26 @@ func (e *chunkEvaluator) HoldParent(at mutation.Address) bool {
 	return locked
 }
 
-// beginWrites notes where t ends before its first change, and continues its offsets from there.
-func (e *chunkEvaluator) beginWrites(t *catalog.Table) error {
+// beginWrites continues the offsets of t from its end. Unless t is shared, the commit expects that end.
+func (e *chunkEvaluator) beginWrites(t *catalog.Table, shared bool) error {
 	s, assumed := e.step, e.next.tables[t.ID]
-	if !assumed.Written {
+	current := !assumed.Written || assumed.Ends == nil
+	if current {
 		assumed.Ends = make([]log.Offset, t.Partitions)
 	}
 	for i := range assumed.Ends {
 		id := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
 		at, err := s.partOf(t, id)
-		if err == nil && !assumed.Written {
+		if err == nil && current {
 			assumed.Ends[i], err = s.m.End(id)
 		}
 		if err != nil {
 			return err
 		}
 		at.Next = max(assumed.Ends[i], t.FirstOffset) + log.Offset(e.store.CountIn(id))
+	}
+	if shared {
+		assumed.Ends = nil
 	}
 	e.next.tables[t.ID] = assumed
 	return nil
@@ -225,6 +236,7 @@ func (e *chunkEvaluator) beginWrites(t *catalog.Table) error {
 func (e *chunkEvaluator) Relieve() {
 	const perDraft, buffers = 400, 4
 	e.record()
+	e.lockRows(maxPendingClaims)
 	size := e.step.volume + len(e.step.drafts)*perDraft
 	for _, o := range e.step.ordered {
 		size += o.Memory()
@@ -242,6 +254,9 @@ func (e *chunkEvaluator) record() {
 		c := &s.drafts[e.recorded].change
 		c.Timestamp = e.preview.now
 		id := c.Partition.Table
+		if e.isShared(id) {
+			e.store.ExpectReplaced(s.table(id), c)
+		}
 		e.store.Record(s.table(id), c)
 		e.changes++
 		if id != e.written && id >= catalog.FirstUserTable {

@@ -162,7 +162,7 @@ func TestLargeStatementShowsProgressAndCanBeKilled(t *testing.T) {
 	s := openStack(t).spillAt(3)
 	s.exec("CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY, p INT REFERENCES p); INSERT INTO p VALUES (1), (2)")
 	other, run := s.dialog("root"), s.dialog("root")
-	for phase, obstacle := range map[string]string{"collecting": "INSERT INTO t VALUES (-1)", "checking": "DELETE FROM p WHERE id = 1"} {
+	for phase, obstacle := range map[string]string{"collecting": "ALTER TABLE t ADD v INT", "checking": "DELETE FROM p WHERE id = 1"} {
 		other("BEGIN;" + obstacle)
 		done := make(chan string, 1)
 		go func() { done <- run("INSERT INTO t SELECT range, 1 FROM range(20)") }()
@@ -213,7 +213,7 @@ func TestLargeTransactionBlocksOnlyRemovalsOfParents(t *testing.T) {
 	s.exec("CREATE TABLE p (id INT PRIMARY KEY, v INT); CREATE TABLE t (id INT PRIMARY KEY, p INT REFERENCES p); INSERT INTO p VALUES (1, 0)")
 	large, other := s.dialog("root"), s.dialog("root")
 	got := large("BEGIN; INSERT INTO t SELECT range, 1 FROM range(20)") + other("INSERT INTO p VALUES (2, 0); UPDATE p SET v = 1; SET lock_timeout = 1")
-	for _, sql := range []string{"DELETE FROM p WHERE id = 1", "UPDATE p SET id = 3 WHERE id = 1", "INSERT INTO t VALUES (-1)"} {
+	for _, sql := range []string{"DELETE FROM p WHERE id = 1", "UPDATE p SET id = 3 WHERE id = 1", "INSERT INTO t VALUES (19)"} {
 		if got := other(sql); got != string(problem.LockNotAvailable) {
 			t.Errorf("%s: %q", sql, got)
 		}
@@ -225,7 +225,13 @@ func TestLargeTransactionBlocksOnlyRemovalsOfParents(t *testing.T) {
 
 func TestLargeTransactionBlocksChildrenOnlyByRemovals(t *testing.T) {
 	t.Parallel()
-	s := openStack(t).spillAt(3)
+	testRemovalsBlockChildren(t, feature.Latest, "")
+	testRemovalsBlockChildren(t, feature.Connectors, lockIsBusy)
+}
+
+// unrelated is the result of a write that concerns other rows than a large removal.
+func testRemovalsBlockChildren(t *testing.T, version feature.Version, unrelated string) {
+	s := openAt(t, 1, nil, version).spillAt(3)
 	s.exec(`CREATE TABLE p (id INT PRIMARY KEY, u INT UNIQUE, v INT UNIQUE); INSERT INTO p SELECT range, range, range FROM range(9);
 		CREATE TABLE c (id SERIAL PRIMARY KEY, p INT REFERENCES p, u INT REFERENCES p (u)); CREATE TABLE d (p INT REFERENCES p)`)
 	const (
@@ -244,11 +250,13 @@ func TestLargeTransactionBlocksChildrenOnlyByRemovals(t *testing.T) {
 		{load, backfill + "INSERT INTO p (id) SELECT * FROM range(30, 40)", ""},
 		{backfill + "SAVEPOINT s; DELETE FROM p WHERE id = 1; ROLLBACK TO s", child, ""},
 		{backfill + "INSERT INTO p VALUES (20)", "INSERT INTO d VALUES (20)", string(problem.ForeignKey)},
-		{backfill + "DELETE FROM p WHERE id = 1", child, waits},
-		{"DELETE FROM p WHERE id = 1;" + backfill, child, waits},
-		{"UPDATE p SET u = -u", child, waits},
-		{child, "UPDATE p SET u = -u", waits},
-		{load, "DELETE FROM p WHERE id > 0", waits},
+		{backfill + "DELETE FROM p WHERE id = 1", child, unrelated},
+		{"DELETE FROM p WHERE id = 1;" + backfill, child, unrelated},
+		{"UPDATE p SET u = -u", child, unrelated},
+		{child, "BEGIN; UPDATE p SET u = -u", unrelated},
+		{"UPDATE p SET u = -u", "INSERT INTO c (u) VALUES (1)", waits},
+		{"INSERT INTO c (u) VALUES (1)", "UPDATE p SET u = -u", waits},
+		{load, "DELETE FROM p", waits},
 		{load, locking, waits},
 		{load, "SELECT id FROM p WHERE id = 1 FOR UPDATE", "1\n"},
 		{load, "SELECT id FROM p WHERE id < 2 FOR UPDATE SKIP LOCKED", "1\n"},
@@ -257,10 +265,13 @@ func TestLargeTransactionBlocksChildrenOnlyByRemovals(t *testing.T) {
 		{"INSERT INTO c (p) SELECT 0 FROM range(9);" + locking, load, "0\n" + waits},
 		{locking, "SELECT id FROM p WHERE id = 1 FOR UPDATE", "0\n1\n"},
 		{backfill, "CREATE TABLE e (v INT REFERENCES p (v))", waits},
+		{backfill, "CREATE INDEX ON p (v)", waits},
+		{load, "DELETE FROM p WHERE id > 0", unrelated},
 	} {
 		if got := first("BEGIN;"+c.open) + second(c.other) + first("ROLLBACK"); got != c.want {
 			t.Errorf("%s during %s: got %q, want %q", c.other, c.open, got, c.want)
 		}
+		second("ROLLBACK")
 	}
 }
 
@@ -291,7 +302,7 @@ func TestLargeAndSmallWritersQueue(t *testing.T) {
 	s.wantResult("SELECT sum(v) FROM t", "280\n")
 }
 
-// Both scripts hold a weak lock on the table when they become large.
+// Each script holds a row that the other needs when they become large.
 func TestLargeScriptsSurviveTheirDeadlock(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
@@ -319,9 +330,9 @@ func TestSmallTransactionLosesDeadlockWithLargeOne(t *testing.T) {
 	s.exec("CREATE TABLE a (id INT PRIMARY KEY); CREATE TABLE b (id INT PRIMARY KEY)")
 	large, small, lost := s.dialog("root"), s.dialog("root"), make(chan string, 1)
 	got := large("BEGIN; INSERT INTO a SELECT * FROM range(9)") + small("BEGIN; INSERT INTO b VALUES (1)")
-	go func() { lost <- small("INSERT INTO a VALUES (20)") + small("ROLLBACK") }()
+	go func() { lost <- small("INSERT INTO a VALUES (8)") + small("ROLLBACK") }()
 	s.awaitResult("SELECT count(*) FROM system.lock_waits", "1\n")
-	got += large("INSERT INTO b VALUES (2)") + large("ROLLBACK")
+	got += large("INSERT INTO b VALUES (1)") + large("ROLLBACK")
 	if failure := <-lost; got != "" || failure != string(problem.Deadlock) {
 		t.Errorf("the large one got %q, the small one %q", got, failure)
 	}
@@ -333,14 +344,14 @@ func TestLargeDeleteLetsWritersOfChildrenFinish(t *testing.T) {
 	s.exec(`CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p SELECT * FROM range(9);
 		CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p ON DELETE CASCADE); INSERT INTO c SELECT range, range FROM range(9)`)
 	large, small, deleted := s.dialog("root"), s.dialog("root"), make(chan string, 1)
-	got := small("BEGIN; DELETE FROM c WHERE id = 0")
+	got := small("BEGIN; DELETE FROM c WHERE id = 5")
 	go func() { deleted <- large("DELETE FROM p WHERE id > 1") }()
 	s.awaitResult("SELECT count(*) FROM system.lock_waits", "1\n")
-	got += small("INSERT INTO c VALUES (20, 1)") + small("COMMIT")
+	got += small("INSERT INTO c VALUES (20, 1), (21, 8)") + small("COMMIT")
 	if got += <-deleted; got != "" {
 		t.Errorf("got %q", got)
 	}
-	s.wantResult("SELECT id FROM c ORDER BY id", "1\n20\n")
+	s.wantResult("SELECT id FROM c ORDER BY id", "0\n1\n20\n")
 }
 
 // The first chunks remove the row that gives access to the others.
@@ -379,9 +390,9 @@ func TestLargeAppendsKeepTheirOrder(t *testing.T) {
 	s.wantResult("SELECT count(*) FROM log WHERE _offset = n", "20\n")
 }
 
-func TestLargeLoadLocksFewParentsOneByOne(t *testing.T) {
+func TestLargeLoadWithoutCompactLocksLocksFewParentsOneByOne(t *testing.T) {
 	t.Parallel()
-	s := openStack(t).spillAt(500)
+	s := openAt(t, 1, nil, feature.Connectors).spillAt(500)
 	s.exec("CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p SELECT * FROM range(1200); CREATE TABLE c (p INT REFERENCES p ON DELETE CASCADE)")
 	load, other, done := s.dialog("root"), s.dialog("root"), make(chan string, 1)
 	got := other("BEGIN; SELECT id FROM p WHERE id = 0 FOR UPDATE")

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/workspace"
 )
 
 // event is a change of a value that is examined at the end of its statement or transaction.
@@ -100,6 +101,9 @@ func (f *Enforcer) update(at catalog.TableKey, c *row.Change, before, after *row
 		// While the key is built, another row may have the entry.
 		if e := at.Key.Entry(old, c.Partition.ID, c.Key); at.Key.Guard == nil || !f.isTaken(at, e) {
 			f.undo = append(f.undo, f.store(at).Stage(e.Key, nil))
+			if at.Key.IsStrict() {
+				f.expect(workspace.HasValue, at, e.Key, e.Value)
+			}
 		}
 	}
 	if v.Prefix == nil {
@@ -110,6 +114,9 @@ func (f *Enforcer) update(at catalog.TableKey, c *row.Change, before, after *row
 		return err
 	}
 	f.claimValue(at, v, lock.Update)
+	if at.Key.IsStrict() { // the entries of other keys belong to one row each
+		f.expect(workspace.HasValue, at, v.Prefix, nil)
+	}
 	return nil
 }
 

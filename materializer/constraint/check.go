@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/spill"
 	"kalamlog.dev/kalam/materializer/storage"
+	"kalamlog.dev/kalam/materializer/workspace"
 )
 
 // end runs the actions of a statement, and then the checks that are not deferred.
@@ -178,6 +179,9 @@ func (f *Enforcer) hasMoreThan(at catalog.TableKey, v catalog.KeyValue, n int) b
 // holds reports whether the current rows with the value of e satisfy its key.
 func (f *Enforcer) holds(at catalog.TableKey, e *event) (bool, error) {
 	if at.Key.IsUnique() {
+		if f.built == 0 { // a build has locked the table, or is checked again
+			f.expect(workspace.IsUnique, at, e.value.Prefix, nil)
+		}
 		return !f.hasMoreThan(at, e.value, 1), nil
 	}
 	if e.action(at.Key) != catalog.Restrict {
@@ -189,6 +193,9 @@ func (f *Enforcer) holds(at catalog.TableKey, e *event) (bool, error) {
 	children := f.store(at).Scan(e.value.Prefix, storage.After(e.value.Prefix), 1)
 	for _, child := range children { // waits for a transaction that changes the child
 		f.step.Claim(lock.Claim{Address: at.Table.Holder(child.Value), Mode: lock.Share})
+	}
+	if e.kind != added {
+		f.expect(workspace.IsReplaced, at, e.value.Prefix, nil)
 	}
 	return len(children) == 0, nil
 }
@@ -214,11 +221,23 @@ func (f *Enforcer) hasParent(at catalog.TableKey, v catalog.KeyValue) (bool, err
 	}
 	found := parent != mutation.Address{}
 	if found && f.built == 0 { // a build would lock every parent
-		if f.step.ClaimParent(parent); err == nil && f.workspace != nil && f.workspace.HoldParent(parent) {
+		if f.step.ClaimParent(parent); err == nil && f.holdParent(to, v, parent) {
 			return f.hasParent(at, v)
 		}
 	}
+	if !found && !settled {
+		f.claimMissing(to, v)
+	}
 	return found, err
+}
+
+// claimMissing waits for a large commit that may be about to store the value v of a referenced key.
+func (f *Enforcer) claimMissing(to catalog.TableKey, v catalog.KeyValue) {
+	if to.Key.ID != 0 {
+		f.claimValue(to, v, lock.Share)
+	} else if parent, ok := Parent(to, v, nil); ok {
+		f.step.ClaimParent(parent)
+	}
 }
 
 // findParent returns the row that has the value v of a referenced key, or the zero Address.

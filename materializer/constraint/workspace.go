@@ -7,8 +7,10 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/internal/codec"
+	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/spill"
+	"kalamlog.dev/kalam/materializer/workspace"
 )
 
 // Use is a way in which a statement depends on a table.
@@ -35,6 +37,8 @@ type Workspace interface {
 	// HoldParent keeps others from removing a referenced row. It reports whether they can have changed the
 	// row since it was read.
 	HoldParent(mutation.Address) bool
+	// Expect makes the commit check something that a lock protects.
+	Expect(workspace.Expectation)
 }
 
 // mode is the part of an Enforcer that outlasts a batch.
@@ -115,6 +119,26 @@ func (f *Enforcer) use(t *catalog.Table, use Use) {
 	if f.workspace != nil && t != nil {
 		f.workspace.Use(t.ID, use)
 	}
+}
+
+// expect passes an expectation of the entries of a key to the Workspace, if there is one.
+func (f *Enforcer) expect(c workspace.Condition, at catalog.TableKey, key, value []byte) {
+	if f.workspace != nil {
+		f.workspace.Expect(workspace.Expectation{Condition: c, Table: at.Table.ID, Name: statekey.Key(at.Table.ID, at.Key.ID), Key: key, Value: value})
+	}
+}
+
+// holdParent is Workspace.HoldParent for the row that has the value v of a referenced key.
+func (f *Enforcer) holdParent(to catalog.TableKey, v catalog.KeyValue, parent mutation.Address) bool {
+	switch t := to.Table; {
+	case f.workspace == nil:
+		return false
+	case to.Key.ID != 0:
+		f.expect(workspace.Exists, to, v.Prefix, nil)
+	case t.Kind != catalog.Events: // its own events have no expectations that would tell them from committed ones
+		f.workspace.Expect(workspace.Expectation{Condition: workspace.Exists, Table: t.ID, Name: t.StatePartition(parent.Partition.ID), Key: []byte(parent.Key)})
+	}
+	return f.workspace.HoldParent(parent)
 }
 
 func (f *Enforcer) relieve() error {

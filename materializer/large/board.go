@@ -2,6 +2,7 @@ package large
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -9,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/lock"
 )
 
 // Board shows the unfinished transactions of all Raft groups, as far as this node has applied them.
@@ -26,7 +28,15 @@ type Board struct {
 type posting struct {
 	records  Records
 	replaced chan struct{}
+	moment   Moment
+	recent   Records // the last of those that have ended, oldest first
 }
+
+// Moment counts the transactions that have left a Board.
+type Moment uint64
+
+// maxRecent is the number of ended transactions whose tables a Board remembers.
+const maxRecent = 64
 
 // NewBoard returns an empty Board. It registers its metrics unless r is nil.
 func NewBoard(r prometheus.Registerer) *Board {
@@ -58,8 +68,23 @@ func (b *Board) Omit(id ID) { b.omitted.Store(id, nil) }
 func (b *Board) Publish(group log.GroupID, records Records) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := append(b.Records().without(func(r *Record) bool { return r.Group == group }), records...)
-	close(b.current.Swap(&posting{all, make(chan struct{})}).replaced)
+	old := b.current.Load()
+	all := append(old.records.without(func(r *Record) bool { return r.Group == group }), records...)
+	ended := old.records.without(func(r *Record) bool { return all.find(r.ID) != nil })
+	recent := append(slices.Clip(old.recent), ended...)
+	b.current.Store(&posting{all, make(chan struct{}), old.moment + Moment(len(ended)), recent[max(0, len(recent)-maxRecent):]})
+	close(old.replaced)
+}
+
+// Now returns the argument with which MayHaveApplied concerns later reads.
+func (b *Board) Now() Moment { return b.current.Load().moment }
+
+// MayHaveApplied reports whether a read of a table since a moment may have seen a part of a transaction.
+func (b *Board) MayHaveApplied(id log.TableID, since Moment) bool {
+	p := b.current.Load()
+	n := int(p.moment - since)
+	return n > len(p.recent) || slices.ContainsFunc(p.recent[len(p.recent)-n:], func(r *Record) bool { return r.Writes(id) }) ||
+		slices.ContainsFunc(p.records, func(r *Record) bool { return r.Decided != 0 && r.Writes(id) })
 }
 
 // Await waits for the end of the transactions that match now, and reports whether there were any.
@@ -79,6 +104,8 @@ func (b *Board) Await(ctx context.Context, matches func(*Record) bool) (waited b
 // AwaitEnd waits until a transaction is applied or discarded.
 func (b *Board) AwaitEnd(ctx context.Context, id ID) error {
 	b.waits.Inc()
+	ctx, done := lock.Waiting(ctx)
+	defer done()
 	for p := b.current.Load(); p.records.find(id) != nil; p = b.current.Load() {
 		select {
 		case <-p.replaced:

@@ -26,6 +26,9 @@ const (
 	chunksInFlight = 4
 )
 
+// maxEmptySlices is how often the journal can yield no rows before a chunk shows Watch that it advances.
+const maxEmptySlices = 64
+
 // staging is one call of Commit.
 type staging struct {
 	*Committer
@@ -136,12 +139,18 @@ func (t Table) assumption(current *catalog.Table) assumption {
 }
 
 func (s *staging) stageAll(ctx context.Context, sends *errgroup.Group) error {
+	empty := 0
 	for ms, err := range s.tx.Journal {
 		if err := cmp.Or(err, ctx.Err(), s.checkRoom()); err != nil {
 			return err
 		}
+		if len(ms) == 0 {
+			if empty++; empty%maxEmptySlices == 0 {
+				s.flush(ctx, sends)
+			}
+		}
 		for i := range ms {
-			if len(s.chunk) >= s.rows || len(s.buffer)+len(ms[i].Row) > chunkBytes {
+			if len(s.chunk) >= s.rows || len(s.chunk) > 0 && len(s.buffer)+len(ms[i].Row) > chunkBytes {
 				s.flush(ctx, sends)
 			}
 			if err := s.add(ms[i]); err != nil {
@@ -149,7 +158,9 @@ func (s *staging) stageAll(ctx context.Context, sends *errgroup.Group) error {
 			}
 		}
 	}
-	s.flush(ctx, sends)
+	if len(s.chunk) > 0 {
+		s.flush(ctx, sends)
+	}
 	return nil
 }
 
@@ -176,9 +187,6 @@ func (s *staging) keep(b []byte) []byte {
 }
 
 func (s *staging) flush(ctx context.Context, sends *errgroup.Group) {
-	if len(s.chunk) == 0 {
-		return
-	}
 	cmd := command{Kind: stage, ID: s.id, Chunk: s.chunks, data: mutation.EncodeBatch(&mutation.Batch{Mutations: s.chunk})}
 	sends.Go(func() error { return s.send(ctx, s.group, cmd) })
 	s.chunks, s.staged, s.bytes = s.chunks+1, s.staged+int64(len(s.chunk)), s.bytes+int64(len(s.buffer))

@@ -35,7 +35,7 @@ type Transaction struct {
 	// Journal yields the changes in their order, in slices of any size that are not retained. The
 	// Insert, Upsert and Remove mutations of user tables are stored without evaluation. Mutations of
 	// constraints are ignored, because the commit builds all new keys. The decision evaluates the rest,
-	// such as definitions.
+	// such as definitions. It is read when the tables are fenced, so it can validate the transaction.
 	Journal iter.Seq2[[]mutation.Mutation, error]
 
 	// Volume is the size of the keys, old rows and new rows of all changes, in bytes.
@@ -76,7 +76,7 @@ type Table struct {
 	// Definition is the committed one that the evaluation used, or nil if the transaction creates it.
 	Definition *catalog.Table
 
-	// Ends has the committed end of each partition during the evaluation. If it is nil, only the
-	// locks of the transaction protect the table until it is fenced.
+	// Ends has the committed end of each partition since the transaction has locked the whole table. If it
+	// is nil, others may write the table until it is fenced.
 	Ends []log.Offset
 }

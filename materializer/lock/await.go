@@ -35,7 +35,7 @@ func (t *table) writersOf(id log.TableID) map[*holder]bool {
 	}
 	writers := map[*holder]bool{}
 	for _, h := range t.holders {
-		if h.Kind == Transaction && h.tables[id] && slices.ContainsFunc(h.grants, within) {
+		if h.Kind == Transaction && h.tables[id] && (h.compact != nil && t.isGranted(h, OnTable(id, KeyShare)) || slices.ContainsFunc(h.grants, within)) {
 			writers[h] = true
 		}
 	}

@@ -19,7 +19,7 @@ const (
 	Update
 
 	Reference // of a write to a referencing table; it conflicts only with Update
-	Bulk      // of a large transaction that removes no referenced value; it admits only Reference
+	Bulk      // of a large transaction that needs the whole table; it admits only Reference
 )
 
 func (m Mode) String() string {
@@ -46,9 +46,10 @@ const (
 	valuePartition
 	advisoryPartition
 	keysPartition
+	overflowPartition
 )
 
-// OnTable returns a claim on a table. Writers hold it in the mode KeyShare.
+// OnTable returns a claim on a table. Writers hold it in the mode KeyShare, or Share if they are large.
 func OnTable(t log.TableID, m Mode) Claim {
 	return Claim{mutation.Address{Partition: log.Partition{Table: t, ID: tablePartition}}, m}
 }
@@ -93,7 +94,7 @@ func OnKey(key string, m Mode) Claim {
 // Object returns what c locks: "table", "value", "advisory" or "row".
 func (c Claim) Object() string {
 	switch c.Partition.ID {
-	case tablePartition, keysPartition:
+	case tablePartition, keysPartition, overflowPartition:
 		return "table"
 	case valuePartition:
 		return "value"

@@ -36,14 +36,16 @@ func (t *table) resolveDeadlocks(h *holder) {
 func (h *holder) victimRank() int {
 	bulk := func(g *grant) bool { return g.Mode == Bulk }
 	switch {
-	case bulk(h.waiting) || slices.ContainsFunc(h.grants, bulk): // a large transaction loses more work
+	case h.waiting.yields: // it repeats only its statement
+		return 3
+	case h.compact != nil || bulk(h.waiting) || slices.ContainsFunc(h.grants, bulk): // a large transaction loses more work
 		return 1
 	case h.Kind == Transaction:
 		return 2
 	case h.partner: // it would start again while its session keeps the locks
 		return 0
 	}
-	return 3
+	return 4
 }
 
 // pathTo returns the holders through which from waits for target, including from, or nil.

@@ -29,6 +29,9 @@ type Owner struct {
 	bytes    int
 	requests int // the mark of the next request
 	lost     bool
+
+	compactBytes int  // on the leader
+	yields       bool // of the current request
 }
 
 // replaced is the mode that an owner held before the request with a mark.
@@ -50,7 +53,7 @@ func (o *Owner) ID() int64 { return o.identity.ID }
 // records do not shrink before Release.
 func (o *Owner) Memory() int {
 	const record = 160
-	return o.bytes + cap(o.undo)*record
+	return o.bytes + o.compactBytes + cap(o.undo)*record
 }
 
 // Holds reports whether the owner has a lock that satisfies c.
@@ -81,6 +84,14 @@ func WithTimeout(ctx context.Context, limit time.Duration) context.Context {
 	return context.WithValue(ctx, timeoutKey{}, limit)
 }
 
+// WithinTimeout applies the limit of WithTimeout to a wait for something that stands for a lock.
+func WithinTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if limit, _ := ctx.Value(timeoutKey{}).(time.Duration); limit > 0 {
+		return context.WithTimeoutCause(ctx, limit, errTimeout)
+	}
+	return ctx, func() {}
+}
+
 type partnerKey struct{}
 
 // WithPartner returns a context whose waits also block the owner with an ID, because that belongs to
@@ -94,10 +105,7 @@ func (o *Owner) Try(ctx context.Context, claims ...Claim) error { return o.take(
 
 func (o *Owner) take(ctx context.Context, op string, claims []Claim) error {
 	for claims = o.Missing(claims); len(claims) > 0; {
-		n, bytes := 0, 0
-		for ; n < len(claims) && bytes < requestBytes; n++ {
-			bytes += claimBytes + len(claims[n].Key)
-		}
+		n, bytes := firstRequest(claims)
 		if o.bytes+bytes > maxBytes && slices.ContainsFunc(claims[:n], func(c Claim) bool { return c.Key != "" }) {
 			return problem.New(problem.NotAtomic, "the locks of the transaction need more than %d MiB", maxBytes>>20).
 				WithReason(problem.Oversized).WithHint("split it into several")
@@ -110,10 +118,18 @@ func (o *Owner) take(ctx context.Context, op string, claims []Claim) error {
 	return nil
 }
 
+// firstRequest returns the number and the size of the claims that fit into one request.
+func firstRequest(claims []Claim) (n, bytes int) {
+	for ; n < len(claims) && bytes < requestBytes; n++ {
+		bytes += claimBytes + len(claims[n].Key)
+	}
+	return n, bytes
+}
+
 // send completes and sends a request for locks.
 func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
 	m := o.manager
-	r.Owner, r.Mark = o.identity, o.requests
+	r.Owner, r.Mark, r.Yields = o.identity, o.requests, o.yields
 	r.Admin = o.Admin || ctx.Value(priorityKey{}) != nil
 	r.Partner, _ = ctx.Value(partnerKey{}).(int64)
 	r.Client, _ = ctx.Value(clientKey{}).(Client)
@@ -129,8 +145,11 @@ func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
 	reply, err := ask(waiting, *r)
 	done()
 	if err == nil {
-		l := m.options.Load().Log
-		err = l.Reach(ctx, protectedBy(l, r.Claims, reply.At.Position))
+		l, claims := m.options.Load().Log, r.Claims
+		if r.Op == opCompact {
+			claims = r.Compact
+		}
+		err = l.Reach(ctx, protectedBy(l, claims, reply.At.Position))
 	}
 	return reply, err
 }

@@ -37,7 +37,8 @@ type Wait struct {
 const (
 	opAcquire = "acquire"
 	opTry     = "try"
-	opAwait   = "await" // see AwaitWriters
+	opCompact = "compact" // see Owner.AcquireCompact
+	opAwait   = "await"   // see AwaitWriters
 	opRelease = "release"
 	opUnlock  = "unlock"
 	opConfirm = "confirm"
@@ -53,6 +54,10 @@ type Request struct {
 	Owner  Identity `json:"owner,omitzero"`
 	Known  bool     `json:"known,omitempty"` // the owner has received locks before
 	Claims []Claim  `json:"claims,omitempty"`
+
+	Compact Packed `json:"compact,omitempty"` // the claims of opCompact
+	Yields  bool   `json:"yields,omitempty"`  // see Yielding
+
 	// Mark labels the locks to acquire. opRelease releases those from this mark on, and
 	// opUnlock the Claims before it.
 	Mark    int           `json:"mark,omitempty"`
@@ -68,11 +73,16 @@ type Request struct {
 // Reply answers a Request.
 type Reply struct {
 	At     Position `json:"position,omitzero"`
-	Busy   []int    `json:"busy,omitempty"` // indexes of the claims that opTry has not granted
+	Busy   []int    `json:"busy,omitempty"` // indexes of the claims that opTry has not granted, or at which opCompact has stopped
 	Epoch  string   `json:"epoch,omitempty"`
 	Owners []int64  `json:"owners,omitempty"`
 	Waits  []Wait   `json:"waits,omitempty"`
 	Locks  []Listed `json:"locks,omitempty"`
+
+	// The other fields answer opCompact.
+	Added bool `json:"added,omitempty"` // the owner lacked one of the granted locks
+	Full  bool `json:"full,omitempty"`  // the busy claim needs the lock of overflowing first
+	Bytes int  `json:"bytes,omitempty"` // of all compact locks of the owner
 }
 
 // Position gives a log.Position a JSON encoding.

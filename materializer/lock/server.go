@@ -42,6 +42,9 @@ func (s *server) serve(ctx context.Context, r *Request) (reply Reply, err error)
 			reply.Busy, err = s.table.acquire(ctx, r)
 		}
 		reply.At.Position = s.include(s.Log.Position())
+	case opCompact: // the locks of its tables have prepared them
+		reply, err = s.table.acquireCompact(r)
+		reply.At.Position = s.include(s.Log.Position())
 	case opRelease:
 		s.include(r.At.Position)
 		s.table.release(r.Owner.ID, r.Mark)

@@ -3,6 +3,7 @@ package lock
 import (
 	"cmp"
 	"context"
+	"hash/maphash"
 	"iter"
 	"slices"
 	"sync"
@@ -17,12 +18,15 @@ type table struct {
 	mu      sync.Mutex
 	locks   map[mutation.Address]*entry
 	holders map[int64]*holder // nil after close
+	large   []*holder         // those with compact locks
+	seed    maphash.Seed
 }
 
 // holder is the leader's record of an owner.
 type holder struct {
 	Identity
 	grants  []*grant // by mark
+	compact *lockSet // nil before its first opCompact
 	tables  map[log.TableID]bool
 	waiting *grant
 	admin   bool // see WithPriority
@@ -47,12 +51,13 @@ type grant struct {
 }
 
 type queued struct {
-	since time.Time
-	done  chan error // receives the end of the wait
+	since  time.Time
+	done   chan error // receives the end of the wait
+	yields bool
 }
 
 func newTable() *table {
-	return &table{locks: map[mutation.Address]*entry{}, holders: map[int64]*holder{}}
+	return &table{locks: map[mutation.Address]*entry{}, holders: map[int64]*holder{}, seed: maphash.MakeSeed()}
 }
 
 func (g *grant) conflicts(other *grant) bool {
@@ -137,10 +142,18 @@ func (t *table) acquire(ctx context.Context, r *Request) (busy []int, _ error) {
 		if r.Op == opAwait {
 			h.awaited = t.writersOf(g.Partition.Table)
 		}
+		hidden := t.compactBlockers(g)
+		if hidden != nil && r.Op == opTry {
+			busy = append(busy, i)
+			continue
+		}
 		e := t.locks[g.Address]
 		if e == nil {
 			e = new(entry)
 			t.locks[g.Address] = e
+		}
+		for _, other := range hidden {
+			e.reveal(other)
 		}
 		switch {
 		case e.firstBlocker(g) == nil:
@@ -148,21 +161,21 @@ func (t *table) acquire(ctx context.Context, r *Request) (busy []int, _ error) {
 		case r.Op == opTry:
 			busy = append(busy, i)
 		default:
-			err = t.wait(ctx, e, g, r.Timeout)
+			err = t.wait(ctx, e, g, r)
 		}
 	}
 	return busy, err
 }
 
 // wait queues g, and releases mu until the wait ends.
-func (t *table) wait(ctx context.Context, e *entry, g *grant, timeout time.Duration) error {
+func (t *table) wait(ctx context.Context, e *entry, g *grant, r *Request) error {
 	h := g.holder
 	t.cancel(h, errNotLeader) // the owner has abandoned an earlier request
 	if t.locks[g.Address] = e; e.firstBlocker(g) == nil {
 		e.add(g)
 		return nil
 	}
-	g.queued = &queued{now(), make(chan error, 1)}
+	g.queued = &queued{now(), make(chan error, 1), r.Yields}
 	e.queue, h.waiting = append(e.queue, g), g
 	ifWaiting := func(f func()) func() {
 		return func() {
@@ -175,8 +188,8 @@ func (t *table) wait(ctx context.Context, e *entry, g *grant, timeout time.Durat
 	}
 	defer time.AfterFunc(deadlockDelay, ifWaiting(func() { t.resolveDeadlocks(h) })).Stop()
 	defer context.AfterFunc(ctx, ifWaiting(func() { t.cancel(h, ctx.Err()) }))()
-	if timeout > 0 {
-		defer time.AfterFunc(timeout, ifWaiting(func() { t.cancel(h, errTimeout) })).Stop()
+	if r.Timeout > 0 {
+		defer time.AfterFunc(r.Timeout, ifWaiting(func() { t.cancel(h, errTimeout) })).Stop()
 	}
 	t.mu.Unlock()
 	err := <-g.done
@@ -225,6 +238,9 @@ func (t *table) release(id int64, mark int) {
 	}
 	if mark == 0 {
 		delete(t.holders, id)
+		t.large = slices.DeleteFunc(t.large, func(other *holder) bool { return other == h })
+	} else if h.compact != nil {
+		h.compact.release(mark)
 	}
 }
 
@@ -263,7 +279,7 @@ func (t *table) close() {
 			t.locks[g.Address].endWait(g, errNotLeader)
 		}
 	}
-	t.locks, t.holders = nil, nil
+	t.locks, t.holders, t.large = nil, nil, nil
 }
 
 // each calls f for every holder, with mu held.

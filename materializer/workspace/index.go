@@ -97,7 +97,7 @@ func (v *Version) catchUp(f *spill.File, ix *index) {
 	const perEntry = 64
 	var entries []storage.Entry
 	size := 0
-	for page := range v.Journal(ix.next, func(id log.TableID) bool { return id == ix.table.ID }) {
+	for page := range v.Journal(ix.next, func(id log.TableID) bool { return id == ix.table.ID }, nil) {
 		for i := range page {
 			m := &page[i]
 			if entry, _ := v.entryOf(ix, m.Key, m.Row); entry != nil {

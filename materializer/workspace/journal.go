@@ -31,13 +31,18 @@ func (s *Store) appendJournal(t *catalog.Table, c *row.Change) {
 }
 
 // Journal yields the changes of the selected user tables in order, as mutations that need no evaluation.
-// It reuses the slice, but not the keys and rows.
-func (v *Version) Journal(from spill.Position, selects func(log.TableID) bool) iter.Seq[[]mutation.Mutation] {
+// It reuses the slice, which may be empty, but not the keys and rows. check, unless it is nil, receives the
+// expectations between them.
+func (v *Version) Journal(from spill.Position, selects func(log.TableID) bool, check *Validator) iter.Seq[[]mutation.Mutation] {
 	return func(yield func([]mutation.Mutation) bool) {
 		var all []mutation.Mutation
 		for page := range v.journal.Pages(v.File, from) {
 			all = all[:0]
 			for d := (codec.Decoder{Src: page}); len(d.Src) > 0 && !d.Bad; {
+				if Condition(d.Src[0]) >= HasVersion {
+					check.next(&d)
+					continue
+				}
 				m := mutation.Mutation{
 					Op: mutation.Op(d.Byte()), Partition: log.Partition{Table: log.TableID(d.Uint32()), ID: log.PartitionID(d.Uint16())},
 					Schema: d.Uint32(), Key: d.Bytes(), Row: d.Bytes(), Version: mutation.AnyVersion,
@@ -46,7 +51,7 @@ func (v *Version) Journal(from spill.Position, selects func(log.TableID) bool) i
 					all = append(all, m)
 				}
 			}
-			if len(all) > 0 && !yield(all) {
+			if !yield(all) {
 				return
 			}
 		}

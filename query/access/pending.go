@@ -213,7 +213,7 @@ func (p *Pending) Pin(m *mutation.Mutation) {
 	case m.Op.IsKeyOp():
 	case p.Changed(at):
 		m.Version = mutation.AnyVersion
-	case p.Spilled(): // the commit checks whole tables
+	case p.Spilled(): // the workspace expects the versions of its rows
 	case m.Op == mutation.Insert:
 		p.pins[at] = problem.NoVersion
 	default:

@@ -19,8 +19,9 @@ func (p *Pending) Limit(rows int) { p.preview.Limit = rows }
 func (p *Pending) Spilled() bool { return p != nil && p.disk != nil }
 
 // Spill moves the changes to disk, between two statements. The transaction must have locked its Tables.
-// Batch then keeps only the earlier mutations, for Truncate. If Spill fails, p is unchanged.
-func (p *Pending) Spill(ctx context.Context, o spill.Options) error {
+// Batch then keeps only the earlier mutations, for Truncate. If Spill fails, p is unchanged. rows is as in
+// materializer.Chunk.
+func (p *Pending) Spill(ctx context.Context, o spill.Options, rows materializer.RowLocker) error {
 	if err := p.Settle(); err != nil || p.Spilled() {
 		return err
 	}
@@ -28,7 +29,7 @@ func (p *Pending) Spill(ctx context.Context, o spill.Options) error {
 	if err != nil {
 		return err
 	}
-	if err := disk.Write(ctx, materializer.Chunk{Mutations: p.Batch.Mutations}); err != nil {
+	if err := disk.Write(ctx, materializer.Chunk{Mutations: p.Batch.Mutations, Rows: rows}); err != nil {
 		disk.Close()
 		return err
 	}
@@ -58,8 +59,8 @@ func (p *Pending) Abandon() {
 }
 
 // Finish is materializer.Workspace.Finish, and requires Spilled.
-func (p *Pending) Finish(ctx context.Context, lock func(log.TableID, materializer.Use) error) (*large.Transaction, error) {
-	return p.disk.Finish(ctx, lock)
+func (p *Pending) Finish(ctx context.Context, last materializer.Chunk) (*large.Transaction, error) {
+	return p.disk.Finish(ctx, last)
 }
 
 // IsEmpty reports whether the transaction has no mutations, or on disk no changes.

@@ -35,6 +35,11 @@ func (p *Pending) Mark() Mark {
 	return m
 }
 
+// IsAt reports whether p is on disk, and is in the state m.
+func (p *Pending) IsAt(m Mark) bool {
+	return p.Spilled() && p.disk.Mark() == m.disk && len(p.expected) == m.expected
+}
+
 // Truncate returns to an earlier state. If that is in memory and has fewer mutations, it may evaluate them
 // again, and then fails if another client has changed one of their rows.
 func (p *Pending) Truncate(m Mark) (err error) {

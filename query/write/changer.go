@@ -67,6 +67,7 @@ func (c *changer) run(ctx context.Context) error {
 	}
 	err := c.bySearch(ctx, left)
 	for errors.Is(err, errVanished) {
+		c.searches++
 		c.discard()
 		c.reset()
 		err = c.bySearch(ctx, left)

@@ -81,6 +81,14 @@ func (x *Interactive) writeChunk(ctx context.Context, c *chunk, mutations []muta
 // chunk to writeChunk. If wide rows overflow a chunk, inChunks starts again with smaller ones. begin
 // precedes each attempt.
 func (x *Interactive) inChunks(ctx context.Context, from *Spool, end constraint.End, begin func(), write func(*chunk) error) error {
+	err := x.underLocks(ctx, x.Catalog().TableByID(from.table), func() error { return x.writeChunks(ctx, from, end, begin, write) })
+	if err != nil {
+		return err
+	}
+	return x.account.Reserve(x.memory())
+}
+
+func (x *Interactive) writeChunks(ctx context.Context, from *Spool, end constraint.End, begin func(), write func(*chunk) error) error {
 	for most := x.engine.chunkRows(); ; most = max(1, most/chunkGrowth) {
 		begin()
 		err := x.eachChunk(ctx, from, most, write)
@@ -94,10 +102,7 @@ func (x *Interactive) inChunks(ctx context.Context, from *Spool, end constraint.
 	if from.rows == 0 {
 		return nil
 	}
-	if err := write(&chunk{mutations: []mutation.Mutation{end.Mutation(from.table)}, last: true}); err != nil {
-		return err
-	}
-	return x.account.Reserve(x.memory())
+	return write(&chunk{mutations: []mutation.Mutation{end.Mutation(from.table)}, last: true})
 }
 
 // eachChunk cuts a spool into chunks of up to most mutations.

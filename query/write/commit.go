@@ -9,11 +9,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/workspace"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -21,8 +23,7 @@ import (
 // commitTimeout bounds the attempts to learn the outcome of a commit.
 const commitTimeout = 30 * time.Second
 
-var errOvertaken = problem.New(problem.Serialization, "a row of the transaction was changed while its lock was not in effect; nothing was committed").
-	WithHint("run the transaction again")
+var errOvertaken = workspace.ErrOvertaken
 
 // Commit writes the changes and releases the locks. The deciding log entry is not canceled with
 // ctx, because the locks must outlast it. Only the code Timeout leaves the outcome unknown.
@@ -95,13 +96,15 @@ func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, e
 func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
 	changes, last := x.tx.changes, x.reply.appendTo(x.tx.changes, b.Mutations)
 	changes.Seal()
-	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) (err error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
-		defer cancel()
+	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) error {
 		b.Mutations = slices.Concat(checks, changes.Batch.Mutations, last)
 		changes.Batch.Mutations = b.Mutations[len(checks) : len(b.Mutations)-len(last)] // frees the other copy
-		receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
-		return err
+		return x.engine.Materializer.PastFences(ctx, func(ctx context.Context) (err error) {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
+			defer cancel()
+			receipt, err = x.engine.Writer.Write(lock.Exempt(ctx), &b)
+			return err
+		})
 	})
 	if err != nil {
 		return receipt, x.explain(ctx, err, len(b.Mutations)-len(changes.Batch.Mutations)-len(last))
@@ -112,9 +115,12 @@ func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt
 // writeStaged commits a transaction on disk.
 func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (receipt materializer.WriteReceipt, err error) {
 	in, checks := x.tx.changes.Partition(), 0
-	tx, err := x.tx.changes.Finish(ctx, x.Locks.TableLocker(ctx))
+	tx, err := x.finish(ctx)
 	if err == nil { // deadlock detection would not see a wait behind the fences
 		err = x.Locks.Lock(ctx, append(fenceClaims(tx), x.Isolation.Claims(x.engine.Log.GroupOf(in))...)...)
+	}
+	if err == nil { // their fences would delay the decision
+		err = x.engine.Materializer.AwaitLarge(ctx, tablesOf(x.tx.changes.Expected())...)
 	}
 	if err != nil {
 		return receipt, rejection.Redact(x.Catalog(), x.tx.caller, &header, err)
@@ -140,6 +146,15 @@ func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (r
 		return receipt, errOvertaken
 	}
 	return receipt, materializer.ErrDefinitionsChanged // the decision evaluates nothing else
+}
+
+func tablesOf(mutations []mutation.Mutation) (ids []log.TableID) {
+	for i := range mutations {
+		if id := mutations[i].Partition.Table; !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // authorize checks that the privileges and policies of the writes still apply.

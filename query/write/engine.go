@@ -134,6 +134,8 @@ type statement struct {
 
 	planned  *catalog.Catalog // set by writable
 	aside    *Spool           // the mutations so far, if it is large
+	own      ownLocks         // likewise
+	awaited  bool             // awaitFound has locked them
 	implicit bool             // it has begun its Transaction, and ends it
 	fires    *firing          // nil unless triggers concern it
 }

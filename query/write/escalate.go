@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/spill"
 )
 
-// isLarge reports whether the transaction is on disk, and locks tables instead of rows. x may be nil.
+// isLarge reports whether the transaction is on disk. x may be nil.
 func (x *Interactive) isLarge() bool { return x != nil && x.tx.changes.Spilled() }
 
 // outgrows reports whether err would not have occurred on disk.
@@ -23,7 +23,7 @@ func (x *Interactive) outgrows(err error) bool {
 	return (isOversized(err) || problem.Is(err, problem.OutOfMemory)) && !x.isLarge() && x.engine.canSpill()
 }
 
-// spill locks the tables that the transaction has written and some more, and moves it to disk. It keeps
+// spill prepares the tables that the transaction has written and some more, and moves it to disk. It keeps
 // its row locks, because a savepoint may return it to memory.
 func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 	if !x.isLarge() {
@@ -35,14 +35,14 @@ func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 		if !x.isLarge() && x.Locks.Holds(lock.RemovingKeys(id)) {
 			use = materializer.UseRemoval
 		}
-		if err := x.Locks.TableLocker(ctx)(id, use); err != nil {
+		if err := x.Locks.LockForUse(ctx, id, use); err != nil {
 			return err
 		}
 	}
 	if x.isLarge() {
 		return nil
 	}
-	err := x.tx.changes.Spill(ctx, spill.Options{Dir: x.engine.Disk.Dir, Room: x.engine.Disk.Room})
+	err := x.tx.changes.Spill(ctx, spill.Options{Dir: x.engine.Disk.Dir, Room: x.engine.Disk.Room}, x.Locks.Chunk(ctx).Rows)
 	if _, refused := errors.AsType[*rejection.Refusal](err); refused {
 		return errOvertaken
 	} else if err != nil {
@@ -55,17 +55,30 @@ func (x *Interactive) spill(ctx context.Context, tables ...log.TableID) error {
 
 // newChunk returns the last chunk of a statement.
 func (x *Interactive) newChunk(ctx context.Context, mutations []mutation.Mutation) materializer.Chunk {
-	return materializer.Chunk{
-		Mutations: mutations, Lock: x.Locks.TableLocker(ctx),
-		LockParent: func(c lock.Claim) (bool, error) { return x.Locks.LockParent(ctx, c) },
-		Progress:   func(changes int64) { x.progress.Report(phaseChecking, changes) },
-	}
+	c := x.Locks.Chunk(ctx)
+	c.Mutations, c.Progress = mutations, func(changes int64) { x.progress.Report(phaseChecking, changes) }
+	return c
 }
 
-// fenceClaims returns the locks that exclude the writers whose references tx will reject.
+// writeOnDisk adds a statement of one chunk.
+func (x *Interactive) writeOnDisk(ctx context.Context, mutations []mutation.Mutation) error {
+	return x.underLocks(ctx, nil, func() error { return x.tx.changes.Write(ctx, x.newChunk(ctx, mutations)) })
+}
+
+// finish is access.Pending.Finish under the locks of the deferred checks.
+func (x *Interactive) finish(ctx context.Context) (tx *large.Transaction, _ error) {
+	err := x.underLocks(ctx, nil, func() (err error) {
+		tx, err = x.tx.changes.Finish(ctx, x.Locks.Chunk(ctx))
+		return err
+	})
+	return tx, err
+}
+
+// fenceClaims returns the locks that exclude the writers whose references tx will reject. In a
+// table that it shares, the locks of the rows do so.
 func fenceClaims(tx *large.Transaction) (claims []lock.Claim) {
 	for _, t := range tx.Tables {
-		if t.Written && !t.KeepsKeys && t.Definition != nil {
+		if t.Written && !t.KeepsKeys && t.Ends != nil {
 			claims = append(claims, lock.OnTable(t.ID, lock.Update))
 		}
 	}
@@ -87,7 +100,7 @@ func (x *Interactive) apply(ctx context.Context, mutations ...mutation.Mutation)
 			return err
 		}
 	}
-	if err := x.tx.changes.Write(ctx, x.newChunk(ctx, mutations)); err != nil {
+	if err := x.writeOnDisk(ctx, mutations); err != nil {
 		return err
 	}
 	return x.account.Reserve(x.memory())
@@ -100,6 +113,16 @@ func (x *Interactive) grow(ctx context.Context, mutations ...mutation.Mutation) 
 		return x.spill(ctx)
 	}
 	return err
+}
+
+// spillAlone is spill for a transaction that must be the only writer of the tables.
+func (x *Interactive) spillAlone(ctx context.Context, tables ...log.TableID) error {
+	for _, id := range slices.Sorted(slices.Values(tables)) {
+		if err := x.Locks.LockWhole(ctx, id); err != nil {
+			return err
+		}
+	}
+	return x.spill(ctx, tables...)
 }
 
 // inMemory calls add for a statement that seems to fit into memory. It reports false, and leaves the

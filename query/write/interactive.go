@@ -62,6 +62,8 @@ type Interactive struct {
 	modes  []constraint.Mode // of SET CONSTRAINTS
 	wholes int               // the statements so far that have had a call.Whole.Hold
 
+	contested log.TableID // in which a large statement has met a newer row, and that it may lock; see InSnapshot
+
 	triggers trigger.State
 	reply    *reply // nil unless the transaction is one write with triggers
 
@@ -87,7 +89,10 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 	}
 	x := &Interactive{engine: e, tx: e.begin(Script{Call: c})}
 	x.tx.interactive = x
-	x.Locks = txlock.New(txlock.Transaction{Materializer: e.Materializer, Policies: e.Policies, Changes: x.tx.changes, Caller: &x.tx.caller, Actor: x.tx.actor})
+	x.Locks = txlock.New(txlock.Transaction{
+		Materializer: e.Materializer, Policies: e.Policies, Changes: x.tx.changes, Caller: &x.tx.caller, Actor: x.tx.actor,
+		Compact: e.Writer.Has(feature.Conversions),
+	})
 	x.account, x.triggers.Disk = e.Budget.Open(&c.Caller), e.Disk
 	x.account.UserLimit, x.progress = c.UserMemory, c.Progress
 	if e.canSpill() {
@@ -209,7 +214,7 @@ func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *cata
 		if x.tx.changes.AdoptKeys() != nil {
 			return materializer.ErrDefinitionsChanged // the cause is an earlier statement
 		}
-		err = x.evaluate(ctx, s, *b, ret != nil, searched)
+		err = s.Materializer.RetryAfterCommit(ctx, func() error { return x.evaluate(ctx, s, *b, ret != nil, searched) })
 	}
 	if err != nil {
 		if refusal, ok := errors.AsType[*rejection.Refusal](err); ok {
@@ -232,11 +237,15 @@ func (x *Interactive) evaluate(ctx context.Context, s *statement, b proposal, re
 		return err
 	}
 	defer x.detectConflicts(s)()
-	b.Mutations = slices.Clone(b.Mutations)
+	asked := b.Mutations
+	b.Mutations = slices.Clone(asked)
 	if err := x.tx.guard(ctx, s, &b, returns, searched); err != nil {
 		return err
 	}
 	if b.chunk != nil {
+		if err := x.lockPinned(ctx, asked, b.Mutations); err != nil {
+			return err
+		}
 		return x.writeChunk(ctx, b.chunk, b.Mutations)
 	}
 	if err := x.tx.changes.Evaluate(b.Mutations); err != nil {

@@ -20,8 +20,8 @@ import (
 )
 
 // A statement that outgrows one log entry sets its mutations aside in a Spool. When it has found all
-// of them, it locks its table and evaluates them in chunks, in a transaction on disk. So it never reads
-// its own changes, and does not hold the lock while it waits for a client or a query.
+// of them, it evaluates them in chunks, in a transaction on disk. So it never reads its own changes, and
+// does not lock their rows while it waits for a client or a query.
 
 // The phases of a large write, for call.Progress.
 const (
@@ -85,7 +85,7 @@ func (s *statement) setAside(b *proposal, ret *returning.Clause) error {
 // discard forgets the mutations that were set aside.
 func (s *statement) discard() {
 	s.aside.Close()
-	s.aside = nil
+	s.aside, s.awaited = nil, false
 }
 
 // close must follow a statement that writes.
@@ -98,7 +98,7 @@ func (s *statement) close(ctx context.Context) {
 	}
 }
 
-// escalate locks t and moves the transaction to disk. It begins one if the statement has none.
+// escalate locks t for writing and moves the transaction to disk. It begins one if the statement has none.
 func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 	if s.Transaction == nil {
 		x, err := s.Begin(ctx, s.Call)
@@ -163,10 +163,13 @@ func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool,
 	b.probes = w.aside.probes
 	b.bounds = s.policies().Freeze(ctx, s.Caller, w.table, policy.Kind{Reads: w.returning != nil || b.probes})
 	var answer writing
-	err := x.inChunks(ctx, w.aside, w.endOfPart(), func() {
-		held.Close()
-		answer = writing{statement: &s, table: w.table, returning: w.returning, sum: result.Summary{Batches: 1}}
-	}, func(c *chunk) error { return answer.evaluateChunk(ctx, b, c, searched) })
+	end := w.endOfPart()
+	err := w.lockAndRun(ctx, searched, func(ctx context.Context) error {
+		return x.inChunks(ctx, w.aside, end, func() {
+			held.Close()
+			answer = writing{statement: &s, table: w.table, returning: w.returning, sum: result.Summary{Batches: 1}}
+		}, func(c *chunk) error { return answer.evaluateChunk(ctx, b, c, searched) })
+	})
 	if err != nil {
 		return rejection.Redact(x.Catalog(), s.Caller, &b.Batch, s.policies().Hide(ctx, s.Caller, &b.Batch, err))
 	}

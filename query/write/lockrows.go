@@ -40,7 +40,7 @@ type lockedTable struct {
 	table *catalog.Table
 	ends  []log.Offset // of its partitions before the query; a later version is a concurrent change
 	may   policy.Bound
-	busy  bool // a large transaction has locked all its rows, and the query does not wait
+	busy  bool // another transaction has locked all its rows, and the query does not wait
 }
 
 // candidate is a row of the query, with the rows of tables from which it comes.
@@ -69,7 +69,10 @@ func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q
 			continue
 		}
 		l.held, out.Rows = l.wanted == noLimit, nil
-		done, err = l.pin(locked)
+		err = e.Materializer.RetryAfterCommit(ctx, func() (err error) {
+			done, err = l.pin(locked)
+			return err
+		})
 		for _, c := range locked[min(offset, len(locked)):] {
 			out.Rows = append(out.Rows, c.values)
 		}

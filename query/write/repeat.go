@@ -47,6 +47,11 @@ func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func(c
 		if s.Whole != nil {
 			s.Whole.Repeated = true
 		}
+		if i+1 >= maxOvertaken && s.mayInsist(t) {
+			if err := s.insist(ctx, t); err != nil {
+				return err
+			}
+		}
 		err = fresh(ctx)
 	}
 	return err

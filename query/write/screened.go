@@ -25,7 +25,7 @@ func (e *Engine) BeginScreened(ctx context.Context, c *call.Call, tables []log.T
 		return nil, err
 	}
 	x.account.Exempt = true
-	if err := x.spill(ctx, tables...); err != nil {
+	if err := x.spillAlone(ctx, tables...); err != nil {
 		x.Rollback(ctx)
 		return nil, err
 	}
@@ -44,12 +44,12 @@ func (s *Screened) Restart(screening *constraint.Screening) error {
 
 // Add evaluates a statement, or changes nothing if it fails.
 func (s *Screened) Add(ctx context.Context, mutations []mutation.Mutation) error {
-	return s.x.tx.changes.Write(ctx, s.x.newChunk(ctx, mutations))
+	return s.x.writeOnDisk(ctx, mutations)
 }
 
 // Check runs the postponed checks.
 func (s *Screened) Check(ctx context.Context) error {
-	_, err := s.x.tx.changes.Finish(ctx, s.x.Locks.TableLocker(ctx))
+	_, err := s.x.finish(ctx)
 	return err
 }
 

@@ -42,7 +42,7 @@ func (x *Interactive) WriteBatch(ctx context.Context, c *call.Call, b *Batch) er
 	x.reply = &reply{table: b.Mutations[0].Partition.Table, header: b.Batch, places: slices.Repeat([]int{-1}, n)}
 	if b.OnDisk {
 		x.reply.applied = make([]mutation.Applied, n)
-		if err := x.spill(ctx, x.reply.table); err != nil {
+		if err := x.spillAlone(ctx, tablesOf(b.Mutations)...); err != nil { // other writers would take its offsets
 			return err
 		}
 	}

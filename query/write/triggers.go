@@ -256,13 +256,20 @@ func (f *firing) lockFound(ctx context.Context, b *proposal, ret *returning.Clau
 	switch x := f.Interactive(); {
 	case f.aside != nil || !x.isLarge() && x.outgrows(x.checkFits(len(b.Mutations), sizeOf(b.Mutations))):
 		err = cmp.Or(f.setAside(b, ret), f.escalate(ctx, f.table))
-		b.Mutations = nil
+		if b.Mutations = nil; err == nil && b.searched {
+			f.ownMark()
+			err = f.lockAside(ctx, f.table)
+		}
 	case b.searched:
 		err = f.Lock(ctx, f.table, slices.DeleteFunc(slices.Clone(b.Mutations), func(m mutation.Mutation) bool { return m.Op == mutation.Insert })...)
 	}
 	if err != nil || !b.searched && (f.Isolation == nil || f.blind || f.inserts) {
 		return err
 	}
+	return f.Materializer.RetryAfterCommit(ctx, func() error { return f.checkUnchanged(ctx, b, ret) })
+}
+
+func (f *firing) checkUnchanged(ctx context.Context, b *proposal, ret *returning.Clause) error {
 	return f.rowsOf(b, ret)(func(r *trigger.Row) error {
 		if r.Op == mutation.Insert || f.Changes().Changed(r.Address()) {
 			return ctx.Err()
@@ -286,9 +293,14 @@ func (f *firing) Lock(ctx context.Context, t *catalog.Table, rows ...mutation.Mu
 	}
 	before := x.Catalog()
 	if x.isLarge() {
-		err = x.spill(ctx, t.ID)
+		if err = x.spill(ctx, t.ID); err == nil {
+			err = x.Locks.LockMutations(ctx, t, rows)
+		}
 	} else {
 		err = x.Locks.Lock(ctx, claims...)
+	}
+	if err == nil { // some backends cannot read rows during a large commit
+		err = f.Materializer.Readiness().AwaitCommit(ctx, t.ID)
 	}
 	if err == nil && (f.permit.Outdated() || x.Catalog().Outdates(before, t)) {
 		return duck.ErrCatalogChanged
@@ -329,12 +341,22 @@ func (f *firing) evaluateOnDisk(ctx context.Context, c trigger.Chunk, b *proposa
 	if err := x.spill(ctx, c.Table.ID); err != nil {
 		return err
 	}
+	changes := make([]*row.Change, len(b.Mutations))
 	b.chunk = &chunk{last: true, changed: func(i int, change *row.Change) error {
-		c.Changed(i, 0, change)
+		changes[i] = new(*change)
 		return nil
 	}}
-	if err := x.evaluate(ctx, f.statement, *b, false, false); err != nil {
+	err := x.underLocks(ctx, c.Table, func() error {
+		clear(changes)
+		return x.evaluate(ctx, f.statement, *b, false, false)
+	})
+	if err != nil {
 		return rejection.Redact(x.Catalog(), f.Caller, &b.Batch, f.policies().Hide(ctx, f.Caller, &b.Batch, err))
+	}
+	for i, change := range changes {
+		if change != nil {
+			c.Changed(i, 0, change)
+		}
 	}
 	return x.account.Reserve(x.memory())
 }

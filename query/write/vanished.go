@@ -24,15 +24,15 @@ const maxSearches = 8
 
 // awaitFound waits for the transactions that are deleting the found rows.
 func (c *changer) awaitFound(ctx context.Context, w *writing) error {
-	if w.sum.Batches > 0 || c.searches == maxSearches || c.Isolation != nil {
+	if w.sum.Batches > 0 || c.searches >= maxSearches || c.Isolation != nil {
 		return nil
 	}
 	x := c.Interactive()
 	if c.isLarge() || x != nil && x.outgrows(x.checkFits(len(c.batch.Mutations), sizeOf(c.batch.Mutations))) {
-		return c.awaitTable(ctx)
+		return c.awaitLarge(ctx)
 	}
 	if waited, err := c.awaitRows(ctx); x != nil && x.outgrows(err) {
-		return c.awaitTable(ctx)
+		return c.awaitLarge(ctx)
 	} else if !waited || err != nil {
 		return err
 	}
@@ -40,31 +40,66 @@ func (c *changer) awaitFound(ctx context.Context, w *writing) error {
 		return duck.ErrCatalogChanged
 	}
 	for i := range c.batch.Mutations {
-		at := c.batch.Mutations[i].Address()
-		if c.Changes().Changed(at) {
-			continue
-		}
-		if gone, err := c.deletedSince(at, c.versions[i]+1); gone || err != nil {
-			c.searches++
-			return cmp.Or(err, errVanished)
+		if err := c.checkRemains(ctx, c.batch.Mutations[i].Address(), c.versions[i]+1); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// awaitTable is awaitFound for a large statement. It repeats the search if the table has changed at all.
-func (c *changer) awaitTable(ctx context.Context) error {
+// checkRemains returns errVanished if another transaction has deleted a found row at an offset or later.
+func (c *changer) checkRemains(ctx context.Context, at mutation.Address, since log.Offset) error {
+	if c.Changes().Changed(at) {
+		return nil
+	}
+	return c.Materializer.RetryAfterCommit(ctx, func() error {
+		gone, err := c.deletedSince(at, since)
+		if gone && err == nil {
+			return errVanished
+		}
+		return cmp.Or(err, ctx.Err())
+	})
+}
+
+// awaitLarge is awaitFound for a large statement.
+func (c *changer) awaitLarge(ctx context.Context) error {
 	if c.aside == nil && len(c.batch.Mutations) == 0 {
 		return nil
 	}
+	if err := c.setAside(c.batch, nil); err != nil {
+		return err
+	}
+	c.batch.Mutations = nil
 	if err := c.escalate(ctx, c.table); err != nil {
 		return err
 	}
-	if now, err := c.table.Ends(c.Materializer.End); err != nil || slices.Equal(now, c.ends) {
+	if err := c.awaitAside(ctx); err != nil {
 		return err
 	}
-	c.searches = maxSearches // nobody else can write now
-	return errVanished
+	now, err := c.table.Ends(c.Materializer.End)
+	switch {
+	case err != nil || slices.Equal(now, c.ends):
+		return err
+	case c.Interactive().Locks.Excludes(c.table.ID):
+		c.searches = maxSearches // nobody else can write now
+		return errVanished
+	case c.ends == nil: // the transaction was in memory during the search
+		return errVanished
+	}
+	return c.aside.each(func(r *spooled) error { return c.checkRemains(ctx, r.Address(), c.ends[r.Partition.ID]) })
+}
+
+// awaitAside is awaitRows for the mutations that were set aside.
+func (c *changer) awaitAside(ctx context.Context) error {
+	x := c.Interactive()
+	mark := c.ownMark()
+	if yielded, err := c.yielding(ctx, func(ctx context.Context) error { return c.lockAside(ctx, c.table) }); yielded || err != nil {
+		return cmp.Or(err, errVanished)
+	}
+	if c.awaited = true; authorize.For(x.Catalog(), c.Caller).HasPoliciesFor(c.table) { // they may still exclude the rows
+		x.Locks.ReleaseFrom(ctx, mark)
+	}
+	return nil
 }
 
 // deletedSince reports whether the row at an address was deleted at an offset or later, even if

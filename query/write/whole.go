@@ -22,7 +22,9 @@ import (
 // a newer row, the statement starts again. It keeps its locks, so that it does not lose that row again.
 func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*call.Call) error) (err error) {
 	before := x.Savepoint()
-	for range maxLockedAttempts {
+	first := before.locks
+	for attempt := range maxLockedAttempts {
+		x.contested = 0
 		own := *c
 		if own.Isolation, err = isolation.Begin(ctx, x.engine.Log, x.engine.Materializer, c.Caller.Name, false); err != nil {
 			return err
@@ -33,8 +35,18 @@ func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*ca
 			break
 		}
 		before.locks = x.Locks.Mark()
+		insists := attempt+1 >= maxOvertaken && x.contested != 0
+		if insists { // as in statement.insist
+			before.locks = first
+		}
 		if err := x.RollbackTo(ctx, before); err != nil {
 			return err
+		}
+		if insists {
+			if err := x.Locks.LockWhole(ctx, x.contested); err != nil {
+				return err
+			}
+			first = x.Locks.Mark()
 		}
 	}
 	return err

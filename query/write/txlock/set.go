@@ -26,6 +26,7 @@ type Transaction struct {
 	Policies      *policy.Engine
 	Changes       *access.Pending
 	Caller, Actor *identity.Caller // see policy.Engine.Confirm
+	Compact       bool             // the cluster has compact locks; otherwise a transaction on disk locks tables
 }
 
 // Set has the locks of a transaction. It is not safe for concurrent use.
@@ -37,7 +38,8 @@ type Set struct {
 	tx          Transaction
 	awaited     map[lock.Claim]bool // the existing rows that the current statement has waited for
 	epoch       string              // see ExpectEpoch
-	parentLocks map[log.TableID]int // see LockParent
+	parentLocks map[log.TableID]int // see lockParent
+	round       round
 }
 
 // New returns a Set without locks.
@@ -75,8 +77,8 @@ func (s *Set) Lock(ctx context.Context, claims ...lock.Claim) error {
 	return s.tx.Policies.Confirm(s.tx.Caller, s.tx.Actor)
 }
 
-// LockEvaluation takes claims for the evaluation of mutations. It only waits for the rows that ON CONFLICT
-// leaves unchanged, which Admit then accepts until EndEvaluation.
+// LockEvaluation takes claims for the evaluation of mutations. It only waits for the rows and values that
+// it leaves unchanged, which Admit then accepts until EndEvaluation.
 func (s *Set) LockEvaluation(ctx context.Context, t *catalog.Table, mutations []mutation.Mutation, claims []lock.Claim) error {
 	if s.awaited == nil {
 		s.awaited = map[lock.Claim]bool{}
@@ -88,7 +90,7 @@ func (s *Set) LockEvaluation(ctx context.Context, t *catalog.Table, mutations []
 	}
 	var kept, passing []lock.Claim
 	for _, c := range claims {
-		if _, ok := s.awaited[c]; ok {
+		if _, ok := s.awaited[c]; ok || c.Mode == lock.Share && c.Key != "" {
 			s.awaited[c], passing = true, append(passing, c)
 		} else {
 			kept = append(kept, c)
@@ -147,36 +149,40 @@ func (s *Set) LockTable(ctx context.Context, t *catalog.Table, mode lock.Mode, n
 	return nil
 }
 
-// TableLocker returns the materializer.Chunk.Lock of the transaction.
-func (s *Set) TableLocker(ctx context.Context) func(log.TableID, materializer.Use) error {
-	return func(id log.TableID, use materializer.Use) error {
-		if t := s.tx.Changes.Catalog().TableByID(id); t == nil || t.IsNew() || id < catalog.FirstUserTable {
-			return nil
-		}
-		s.Relies = true
-		switch use {
-		case materializer.UseParent:
-			return s.Lock(ctx, lock.OnTable(id, lock.Reference), lock.KeepingKeys(id))
-		case materializer.UseReference:
-			return s.Lock(ctx, lock.OnTable(id, lock.Reference))
-		case materializer.UseSettled:
-			return s.Lock(ctx, lock.OnTable(id, lock.KeyShare))
-		case materializer.UseRemoval:
-			return s.Lock(ctx, lock.OnTable(id, lock.Update))
-		case materializer.UseWrite, materializer.UseChildren, constraint.UseBuild:
-		}
-		return s.Lock(ctx, lock.OnTable(id, lock.Bulk))
+// LockForUse takes the lock on a table that a transaction on disk needs to use it.
+func (s *Set) LockForUse(ctx context.Context, id log.TableID, use materializer.Use) error {
+	t := s.tx.Changes.Catalog().TableByID(id)
+	if t == nil || t.IsNew() || id < catalog.FirstUserTable {
+		return nil
 	}
+	s.Relies = true
+	mode := lock.Bulk
+	switch use {
+	case materializer.UseParent:
+		return s.Lock(ctx, lock.OnTable(id, lock.Reference), lock.KeepingKeys(id))
+	case materializer.UseReference:
+		return s.Lock(ctx, lock.OnTable(id, lock.Reference))
+	case materializer.UseSettled:
+		return s.Lock(ctx, lock.OnTable(id, lock.KeyShare))
+	case materializer.UseRemoval:
+		mode = lock.Update
+	case materializer.UseWrite, materializer.UseChildren, constraint.UseBuild:
+	}
+	if s.Shares(t) {
+		mode = lock.Share
+	}
+	return s.Lock(ctx, lock.OnTable(id, mode))
 }
 
-// maxParentLocks is the number of referenced rows of a table that a large transaction locks one by one.
+// maxParentLocks is the number of referenced rows of a table that a large transaction locks one by one
+// if it has no compact locks.
 const maxParentLocks = 1024
 
-// LockParent implements materializer.Chunk.LockParent.
-func (s *Set) LockParent(ctx context.Context, c lock.Claim) (bool, error) {
+// lockParent implements materializer.Chunk.LockParent.
+func (s *Set) lockParent(ctx context.Context, c lock.Claim) (bool, error) {
 	id := c.Partition.Table
 	all := lock.KeepingKeys(id)
-	isNew := !s.Holds(lock.OnTable(id, lock.Reference)) // see TableLocker
+	isNew := !s.Holds(lock.OnTable(id, lock.Reference)) // see LockForUse
 	if isNew || s.Holds(all) || s.Holds(c) || s.Holds(lock.OnTable(id, lock.Bulk)) {
 		return false, nil
 	}
@@ -192,10 +198,14 @@ func (s *Set) LockParent(ctx context.Context, c lock.Claim) (bool, error) {
 }
 
 // LockForRemoval locks t, and if possible the tables that reference it, which are otherwise locked later.
+// It does nothing if the transaction shares t.
 func (s *Set) LockForRemoval(ctx context.Context, t *catalog.Table) error {
+	if s.Shares(t) {
+		return nil
+	}
 	claims := []lock.Claim{lock.OnTable(t.ID, lock.Update)}
 	for _, child := range s.tx.Changes.Catalog().Referrers(t.ID) {
-		if !t.IsNew() && !child.Table.IsNew() {
+		if !t.IsNew() && !child.Table.IsNew() && !s.Shares(child.Table) {
 			claims = append(claims, lock.OnTable(child.Table.ID, lock.Bulk))
 		}
 	}
@@ -204,7 +214,7 @@ func (s *Set) LockForRemoval(ctx context.Context, t *catalog.Table) error {
 			return err
 		}
 	}
-	return s.TableLocker(ctx)(t.ID, materializer.UseRemoval)
+	return s.LockForUse(ctx, t.ID, materializer.UseRemoval)
 }
 
 // lockTogether takes all of some table locks, or none if they stay busy. It holds none while it waits,
