@@ -1,0 +1,72 @@
+package admission
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+const (
+	threadSlice = 10 * time.Millisecond
+	// A turn expires after threadLease, because a step may be long, or wait for work that needs a turn.
+	threadLease = 3 * threadSlice
+)
+
+// threads limits the calls of C code that compute at the same time. Each occupies a thread that Go's
+// scheduler does not control, and the operating system treats those threads like Go's own.
+type threads struct {
+	unrestricted *Gate // has a unit for each call that runs to its end; nobody waits here
+	turns        *Gate
+}
+
+func newThreads(m *Monitor, processors int) threads {
+	return threads{
+		unrestricted: NewGate(GateOptions{Limit: int64(processors)}),
+		turns:        NewGate(GateOptions{Limit: int64(processors), Cause: Cause{Processors, "scans"}, Monitor: m}),
+	}
+}
+
+// Offload runs a computation in C for the work in ctx. While there are fewer of these than processors,
+// or once ctx has ended, it calls finish, which must compute all that remains. Otherwise the
+// computation takes turns with the others: Offload calls step for a small part of it, until step
+// reports that it is done.
+func Offload(ctx context.Context, step func() (done bool), finish func()) {
+	w := workOf(ctx)
+	if w == nil {
+		finish()
+		return
+	}
+	unrestricted := w.scheduler.threads.unrestricted
+	for ctx.Err() == nil {
+		if unrestricted.TryAcquire(1) {
+			defer unrestricted.Release(1)
+			break
+		}
+		if w.runSteps(ctx, step) {
+			return
+		}
+	}
+	finish()
+}
+
+// runSteps runs the steps of one turn, and reports whether the last is done. New work needs no turn.
+func (w *work) runSteps(ctx context.Context, step func() bool) bool {
+	s := w.scheduler
+	end := w.began + threadSlice
+	if s.elapsed() >= end {
+		if !w.enter(ctx, s.threads.turns) {
+			return false
+		}
+		release := sync.OnceFunc(func() { s.threads.turns.Release(1) })
+		defer release()
+		lease := time.AfterFunc(threadLease, release)
+		defer lease.Stop()
+		end = s.elapsed() + threadSlice
+	}
+	for !step() {
+		if s.elapsed() >= end {
+			return false
+		}
+	}
+	return true
+}
