@@ -61,6 +61,8 @@ type Options struct {
 	Log          *log.Log                   // required
 	Materializer *materializer.Materializer // required
 	Writer       *materializer.Writer       // required
+	// Scheduler makes long statements take turns; nil: they never wait.
+	Scheduler *admission.Scheduler
 	// for generated ids; one generator a node, default that of node 1
 	IDs *drafting.IDs
 	// may be set later by SetJobs, if the flusher is made after the engine
@@ -247,7 +249,7 @@ func New(o Options) (*Engine, error) {
 		Statements: e.statements, Policies: e.policies, SmallTable: o.SmallTable,
 		Duck: duck.Options{
 			DataDir: o.DataDir, Threads: o.Threads, MemoryLimit: o.MemoryLimit, SpillLimit: o.SpillLimit, MaxConnections: o.MaxConcurrent, TailRows: o.TailRows,
-			Room: o.Room, Ensure: o.EnsureFiles, Replace: o.ReplaceFile, Remote: o.Remote, Batched: e.countBatched,
+			Room: o.Room, Ensure: o.EnsureFiles, Replace: o.ReplaceFile, Remote: o.Remote, Batched: e.countBatched, Monitor: o.Admission,
 		},
 	})
 	if err != nil {

@@ -25,7 +25,7 @@ func (e *Engine) Evaluate(ctx context.Context, q *read.LiveQuery, caller identit
 		Caller: caller, Params: q.Params, Now: e.Clock.Now().UnixMicro(), Namespace: q.Namespace, Quota: Quota{Memory: q.Memory},
 		Types: e.Materializer, Translated: q.Translated,
 	}
-	ctx = identity.NewContext(ctx, caller)
+	ctx = e.Scheduler.Begin(identity.NewContext(ctx, caller))
 	if err = e.policies.AwaitAccess(ctx, &caller); err == nil {
 		ev, err = e.evaluate(ctx, c, q.Piece, at, out)
 	}

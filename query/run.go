@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -44,6 +45,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	if !ok || caller.Name == "" {
 		return problem.New(problem.Forbidden, "the request has no user")
 	}
+	ctx = e.Scheduler.Begin(ctx)
 	if r.Task != nil {
 		ctx = pgdriver.WithTask(ctx, r.Task)
 	}
@@ -216,6 +218,7 @@ func (e *Engine) checkSyntax(ctx context.Context, c *call.Call, pieces []parse.P
 
 // run prepares and executes one statement, again if the catalog changes under it.
 func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
+	_ = admission.Yield(ctx) // the statement decides what the end of ctx means for it
 	if err := session.CheckWritable(c, piece); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -19,7 +20,8 @@ import (
 	"kalamlog.dev/kalam/query/session"
 )
 
-// runScheduled implements schedule.Options.Execute. Each run has a session of its own.
+// runScheduled implements schedule.Options.Execute. Each run has a session of its own, and takes
+// turns like a client.
 func (e *Engine) runScheduled(ctx context.Context, j schedule.Job, key string) (string, error) {
 	roles := e.Materializer.Catalog().Rights()
 	owner, err := roles.Caller(j.Owner, identity.Login{}, clock.Micros(e.Clock))
@@ -31,7 +33,7 @@ func (e *Engine) runScheduled(ctx context.Context, j schedule.Job, key string) (
 		SQL: asTransaction(j.Command), Postgres: true, Interface: "schedule", IdempotencyKey: key,
 		Timeout: limits.Statement, Quota: Quota{Memory: limits.QueryMemory}, UserMemory: limits.QueryMemory,
 	}
-	ctx = identity.NewContext(ctx, owner)
+	ctx = identity.NewContext(admission.NewConnection(ctx), owner)
 	s, out := e.OpenSession(), &rowCounter{Rows: func([]datum.Value) error { return nil }}
 	defer s.Close(ctx)
 	err = s.Do(ctx, func(b *session.Block) error {

@@ -55,6 +55,7 @@ func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mut
 		defer cancel()
 	}
 	mutations.Order.Drain()
+	ctx = e.Scheduler.Begin(ctx)
 	for i, b := 1, (&write.Batch{Batch: mutations}); ; i++ {
 		b.Failed = 0
 		receipt, err := e.attemptBatch(ctx, e.newCall(ctx, caller, r, nil, e.Clock.Now()), b)

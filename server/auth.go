@@ -29,6 +29,7 @@ func (s *Server) openAuth(ctx context.Context) (err error) {
 		Writer:       s.core.writer,
 		Clock:        s.clock,
 		Audit:        s.audit,
+		Admission:    s.admission,
 		Open:         password == "" && (len(s.config.Exposed()) == 0 || s.config.Server.Insecure),
 		Insecure:     s.config.Server.Insecure,
 	}

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -17,10 +18,15 @@ import (
 )
 
 func (s *Server) openEngine(context.Context) (err error) {
+	if s.scheduler, err = admission.NewScheduler(s.admission); err != nil {
+		return fmt.Errorf("start scheduler: %w", err)
+	}
+	s.stores.add(s.scheduler.Close)
 	s.ids = drafting.NewIDs(uint64(s.config.Cluster.NodeID))
 	s.engine, err = query.New(query.Options{
 		Clock:             s.clock,
 		Audit:             s.audit,
+		Scheduler:         s.scheduler,
 		IDs:               s.ids,
 		Log:               s.core.log,
 		Materializer:      s.core.materializer,
@@ -100,6 +106,7 @@ func (s *Server) openSubscriptions(context.Context) error {
 		Log:          s.core.log,
 		Materializer: s.core.materializer,
 		Archive:      s.archive,
+		Scheduler:    s.scheduler,
 		Select:       s.engine.Select,
 		Evaluate:     s.engine.Evaluate,
 		UserCores:    float64(s.config.Limits.UserLiveCPU*runtime.GOMAXPROCS(0)) / 100,

@@ -61,6 +61,7 @@ type Server struct {
 	hooks       Hooks
 	metrics     *prometheus.Registry
 	admission   *admission.Monitor
+	scheduler   *admission.Scheduler
 	memory      *admission.MemoryBudget
 	notReady    readiness.Reasons
 	certified   certificates

@@ -49,6 +49,9 @@ type Options struct {
 	// default 5 s.
 	Progress time.Duration
 
+	// Scheduler makes long scans take turns. If it is nil, they never wait.
+	Scheduler *admission.Scheduler
+
 	// Select runs a query as the caller in ctx and calls row for each row. It is used to read
 	// stream rows that are no longer in the log. If it is nil, those rows are omitted.
 	Select func(ctx context.Context, sql string, row func([]datum.Value) error) error

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/metric"
@@ -149,6 +150,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err != nil {
 		return nil, err
 	}
+	s.client = admission.ClientOf(ctx)
 	if q.key != "" {
 		err = s.entry.Claim(ctx, stored.Claim{Row: row, Replace: q.Replace, MayChange: mayChange, MaxStored: q.MaxStored, Admin: caller.Admin})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -281,7 +282,7 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			s.closeReplay()
 			return nil
 		}
-		if ctx.Err() != nil {
+		if admission.Yield(ctx) != nil {
 			return context.Cause(ctx)
 		}
 		if quiet.Err() != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
@@ -20,6 +21,7 @@ import (
 type Subscription struct {
 	registry     *Registry
 	request      Request
+	client       admission.Client
 	stopWatching func() bool // stops watching the context of Subscribe
 
 	life     lifetime
@@ -125,7 +127,7 @@ func (s *Subscription) work(ctx context.Context) error {
 	if ended := s.life.setCancel(cancel); ended != nil {
 		return ended
 	}
-	err := s.producer.Advance(ctx)
+	err := s.producer.Advance(s.registry.options.Scheduler.BeginFor(ctx, s.client))
 	if s.request.Name != "" {
 		if reset := s.out.FirstReset(); reset != nil {
 			s.entry.StoreReset(ctx, s.producer.TablePart(reset.Cursor))

@@ -8,5 +8,6 @@
 //   - A [Window] limits the writes in progress in a Raft group to what the group applies quickly.
 //   - A [Throttle] slows the writers of a table whose background work is behind.
 //   - A [MemoryBudget] limits the memory of requests and of live results.
+//   - A [Scheduler] makes long work take turns for the processors.
 //   - A [Monitor] reports what is being slowed, and why.
 package admission

@@ -16,6 +16,7 @@ import (
 
 	capi "github.com/duckdb/duckdb-go-bindings"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/concurrent/share"
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -55,6 +56,8 @@ type Options struct {
 	// Room returns why DuckDB should not write more temporary files to DataDir, or nil if there is
 	// room. By default there always is.
 	Room func() error
+	// Monitor records the waits for connections. It may be nil.
+	Monitor *admission.Monitor
 }
 
 func (o *Options) ensureDefaults() {
@@ -86,7 +89,7 @@ type DB struct {
 	memory   int64  // memory limit in bytes
 	threads  int    // Options.Threads
 	tailRows int    // Options.TailRows
-	slots    chan struct{}
+	slots    *admission.Gate
 	shares   *share.Gate // of slots, and of the memory of cells
 	dead     *deadSets
 	batches  *batches
@@ -162,7 +165,10 @@ func openIn(parent string, o Options, dead *deadSets, batches *batches) (*DB, er
 	if tmp, err = filepath.Abs(tmp); err != nil {
 		return nil, fmt.Errorf("resolve temporary directory: %w", err)
 	}
-	d := &DB{dir: dir, tmp: tmp, memory: int64(memory), threads: o.Threads, tailRows: o.TailRows, slots: make(chan struct{}, o.MaxConnections), dead: dead, batches: batches, endGuard: func() {}, batched: o.Batched, ensure: o.Ensure, replace: o.Replace, remote: o.Remote}
+	d := &DB{dir: dir, tmp: tmp, memory: int64(memory), threads: o.Threads, tailRows: o.TailRows, dead: dead, batches: batches, endGuard: func() {}, batched: o.Batched, ensure: o.Ensure, replace: o.Replace, remote: o.Remote}
+	d.slots = admission.NewGate(admission.GateOptions{
+		Limit: int64(o.MaxConnections), Cause: admission.Cause{Resource: admission.Processors, Subject: "connections to DuckDB"}, Monitor: o.Monitor,
+	})
 	d.shares = share.NewGate(o.MaxConnections / userShare)
 	d.mu.readers = map[*Conn]int64{}
 	d.enums.names = map[string]bool{}
@@ -313,16 +319,12 @@ func strict(function, parameters, undefined, what string) string {
 // Dir returns the absolute data directory.
 func (d *DB) Dir() string { return d.dir }
 
-// Conn returns a connection that is not in use. It blocks while Options.MaxConnections are in use.
-// The caller must give the connection back with Release.
+// Conn returns a connection that is not in use. It blocks while Options.MaxConnections are in use,
+// and users then take turns. The caller must give the connection back with Release.
 func (d *DB) Conn(ctx context.Context) (*Conn, error) {
 	slotted := nestingOf(ctx) == 0
-	if slotted {
-		select {
-		case d.slots <- struct{}{}:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+	if slotted && d.slots.Acquire(ctx, 1) != nil {
+		return nil, ctx.Err()
 	}
 	c, err := d.take()
 	if err != nil {
@@ -369,7 +371,7 @@ func (d *DB) Release(c *Conn) {
 
 func (d *DB) freeSlot(taken bool) {
 	if taken {
-		<-d.slots
+		d.slots.Release(1)
 	}
 }
 

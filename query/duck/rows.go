@@ -76,6 +76,11 @@ func (r *Rows) start(sql string, params []datum.Value) error {
 func (r *Rows) execute() error {
 	r.conn.bindThread(false)
 	defer r.conn.unbindThread()
+	return r.openInTurns()
+}
+
+// open opens the result of the pending statement, and fetches its first chunk.
+func (r *Rows) open() error {
 	if capi.ExecutePending(r.pending, &r.result) == capi.StateError {
 		return r.conn.failed(r.ctx, capi.ResultError(&r.result))
 	}
@@ -94,7 +99,7 @@ func (r *Rows) nextChunk() (bool, error) {
 	if r.ended {
 		return false, nil
 	}
-	return r.fetch()
+	return r.fetchInTurn()
 }
 
 func (r *Rows) describe() {

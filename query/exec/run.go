@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer"
@@ -23,6 +24,8 @@ const (
 
 	stepsPerOutput = 10           // allowed in addition, because a large result is also slow in DuckDB
 	liveSteps      = 5 * maxSteps // for a live query, which would otherwise run again after any write to its tables
+
+	costPerYield = 1 << 16 // steps of expressions, which can make a few rows expensive
 
 	serializableFactor = 10 // multiplies the rows and steps for Env.Serializable
 )
@@ -47,17 +50,17 @@ type operator interface {
 // run is the state of one execution.
 type run struct {
 	Env
-	canceled func() error
-	query    *plan.Query
-	tree     *tree
-	frame    []datum.Value // the current value of each column
-	memos    map[plan.Column][]datum.Value
-	tables   map[*scan][]access.Row        // small tables that were read
-	lists    map[*membership][]datum.Value // sorted
-	failed   error                         // of a lazy column
-	budget   meter.Budget
-	scratch  []datum.Value
-	current  row.Row // for guards
+	ctx     context.Context
+	query   *plan.Query
+	tree    *tree
+	frame   []datum.Value // the current value of each column
+	memos   map[plan.Column][]datum.Value
+	tables  map[*scan][]access.Row        // small tables that were read
+	lists   map[*membership][]datum.Value // sorted
+	failed  error                         // of a lazy column
+	budget  meter.Budget
+	scratch []datum.Value
+	current row.Row // for guards
 
 	evaluation, evaluations int               // the number of the innermost call of eval, and of the last one
 	caused                  map[*subquery]int // the evaluation in which each has last had its effects
@@ -65,7 +68,8 @@ type run struct {
 	own, cursor  *materializer.View
 	steps, bytes int
 	extraSteps   int
-	searches     bool // see searchFactor
+	yieldedAt    int64 // the steps of budget at the last yield
+	searches     bool  // see searchFactor
 	result       Result
 }
 
@@ -74,7 +78,7 @@ func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 	if x == nil {
 		x = &run{frame: make([]datum.Value, len(p.query.Fields))}
 	}
-	x.Env, x.canceled, x.query = e, ctx.Err, p.query
+	x.Env, x.ctx, x.query = e, ctx, p.query
 	x.tree = &p.empty
 	x.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
 	for _, in := range p.query.Inputs {
@@ -148,6 +152,10 @@ func (x *run) eval(s *plan.Scalar) (datum.Value, error) {
 	x.evaluation = x.evaluations
 	v, err := s.Eval(x.budget.Over(x))
 	x.evaluation = outer
+	if spent := x.budget.Spent().Steps; spent-x.yieldedAt > costPerYield {
+		x.yieldedAt = spent
+		_ = admission.Yield(x.ctx) // step reports the end of the context
+	}
 	switch {
 	case x.failed != nil:
 		return datum.Value{}, x.failed
@@ -185,7 +193,7 @@ func (x *run) step(n int) error {
 	case x.steps > x.scaled(maxSteps)+x.extraSteps && (x.Reads == nil || x.steps > liveSteps+x.extraSteps):
 		return errSteps
 	case x.steps/checkEvery != before/checkEvery:
-		return x.canceled()
+		return admission.Yield(x.ctx)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/callback"
@@ -63,7 +64,7 @@ func (h *handler) dispatch(target string, args []datum.Value) (v datum.Value, er
 	if kind == callback.Field {
 		return h.field(subject, args)
 	}
-	if args, err = result.Keep(args); err != nil || h.ctx.Err() != nil {
+	if args, err = result.Keep(args); err != nil || admission.Yield(h.ctx) != nil {
 		return v, cmp.Or(err, h.ctx.Err())
 	}
 	switch kind {

@@ -1,6 +1,7 @@
 package plpgsql
 
 import (
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/plpgsql/syntax"
 )
@@ -18,7 +19,7 @@ const (
 )
 
 func (a *Activation) run(body []syntax.Statement) (j jump) {
-	check(a.ctx.Err())
+	check(admission.Yield(a.ctx))
 	outer := a.statement
 	for i := 0; i < len(body) && j.kind == 0; i++ {
 		a.statement = &body[i]

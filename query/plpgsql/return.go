@@ -3,6 +3,7 @@ package plpgsql
 import (
 	"fmt"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -100,7 +101,7 @@ func (a *Activation) returnQuery(x *syntax.ReturnQuery) {
 
 func (a *Activation) emitAll(r Result, whole bool) {
 	for i := range r.All.Len() {
-		check(a.ctx.Err())
+		check(admission.Yield(a.ctx))
 		a.emit(a.fromRow(rowOf(r.Columns, must(r.All.At(i))), whole))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -341,9 +342,14 @@ func (p *Plan) stream(ctx context.Context, st call.Statement, snap *duck.Snapsho
 		if err := out.Row(rows.Values()); err != nil {
 			return err
 		}
-		sum.RowCount++
+		if sum.RowCount++; sum.RowCount%rowsPerYield == 0 {
+			_ = admission.Yield(ctx) // rows.Next reports the end of ctx
+		}
 	}
 }
+
+// rowsPerYield is the number of result rows between two calls of admission.Yield.
+const rowsPerYield = 128
 
 // CheckSyntax checks with DuckDB the syntax of those parts of a statement that PostgreSQL's grammar
 // does not cover.

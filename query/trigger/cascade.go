@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -146,7 +147,7 @@ func (s *Statement) listChildren(ctx context.Context, r *removal, to *spool.Spoo
 	}
 	defer v.Close()
 	for child, err := range s.Transaction.Changes().Rows(path, v, false) {
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		if err = cmp.Or(err, admission.Yield(ctx)); err != nil {
 			return err
 		}
 		references, err := r.isChild(&child.KeyedRow)

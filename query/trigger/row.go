@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -20,7 +21,7 @@ import (
 
 // add resolves a requested row.
 func (p *pass) add(ctx context.Context, r *Row) error {
-	if err := ctx.Err(); err != nil {
+	if err := admission.Yield(ctx); err != nil {
 		return err
 	}
 	if s := p.statement; s.Sequential || s.Conflict != nil {

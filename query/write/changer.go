@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -218,8 +219,11 @@ func (c *changer) view(ctx context.Context) (v *materializer.View, err error) {
 	return v, err
 }
 
+// rowsPerYield is the number of rows between two calls of admission.Yield.
+const rowsPerYield = 64
+
 func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row materializer.KeyedRow) error {
-	if c.looked++; c.looked%64 == 0 && ctx.Err() != nil {
+	if c.looked++; c.looked%rowsPerYield == 0 && admission.Yield(ctx) != nil {
 		return ctx.Err()
 	}
 	if shown, err := c.seen.Shows(&row.Row); !shown {

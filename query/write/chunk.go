@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -111,7 +112,7 @@ func (x *Interactive) eachChunk(ctx context.Context, from *Spool, most int, writ
 	var rows int64
 	limit := min(most, chunkGrowth)
 	flush := func() error {
-		if err := ctx.Err(); err != nil || len(c.mutations) == 0 {
+		if err := admission.Yield(ctx); err != nil || len(c.mutations) == 0 {
 			return err
 		}
 		if err := write(&c); err != nil {

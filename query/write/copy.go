@@ -8,6 +8,7 @@ import (
 	"io"
 	"sync"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -87,7 +88,10 @@ func (e *Engine) Copy(ctx context.Context, st call.Statement, terms Terms, inser
 }
 
 func (c *copier) load(ctx context.Context, source Source) error {
-	for {
+	for rows := 1; ; rows++ {
+		if rows%rowsPerYield == 0 {
+			_ = admission.Yield(ctx) // the source or the next write reports the end of ctx
+		}
 		values, line, err := source()
 		if err == nil {
 			err = c.add(values)

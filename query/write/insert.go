@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -251,6 +252,9 @@ func (in *inserter) draft(ctx context.Context) error {
 	for i, nodes := range in.Rows {
 		if err := in.makeRoom(in.bytes > maxAtomicBytes); err != nil {
 			return err
+		}
+		if (i+1)%rowsPerYield == 0 && admission.Yield(ctx) != nil {
+			return ctx.Err()
 		}
 		budget.Over(nil)
 		clear(in.set)

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
@@ -156,7 +157,7 @@ func (w *writing) changed(ctx context.Context, c row.Change, place int) error {
 	if w.returning == nil {
 		return nil
 	}
-	if err := ctx.Err(); err != nil { // the clause has a budget for each row, but none for all
+	if err := admission.Yield(ctx); err != nil { // the clause has a budget for each row, but none for all
 		return err
 	}
 	if withheld, err := w.withholds(ctx, c); withheld || err != nil {

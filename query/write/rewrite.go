@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -40,7 +41,7 @@ func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutatio
 	}
 	m := mutation.Mutation{Op: mutation.Patch, Schema: t.Schema().Version, Version: mutation.AnyVersion}
 	for r, err := range x.Changes().Rows(access.To(predicate.Filtered(t, nil, ""), nil), v, true) {
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		if err = cmp.Or(err, admission.Yield(ctx)); err != nil {
 			return err
 		}
 		m.Partition, m.Key = log.Partition{Table: t.ID, ID: r.Partition}, r.Key
@@ -67,7 +68,7 @@ func (x *Interactive) stream(ctx context.Context, end constraint.End, produce fu
 		if all.rows%maxChunkRows == 0 {
 			x.progress.Report(phaseCollecting, all.rows)
 		}
-		return cmp.Or(ctx.Err(), all.Add(m))
+		return cmp.Or(admission.Yield(ctx), all.Add(m))
 	})
 	if err != nil || all.rows == 0 {
 		return 0, err

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/text/unicode/norm"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
@@ -68,7 +69,7 @@ func (s *Service) passwordHash(name string) (string, error) {
 // passwords checks passwords, few at a time, and remembers those that were right.
 type passwords struct {
 	key     []byte             // known to this process alone, so that what is remembered tells nothing
-	slots   chan struct{}      // one for each check in progress
+	slots   *admission.Gate    // a unit for each check in progress
 	checks  singleflight.Group // by mark and network
 	useless string             // the hash of a password that nobody has
 	guesses *guesses
@@ -77,9 +78,12 @@ type passwords struct {
 	right map[mark]struct{}
 }
 
-func newPasswords(c clock.Clock) *passwords {
+func newPasswords(c clock.Clock, m *admission.Monitor) *passwords {
+	slots := admission.NewGate(admission.GateOptions{
+		Limit: mostChecks, Cause: admission.Cause{Resource: admission.Processors, Subject: "password checks"}, Monitor: m,
+	})
 	return &passwords{
-		key: []byte(rand.Text()), slots: make(chan struct{}, mostChecks), useless: credential.HashOfNothing(), guesses: newGuesses(c),
+		key: []byte(rand.Text()), slots: slots, useless: credential.HashOfNothing(), guesses: newGuesses(c),
 		right: make(map[mark]struct{}),
 	}
 }
@@ -116,10 +120,10 @@ func (p *passwords) try(ctx context.Context, m mark, hash, name, password, netwo
 	if wait > 0 {
 		return tooManyGuesses(wait)
 	}
-	if err := p.takeSlot(ctx); err != nil {
+	if err := p.takeSlot(ctx, network); err != nil {
 		return err
 	}
-	defer func() { <-p.slots }()
+	defer p.slots.Release(1)
 	against := cmp.Or(hash, p.useless)
 	if !credential.CheckPassword(against, password) || hash == "" {
 		return problem.New(problem.Unauthorized, "the user or the password is wrong")
@@ -130,11 +134,11 @@ func (p *passwords) try(ctx context.Context, m mark, hash, name, password, netwo
 }
 
 // hash returns the stored form of a new password. It costs as much as a check.
-func (p *passwords) hash(ctx context.Context, password string) (credential.Stored, error) {
-	if err := p.takeSlot(ctx); err != nil {
+func (p *passwords) hash(ctx context.Context, password, network string) (credential.Stored, error) {
+	if err := p.takeSlot(ctx, network); err != nil {
 		return credential.Stored{}, asOverload(err)
 	}
-	defer func() { <-p.slots }()
+	defer p.slots.Release(1)
 	return credential.Store(password), nil
 }
 
@@ -149,12 +153,11 @@ func asOverload(err error) error {
 	return err
 }
 
-func (p *passwords) takeSlot(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, longestQueue)
+// takeSlot waits for a slot. Networks take turns, because a client can claim any user name.
+func (p *passwords) takeSlot(ctx context.Context, network string) error {
+	ctx, cancel := context.WithTimeout(identity.NewContext(ctx, identity.Caller{Login: identity.Login{Address: network}}), longestQueue)
 	defer cancel()
-	select {
-	case p.slots <- struct{}{}:
-	case <-ctx.Done():
+	if p.slots.Acquire(ctx, 1) != nil {
 		return problem.New(problem.RateLimited, "%s", errPasswordQueue).Because(errPasswordQueue).RetryIn(time.Second)
 	}
 	return nil
@@ -243,7 +246,7 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 		}
 		return err
 	}
-	stored, err := s.passwords.hash(ctx, next)
+	stored, err := s.passwords.hash(ctx, next, remote.Network(address))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -30,6 +31,7 @@ type Options struct {
 	Writer       *materializer.Writer       // required
 	Clock        clock.Clock                // default the machine's
 	Audit        *audit.Log                 // is told who could not sign in; nil: nobody is
+	Admission    *admission.Monitor         // records the waits for password checks; may be nil
 	Verifier     Verifier                   // of the tokens of identity providers; nil: none is accepted
 	// Whoever sends no credentials is root as long as root has no password. This is for servers
 	// that only this machine reaches, and for those that were told to be insecure.
@@ -68,7 +70,7 @@ func New(o Options) (*Service, error) {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	return &Service{
 		log: o.Log, materializer: o.Materializer, writer: o.Writer, clock: o.Clock, audit: o.Audit, verifier: o.Verifier, open: o.Open,
-		insecure: o.Insecure, secrets: newSecrets(o.Log, o.Materializer), passwords: newPasswords(o.Clock), setup: rand.Text(),
+		insecure: o.Insecure, secrets: newSecrets(o.Log, o.Materializer), passwords: newPasswords(o.Clock, o.Admission), setup: rand.Text(),
 		recent: recent{key: []byte(rand.Text()), by: make(map[mark]signIn)}, sessions: o.Sessions,
 		signups: newAttemptLimiter(o.Clock, "sign-up", o.Sessions.SignupsPerHour, time.Hour),
 		signins: newAttemptLimiter(o.Clock, "sign-in", o.Sessions.SigninsPerMinute, time.Minute),

@@ -2,9 +2,12 @@ package auth
 
 import (
 	"context"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -181,11 +184,35 @@ func TestAttemptLimiter(t *testing.T) {
 }
 
 func TestFullPasswordQueueIsAnOverload(t *testing.T) {
-	p := newPasswords(new(rig))
+	p := newPasswords(new(rig), nil)
 	for range mostChecks {
-		must(t, p.takeSlot(t.Context()))
+		must(t, p.takeSlot(t.Context(), "192.0.2.1"))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	failsWith(t, problem.Overloaded)(p.hash(ctx, "correct horse"))
+	failsWith(t, problem.Overloaded)(p.hash(ctx, "correct horse", "192.0.2.2"))
+}
+
+func TestNetworksTakeTurnsForPasswordChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const check = 100 * time.Millisecond
+		p := newPasswords(new(rig), nil)
+		var flood sync.WaitGroup
+		defer flood.Wait()
+		for range 200 { // twice as many as are checked within longestQueue
+			flood.Go(func() {
+				if p.takeSlot(admission.NewConnection(t.Context()), "2001:db8::/64") == nil {
+					time.Sleep(check)
+					p.slots.Release(1)
+				}
+			})
+		}
+		time.Sleep(3 * check / 2)
+		start := time.Now()
+		must(t, p.takeSlot(admission.NewConnection(t.Context()), "192.0.2.1"))
+		p.slots.Release(1)
+		if waited := time.Since(start); waited > check {
+			t.Errorf("a check from another network has waited for %v", waited)
+		}
+	})
 }

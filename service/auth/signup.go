@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -57,7 +58,7 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 	if err := s.signups.admit(address); err != nil {
 		return Session{}, err
 	}
-	stored, err := s.passwords.hash(ctx, password)
+	stored, err := s.passwords.hash(ctx, password, remote.Network(address))
 	if err != nil {
 		return Session{}, err
 	}

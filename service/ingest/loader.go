@@ -144,6 +144,9 @@ func (in *Loader) onlyChunk() (*chunk, error) {
 	}
 }
 
+// rowsPerYield is the number of rows between two calls of admission.Yield.
+const rowsPerYield = 128
+
 // nextChunk drafts rows into a chunk, starting with raw, until the chunk is full or the input ends
 // (io.EOF). It also returns the first row of the next chunk. If the input fails in the middle of a
 // chunk, no chunk is returned.
@@ -164,6 +167,9 @@ func (in *Loader) nextChunk(ctx context.Context, raw []byte) (*chunk, []byte, er
 			return nil, nil, inRow(in.Rows.Rows(), failed)
 		}
 		in.hashRow(raw)
+		if in.Rows.Rows()%rowsPerYield == 0 {
+			_ = admission.Yield(ctx) // the write of the chunk reports the end of ctx
+		}
 		raw, err = in.nextRow()
 	}
 	if err != nil && !errors.Is(err, io.EOF) {

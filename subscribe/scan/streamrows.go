@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -42,7 +43,7 @@ func (r *Stream) Read(ctx context.Context, b *event.Batch, maxBytes int) (bool, 
 // reads about maxBytes of the log at once.
 func (r *Stream) Each(ctx context.Context, maxBytes int, visit func(datum.Row, event.Metadata) (more bool, err error)) (done bool, err error) {
 	for looked, more := 0, true; more; looked++ {
-		if looked%checkEvery == 0 && ctx.Err() != nil {
+		if looked%checkEvery == 0 && admission.Yield(ctx) != nil {
 			return false, context.Cause(ctx)
 		}
 		oldest, err := r.oldest(ctx, maxBytes)
@@ -153,7 +154,7 @@ func (n *lastStreamRows) emit(ctx context.Context, b *event.Batch, at recordRef)
 // search finds the newest matching records.
 func (n *lastStreamRows) search(ctx context.Context, maxBytes int) error {
 	for looked := 0; len(n.found) < n.n; looked++ {
-		if looked%checkEvery == 0 && ctx.Err() != nil {
+		if looked%checkEvery == 0 && admission.Yield(ctx) != nil {
 			return context.Cause(ctx)
 		}
 		newest, err := n.newest(ctx, maxBytes)

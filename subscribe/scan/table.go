@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -124,7 +125,7 @@ func (s *Table) Each(ctx context.Context, visit func(log.PartitionID, materializ
 			if errors.Is(err, ErrSkipPart) {
 				break
 			}
-			if err == nil && visited%checkEvery == 0 {
+			if err == nil && visited%checkEvery == 0 && admission.Yield(ctx) != nil {
 				err = context.Cause(ctx)
 			}
 			if err != nil || !more {

@@ -7,6 +7,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -167,7 +168,7 @@ func (r *liveResult) collectOldRows(ctx context.Context) error {
 	b := r.build
 	last := b.view.Position().Part(r.options.Log.TableGroup(r.query.Table.ID)).Index
 	for {
-		if ctx.Err() != nil {
+		if admission.Yield(ctx) != nil {
 			return context.Cause(ctx)
 		}
 		done, err := changelog.ReadUpTo(b.changed, last, r.budget(), r.keepOldRow)

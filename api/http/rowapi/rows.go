@@ -35,7 +35,7 @@ func (s *Handler) Post(c echo.Context) error {
 		return err
 	}
 	defer done()
-	if err = in.Run(c.Request().Context()); err != nil {
+	if err = in.Run(s.Engine.Scheduler.Begin(c.Request().Context())); err != nil {
 		err = s.checkAlreadyApplied(c.Request().Context(), s.failedRequest(c, in), err)
 	}
 	s.Metrics.Rows.Add(float64(in.Result.Rows))
