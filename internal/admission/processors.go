@@ -121,15 +121,18 @@ func (s *Scheduler) BeginFor(ctx context.Context, c Client) context.Context {
 // returns ctx.Err(). Loops should call it about every 0.1 ms, but not while they hold a mutex that
 // others need. Within a slice, it costs about as much as reading the clock.
 func Yield(ctx context.Context) error {
-	if w := workOf(ctx); w != nil && int64(w.scheduler.elapsed()) >= w.sliceEnd.Load() {
-		w.awaitSlice(ctx)
+	if w := workOf(ctx); w != nil && w.hasUsedSlice() {
+		w.nextSlice(ctx, w.scheduler.machine.isBusy())
 	}
 	return ctx.Err()
 }
 
-func (w *work) awaitSlice(ctx context.Context) {
+func (w *work) hasUsedSlice() bool { return int64(w.scheduler.elapsed()) >= w.sliceEnd.Load() }
+
+// nextSlice starts another time slice. If the processors are busy, it first waits for its turn.
+func (w *work) nextSlice(ctx context.Context, busy bool) {
 	s := w.scheduler
-	if s.machine.isBusy() && w.enter(ctx, s.first) {
+	if busy && w.enter(ctx, s.first) {
 		paused := s.pause()
 		s.first.Release(1)
 		if paused {

@@ -67,6 +67,9 @@ func (w *work) runSteps(ctx context.Context, step func() bool) bool {
 		if s.elapsed() >= end {
 			return false
 		}
+		if w.hasUsedSlice() { // a goroutine keeps Go's processor during a series of short calls of C
+			w.nextSlice(ctx, true)
+		}
 	}
 	return true
 }

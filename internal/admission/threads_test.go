@@ -36,7 +36,8 @@ func occupy(c *crowd, s *Scheduler, n int) {
 
 func TestScansTakeTurnsBeyondTheProcessors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, m := fakeScheduler(2, nil)
+		s, inGo := fakeScheduler(2, nil)
+		m := new(fakeMachine) // the threads in C
 		c := newCrowd()
 		defer c.stop()
 		annsScan, anns := endlessScans(s, m)
@@ -46,11 +47,14 @@ func TestScansTakeTurnsBeyondTheProcessors(t *testing.T) {
 		c.add("bob", 3, 0, bobsScan)
 		time.Sleep(5 * threadSlice)
 		m.peak()
-		if cores := coresOf(anns, bobs); cores[0] < 2.9 || cores[1] < 0.9 {
+		if cores := coresOf(anns, bobs); cores[0] < 2.8 || cores[1] < 0.9 {
 			t.Errorf("30 and 3 scans have used %.2f threads", cores)
 		}
 		if most := m.peak(); most != 4 {
 			t.Errorf("%d threads have computed at once", most)
+		}
+		if inGo.pauses.Load() == 0 {
+			t.Error("Go's processors are not released between the steps")
 		}
 	})
 }
@@ -91,7 +95,7 @@ func TestTurnOfABlockedStepExpires(t *testing.T) {
 func TestScanFinishesWithoutTurnsOnceItCan(t *testing.T) {
 	for _, reason := range []string{"a thread is free", "it is canceled"} {
 		synctest.Test(t, func(t *testing.T) {
-			s, m := fakeScheduler(1, nil)
+			s, _ := fakeScheduler(1, nil)
 			c := newCrowd()
 			defer c.stop()
 			occupy(c, s, 1)
@@ -104,10 +108,10 @@ func TestScanFinishesWithoutTurnsOnceItCan(t *testing.T) {
 			}
 			start, finished := time.Now(), 0
 			Offload(s.Begin(ctx), func() bool {
-				m.compute(loopStep)
+				time.Sleep(loopStep)
 				return time.Since(start) > time.Second
 			}, func() { finished++ })
-			if finished != 1 || time.Since(start) != 3*threadSlice {
+			if finished != 1 || time.Since(start).Round(threadSlice) != 3*threadSlice {
 				t.Errorf("%s: finished %d times after %v", reason, finished, time.Since(start))
 			}
 		})

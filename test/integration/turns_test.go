@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"regexp"
 	"runtime"
@@ -34,8 +35,10 @@ func TestLongWorkTakesTurns(t *testing.T) {
 		return func() { must(t, probing.Exec(t.Context(), sql).Close()) }
 	}
 	subscribe := func(sql string) func() {
+		runs := 0
 		return func() {
-			out, errs, _ := command(t, "", "subscribe", sql, "--url", s.url, "--count", "1")
+			runs++ // the result of an equal query would be reused
+			out, errs, _ := command(t, "", "subscribe", fmt.Sprintf(sql, runs), "--url", s.url, "--count", "1")
 			s.want(out+errs, "19999")
 		}
 	}
@@ -61,8 +64,8 @@ func TestLongWorkTakesTurns(t *testing.T) {
 		"an upload": func() {
 			s.want(s.body(http.MethodPost, "/v1/tables/default/events/rows", strings.Repeat("{\"n\": 1}\n", 20000)), "20000")
 		},
-		"a live query": subscribe(`SELECT id FROM t WHERE id + n = 19999`),
-		"a live join":  subscribe(`SELECT max(a.id) AS id FROM t a JOIN t b USING (id) WHERE a.id > 16000`),
+		"a live query": subscribe(`SELECT id FROM t WHERE id + n = 19999 AND n <> %d`),
+		"a live join":  subscribe(`SELECT b.id FROM t a JOIN t b USING (id) WHERE a.n <> %d ORDER BY 1 DESC`),
 	} {
 		before := waits()
 		s.until(name+" takes turns", func() bool {
