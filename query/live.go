@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query/call"
@@ -25,7 +26,8 @@ func (e *Engine) Evaluate(ctx context.Context, q *read.LiveQuery, caller identit
 		Caller: caller, Params: q.Params, Now: e.Clock.Now().UnixMicro(), Namespace: q.Namespace, Quota: Quota{Memory: q.Memory},
 		Types: e.Materializer, Translated: q.Translated,
 	}
-	ctx = e.Scheduler.Begin(identity.NewContext(ctx, caller))
+	ctx = identity.NewContext(ctx, caller)
+	ctx = e.Scheduler.BeginFor(ctx, admission.ClientOf(ctx)) // most executions have no connection
 	if err = e.policies.AwaitAccess(ctx, &caller); err == nil {
 		ev, err = e.evaluate(ctx, c, q.Piece, at, out)
 	}

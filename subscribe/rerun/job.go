@@ -7,7 +7,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/read"
 )
@@ -30,7 +29,7 @@ var errYielded = errors.New("rerun: a set needs another position")
 
 // start takes over the reference to p, which may be nil.
 func (q *query) start(d demand, p *pin) *job {
-	ctx, cancel := context.WithCancel(admission.NewConnection(context.Background())) // it takes turns like a client
+	ctx, cancel := context.WithCancel(context.Background())
 	j := &job{demand: d, pinned: p != nil, cancel: cancel, done: make(chan struct{})}
 	d.wanted, j.yield = context.WithCancelCause(ctx)
 	q.node.hold(q)

@@ -48,6 +48,7 @@ func TestLongWorkTakesTurns(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
+	defer looping.CancelRequest(t.Context())
 	running.Go(func() {
 		looping.Exec(ctx, `SET statement_timeout = 0; DO $$ BEGIN LOOP NULL; END LOOP; END $$`).Close()
 	})
