@@ -3,6 +3,8 @@ package kafkarecord
 import (
 	"fmt"
 	"math"
+	"slices"
+	"unsafe"
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -30,8 +32,15 @@ type unpacker struct {
 	schema  *row.Schema
 	row     []byte
 	changes [][]byte
+	block   []byte // room for the next changes
 	values  [4]datum.Value
 }
+
+const (
+	changeHeader = 4 // bytes of an insertion without a key, besides its row
+	// blockBytes is allocated at once for several changes. A reader that keeps one keeps its block.
+	blockBytes = 16 << 10
+)
 
 func (u *unpacker) add(r *recordbatch.Record) error {
 	u.values = [4]datum.Value{
@@ -42,16 +51,20 @@ func (u *unpacker) add(r *recordbatch.Record) error {
 	if u.row, err = row.Encode(u.row[:0], u.schema, u.values[:]); err != nil {
 		return err
 	}
-	change := make([]byte, 0, len(u.row)+4)
-	u.changes = append(u.changes, row.AppendChange(change, &row.Change{Op: row.Inserted, New: u.row}))
+	if size := len(u.row) + changeHeader; cap(u.block) < size {
+		u.block = make([]byte, 0, max(size, min(size*(cap(u.changes)-len(u.changes)), blockBytes)))
+	}
+	change := row.AppendChange(u.block, &row.Change{Op: row.Inserted, New: u.row})
+	u.changes, u.block = append(u.changes, slices.Clip(change)), change[len(change):]
 	return nil
 }
 
+// blobOrNull does not copy b, so the value is valid only during the call of add.
 func blobOrNull(b []byte) datum.Value {
 	if b == nil {
 		return datum.Value{}
 	}
-	return datum.BlobOf(b)
+	return datum.StringOf(datum.Blob, unsafe.String(unsafe.SliceData(b), len(b)))
 }
 
 // clampTime converts a producer's milliseconds to microseconds within the range of a column.

@@ -107,6 +107,7 @@ func (r *reader) appendRecords(dst []Record, f *frame, from types.Offset) ([]Rec
 	if err != nil || len(changes) != int(f.count) {
 		return dst, r.seg.damage(r.window.position-f.size, fmt.Errorf("a batch of %d records has %d: %w", f.count, len(changes), cmp.Or(err, errFrame)))
 	}
+	dst = slices.Grow(dst, len(changes))
 	for i, change := range changes {
 		if offset := f.base + types.Offset(i); offset >= from {
 			dst = append(dst, Record{Partition: p, Offset: offset, Index: f.index, Timestamp: f.timestamp, Data: change})
