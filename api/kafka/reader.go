@@ -49,20 +49,28 @@ func (c *conn) readRequest(ctx context.Context, arrived *arrivals) (q request, e
 		q.rest, err = protocol.ReadRest(c.net, size)
 		return q, err
 	}
+	err = c.readRecords(ctx, &q, size)
+	return q, err
+}
+
+// readRecords reads the rest of a large Produce request, once there is memory for it. It is a function
+// of its own so that the stack of an idle connection stays small.
+func (c *conn) readRecords(ctx context.Context, q *request, size int) (err error) {
 	if caller := c.producer.Load(); caller != nil {
 		// The frame is copied into a batch of the log.
 		if q.release, err = c.s.o.Memory.Reserve(identity.NewContext(ctx, *caller), 2*int64(size)); err != nil {
-			return q, io.EOF // the connection is ending
+			return io.EOF // the connection is ending
 		}
 	}
 	stuck := time.AfterFunc(c.s.o.WriteTimeout*time.Duration(1+size/writeChunk), c.stopReading) // it holds memory
 	defer stuck.Stop()
-	began = now()
+	now := clock.System{}.Now
+	began := now()
 	if q.rest, err = protocol.ReadRest(c.net, size); err != nil {
 		q.release()
 	}
 	q.sent = q.sent.Add(now().Sub(began)) // a slow network is no overload
-	return q, err
+	return err
 }
 
 // limit is how large a frame may be.
