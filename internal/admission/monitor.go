@@ -188,7 +188,9 @@ func (m *Monitor) Slowdowns() []Slowdown {
 			all = append(all, s)
 		}
 	}
-	slices.SortFunc(all, func(a, b Slowdown) int { return cmp.Or(cmp.Compare(b.Delay, a.Delay), cmp.Compare(a.Reason(), b.Reason())) })
+	slices.SortFunc(all, func(a, b Slowdown) int {
+		return cmp.Or(cmp.Compare(b.Delay, a.Delay), cmp.Compare(a.Reason(), b.Reason()))
+	})
 	return all
 }
 
