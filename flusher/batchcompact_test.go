@@ -10,8 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/flusher/retention"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -240,5 +242,39 @@ func TestTopicIsNotCompactedWhileExpiryIsPaused(t *testing.T) {
 	c.flusher.node.Held = func(int64) bool { return false }
 	if got := c.after(time.Hour); got != "1 a=2, 2 b=1" {
 		t.Errorf("after the pause: %s", got)
+	}
+}
+
+func TestTopicThatOutgrowsItsCompactionHasDebt(t *testing.T) {
+	t.Parallel()
+	for name, keys := range map[string]int{"repeated keys": 3, "new keys": 1000} {
+		c := newCompactedTopic(t, map[string]string{catalog.MaxCompactionLag: "1200000"}, func(o *log.Options) { o.SegmentBytes = 1 })
+		c.compactor.MaxKeys, c.flusher.topics = 2, c.compactor
+		c.flusher.options.Bytes, c.flusher.options.leastBytes = host.ChunkBytes/2, 1
+		written := 0
+		write := func(n int) {
+			for range n { // each record fills a chunk, which a pass reads as a whole
+				c.write(kafkarecord.PublishBatch(c.table, 0, keyed(-1, 0, fmt.Sprint(written%keys, "=", strings.Repeat("x", host.ChunkBytes)))))
+				written++
+			}
+			c.after(0)
+		}
+		write(12)
+		c.after(20 * time.Minute)
+		c.after(0)
+		if debt := c.flusher.Debt(c.table); debt.Ratio != 0 {
+			t.Errorf("%s: the debt of a backlog that shrinks is %+v", name, debt)
+		}
+		write(8)
+		debt := c.flusher.Debt(c.table)
+		if slowed := debt.Ratio > 1 && debt.Resource == admission.Compaction; slowed != (keys < written) {
+			t.Errorf("%s: the debt of a backlog that grows is %+v", name, debt)
+		}
+		for range written {
+			c.after(20 * time.Minute)
+		}
+		if debt := c.flusher.Debt(c.table); debt.Ratio != 0 {
+			t.Errorf("%s: the debt after the backlog is %+v", name, debt)
+		}
 	}
 }

@@ -173,6 +173,32 @@ func TestThrottledCompaction(t *testing.T) {
 	r.stored(table)
 }
 
+// TestFlushesDoNotOutrunACompaction has a bandwidth at which the job would take hours.
+func TestFlushesDoNotOutrunACompaction(t *testing.T) {
+	t.Parallel()
+	r := newRetentionRig(t, func(o *Options) { o.Bandwidth, o.FileRows, o.FileGrace = 1, 300, -1 })
+	table := r.createTable(people(1))
+	const runs, rows = 20, 256 // five runs make a step
+	for i := range runs {
+		r.writePeople(table, i*rows, rows)
+		r.flush(r.f, table)
+	}
+	id, err := r.f.Compact(t.Context(), table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "a new file", func() bool {
+		paths, _ := r.store().List("")
+		return len(paths) > len(r.manifest(table).Files)
+	})
+	r.writePeople(table, runs*rows, runs*rows)
+	r.flush(r.f, table)
+	if s, err := r.f.Wait(shortContext(t), id); err != nil || s.State != job.Completed {
+		t.Errorf("job %+v, %v", s, err)
+	}
+	r.stored(table)
+}
+
 // crashCompactionAt reports whether the compaction had an n-th step.
 func crashCompactionAt(t *testing.T, n, unsynced int) bool {
 	t.Helper()

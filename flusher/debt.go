@@ -81,10 +81,18 @@ func (f *Flusher) unflushed(id log.TableID) (ratio float64, changes int64) {
 	return ratio, b.total
 }
 
-// Debt returns how far the flushes of t are behind its writers. Any node can tell. What a running flush
-// has written counts as done, so the debt falls steadily. There is no debt while flushes fail, because
-// slower writers would not help.
+// Debt returns how far the flushes of t, or the compaction of a topic, are behind its writers.
 func (f *Flusher) Debt(t *catalog.Table) admission.Debt {
+	debt := f.flushDebt(t)
+	if ratio := min(f.topics.Growth(t)/f.allowedBytes(t), largestRatio); ratio > debt.Ratio {
+		return admission.Debt{Cause: admission.Cause{Resource: admission.Compaction, Subject: t.QualifiedName()}, Ratio: ratio}
+	}
+	return debt
+}
+
+// flushDebt is the same on every node. What a running flush has written counts as done, so the debt
+// falls steadily. There is no debt while flushes fail, because slower writers would not help.
+func (f *Flusher) flushDebt(t *catalog.Table) admission.Debt {
 	ratio, changes := f.unflushed(t.ID)
 	if ratio < urgentRatio {
 		return admission.Debt{}

@@ -75,7 +75,7 @@ func TestSmallRetentionAllowsLessDebt(t *testing.T) {
 	f.options.setDefaults()
 	for retention, want := range map[limit.Bytes]float64{0: 1 << 30, 1 << 20: 128 << 20, 256 << 20: 256 << 20, 1 << 40: 1 << 30} {
 		table := people(1)
-		table.Options.Retention.Bytes = retention
+		table.Options.Bytes = retention
 		if got := f.allowedBytes(table); got != want {
 			t.Errorf("a retention of %d bytes allows %v, want %v", retention, got, want)
 		}

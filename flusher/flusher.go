@@ -44,6 +44,7 @@ type Flusher struct {
 	garbage   *garbage.Collector
 	commits   *commit.Writer
 	compactor *compact.Compactor
+	topics    *retention.TopicCompactor
 	purger    *purge.Purger
 	tiering   *tiering.Manager
 
@@ -76,9 +77,8 @@ func New(o Options) (*Flusher, error) {
 	f.owned.Go(f.jobs.Loop)
 	f.owned.Go(func() { f.lead(life) })
 	if o.CheckInterval > 0 {
-		topics := retention.NewTopicCompactor(f.newRetention())
 		f.owned.Go(func() { eviction.New(f.node, m.evicted).Run(life, o.CheckInterval) })
-		f.owned.Go(func() { topics.Run(life, min(o.CheckInterval, o.RetentionInterval)) })
+		f.owned.Go(func() { f.topics.Run(life, min(o.CheckInterval, o.RetentionInterval)) })
 		f.owned.Go(func() { f.tiering.Run(life, f.recovered, o.CheckInterval) })
 	}
 	if o.Purges != nil {
@@ -108,6 +108,7 @@ func (f *Flusher) assemble(life context.Context) {
 		Jobs: f.jobs, Locks: &f.locks, Commits: f.commits, Compacted: f.metrics.compacted,
 		FileRows: o.FileRows, CompactAfter: o.CompactAfter, Bandwidth: o.Bandwidth, Lifetime: f.newRetention().Lifetime,
 	})
+	f.topics = retention.NewTopicCompactor(f.newRetention())
 	f.tiering = tiering.New(f.node, tiering.Options{Locks: &f.locks, Commits: f.commits, Limits: f.newRetention().TotalLimits})
 	f.purger = purge.New(f.node, purge.Options{
 		Cluster: o.Purges, Jobs: f.jobs, Locks: &f.locks, Garbage: f.garbage, Compactor: f.compactor, Retention: f.newRetention(),

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -18,7 +17,6 @@ import (
 	"kalamlog.dev/kalam/flusher/job"
 	"kalamlog.dev/kalam/flusher/retention"
 	"kalamlog.dev/kalam/internal/config/limit"
-	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -50,16 +48,16 @@ func New(n *host.Node, o Options) *Compactor { return &Compactor{node: n, option
 // compaction is the work of a job on the existing files of one table.
 type compaction struct {
 	*Compactor
-	run  *job.Run
-	pace job.Pace
+	run   *job.Run
+	pacer *pacer
 
-	read, total int64     // rows of the steps so far, and of all steps
-	paidUntil   time.Time // when the bandwidth covers the work so far
+	last        int64 // the newest flush that the job covers
+	read, total int64 // rows of the steps so far, and of all steps
 }
 
 // Run removes outdated history from the job's table, and rewrites its files.
 func (c *Compactor) Run(ctx context.Context, r *job.Run) error {
-	work := &compaction{Compactor: c, run: r, pace: r.Pace()}
+	work := &compaction{Compactor: c, run: r, pacer: c.newPacer(r)}
 	err := work.trimHistory(ctx)
 	if err == nil {
 		err = work.rewriteAll(ctx)
@@ -69,32 +67,23 @@ func (c *Compactor) Run(ctx context.Context, r *job.Run) error {
 
 // TrimAll removes what the changes before files.LogStarts have superseded, regardless of its age.
 func (c *Compactor) TrimAll(ctx context.Context, r *job.Run, files *history.Table) error {
-	return (&compaction{Compactor: c, run: r, pace: r.Pace()}).trimBefore(ctx, files, math.MaxInt64)
+	return (&compaction{Compactor: c, run: r, pacer: c.newPacer(r)}).trimBefore(ctx, files, math.MaxInt64)
 }
 
-// rewriteAll runs steps over the runs that exist now. Flushes of the table run between the steps.
+// rewriteAll runs steps over the runs that exist now. Flushes of the table run between the steps,
+// unless they would outrun the job. They then wait for it, and their backlog slows the table's writers.
 func (c *compaction) rewriteAll(ctx context.Context) error {
-	last := int64(math.MaxInt64)
+	c.last = math.MaxInt64
 	for more := true; more; {
-		err := c.options.Locks.With(ctx, c.run.Table, func() error {
-			files, err := host.ReadTable(c.node, c.run.Table, history.Read)
-			if err != nil {
-				return err
+		err := c.options.Locks.With(ctx, c.run.Table, func() (err error) {
+			more, err = c.nextStep(ctx)
+			for more && err == nil && c.pacer.isBehind() {
+				more, err = c.nextStep(ctx)
 			}
-			last = min(last, files.Flush)
-			runs := slices.DeleteFunc(files.Runs(), func(r manifest.Run) bool { return r.Files[0].Flush > last })
-			steps := c.compactionSteps(ctx, files, runs, c.run.Full)
-			if more = len(steps) > 0; !more {
-				return nil
-			}
-			c.total = c.read
-			for _, s := range steps {
-				c.total += s.rows
-			}
-			return c.rewrite(ctx, files, &steps[0])
+			return err
 		})
 		if err == nil {
-			err = c.throttle(ctx, 0)
+			err = c.pacer.pause(ctx, 0, 0)
 		}
 		if err != nil {
 			return err
@@ -103,24 +92,24 @@ func (c *compaction) rewriteAll(ctx context.Context) error {
 	return nil
 }
 
-// throttle accounts for bytes, and waits until the bandwidth allows them. While a flush waits for
-// the table, the wait is postponed. It fails if ctx has ended.
-func (c *compaction) throttle(ctx context.Context, bytes int64) error {
-	now := clock.System{}.Now
-	if idle := now().Add(-job.LongestRest); c.paidUntil.Before(idle) {
-		c.paidUntil = idle
+// nextStep runs a step, and reports whether there was one. The caller holds the lock of the table.
+func (c *compaction) nextStep(ctx context.Context) (bool, error) {
+	files, err := host.ReadTable(c.node, c.run.Table, history.Read)
+	if err != nil {
+		return false, err
 	}
-	c.paidUntil = c.paidUntil.Add(time.Duration(float64(bytes) / float64(c.options.Bandwidth) * float64(time.Second)))
-	c.pace.Pause(ctx)
-	for ctx.Err() == nil && c.paidUntil.After(now()) && !c.options.Locks.Contended(c.run.Table) {
-		clock.Sleep(ctx, min(c.paidUntil.Sub(now()), job.LongestRest))
-		c.pace = c.run.Pace()
+	c.last = min(c.last, files.Flush)
+	runs := slices.DeleteFunc(files.Runs(), func(r manifest.Run) bool { return r.Files[0].Flush > c.last })
+	steps := c.compactionSteps(ctx, files, runs, c.run.Full)
+	if len(steps) == 0 {
+		return false, nil
 	}
-	return context.Cause(ctx)
+	c.total = c.read
+	for _, s := range steps {
+		c.total += s.rows
+	}
+	return true, c.rewrite(ctx, files, &steps[0])
 }
-
-// throttleRows is the number of rows that a compaction reads between two pauses.
-const throttleRows = 1024
 
 // rewrite replaces the runs of a step with one that has the newest schema and no removed rows. The
 // caller holds the lock of the table.
@@ -152,7 +141,7 @@ func (c *compaction) copyRows(ctx context.Context, old *history.Table, s *compac
 			c.read++
 			if err == nil && c.read%throttleRows == 0 {
 				c.run.Progress(ctx, c.run.Status.Rows, float64(c.read)/float64(c.total))
-				err = c.throttle(ctx, int64(throttleRows*rowBytes))
+				err = c.pacer.pause(ctx, throttleRows, int64(throttleRows*rowBytes))
 			}
 			if err != nil {
 				return err

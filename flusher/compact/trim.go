@@ -85,7 +85,7 @@ func (c *compaction) scanHistory(
 	for r, err := range reader.Rows(files.Definition, runs, p) {
 		read++
 		if err == nil && read%throttleRows == 0 {
-			err = c.throttle(ctx, throttleRows*r.File.Bytes/r.File.Rows)
+			err = c.pacer.pause(ctx, throttleRows, throttleRows*r.File.Bytes/r.File.Rows)
 		}
 		if err != nil {
 			return start, err

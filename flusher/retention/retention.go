@@ -203,7 +203,7 @@ func (r *Enforcer) retention(t *catalog.Table) limit.Retention {
 	if t.Topic.KeepsAll() {
 		return limit.Retention{Age: limit.Unlimited, Bytes: limit.Unlimited}
 	}
-	return t.Options.Retention.Or(r.options.Retention)
+	return t.Options.Or(r.options.Retention)
 }
 
 func (r *Enforcer) table(ctx context.Context, t *catalog.Table) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/flusher/host"
@@ -52,14 +53,17 @@ type compaction struct {
 
 // TopicCompactor compacts the topics of this node, whether it leads or not.
 type TopicCompactor struct {
+	MaxKeys int // of one pass; must be set before the first one
+
 	node      *host.Node
 	retention *Enforcer
 	done      map[log.Partition]compaction
+	backlogs  backlogs
 }
 
 // NewTopicCompactor returns a TopicCompactor that owns r.
 func NewTopicCompactor(r *Enforcer) *TopicCompactor {
-	return &TopicCompactor{node: r.node, retention: r, done: map[log.Partition]compaction{}}
+	return &TopicCompactor{MaxKeys: keysAtOnce, node: r.node, retention: r, done: map[log.Partition]compaction{}}
 }
 
 // Run calls CompactDue periodically until life ends.
@@ -72,33 +76,54 @@ func (r *TopicCompactor) Run(life context.Context, interval time.Duration) {
 			return
 		case <-ticker.C:
 		}
-		if err := r.CompactDue(life); err != nil && life.Err() == nil {
+		err := r.CompactDue(life)
+		for err == nil && r.backlogs.exist() {
+			err = r.CompactDue(life)
+		}
+		if err != nil && life.Err() == nil {
 			r.node.Logger.Error("topics are not compacted, trying again", "error", err)
 		}
 	}
 }
 
-// CompactDue compacts the topics that are due.
+// CompactDue makes one pass over the partitions that are due. A topic that needs another one is due
+// again at once.
 func (r *TopicCompactor) CompactDue(ctx context.Context) error {
 	due, err := r.retention.tables(isCompacted)
+	behind := map[log.TableID]bool{}
 	for _, t := range due {
-		if !r.node.Held(t.Created) {
-			err = errors.Join(err, r.compact(ctx, t))
+		if r.node.Held(t.Created) {
+			continue
+		}
+		result, failed := r.compact(ctx, t)
+		err = errors.Join(err, failed)
+		if failed == nil && result.unfinished {
+			behind[t.ID], r.retention.next[t.ID] = true, r.node.Clock.Now()
+			r.backlogs.update(t.ID, r.size(t), result)
 		}
 	}
+	r.backlogs.keep(behind)
 	maps.DeleteFunc(r.done, func(p log.Partition, _ compaction) bool { return r.retention.next[p.Table].IsZero() })
 	return err
 }
 
 // compact removes superseded records from the batches of t.
-func (r *TopicCompactor) compact(ctx context.Context, t *catalog.Table) error {
+func (r *TopicCompactor) compact(ctx context.Context, t *catalog.Table) (result passResult, err error) {
+	var passed []log.Partition
 	for number := range t.Topic.Partitions {
-		p := t.BatchPartition(int32(number))
-		if err := r.compactPartition(ctx, t, p); gone(err) != nil && !errors.Is(err, log.ErrPostponed) {
-			return fmt.Errorf("compact partition %d of topic %s: %w", number, t.Name, err)
+		p, before := t.BatchPartition(int32(number)), result.read
+		if err := r.compactPartition(ctx, t, p, &result); gone(err) != nil && !errors.Is(err, log.ErrPostponed) {
+			return result, fmt.Errorf("compact partition %d of topic %s: %w", number, t.Name, err)
+		}
+		if result.read > before {
+			passed = append(passed, p)
 		}
 	}
-	return nil
+	result.unfinished = slices.ContainsFunc(passed, func(p log.Partition) bool {
+		last, err := r.due(t, p)
+		return err == nil && last > 0
+	})
+	return result, nil
 }
 
 // released is unreferenced, but includes batches that follow the last row and will never be rows:
@@ -175,14 +200,14 @@ func (r *TopicCompactor) due(t *catalog.Table, p log.Partition) (log.Offset, err
 	return last, err
 }
 
-// compactPartition makes a pass if one is due.
-func (r *TopicCompactor) compactPartition(ctx context.Context, t *catalog.Table, p log.Partition) error {
+// compactPartition makes a pass if one is due, and adds it to result.
+func (r *TopicCompactor) compactPartition(ctx context.Context, t *catalog.Table, p log.Partition, result *passResult) error {
 	last, err := r.due(t, p)
 	if err != nil || last == 0 {
 		return err
 	}
 	done := r.done[p]
-	pass := compactor{node: r.node, table: t, partition: p, newest: map[keySum]log.Offset{}}
+	pass := compactor{node: r.node, table: t, partition: p, newest: map[keySum]log.Offset{}, maxKeys: r.MaxKeys}
 	if pass.end, err = pass.learn(ctx, max(done.clean, r.node.Log.Start(p)), last); err != nil {
 		return err
 	}
@@ -201,6 +226,7 @@ func (r *TopicCompactor) compactPartition(ctx context.Context, t *catalog.Table,
 		}
 	}
 	r.done[p] = done
+	result.read, result.freed = result.read+pass.read, result.freed+freed
 	if freed > 0 {
 		r.node.Logger.Info("topic compacted", "topic", t.Name, "partition", p.ID-log.FirstBatches, "freed", freed)
 	}
@@ -221,8 +247,10 @@ type compactor struct {
 	table     *catalog.Table
 	partition log.Partition
 	newest    map[keySum]log.Offset // of the keys in the part that was dirty
+	maxKeys   int
 	aborted   []kafkastate.EndedTransaction
 	end       log.Offset // of that part
+	read      int64      // its bytes
 }
 
 // learn notes where the newest record of each key lies from an offset on. It returns how far it has
@@ -232,7 +260,7 @@ func (c *compactor) learn(ctx context.Context, from, last log.Offset) (log.Offse
 	if err := c.node.State.Aborted(c.partition, 0, note); err != nil {
 		return 0, err
 	}
-	for from < last && len(c.newest) < keysAtOnce {
+	for from < last && len(c.newest) < c.maxKeys {
 		if ctx.Err() != nil {
 			return 0, ctx.Err()
 		}
@@ -245,7 +273,7 @@ func (c *compactor) learn(ctx context.Context, from, last log.Offset) (log.Offse
 			if err != nil {
 				return 0, err
 			}
-			from = records[i].Offset + log.Offset(h.LastDelta) + 1
+			from, c.read = records[i].Offset+log.Offset(h.LastDelta)+1, c.read+int64(len(records[i].Data))
 			if h.Control || c.wasAborted(&h, records[i].Offset) {
 				continue
 			}

@@ -15,6 +15,7 @@ type Resource string
 const (
 	Apply      Resource = "apply"
 	Flush      Resource = "flush"
+	Compaction Resource = "compaction"
 	View       Resource = "view"
 	Memory     Resource = "memory"
 	Processors Resource = "processors"
@@ -25,6 +26,7 @@ const (
 var explanations = map[Resource]struct{ reason, remedy string }{
 	Apply:      {"writes arrive faster than they can be applied", "write less, or spread the tables over more Raft groups"},
 	Flush:      {"writes arrive faster than they can be flushed", "system.jobs shows the progress and the errors of flushes"},
+	Compaction: {"records arrive faster than the topic can be compacted", "write less, or spread the keys over more partitions"},
 	View:       {"a materialized view or queue is too far behind", "system.materialized_views shows the pending changes"},
 	Memory:     {"other requests hold the memory", "send smaller requests, or raise limits.memory"},
 	Processors: {"all processors are busy", "run fewer expensive statements at a time"},
