@@ -44,7 +44,7 @@ func (b *backoff) failed(node log.NodeID) time.Duration {
 // gave records that a node has taken a group.
 func (b *backoff) gave(group log.GroupID, to log.NodeID) {
 	if b.given == nil {
-		b.given = map[log.GroupID]grant{}
+		b.given = make(map[log.GroupID]grant)
 	}
 	b.given[group] = grant{to: to, look: b.looks}
 }

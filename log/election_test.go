@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -250,7 +251,10 @@ func TestSuccessorsKeepUpAndArePreferred(t *testing.T) {
 	}
 	for _, want := range []NodeID{3, 2} { // on a busy machine, a probe can take too long
 		nodes[0].Prefer(func(node NodeID) bool { return node == want })
-		waitFor(t, func() bool { return best(0).Node() == want && best(0).Node() == want && best(0).Node() == want })
+		waitFor(t, func() bool {
+			chosen := []NodeID{best(0).Node(), best(0).Node(), best(0).Node()}
+			return slices.Equal(chosen, []NodeID{want, want, want})
+		})
 	}
 	if got := best(2); got != 3 {
 		t.Errorf("replica %d is chosen although it is excluded", got)

@@ -68,7 +68,7 @@ func (l *limitedListener) makeRoom(c *limitedConn) bool {
 		now := clock.System{}.Now()
 		if now.Sub(l.warned) >= fullWarningInterval {
 			l.warned = now
-			l.logger.Warn("too many connections: silent ones are closed and new ones are refused; raise "+l.limitedBy(), "connections", l.count())
+			l.logger.Warn("too many connections: silent ones are closed and new ones are refused", "connections", l.count(), "hint", "raise "+l.limitedBy())
 		}
 		switch oldest := l.pool.oldestSilent(l); {
 		case oldest == nil:

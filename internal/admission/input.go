@@ -182,7 +182,7 @@ func (in *Input) ReadAll(ctx context.Context, r io.Reader, length int64) (data [
 		n, err = r.Read(data[len(data):cap(data)])
 		data = data[:len(data)+n]
 	}
-	if err == io.EOF { //nolint:errorlint // a reader's end is io.EOF itself
+	if err == io.EOF {
 		err = nil
 	}
 	return data, added, err

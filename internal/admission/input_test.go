@@ -46,7 +46,7 @@ func TestSlowClientHoldsLittleMoreThanItHasSent(t *testing.T) {
 			b := NewMemoryBudget(nil, testBudget)
 			r, w := io.Pipe()
 			defer w.Close()
-			go b.NewInput(t.Context(), 0).ReadAll(t.Context(), r, 64*mib) //nolint:errcheck // it ends with the pipe
+			go b.NewInput(t.Context(), 0).ReadAll(t.Context(), r, 64*mib)
 			if _, err := w.Write(make([]byte, sent)); err != nil {
 				t.Fatal(err)
 			}
