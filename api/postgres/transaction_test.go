@@ -36,7 +36,7 @@ func TestTransactionsBeforeVersion6(t *testing.T) {
 
 func TestUserMemoryCoversAllSessions(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := start(t, "cluster.max_feature_version", "11") // a table lock then shows that a transaction is on disk
 	root := s.connect(t)
 	mustExec(t, root, "CREATE USER ann PASSWORD 'a long password' WITH (query_memory = '16MiB')")
 	mustExec(t, root, "CREATE TABLE t (id int PRIMARY KEY); GRANT ALL ON t TO ann")

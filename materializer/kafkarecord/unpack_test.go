@@ -35,8 +35,8 @@ func TestUnpackedChangesShareBlocksButNotTheBatch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := r.Column(catalog.TopicValue), records[i].Value; got.IsNull() != (want == nil) || got.Str() != string(want) {
-			t.Errorf("record %d has the value %q", i, got.Str())
+		if got, want := r.Column(catalog.TopicValue), records[i].Value; got.IsNull() != (want == nil) || want != nil && got.Str() != string(want) {
+			t.Errorf("record %d has the value %v", i, got)
 		}
 	}
 }

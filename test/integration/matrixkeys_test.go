@@ -31,6 +31,7 @@ func apiKeys() map[string]identity.Access {
 		"addPartitionsToTxn": produce, "addOffsetsToTxn": consume, "endTxn": produce, "txnOffsetCommit": consume,
 		"listConfigResources": consume | produce | identity.Own,
 		"describeACLs":        identity.Connect, "createACLs": identity.Own, "deleteACLs": identity.Own,
+		"alterClientQuotas":    identity.Admin,
 		"describeClientQuotas": watch, "describeUserSCRAMCredentials": watch, "alterUserSCRAMCredentials": identity.Admin, // that of somebody else
 	}
 }

@@ -109,7 +109,7 @@ func batchOf(size int, first byte) raftpb.MessageBatch {
 		data[0] = first
 	}
 	return raftpb.MessageBatch{Requests: []raftpb.Message{{
-		Type: raftpb.Replicate, From: 1, To: 2, ShardID: 1, Entries: []raftpb.Entry{{Index: 7, Cmd: data}},
+		Type: raftpb.Replicate, From: 1, To: 2, ShardID: 1, LogIndex: uint64(first), Entries: []raftpb.Entry{{Index: 7, Cmd: data}},
 	}}}
 }
 

@@ -31,12 +31,15 @@ var readsErrorText = map[string]string{
 	"query/plpgsql/syntax.parseStub":         "pg_query",
 	"query/parse.asWritten":                  "pg_query",
 
+	"materializer/objstore/bucket.RetrieveWithCredContext": "minio-go",
+
 	// Texts for which earlier releases store or send no other field.
 	"flusher/compact.checkEarlierCompactions": "system.jobs",
 	"materializer/matview.Cause":              "the stored status of a view",
 	"link.forgetIfLost":                       "a server of any release",
 	"link.areLate":                            "a server of any release",
 	"cmd/internal/shell.send":                 "a server of any release",
+	"cmd/internal/shell.hadNoEffect":          "a server of any release",
 
 	// These only shorten what is logged or printed.
 	"api/http/response.Describe": "any error",

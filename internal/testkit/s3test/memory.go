@@ -65,7 +65,7 @@ func (m *memory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "<ListBucketResult>")
 		for _, key := range slices.Sorted(maps.Keys(m.objects)) {
 			if strings.HasPrefix(key, query.Get("prefix")) {
-				fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", html.EscapeString(key))
+				fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", html.EscapeString(key), len(m.objects[key].content))
 			}
 		}
 		fmt.Fprint(w, "</ListBucketResult>")

@@ -1,5 +1,6 @@
 -- The definitions for TestDump. They run in the schema app, and use every option.
-CREATE ROLE staff WITH (requests = 1000, connections = 50, live_queries = 7, body = '1MiB', query_memory = '256MiB', statement = '90s');
+CREATE ROLE staff WITH (requests = 1000, connections = 50, live_queries = 7, body = '1MiB', query_memory = '256MiB', statement = '90s',
+  producer_byte_rate = '5MiB', consumer_byte_rate = 1000000);
 CREATE ROLE "Odd ""role""; --" BYPASSRLS;
 CREATE USER ann PASSWORD 'secret' VALID UNTIL '2999-01-01 10:00:00.5' IN ROLE staff;
 CREATE USER bob;
