@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,6 +32,7 @@ type Monitor struct {
 	logger  *slog.Logger
 	waited  *prometheus.CounterVec
 	refused *prometheus.CounterVec
+	writes  atomic.Int64 // that wait for a Window
 
 	mu     sync.Mutex
 	causes map[Cause]*record
@@ -67,6 +69,9 @@ func NewMonitor(logger *slog.Logger, r prometheus.Registerer) *Monitor {
 	return m
 }
 
+// writesWait reports whether a Raft group has more writes than it can take.
+func (m *Monitor) writesWait() bool { return m != nil && m.writes.Load() > 0 }
+
 // Wait is a wait in progress. Either End or Refuse must be called once.
 type Wait struct {
 	monitor *Monitor
@@ -82,6 +87,9 @@ func (m *Monitor) Begin(ctx context.Context, c Cause) *Wait {
 		return w
 	}
 	w.user, w.start = userOf(ctx).name, now()
+	if c.Resource == Apply {
+		m.writes.Add(1)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.causes[c] == nil {
@@ -110,6 +118,9 @@ func (m *Monitor) Refuse(ctx context.Context, c Cause) error {
 func (m *Monitor) end(w *Wait, refused bool) {
 	if m == nil {
 		return
+	}
+	if w.cause.Resource == Apply {
+		m.writes.Add(-1)
 	}
 	at := now()
 	waited := at.Sub(w.start)

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -55,6 +56,27 @@ func TestScansTakeTurnsBeyondTheProcessors(t *testing.T) {
 		}
 		if inGo.pauses.Load() == 0 {
 			t.Error("Go's processors are not released between the steps")
+		}
+	})
+}
+
+func TestScansLeaveProcessorsToWaitingWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		monitor := NewMonitor(slog.New(slog.DiscardHandler), nil)
+		s, _ := fakeScheduler(4, monitor)
+		m, c := new(fakeMachine), newCrowd()
+		defer c.stop()
+		write := monitor.Begin(t.Context(), Cause{Apply, "group 1"})
+		scan, _ := endlessScans(s, m)
+		c.add("ann", 30, 0, scan)
+		time.Sleep(5 * threadSlice)
+		if most := m.peak(); most != 2 {
+			t.Errorf("%d threads have computed while a write waited", most)
+		}
+		write.End()
+		time.Sleep(5 * threadSlice)
+		if most := m.peak(); most != 8 {
+			t.Errorf("%d threads have computed afterward", most)
 		}
 	})
 }

@@ -38,6 +38,9 @@ const (
 	largestWindow = 16 << 20
 	// While large writes cause the delay, the small lane keeps half of their bytes, up to this limit.
 	largestShare = 128 << 10
+	// Large writes take turns by their bytes. One that alone exceeds targetDelay pays for its time.
+	unitsPerSecond = 100 << 20
+	largestLead    = 8 << 20
 	// A window that has been unused for this long starts again, because the next writes may cost more.
 	windowLifetime = time.Second
 )
@@ -47,6 +50,9 @@ const (
 // of other nodes. It is safe for concurrent use.
 type Window struct {
 	gates [lanes]*Gate
+	// bypass admits a few small writes of users who do not wait, while others do. The first in the queue
+	// would still wait until a write is applied, and then for the large one that is admitted with it.
+	bypass *Gate
 
 	mu     sync.Mutex
 	limits [lanes]int64
@@ -56,10 +62,12 @@ type Window struct {
 
 // NewWindow returns the Window of the group that subject names. The monitor may be nil.
 func NewWindow(m *Monitor, subject string) *Window {
-	w := &Window{}
+	w := &Window{bypass: NewGate(GateOptions{Limit: largestSmall})}
 	for lane := range lanes {
 		w.limits[lane] = firstWindow
-		w.gates[lane] = NewGate(GateOptions{Limit: firstWindow, Overdraws: true, Lends: true, Cause: Cause{Apply, subject}, Monitor: m})
+		w.gates[lane] = NewGate(GateOptions{
+			Limit: firstWindow, Overdraws: true, Lends: true, Lead: largestLead, Cause: Cause{Apply, subject}, Monitor: m,
+		})
 	}
 	return w
 }
@@ -67,11 +75,13 @@ func NewWindow(m *Monitor, subject string) *Window {
 // Ticket is an admitted write. The zero value is a write of the server itself.
 type Ticket struct {
 	window   *Window
+	bypassed bool
 	lane     int
 	units    int64
 	load     int64 // units in the lane at the admission, including its own
 	alone    bool
 	admitted time.Time
+	queued   Client // if it is large and has waited
 }
 
 // Enter waits until a write of the given size may be proposed. The server's own writes never wait.
@@ -85,13 +95,21 @@ func (w *Window) Enter(ctx context.Context, bytes int) (Ticket, error) {
 	if gate.Held() == 0 {
 		w.restartIfUnused(lane)
 	}
+	var queued Client
 	if !gate.TryAcquire(units) {
+		if lane == largeLane {
+			queued = ClientOf(ctx)
+		}
+		if lane == smallLane && gate.onlyOthersWait(ctx) && w.bypass.TryAcquire(units) {
+			markAdmitted(ctx)
+			return Ticket{window: w, bypassed: true, units: units}, nil
+		}
 		if err := waitPatiently(ctx, func(ctx context.Context) error { return gate.Acquire(ctx, units) }); err != nil {
 			return Ticket{}, err
 		}
 	}
 	markAdmitted(ctx)
-	t := Ticket{window: w, lane: lane, units: units, load: gate.Held(), admitted: now()}
+	t := Ticket{window: w, lane: lane, units: units, load: gate.Held(), admitted: now(), queued: queued}
 	t.alone = lane == smallLane && t.load == units && w.gates[largeLane].Held() == 0
 	return t, nil
 }
@@ -109,6 +127,10 @@ func (t Ticket) Done(applied bool) {
 	if t.window == nil {
 		return
 	}
+	if t.bypassed {
+		t.window.bypass.Release(t.units)
+		return
+	}
 	if applied {
 		t.window.adapt(t)
 	}
@@ -121,6 +143,10 @@ func (w *Window) adapt(t Ticket) {
 	latency := max(at.Sub(t.admitted), time.Microsecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// Writes are applied in order, so this one has had the group since the previous one.
+	if work := min(latency-w.base, at.Sub(w.used[t.lane])); work > targetDelay && t.queued.connection != 0 {
+		w.gates[t.lane].surcharge(t.queued, work.Seconds()*unitsPerSecond-float64(t.units))
+	}
 	w.used[t.lane] = at
 	if t.alone {
 		w.base += (min(latency, longestBase) - w.base) / 8

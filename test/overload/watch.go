@@ -83,7 +83,8 @@ func isNormal(ctx context.Context, c *cluster, id int64) bool {
 		return false
 	}
 	for _, insert := range []string{
-		"kafka.backlog (key) VALUES (encode('%d'))", "readings (d, id) VALUES (0, %d)", "clicks (id) VALUES (%d)", "orders (id) VALUES (%d)", "notes (id) VALUES (%d)",
+		"kafka.backlog (key, value) VALUES (encode('%d'), NULL)", "readings (d, id) VALUES (0, %d)",
+		"clicks (id) VALUES (%d)", "orders (id) VALUES (%d)", "notes (id) VALUES (%d)",
 	} {
 		began := time.Now()
 		if _, err := c.admin.Exec(ctx, "INSERT INTO "+fmt.Sprintf(insert, id)); err != nil || time.Since(began) > latencyGoal {
