@@ -140,6 +140,9 @@ type ProposeOptions struct {
 	FreesSpace bool
 	// UsesReserved says that Options.Reserved is for this batch.
 	UsesReserved bool
+	// Work estimates what applying the batches costs beyond their size, as the number of bytes that take
+	// equally long to append. It counts in the group's admission.Window.
+	Work int
 
 	// Pipeline keeps the batch behind those that were queued in the same Pipeline before; nil: the
 	// batch needs no order.

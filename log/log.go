@@ -265,7 +265,7 @@ func (l *Log) admit(ctx context.Context, g *group, size int, o ProposeOptions) (
 		return ticket, problem.New(problem.Unsupported, "the log is open for reading alone")
 	}
 	if !o.UsesReserved { // otherwise it continues a commit, which cannot be refused any more
-		if ticket, err = g.window.Enter(ctx, size); err != nil {
+		if ticket, err = g.window.Enter(ctx, size+o.Work); err != nil {
 			return ticket, err
 		}
 	}

@@ -82,3 +82,35 @@ func (w *Writer) awaitBackgroundWork(ctx context.Context, batches []*mutation.Ba
 
 // changeOverhead is roughly what a change takes in the log besides its key and row, in bytes.
 const changeOverhead = 16
+
+// The work of applying a row, as the number of bytes of a topic that take equally long. The window
+// adapts to the real time, so only the order of magnitude matters.
+const (
+	rowWork   = 100
+	indexWork = 200
+	viewWork  = 1000
+)
+
+// estimateWork returns log.ProposeOptions.Work for b.
+func (w *Writer) estimateWork(b *mutation.Batch) (work int) {
+	if w.catalog == nil {
+		return 0
+	}
+	var table log.TableID
+	each := 0
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		if !m.Op.IsRowOp() || m.Op == mutation.Check {
+			continue
+		}
+		if each == 0 || m.Partition.Table != table {
+			c := w.catalog()
+			table, each = m.Partition.Table, rowWork+viewWork*len(c.Readers(m.Partition.Table))
+			if t := c.TableByID(table); t != nil {
+				each += indexWork * len(t.Indexes)
+			}
+		}
+		work += each
+	}
+	return work
+}

@@ -253,6 +253,7 @@ func (w *Writer) writeStale(ctx context.Context, group log.GroupID, batches []*m
 		if errors.Is(all[i].Err, outcome.ErrStale) {
 			*buffer = w.appendBounded(ctx, *buffer, b, at)
 			spans = append(spans, span{i, len(*buffer)})
+			o.Work += w.estimateWork(b)
 		}
 	}
 	encoded, start := make([][]byte, len(spans)), 0
@@ -335,6 +336,7 @@ func (w *Writer) propose(ctx context.Context, group log.GroupID, b *mutation.Bat
 	defer keepBuffer(buffer)
 	*buffer = w.appendBounded(ctx, *buffer, b, at)
 	o := b.Propose
+	o.Work = w.estimateWork(b)
 	if b.IdempotencyKey != "" {
 		o.Idempotent = func(int) bool { return true }
 	}

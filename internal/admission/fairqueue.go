@@ -30,12 +30,6 @@ func (q *fairQueue) has(u user) bool {
 // first returns the waiter whose turn it is. The queue must not be empty.
 func (q *fairQueue) first() *waiter { return q.users.first().content.first().content[0] }
 
-// lead returns the units by which the user or the connection of the first waiter is ahead of its peers.
-func (q *fairQueue) lead() float64 {
-	u := q.users.first()
-	return max(u.start-q.users.now, u.content.first().start-u.content.now)
-}
-
 func (q *fairQueue) push(w *waiter) {
 	u := q.users.flow(w.user)
 	c := u.content.flow(w.connection)
@@ -53,13 +47,6 @@ func (q *fairQueue) remove(w *waiter, served bool) {
 		u.content.charge(c)
 		q.users.charge(u)
 	}
-	q.reschedule(u, c)
-}
-
-func (q *fairQueue) postpone(client Client, units float64) {
-	u := q.users.flow(client.user)
-	c := u.content.flow(client.connection)
-	u.start, c.start = u.start+units, c.start+units
 	q.reschedule(u, c)
 }
 

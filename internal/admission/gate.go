@@ -11,10 +11,7 @@ type GateOptions struct {
 	// Overdraws admits a request while any unit is free, and not only if all of its units are.
 	Overdraws bool
 	// Lends makes a waiting request lend what its Holder holds.
-	Lends bool
-	// Lead is the number of units by which a waiter may be ahead of the others. Beyond it, the waiter is
-	// admitted only when no units are held, because their holders may return first. 0: no limit.
-	Lead    int64
+	Lends   bool
 	Cause   Cause    // what a wait at this gate is reported as
 	Monitor *Monitor // may be nil
 }
@@ -24,7 +21,6 @@ type GateOptions struct {
 // It is safe for concurrent use.
 type Gate struct {
 	overdraws, lends bool
-	lead             int64
 	monitor          *Monitor
 
 	mu    sync.Mutex
@@ -36,7 +32,7 @@ type Gate struct {
 
 // NewGate returns a Gate of which no units are held.
 func NewGate(o GateOptions) *Gate {
-	return &Gate{overdraws: o.Overdraws, lends: o.Lends, lead: o.Lead, monitor: o.Monitor, cause: o.Cause, limit: o.Limit}
+	return &Gate{overdraws: o.Overdraws, lends: o.Lends, monitor: o.Monitor, cause: o.Cause, limit: o.Limit}
 }
 
 // Acquire waits for n units. If ctx ends first, it holds nothing and returns a *problem.Error:
@@ -128,16 +124,6 @@ func (g *Gate) onlyOthersWait(ctx context.Context) bool {
 	return !g.queue.isEmpty() && !g.queue.has(u)
 }
 
-// surcharge postpones the next turns of c, as if it had been served further units.
-func (g *Gate) surcharge(c Client, units float64) {
-	if units <= 0 {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.queue.postpone(c, units)
-}
-
 func (g *Gate) setCause(c Cause) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -153,9 +139,6 @@ func (g *Gate) fitsLocked(n int64) bool {
 
 func (g *Gate) admitLocked() {
 	for !g.queue.isEmpty() && g.fitsLocked(g.queue.first().units) {
-		if g.lead > 0 && g.held > 0 && g.queue.lead() > float64(g.lead) {
-			return
-		}
 		w := g.queue.first()
 		g.queue.remove(w, true)
 		g.held += w.units

@@ -38,9 +38,6 @@ const (
 	largestWindow = 16 << 20
 	// While large writes cause the delay, the small lane keeps half of their bytes, up to this limit.
 	largestShare = 128 << 10
-	// Large writes take turns by their bytes. One that alone exceeds targetDelay pays for its time.
-	unitsPerSecond = 100 << 20
-	largestLead    = 8 << 20
 	// A window that has been unused for this long starts again, because the next writes may cost more.
 	windowLifetime = time.Second
 )
@@ -65,9 +62,7 @@ func NewWindow(m *Monitor, subject string) *Window {
 	w := &Window{bypass: NewGate(GateOptions{Limit: largestSmall})}
 	for lane := range lanes {
 		w.limits[lane] = firstWindow
-		w.gates[lane] = NewGate(GateOptions{
-			Limit: firstWindow, Overdraws: true, Lends: true, Lead: largestLead, Cause: Cause{Apply, subject}, Monitor: m,
-		})
+		w.gates[lane] = NewGate(GateOptions{Limit: firstWindow, Overdraws: true, Lends: true, Cause: Cause{Apply, subject}, Monitor: m})
 	}
 	return w
 }
@@ -81,10 +76,10 @@ type Ticket struct {
 	load     int64 // units in the lane at the admission, including its own
 	alone    bool
 	admitted time.Time
-	queued   Client // if it is large and has waited
 }
 
-// Enter waits until a write of the given size may be proposed. The server's own writes never wait.
+// Enter waits until a write of the given size may be proposed. The size includes an allowance for work
+// that does not follow from its bytes. The server's own writes never wait.
 // The errors are those of Gate.Acquire. Unless there is one, the caller must call Ticket.Done.
 func (w *Window) Enter(ctx context.Context, bytes int) (Ticket, error) {
 	if ConnectionOf(ctx) == 0 {
@@ -95,11 +90,7 @@ func (w *Window) Enter(ctx context.Context, bytes int) (Ticket, error) {
 	if gate.Held() == 0 {
 		w.restartIfUnused(lane)
 	}
-	var queued Client
 	if !gate.TryAcquire(units) {
-		if lane == largeLane {
-			queued = ClientOf(ctx)
-		}
 		if lane == smallLane && gate.onlyOthersWait(ctx) && w.bypass.TryAcquire(units) {
 			markAdmitted(ctx)
 			return Ticket{window: w, bypassed: true, units: units}, nil
@@ -109,7 +100,7 @@ func (w *Window) Enter(ctx context.Context, bytes int) (Ticket, error) {
 		}
 	}
 	markAdmitted(ctx)
-	t := Ticket{window: w, lane: lane, units: units, load: gate.Held(), admitted: now(), queued: queued}
+	t := Ticket{window: w, lane: lane, units: units, load: gate.Held(), admitted: now()}
 	t.alone = lane == smallLane && t.load == units && w.gates[largeLane].Held() == 0
 	return t, nil
 }
@@ -143,10 +134,6 @@ func (w *Window) adapt(t Ticket) {
 	latency := max(at.Sub(t.admitted), time.Microsecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Writes are applied in order, so this one has had the group since the previous one.
-	if work := min(latency-w.base, at.Sub(w.used[t.lane])); work > targetDelay && t.queued.connection != 0 {
-		w.gates[t.lane].surcharge(t.queued, work.Seconds()*unitsPerSecond-float64(t.units))
-	}
 	w.used[t.lane] = at
 	if t.alone {
 		w.base += (min(latency, longestBase) - w.base) / 8

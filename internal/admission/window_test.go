@@ -118,28 +118,6 @@ func TestBystanderWaitsForOneLargeWriteAtMost(t *testing.T) {
 	})
 }
 
-func TestCostlyWritesDoNotCrowdOutCheapOnes(t *testing.T) {
-	t.Parallel()
-	for _, other := range []string{"ann", "bob"} {
-		synctest.Test(t, func(t *testing.T) {
-			const costly, cheap = 400 * time.Millisecond, 4 * time.Millisecond
-			g, w, c := &group{roundTrip: time.Millisecond}, NewWindow(nil, "group 1"), newCrowd()
-			defer c.stop()
-			rows := c.add("ann", 4, 0, g.write(w, 256<<10, costly))
-			records := c.add(other, 4, 0, g.write(w, 512<<10, cheap))
-			time.Sleep(10 * time.Second)
-			rows.reset()
-			records.reset()
-			time.Sleep(time.Minute)
-			few, _ := rows.reset()
-			many, _ := records.reset()
-			if a, b := time.Duration(few)*costly, time.Duration(many)*cheap; min(a, b) < 12*time.Second {
-				t.Errorf("the costly writes of ann got %v of a minute, and the cheap ones of %s got %v", a, other, b)
-			}
-		})
-	}
-}
-
 func TestOwnWritesNeverWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
