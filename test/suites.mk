@@ -109,7 +109,7 @@ deployments: node build deployment-tools ## build the image without Docker and t
 nexmark: build $(FLINK)/Flink.class $(JUDGES) ## run the Nexmark queries on Kalam and on Apache Flink, with and without Kafka; takes minutes
 	$(GO) run ./bench/nexmark -binary $(BIN) -flink $(FLINK) -judges $(JUDGES) -only '$(ONLY)' $(FLAGS)
 
-# SHORT=1 takes about two minutes. FLAGS= passes the flags that `go run ./test/overload -h` lists.
+# SHORT=1 takes about three minutes. FLAGS= passes the flags that `go run ./test/overload -h` lists.
 .PHONY: overload
 overload: build kcat ## drive one node and three at 2 and 10 times their capacity under a memory cap; needs root; takes 12 minutes
 	$(GO) run ./test/overload -binary $(BIN) $(if $(SHORT),-factors 10 -duration 25s -calibration 2s) $(FLAGS)
