@@ -38,7 +38,7 @@ func (w *Writer) awaitLocks(ctx context.Context, batches ...*mutation.Batch) (lo
 	}
 	defining := w.definitionClaims(ctx, batches[0])
 	before, guarded := w.locking.Catalog(), false
-	paused := w.locking.locks.AwaitResume(ctx, batches)
+	paused := w.locking.locks.AwaitResume(ctx, w.monitor, batches)
 	pass, err := w.locking.locks.Admit(ctx, batches, func() (all []lock.Claim) {
 		all, guarded = append(all, defining...), true
 		for _, b := range batches {

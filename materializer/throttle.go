@@ -20,7 +20,7 @@ const (
 // behind, or while filesDebt reports that for the table or one of its views.
 func (w *Writer) WithThrottle(m *admission.Monitor, filesDebt func(*catalog.Table) admission.Debt) *Writer {
 	other := *w
-	other.throttle = admission.NewThrottle(m, func(id log.TableID) admission.Debt { return w.locking.debt(id, filesDebt) })
+	other.monitor, other.throttle = m, admission.NewThrottle(m, func(id log.TableID) admission.Debt { return w.locking.debt(id, filesDebt) })
 	return &other
 }
 

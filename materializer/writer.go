@@ -49,6 +49,7 @@ type Writer struct {
 	locking           *Materializer           // nil: it waits for no locks
 	pacer             *backpressure.Pacer
 	throttle          *admission.Throttle[log.TableID] // nil: background work slows no writer
+	monitor           *admission.Monitor               // may be nil
 	revisions         *revision.Gate
 	progress          Progress   // nil during a restore, whose batches have no revisions
 	host              large.Host // likewise

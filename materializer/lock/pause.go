@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -89,8 +90,8 @@ func Unpaused(ctx context.Context) context.Context {
 }
 
 // AwaitResume waits while a table of the batches is paused, with the time limits of Pause. It reports
-// whether it has waited without the locks of a transaction.
-func (m *Manager) AwaitResume(ctx context.Context, batches []*mutation.Batch) bool {
+// whether it has waited without the locks of a transaction. The monitor may be nil.
+func (m *Manager) AwaitResume(ctx context.Context, monitor *admission.Monitor, batches []*mutation.Batch) bool {
 	writes := func(t log.TableID) bool {
 		return slices.ContainsFunc(batches, func(b *mutation.Batch) bool { return writesRows(b, t) })
 	}
@@ -98,6 +99,7 @@ func (m *Manager) AwaitResume(ctx context.Context, batches []*mutation.Batch) bo
 	if p == nil || ctx.Value(unpausedKey{}) != nil {
 		return false
 	}
+	defer monitor.Begin(ctx, admission.Cause{Resource: admission.View, Subject: "paused for its readers"}).End()
 	ctx, cancel := m.withinPause(ctx)
 	defer cancel()
 	for ; p != nil && ctx.Err() == nil; p = m.pauses.find(writes) {

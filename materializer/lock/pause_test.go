@@ -2,10 +2,12 @@ package lock
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
@@ -61,7 +63,11 @@ func TestPauseDelaysWritesOnOtherNodes(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			write := mutation.Mutation{Op: mutation.Insert, Partition: log.Partition{Table: test.table}}
-			c.managers[3].AwaitResume(ctx, []*mutation.Batch{{Mutations: []mutation.Mutation{write}}})
+			monitor := admission.NewMonitor(slog.New(slog.DiscardHandler), nil)
+			c.managers[3].AwaitResume(ctx, monitor, []*mutation.Batch{{Mutations: []mutation.Mutation{write}}})
+			if got := monitor.Slowdowns(); (len(got) == 1) != (test.want > 0) {
+				c.Errorf("%s: the slowdowns are %+v", name, got)
+			}
 			if got := time.Since(began); got != test.want {
 				c.Errorf("%s: the write waits for %s, want %s", name, got, test.want)
 			}
