@@ -18,6 +18,7 @@ type lanes struct {
 	bulk   lane // used by sendBulk alone
 	queue  *backlog
 
+	life   context.Context // of the transport
 	ctx    context.Context // ends when the lanes or the transport close, or the bulk lane fails
 	cancel context.CancelCauseFunc
 	owned  sync.WaitGroup
@@ -39,24 +40,37 @@ func isUrgent(t raftpb.MessageType) bool {
 
 // openLanes returns when the urgent lane is connected.
 func (n *Net) openLanes(ctx context.Context, target string) (*lanes, error) {
-	l := &lanes{urgent: lane{net: n, target: target}, bulk: lane{net: n, target: target}, queue: newBacklog()}
-	l.ctx, l.cancel = context.WithCancelCause(ctx)
+	l := &lanes{urgent: lane{net: n, target: target}, bulk: lane{net: n, target: target}, life: ctx}
+	if err := l.open(); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *lanes) open() error {
+	l.queue = newBacklog()
+	l.ctx, l.cancel = context.WithCancelCause(l.life)
 	if err := l.urgent.open(l.ctx); err != nil {
 		l.cancel(err)
-		return nil, err
+		return err
 	}
 	l.owned.Go(func() {
 		defer l.bulk.close()
 		l.cancel(l.sendBulk())
 	})
-	return l, nil
+	return nil
 }
 
-// SendMessageBatch implements raftio.IConnection. A failure of the bulk lane is reported by the
-// next call. It does not retain batch.Requests.
+// SendMessageBatch implements raftio.IConnection. It does not retain batch.Requests.
+//
+// After a failure of the bulk lane, it connects again. That failure can be old, because a follower sends
+// nothing to another one. Reporting it would drop the first proposal for a node that has restarted.
 func (l *lanes) SendMessageBatch(batch raftpb.MessageBatch) error {
-	if err := context.Cause(l.ctx); err != nil {
-		return err
+	if l.ctx.Err() != nil {
+		l.Close()
+		if err := l.open(); err != nil {
+			return err
+		}
 	}
 	all := batch.Requests
 	batch.Requests = nil

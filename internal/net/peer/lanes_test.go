@@ -87,14 +87,22 @@ func TestHeartbeatsAndVotesOvertakeEntries(t *testing.T) {
 	b.awaitTypes(t, slices.Concat(urgent, ordered)...)
 }
 
-func TestFailureOfTheBulkLaneIsReported(t *testing.T) {
+func TestFailureOfTheBulkLaneIsReportedOnlyIfItLasts(t *testing.T) {
 	verdict, broken := make(chan error, 1), errors.New("broken")
-	verdict <- broken
-	l, _ := heldLanes(t, verdict)
-	l.mustSend(t, batchOf(piece, 0).Requests...)
-	<-l.ctx.Done()
+	l, b := heldLanes(t, verdict)
+	fail := func() {
+		verdict <- broken
+		l.mustSend(t, batchOf(piece, 0).Requests...)
+		<-l.ctx.Done()
+	}
+	fail()
+	l.mustSend(t, raftpb.Message{Type: raftpb.Propose})
+	b.awaitTypes(t, raftpb.Propose)
+
+	fail()
+	l.urgent.net.o.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, broken }
 	if err := l.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: raftpb.Heartbeat}}}); !errors.Is(err, broken) {
-		t.Errorf("the next heartbeat returns %v", err)
+		t.Errorf("a heartbeat to an unreachable node returns %v", err)
 	}
 }
 
