@@ -42,7 +42,7 @@ type Log interface {
 	MarkDiverged(reason string)
 	Leaving() <-chan struct{}
 	TransferLeader(ctx context.Context, group log.GroupID, r log.ReplicaID) error
-	HandOver(ctx context.Context, group log.GroupID, r log.ReplicaID) error
+	HandOver(ctx context.Context, group log.GroupID, r log.ReplicaID, probes int) error
 	Resign(ctx context.Context) error
 	Prefer(preferred func(log.NodeID) bool)
 	Barrier(ctx context.Context) (log.Position, error)

@@ -48,6 +48,9 @@ type balancer struct {
 // calmLooks is for how many looks nothing may have changed before a group is handed over.
 const calmLooks = 5
 
+// balancingProbes is the number of probes that a node must pass to get a group that could also stay.
+const balancingProbes = 3
+
 // movesPerLook limits the time for which a look delays the next one.
 const movesPerLook = 8
 
@@ -62,9 +65,9 @@ func (b *balancer) look(ctx context.Context, fit []log.NodeID, drained bool) {
 	if !slices.Equal(leaders, b.leaders) || !slices.Equal(fit, b.fit) {
 		b.leaders, b.fit, b.calm = leaders, fit, 0
 	}
-	choose := surplus
+	choose, probes := surplus, balancingProbes
 	if drained {
-		choose = anyGroup
+		choose, probes = anyGroup, 1
 	} else if b.calm < calmLooks {
 		return
 	}
@@ -74,7 +77,7 @@ func (b *balancer) look(ctx context.Context, fit []log.NodeID, drained bool) {
 		if to == 0 {
 			return
 		}
-		if err := b.handOver(ctx, group, to); err != nil {
+		if err := b.handOver(ctx, group, to, probes); err != nil {
 			pause := b.backoff.failed(to)
 			b.logger.Info("a Raft group was not handed over, and the node is passed over for a while", "group", group, "to", to, "for", pause, "error", err)
 			b.calm = 0
@@ -134,7 +137,7 @@ func surplus(leaders, live []log.NodeID, self log.NodeID) (group log.GroupID, to
 	return 0, 0
 }
 
-func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeID) error {
+func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeID, probes int) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	members, err := b.log.Members(ctx)
@@ -145,7 +148,7 @@ func (b *balancer) handOver(ctx context.Context, group log.GroupID, to log.NodeI
 	if !ok || !m.Voter {
 		return fmt.Errorf("node %d does not vote", to)
 	}
-	return b.log.HandOver(ctx, group, m.Replica)
+	return b.log.HandOver(ctx, group, m.Replica, probes)
 }
 
 // transferLeader makes to the leader of group. Raft ignores such a request from a node that does

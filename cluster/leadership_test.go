@@ -36,7 +36,7 @@ func (l *ledLog) Members(context.Context) (log.Members, error) {
 	return log.Members{List: []log.Member{{Replica: 1, Voter: true}, {Replica: 2, Voter: true}, {Replica: 3, Voter: true}}}, nil
 }
 
-func (l *ledLog) HandOver(_ context.Context, group log.GroupID, r log.ReplicaID) error {
+func (l *ledLog) HandOver(_ context.Context, group log.GroupID, r log.ReplicaID, _ int) error {
 	l.attempts[r.Node()] = append(l.attempts[r.Node()], l.balancer.backoff.looks)
 	if slices.Contains(l.slow, r.Node()) {
 		return errors.New("it does not keep up")

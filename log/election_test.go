@@ -226,7 +226,7 @@ func TestHandOverRefusesANodeThatDoesNotSync(t *testing.T) {
 	nodes := openLoaded(t)
 	check, position := keepsLeader(t, nodes), nodes[0].Position()
 	release := hold(t, &nodes[1].syncs)
-	if err := nodes[0].HandOver(testContext(t), firstGroup, 2); err == nil || !strings.Contains(err.Error(), "has not saved") {
+	if err := nodes[0].HandOver(testContext(t), firstGroup, 2, 1); err == nil || !strings.Contains(err.Error(), "has not saved") {
 		t.Fatalf("the hand-over returns %v", err)
 	}
 	release()
@@ -234,7 +234,7 @@ func TestHandOverRefusesANodeThatDoesNotSync(t *testing.T) {
 	if now := nodes[0].Position(); now.String() != position.String() {
 		t.Errorf("the probe has moved the position from %s to %s", position, now)
 	}
-	waitFor(t, func() bool { return nodes[0].HandOver(testContext(t), firstGroup, 2) == nil || nodes[1].Leads() })
+	waitFor(t, func() bool { return nodes[0].HandOver(testContext(t), firstGroup, 2, 3) == nil || nodes[1].Leads() })
 	writeTo(t, nodes[0].Log, 1)
 }
 

@@ -24,12 +24,21 @@ func (l *Log) prefers(r ReplicaID) bool {
 	return preferred == nil || (*preferred)(r.Node())
 }
 
-// HandOver transfers a group that this node leads to the voter r, if r keeps up with the Raft log.
+// probePauseTicks is the pause between two probes. A node that stalls repeatedly passes a probe at the end of
+// a stall, so the next one must not follow at once.
+const probePauseTicks = electionTicks / 5
+
+// HandOver transfers a group that this node leads to the voter r, if r passes a number of probes.
 // Otherwise it returns an error without interrupting any write. It makes only one attempt.
-func (l *Log) HandOver(ctx context.Context, id GroupID, r ReplicaID) error {
+func (l *Log) HandOver(ctx context.Context, id GroupID, r ReplicaID, probes int) error {
 	g := l.groups()[id-1]
-	if len(g.probe(ctx, []ReplicaID{r}, []ReplicaID{r})) == 0 {
-		return fmt.Errorf("node %d has not saved a new entry within %s", r.Node(), promptTicks*l.options.RTT)
+	for i := range probes {
+		if i > 0 {
+			clock.Sleep(ctx, probePauseTicks*l.options.RTT)
+		}
+		if len(g.probe(ctx, []ReplicaID{r}, []ReplicaID{r})) == 0 {
+			return fmt.Errorf("node %d has not saved a new entry within %s", r.Node(), promptTicks*l.options.RTT)
+		}
 	}
 	g.forwarded.hold()
 	defer g.forwarded.release()
