@@ -24,7 +24,7 @@ const (
 
 // explanations has the reason for a wait, and what the operator can do about it.
 var explanations = map[Resource]struct{ reason, remedy string }{
-	Apply:      {"writes arrive faster than they can be applied", "write less, or spread the tables over more Raft groups"},
+	Apply:      {"writes arrive faster than they can be replicated and applied", "write less, check the disks and links, or use more Raft groups"},
 	Flush:      {"writes arrive faster than they can be flushed", "system.jobs shows the progress and the errors of flushes"},
 	Compaction: {"records arrive faster than the topic can be compacted", "write less, or spread the keys over more partitions"},
 	View:       {"a materialized view or queue is too far behind", "system.materialized_views shows the pending changes"},

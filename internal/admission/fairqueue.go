@@ -11,8 +11,12 @@ type waiter struct {
 	user       user
 	connection Connection
 	units      int64
+	precedes   bool          // it is served before the other waiters of its user
 	admitted   chan struct{} // closed when it has its units
 }
+
+// precedence is the connection in whose turn the waiters with precedes are served.
+const precedence = ^Connection(0)
 
 // fairQueue orders waiters by weighted fair queuing, first among users and then among the connections
 // of a user. The waiters of one connection keep their order. The zero value is empty.
@@ -55,6 +59,7 @@ func (q *fairQueue) reschedule(u *flow[schedule[Connection, []*waiter]], c *flow
 	if len(c.content) > 0 {
 		next = max(c.content[0].units, 1)
 	}
+	c.precedes = next > 0 && c.content[0].precedes
 	u.content.setNext(c, next)
 	if len(u.content.waiting) > 0 {
 		next = u.content.first().next
@@ -74,11 +79,12 @@ type schedule[K comparable, T any] struct {
 }
 
 type flow[T any] struct {
-	content T
-	start   float64 // virtual time at which its next request starts
-	next    int64   // units of that request; 0: the flow is idle
-	arrival uint64  // breaks ties
-	index   int     // in the heap
+	content  T
+	precedes bool    // it is served first, and does not advance the virtual time
+	start    float64 // virtual time at which its next request starts
+	next     int64   // units of that request; 0: the flow is idle
+	arrival  uint64  // breaks ties
+	index    int     // in the heap
 }
 
 func (f *flow[T]) finish() float64 { return f.start + float64(f.next) }
@@ -130,6 +136,9 @@ func (s *schedule[K, T]) setNext(f *flow[T], units int64) {
 // The virtual time advances at half of the estimated rate. If it ran ahead, it would reach the finish
 // times of the waiting flows, and a new request would wait for a whole round of them.
 func (s *schedule[K, T]) charge(f *flow[T]) {
+	if f.precedes {
+		return
+	}
 	shared := s.now + float64(f.next)/float64(2*len(s.waiting))
 	s.now = max(s.now, f.start, min(shared, f.finish()))
 	f.start = f.finish()
@@ -141,6 +150,9 @@ type flowHeap[T any] []*flow[T]
 func (h flowHeap[T]) Len() int { return len(h) }
 
 func (h flowHeap[T]) Less(i, j int) bool {
+	if h[i].precedes != h[j].precedes {
+		return h[i].precedes
+	}
 	a, b := h[i].finish(), h[j].finish()
 	return a < b || a == b && h[i].arrival < h[j].arrival
 }

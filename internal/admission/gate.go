@@ -42,6 +42,9 @@ func (g *Gate) Acquire(ctx context.Context, n int64) error {
 		return nil
 	}
 	w := &waiter{user: userOf(ctx), connection: ConnectionOf(ctx), units: n, admitted: make(chan struct{})}
+	if isGrowing(ctx) {
+		w.connection, w.precedes = precedence, true
+	}
 	g.mu.Lock()
 	cause := g.cause
 	g.queue.push(w)

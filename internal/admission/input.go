@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	inputStep   = 128 << 10 // bytes that an Input has without a reservation, and the granularity of the rest
+	freeInput   = 128 << 10 // bytes that an Input has without a reservation
+	inputStep   = 1 << 20   // its least reservation
 	freeBuffer  = 32 << 10  // bytes that ReadAll reads before it adds any
 	firstBuffer = 1 << 20   // bytes that ReadAll adds at once for a body whose length it knows
 )
@@ -44,7 +45,16 @@ func (b *MemoryBudget) NewInput(ctx context.Context, patience time.Duration) *In
 }
 
 // reservationFor returns the bytes that an Input of a size must reserve.
-func reservationFor(used int64) int64 { return max(roundUp(used, inputStep)-inputStep, 0) }
+// It grows in large steps, so that most Inputs wait only once, and hold nothing meanwhile.
+func reservationFor(used int64) int64 {
+	switch {
+	case used <= freeInput:
+		return 0
+	case used <= freeInput+inputStep:
+		return inputStep
+	}
+	return roundUp(used-freeInput, 4*inputStep)
+}
 
 func (in *Input) isBulk(used int64) bool { return reservationFor(used) > in.budget.input.share()/2 }
 
@@ -108,10 +118,19 @@ func (in *Input) wait(ctx context.Context, n int64) (acquired int64, spare *Gate
 	default:
 		spare = b.input.spareForInput
 	}
+	if reserved > 0 {
+		ctx = context.WithValue(ctx, growingKey{}, true)
+	}
 	acquired = max(reservationFor(used)-reserved, inputStep)
 	spare, err = b.input.acquire(ctx, in.user, acquired, spare)
 	return acquired, spare, err
 }
+
+// growingKey marks the wait of an Input that holds memory. It precedes those that hold none. If they took
+// turns, each would get a part of what it needs, and none would finish.
+type growingKey struct{}
+
+func isGrowing(ctx context.Context) bool { return ctx.Value(growingKey{}) != nil }
 
 // Remove frees n bytes.
 func (in *Input) Remove(n int64) {

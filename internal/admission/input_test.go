@@ -114,14 +114,14 @@ func TestBulkLoadLeavesRoomForItsUser(t *testing.T) {
 			t.Errorf("a second bulk load gets %v", err)
 		}
 		admitted := 0
-		for add(ctx, 4*mib+inputStep) == nil {
+		for add(ctx, 4*mib+freeInput) == nil {
 			admitted++
 		}
 		if admitted != 9 {
 			t.Errorf("%d other inputs are admitted, want the user's share and the spare", admitted)
 		}
 		for name, err := range map[string]error{
-			"a small input":     add(ctx, inputStep),
+			"a small input":     add(ctx, freeInput),
 			"another user":      add(connect(t.Context(), "bob"), 4*mib),
 			"a holder of locks": add(WithLocks(ctx), testBudget),
 		} {
@@ -155,5 +155,35 @@ func TestStatementMemoryIsNearMeasurements(t *testing.T) {
 	}
 	if got := StatementMemory("UPDATE accounts SET balance = balance + $1, seen = now() WHERE id = $2"); got > Negligible {
 		t.Errorf("an ordinary statement needs %d bytes", got)
+	}
+}
+
+func TestCrowdOfUploadsDoesNotFillTheLaneWithParts(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int64{5 * freeInput, 3 * mib} {
+		synctest.Test(t, func(t *testing.T) {
+			const writing = 100 * time.Millisecond
+			b, c := NewMemoryBudget(nil, testBudget), newCrowd()
+			defer c.stop()
+			fitting := int(b.input.share() / reservationFor(size))
+			uploads := c.add("ann", 12*fitting, 0, func(ctx context.Context) error {
+				in := b.NewInput(ctx, 0)
+				defer in.Close()
+				for range size / freeInput {
+					if err := in.Add(ctx, freeInput); err != nil {
+						return err
+					}
+					time.Sleep(time.Microsecond)
+				}
+				time.Sleep(writing)
+				return nil
+			})
+			time.Sleep(100 * writing)
+			uploads.reset()
+			time.Sleep(30 * writing)
+			if done, _ := uploads.reset(); done < 30*fitting/3 {
+				t.Errorf("%d uploads were completed, although %d fit at a time", done, fitting)
+			}
+		})
 	}
 }
