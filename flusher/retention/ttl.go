@@ -14,13 +14,15 @@ import (
 )
 
 // Lifetime says how long the data files of a stream keep rows that have left the log. A row expires when
-// its run exceeds one of the limits.
+// its run exceeds one of the limits, and all views have read it.
 type Lifetime struct {
 	Age   limit.Duration // since the flush; 0: rows expire as soon as they leave the log
 	Bytes limit.Bytes    // of the newer runs
 
 	// Slack is how much longer a row may stay because its run is merged with later ones.
 	Slack time.Duration
+
+	unread []log.Offset // from which a view still needs the rows of each partition; may be nil
 }
 
 // Lifetime returns the limits of the data files of t. While expiry is paused, only their size counts.
@@ -39,6 +41,9 @@ func (r *Enforcer) Lifetime(t *catalog.Table) Lifetime {
 	}
 	if r.node.Held(t.Created) {
 		l.Age = limit.Unlimited
+	}
+	if l.Age != limit.Unlimited || l.Bytes != limit.Unlimited {
+		l.unread = r.node.State.Readiness().Unread(t)
 	}
 	return l
 }
@@ -63,6 +68,9 @@ func (l Lifetime) Cutoffs(files *history.Table, now int64) manifest.Cutoffs {
 	}
 	starts := manifest.Cutoffs{}
 	for p, start := range files.LogStarts {
+		if p < len(l.unread) {
+			start = min(start, l.unread[p])
+		}
 		starts[log.PartitionID(p)] = start
 	}
 	return starts.Within(runs[:exceeding])

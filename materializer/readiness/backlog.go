@@ -49,3 +49,37 @@ func (r *Tracker) backlogOf(c *catalog.Catalog, t *catalog.Table, g *catalog.Gen
 	}
 	return n
 }
+
+// Unread returns, for each partition of the stream t, the first offset that a view or queue has yet to
+// read. It returns nil if none reads past changes. Stopped readers do not count.
+func (r *Tracker) Unread(t *catalog.Table) (first []log.Offset) {
+	c := r.state.Catalog()
+	for _, reader := range c.Readers(t.ID) {
+		for _, g := range reader.Derived.Generations() {
+			s, err := r.ViewStatus(reader, g)
+			if g.Refresh > 0 || err == nil && (s.Stopped || s.Role == matview.Retired) {
+				continue
+			}
+			for i, in := range matview.Inputs(c, reader, g) {
+				var cursor matview.Cursor // if it is unknown, everything is unread
+				if err == nil && i < len(s.Cursors) {
+					cursor = s.Cursors[i]
+				}
+				if in.Table != nil && in.Table.ID == t.ID && (!in.Direct || !cursor.Done) {
+					first = lowest(first, cursor.Next, t.Partitions)
+				}
+			}
+		}
+	}
+	return first
+}
+
+// lowest returns the least offset of each of n partitions. A nil a has no offsets, and b lacks only zeros.
+func lowest(a, b []log.Offset, n int) []log.Offset {
+	least := make([]log.Offset, n)
+	copy(least, b)
+	for p, offset := range a {
+		least[p] = min(least[p], offset)
+	}
+	return least
+}

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"strconv"
 	"testing"
 
@@ -61,4 +62,28 @@ Produce v9 Topic=wide Partition=2 Records={Values=[e f g h]}`)
 			t.Errorf("partition %d has grown by %d bytes, want %d", partition, grown, want)
 		}
 	}
+}
+
+func TestRowsExpireOnlyAfterALaggingViewHasReadThem(t *testing.T) {
+	t.Parallel()
+	const records, batch = 3000, 500
+	s := start(t, testConfig(t.TempDir()))
+	s.sql(`CREATE TOPIC t WITH (partitions = 1, ttl = 'retention')`)
+	s.sql(`CREATE MATERIALIZED VIEW v WITH (budget = 1) AS SELECT key, count(*) AS n FROM kafka.t GROUP BY key`)
+	for i := 0; i < records; i += batch {
+		s.sql(fmt.Sprintf(`INSERT INTO kafka.t (key, value) SELECT encode(range::text), encode('v') FROM range(%d, %d)`, i, i+batch))
+	}
+	s.script("DeleteRecords v2 Topic=t Partition=0 Offset=%d", records)
+	compact := func() {
+		s.await(fmt.Sprintf(`SELECT state FROM system.jobs WHERE id = '%s'`, s.cell(`COMPACT TABLE kafka.t`)), "completed")
+	}
+	compact()
+	s.await(`SELECT pending FROM system.materialized_views`, "0")
+	if got := s.cell(`SELECT sum(n) FROM v`); got != strconv.Itoa(records) {
+		t.Errorf("the view counts %s of %d records", got, records)
+	}
+	s.until("the rows have expired", func() bool {
+		compact()
+		return s.cell(`SELECT count(*) FROM kafka.t`) == "0"
+	})
 }
