@@ -58,22 +58,27 @@ const (
 
 // unreadOf returns the function for arrivals.unread.
 func unreadOf(c net.Conn) func() int64 {
-	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn()
-	}
 	return func() int64 {
 		received, capacity := 0, 0
-		if socket, ok := c.(syscall.Conn); ok {
-			if raw, err := socket.SyscallConn(); err == nil {
-				_ = raw.Control(func(fd uintptr) { // these fail only if the connection is closed
-					received, _ = unix.IoctlGetInt(int(fd), ioctlUnread)
-					capacity, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF)
-				})
-			}
-		}
+		control(c, func(fd int) { // these fail only if the connection is closed
+			received, _ = unix.IoctlGetInt(fd, ioctlUnread)
+			capacity, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+		})
 		if received > capacity/4 { // the kernel counts its overhead too
 			received += senderBytes
 		}
 		return int64(received) + hiddenBytes
+	}
+}
+
+// control calls f with the socket of c, unless c has none or is closed.
+func control(c net.Conn, f func(fd int)) {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	if socket, ok := c.(syscall.Conn); ok {
+		if raw, err := socket.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { f(int(fd)) })
+		}
 	}
 }

@@ -37,6 +37,8 @@ type conn struct {
 	// producer is the caller of the last request, if it may produce. Nobody else can reserve memory.
 	producer atomic.Pointer[identity.Caller]
 	slowed   bool // the last records have waited noticeably for admission
+
+	endWrites func() // drops the records that still wait
 }
 
 // peer is what handlers know of the client.
@@ -106,7 +108,7 @@ func (c *conn) serve() {
 	defer gone()
 	writes, endWrites := outlive(life)
 	defer endWrites()
-	c.peer.writes = writes
+	c.peer.writes, c.endWrites = writes, endWrites
 	ctx := admission.NewConnection(life)
 	requests := make(chan request)
 	var readErr error
@@ -214,8 +216,16 @@ func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *tim
 		if !c.mayTake(promised) {
 			next = nil
 		}
+		var probe <-chan time.Time
+		if len(promised) > 0 && promised[0].key == produceCode && next == nil {
+			probe = time.After(hangUpGrace) // the reader is blocked, so it cannot see the end of the connection
+		}
 		var err error
 		select {
+		case <-probe:
+			if hasHungUp(c.net) {
+				c.endWrites()
+			}
 		case <-first:
 			err = c.send(ctx, promised[0])
 			promised = promised[1:]

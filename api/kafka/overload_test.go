@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -118,6 +119,24 @@ func TestWaitingRecordsOfAClientThatHasLeft(t *testing.T) {
 		}
 		k.dial().expectOffset("busy", oneRecord(-1, 0), errcode.None, offset)
 	}
+}
+
+func TestHangUpIsNoticedBehindUnreadRequests(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reports it")
+	}
+	k := startStack(t, nil)
+	k.mustRun("topic busy 1")
+	c, w := congest(t, k, "busy"), k.dial()
+	for range 3 * maxProducing {
+		w.request(produceWithin("busy", time.Hour, oneRecord(-1, 0)))
+	}
+	c.await(t, slowedFrom)
+	w.Close()
+	c.await(t, 0)
+	c.cleared.Store(true)
+	k.dial().expectOffset("busy", oneRecord(-1, 0), errcode.None, 0)
 }
 
 func TestRequestsWaitForMemoryAndReturnIt(t *testing.T) {

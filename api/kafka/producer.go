@@ -27,7 +27,7 @@ const (
 	silentTimeout  = time.Hour        // with acks=0, the client neither waits nor retries
 	// hangUpGrace is how long the records of a client that has disconnected may still wait. After that
 	// they are dropped, because the client sends them again.
-	hangUpGrace = 2 * time.Second
+	hangUpGrace = 250 * time.Millisecond
 )
 
 // produceDeadline returns until when the records of a request may wait for their turn. It leaves a fifth
