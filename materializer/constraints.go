@@ -111,7 +111,11 @@ func (p *Preview) Cascades(mutation int) []row.Change { return p.cascades[mutati
 // PinOutcome makes an EndStatement or Arbitrate mutation expect what it has found. ms has all
 // mutations of p.
 func (p *Preview) PinOutcome(ms []mutation.Mutation, mutation int) {
-	p.outcomes[mutation].Pin(ms[mutation:])
+	o := p.outcomes[mutation]
+	if o.AllowsInsert() && !p.Applied[mutation+1].Done { // the primary key has skipped it, so its values are not locked
+		return
+	}
+	o.Pin(ms[mutation:])
 }
 
 // HasDeferred reports whether the mutations leave constraints to be checked at the commit.

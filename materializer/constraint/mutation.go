@@ -170,6 +170,9 @@ type Outcome struct {
 	followers int              // the mutations that an Arbiter controls
 }
 
+// AllowsInsert reports whether o is that of an Arbiter without a Patch that has found no conflict.
+func (o Outcome) AllowsInsert() bool { return o.followers == 1 && o.holder.Key == "" }
+
 // Pin makes the first mutation expect o, and addresses its followers to the conflicting row.
 func (o Outcome) Pin(ms []mutation.Mutation) {
 	ms[0].Version = o.digest
