@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // newScarceStack returns a stack with 8 MiB for its requests, and a table t.
@@ -129,5 +131,22 @@ func TestSocketsSlowDownWithoutMemory(t *testing.T) {
 			})
 		}
 	})
+	awaitFreeMemory(t, b)
+}
+
+func TestLargeSocketResponsesCountInTheBudget(t *testing.T) {
+	t.Parallel()
+	s, b := newScarceStack(t)
+	const size = 16 << 20 // more than the socket buffers
+	c := s.dial(t)
+	c.send(`{"type": "sql", "id": "1", "body": {"sql": "SELECT repeat('x', 1024) FROM range(%d)"}}`, size>>10)
+	for used := int64(0); used < size; used, _ = b.Used() {
+		if !clock.Sleep(t.Context(), time.Millisecond) {
+			t.Fatal("the response is not counted")
+		}
+	}
+	if m := c.next("1", ""); m.Status != http.StatusOK || len(m.Body) < size {
+		t.Errorf("status %d with %d bytes", m.Status, len(m.Body))
+	}
 	awaitFreeMemory(t, b)
 }

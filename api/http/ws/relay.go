@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/http/rowapi"
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 )
 
@@ -104,9 +105,11 @@ func (s *Handler) relay(ctx context.Context, outer *http.Request, m *wire.Socket
 // response that outgrows a buffer waits for largeSlot, so a connection holds at most one large
 // response.
 type socketReply struct {
-	largeSlot chan struct{}   // held while the response is large
-	limit     int64           // maximum size in bytes
-	ctx       context.Context // the connection's context
+	largeSlot chan struct{}           // held while the response is large
+	limit     int64                   // maximum size in bytes
+	ctx       context.Context         // the connection's context
+	budget    *admission.MemoryBudget // may be nil
+	memory    *admission.Input        // holds a large response
 	id        string
 	header    http.Header
 	buf       []byte
@@ -146,7 +149,7 @@ func (w *socketReply) Write(p []byte) (int, error) {
 	if !w.large && len(w.buf)+len(p) > response.BufferBytes {
 		select {
 		case w.largeSlot <- struct{}{}:
-			w.large = true
+			w.large, w.memory = true, w.budget.NewInput(w.ctx, admission.DeadlockPatience)
 		case <-w.ctx.Done():
 			w.failed = w.ctx.Err()
 			return 0, w.failed
@@ -158,12 +161,19 @@ func (w *socketReply) Write(p []byte) (int, error) {
 		w.buf = nil
 		return 0, w.failed
 	}
+	if w.memory.Add(w.ctx, int64(len(p))) != nil { // its error would claim that nothing was written
+		w.failed = problem.New(problem.OutOfMemory, "other requests hold the memory for the answer").
+			WithHint("ask by POST /v1/sql, which streams the rows; statements that change something may have been done")
+		w.buf = nil
+		return 0, w.failed
+	}
 	w.buf = append(w.buf, p...)
 	return len(p), nil
 }
 
-// free releases largeSlot if the response holds it.
+// free releases largeSlot and the memory if the response holds them.
 func (w *socketReply) free() {
+	w.memory.Close()
 	if w.large {
 		<-w.largeSlot
 	}

@@ -202,7 +202,7 @@ func (k *socket) Explain(err error) error {
 
 // relay waits for the ticket, passes the request to the HTTP route for path and sends the response.
 func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t writeorder.Ticket, path string) {
-	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: k.large, limit: k.handler.MaxAnswer}
+	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: k.large, limit: k.handler.MaxAnswer, budget: k.handler.Reader.Memory}
 	defer reply.free()
 	answer, err := func() ([]byte, error) {
 		defer t.Done()
