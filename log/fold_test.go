@@ -138,7 +138,7 @@ func (f *mapFold) Start(p Partition) (Start, error) {
 
 // Unpack takes the lines of a batch for its records.
 func (f *mapFold) Unpack(_ Partition, batch []byte) ([][]byte, error) {
-	return bytes.Split(batch, []byte("\n")), nil
+	return bytes.Split(bytes.Clone(batch), []byte("\n")), nil
 }
 
 // Packed names the writes to partitions of batches, those that will be refused too.

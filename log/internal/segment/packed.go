@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync"
+	"weak"
 
 	"kalamlog.dev/kalam/log/internal/spool"
 	"kalamlog.dev/kalam/log/internal/types"
@@ -99,8 +101,12 @@ func (r *reader) appendRecords(dst []Record, f *frame, from types.Offset) ([]Rec
 	case p.ID >= types.FirstBatches:
 		return append(dst, Record{Partition: p, Offset: f.base, Index: f.index, Timestamp: f.timestamp, Data: f.records}), nil
 	}
+	if !r.part.refers.Load() {
+		r.part.refers.Store(true)
+	}
 	batch, err := r.batchOf(f)
 	if err != nil {
+		r.releaseBatches() // a failed read leaves the window undefined
 		return dst, err
 	}
 	changes, err := r.part.store.bounds.Unpack(p, batch)
@@ -116,7 +122,20 @@ func (r *reader) appendRecords(dst []Record, f *frame, from types.Offset) ([]Rec
 	return dst, nil
 }
 
-// batchOf reads the batch that f refers to.
+// batchRooms holds the buffers into which batches are read before they are unpacked.
+var batchRooms = sync.Pool{New: func() any { return new([]byte) }}
+
+// releaseBatches returns the buffer of batchOf to the pool.
+func (r *reader) releaseBatches() {
+	if r.batches != nil {
+		room := r.batches.window.room
+		batchRooms.Put(&room)
+		r.batches = nil
+	}
+}
+
+// batchOf reads the batch that f refers to, which is valid until the next call. It reads little
+// beyond the batch, because the next reference is often to another partition.
 func (r *reader) batchOf(f *frame) ([]byte, error) {
 	if len(f.records) != referenceSize {
 		return nil, r.seg.damage(r.window.position-f.size, errFrame)
@@ -128,8 +147,10 @@ func (r *reader) batchOf(f *frame) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.batches = newReader(part, at, r.chunk)
-		r.batches.below = r.below
+		r.releaseBatches()
+		room, _ := batchRooms.Get().(*[]byte)
+		r.batches = newReader(part, at, pointChunk)
+		r.batches.below, r.batches.reuse, r.batches.room = r.below, true, *room
 	}
 	batch, ok, err := r.batches.next(at + types.Offset(f.count))
 	if err != nil {
@@ -139,4 +160,29 @@ func (r *reader) batchOf(f *frame) ([]byte, error) {
 		return nil, r.seg.damage(r.window.position-f.size, fmt.Errorf("%w: no batch of %d records at offset %d of partition %d", errFrame, f.count, at, id.ID))
 	}
 	return batch.records, nil
+}
+
+// remainder has the records of an unpacked batch that exceeded the limit of a read. Without it, a
+// sequential reader would unpack a large batch once for each of its reads.
+type remainder struct {
+	generation uint64 // of the partition
+	records    []Record
+}
+
+// keepRemainder offers records to the next read, until the garbage collector runs.
+func (p *Partition) keepRemainder(records []Record) {
+	p.remainder.Store(new(weak.Make(&remainder{p.generation.Load(), records})))
+}
+
+// takeRemainder returns the kept records if they begin at from. Only one caller gets them.
+func (p *Partition) takeRemainder(from types.Offset) []Record {
+	kept := p.remainder.Load()
+	if kept == nil {
+		return nil
+	}
+	r := kept.Value()
+	if r == nil || r.records[0].Offset != from || r.generation != p.generation.Load() || !p.remainder.CompareAndSwap(kept, nil) {
+		return nil
+	}
+	return r.records
 }

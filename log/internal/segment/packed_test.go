@@ -3,6 +3,8 @@ package segment
 import (
 	"bytes"
 	"context"
+	"fmt"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -107,9 +109,75 @@ func TestBatchesAreSeenBeforeTheirRows(t *testing.T) {
 	}
 }
 
+// Sequential reads return every record once and unpack every batch once, although they end inside
+// batches and the batches are in different partitions.
+func TestReadsThatEndInsideBatches(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection discards the remainder
+	state := &countedBatches{}
+	s := New(vfs.NewMem(), "segments", 1<<20, FileLimits{Idle: 3, Max: 100}, state)
+	defer s.Close()
+	const batches = 20
+	a, rows := NewAppender(s), types.Partition{Table: 7}
+	a.Begin(1, 1, nil)
+	var want []string
+	for i := range batches {
+		first, id := len(want), types.Partition{Table: 7, ID: types.FirstBatches + types.PartitionID(i/2%3)}
+		for range 1 + i*i*10 {
+			want = append(want, fmt.Sprint("record ", len(want)))
+		}
+		count := uint32(len(want) - first)
+		at := a.AppendBatch(id, count, []byte(strings.Join(want[first:], "\n")))
+		a.AppendUnpacked(rows, types.BatchAt{Partition: id.ID, Offset: at, Count: count})
+	}
+	a.FinishEntry()
+	if _, err := a.Write(map[types.Partition]types.Offset{}); err != nil {
+		t.Fatal(err)
+	}
+	a.Publish(&Cleaner{})
+	part, err := s.Partition(rows)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, maxBytes := range []int{1, 1000, 50_000} {
+		var all []Record
+		for state.unpacked = 0; len(all) < len(want); {
+			records, err := part.Read(types.Offset(len(all)), maxBytes)
+			if n, _ := fitting(records, 0, maxBytes); err != nil || n == 0 || n < len(records) {
+				t.Fatalf("a read of %d bytes has %d records: %v", maxBytes, len(records), err)
+			}
+			_ = append(records, Record{}) // it must not overwrite the remainder
+			all = append(all, records...)
+		}
+		for i, r := range all {
+			if r.Offset != types.Offset(i) || string(r.Data) != want[i] {
+				t.Fatalf("record %d is %q at offset %d", i, r.Data, r.Offset)
+			}
+		}
+		if state.unpacked != batches {
+			t.Errorf("reads of %d bytes unpacked %d batches %d times", maxBytes, batches, state.unpacked)
+		}
+	}
+	for _, from := range []types.Offset{500, 500, 502, 503} {
+		if records, err := part.Read(from, 1); err != nil || string(records[0].Data) != want[from] {
+			t.Errorf("offset %d has %v: %v", from, records, err)
+		}
+	}
+}
+
+// countedBatches counts the calls of Unpack.
+type countedBatches struct {
+	lineBatches
+	unpacked int
+}
+
+func (c *countedBatches) Unpack(p types.Partition, batch []byte) ([][]byte, error) {
+	c.unpacked++
+	return c.lineBatches.Unpack(p, batch)
+}
+
 // lineBatches is an empty state whose batches have one record per line.
 type lineBatches struct{ noBounds }
 
 func (lineBatches) Unpack(_ types.Partition, batch []byte) ([][]byte, error) {
-	return bytes.Split(batch, []byte("\n")), nil
+	return bytes.Split(bytes.Clone(batch), []byte("\n")), nil
 }

@@ -5,6 +5,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"github.com/cockroachdb/errors/oserror"
 
@@ -29,6 +30,9 @@ type Partition struct {
 
 	grown      signal        // end moved, or the partition is gone
 	generation atomic.Uint64 // raised when segments were replaced
+
+	refers    atomic.Bool // a reader has found a reference to a batch, so the frames are small
+	remainder atomic.Pointer[weak.Pointer[remainder]]
 
 	// mu guards loaded, segments, newest and the index of the last segment. It is held across reads
 	// of the disk only while the partition is loaded.

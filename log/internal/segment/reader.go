@@ -23,6 +23,9 @@ type reader struct {
 	// frames are valid until one is returned that was not buffered
 	reuse bool
 
+	// memory that every window starts with; if it is set, a frame is valid only until the next one
+	room []byte
+
 	seg        *segment     // nil until positioned
 	generation uint64       // of part, when positioned
 	at         types.Offset // base of the frame at window's position
@@ -121,7 +124,7 @@ func (r *reader) locate() error {
 	}
 	e := lastBefore(entries, func(e indexEntry) bool { return e.offset <= r.want })
 	r.seg, r.at = s, e.offset
-	r.window = frameWindow{seg: s, position: e.position, chunk: r.chunk, reuse: r.reuse}
+	r.window = frameWindow{seg: s, position: e.position, chunk: r.chunk, reuse: r.reuse, room: r.room}
 	return nil
 }
 
@@ -157,8 +160,16 @@ func (p *Partition) read(from, end types.Offset, maxBytes int) ([]Record, error)
 	if !p.store.replacing.enter() {
 		return nil, ErrInstalling()
 	}
+	if records := p.takeRemainder(from); records != nil {
+		n, _ := fitting(records, 0, maxBytes)
+		return p.cut(records, n), nil
+	}
 	var records []Record
 	r := newReader(p, from, min(max(maxBytes, 0)+indexInterval, ScanChunk))
+	if p.refers.Load() {
+		r.chunk = min(r.chunk, pointChunk)
+	}
+	defer r.releaseBatches()
 	size := 0
 	for size == 0 || size < maxBytes {
 		if size >= maxBytes/2 && size > 0 && !r.buffered() {
@@ -175,14 +186,29 @@ func (p *Partition) read(from, end types.Offset, maxBytes int) ([]Record, error)
 		if records, err = r.appendRecords(records, &f, from); err != nil {
 			return nil, err
 		}
-		for i := n; i < len(records); i++ {
-			if size > 0 && size+len(records[i].Data) > maxBytes {
-				return records[:i], nil
-			}
-			size += len(records[i].Data) + recordOverhead
+		var added int
+		if added, size = fitting(records[n:], size, maxBytes); n+added < len(records) {
+			return p.cut(records, n+added), nil
 		}
 	}
 	return records, nil
+}
+
+// fitting returns how many of the records fit into a read that already has size bytes, and its size
+// with them.
+func fitting(records []Record, size, maxBytes int) (n, total int) {
+	for ; n < len(records) && (size == 0 || size+len(records[n].Data) <= maxBytes); n++ {
+		size += len(records[n].Data) + recordOverhead
+	}
+	return n, size
+}
+
+// cut returns the first n records, and keeps the others if they come from a batch.
+func (p *Partition) cut(records []Record, n int) []Record {
+	if n < len(records) && p.refers.Load() {
+		p.keepRemainder(records[n:])
+	}
+	return records[:n:n]
 }
 
 // readError replaces err if the table was dropped, because its files may be gone.

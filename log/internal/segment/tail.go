@@ -79,8 +79,8 @@ func (t *Tail) Next(ctx context.Context, maxBytes int) ([]Record, error) {
 func (t *Tail) releaseBuffers() {
 	t.records = nil
 	for i := range t.cursors {
+		t.cursors[i].reader.releaseBatches()
 		// an empty one keeps its array alive too
-		t.cursors[i].reader.batches = nil
 		if w := &t.cursors[i].reader.window; w.buf != nil {
 			w.buf = append([]byte(nil), w.buf...)
 		}

@@ -41,7 +41,7 @@ type Fold interface {
 	Start(p Partition) (Start, error)
 
 	// Unpack returns the changes that a batch holds for the readers of p, one for each record that it
-	// was appended with. Safe for concurrent use.
+	// was appended with. They must not share the memory of batch. Safe for concurrent use.
 	Unpack(p Partition, batch []byte) ([][]byte, error)
 
 	// Packed tells from a payload alone which batches Apply is likely to give to AppendBatch, in order.
