@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/format/recordbatch"
@@ -19,42 +20,52 @@ func Unpack(batch []byte) ([][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, row.ErrDamaged)
 	}
-	u := unpacker{schema: catalog.TopicSchema(), changes: make([][]byte, 0, max(0, min(int(h.Records), len(batch))))}
-	u.schema.Prepare()
+	u := unpacker{schema: topicSchema(), changes: make([][]byte, 0, max(0, min(int(h.Records), len(batch))))}
+	u.header = row.AppendChange(nil, &row.Change{Op: row.Inserted})
 	if err := recordbatch.Each(batch, math.MaxInt32, u.add); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, row.ErrDamaged)
 	}
 	return u.changes, nil
 }
 
+// topicSchema returns the prepared schema of topics, which must not be changed.
+var topicSchema = sync.OnceValue(func() *row.Schema {
+	s := catalog.TopicSchema()
+	s.Prepare()
+	return s
+})
+
 // unpacker turns records into changes.
 type unpacker struct {
 	schema  *row.Schema
-	row     []byte
+	header  []byte // of an insertion without a key, which its row follows
 	changes [][]byte
 	block   []byte // room for the next changes
 	values  [4]datum.Value
 }
 
 const (
-	changeHeader = 4 // bytes of an insertion without a key, besides its row
+	rowOverhead = 23 // bytes of a row besides its key, value and headers
 	// blockBytes is allocated at once for several changes. A reader that keeps one keeps its block.
 	blockBytes = 16 << 10
 )
 
 func (u *unpacker) add(r *recordbatch.Record) error {
-	u.values = [4]datum.Value{
-		catalog.TopicKey: blobOrNull(r.Key), catalog.TopicValue: blobOrNull(r.Value), catalog.TopicHeaders: headersValue(r.Headers),
-		catalog.TopicTimestamp: datum.IntOf(datum.TimestampTZ, clampTime(r.Timestamp)),
+	values := &u.values
+	values[catalog.TopicKey], values[catalog.TopicValue] = blobOrNull(r.Key), blobOrNull(r.Value)
+	values[catalog.TopicHeaders] = headersValue(r.Headers)
+	values[catalog.TopicTimestamp] = datum.IntOf(datum.TimestampTZ, clampTime(r.Timestamp))
+	size := len(u.header) + rowOverhead + len(r.Key) + len(r.Value)
+	if len(r.Headers) > 0 {
+		size += len(values[catalog.TopicHeaders].Str())
 	}
-	var err error
-	if u.row, err = row.Encode(u.row[:0], u.schema, u.values[:]); err != nil {
-		return err
-	}
-	if size := len(u.row) + changeHeader; cap(u.block) < size {
+	if cap(u.block) < size {
 		u.block = make([]byte, 0, max(size, min(size*(cap(u.changes)-len(u.changes)), blockBytes)))
 	}
-	change := row.AppendChange(u.block, &row.Change{Op: row.Inserted, New: u.row})
+	change, err := row.Encode(append(u.block, u.header...), u.schema, values[:])
+	if err != nil {
+		return err
+	}
 	u.changes, u.block = append(u.changes, slices.Clip(change)), change[len(change):]
 	return nil
 }

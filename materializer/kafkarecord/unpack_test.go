@@ -10,6 +10,17 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
+func TestRowOverhead(t *testing.T) {
+	changes, err := Unpack(recordbatch.New([]recordbatch.Record{{}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := row.DecodeChange(log.Record{Data: changes[0]})
+	if err != nil || len(c.New) != rowOverhead {
+		t.Errorf("an empty record has a row of %d bytes: %v", len(c.New), err)
+	}
+}
+
 func TestUnpackedChangesShareBlocksButNotTheBatch(t *testing.T) {
 	records := make([]recordbatch.Record, 1000)
 	for i := range records {
