@@ -22,7 +22,7 @@ type Lifetime struct {
 	// Slack is how much longer a row may stay because its run is merged with later ones.
 	Slack time.Duration
 
-	unread []log.Offset // from which a view still needs the rows of each partition; may be nil
+	unread func() []log.Offset // see readiness.Tracker.Unread
 }
 
 // Lifetime returns the limits of the data files of t. While expiry is paused, only their size counts.
@@ -42,9 +42,7 @@ func (r *Enforcer) Lifetime(t *catalog.Table) Lifetime {
 	if r.node.Held(t.Created) {
 		l.Age = limit.Unlimited
 	}
-	if l.Age != limit.Unlimited || l.Bytes != limit.Unlimited {
-		l.unread = r.node.State.Readiness().Unread(t)
-	}
+	l.unread = func() []log.Offset { return r.node.State.Readiness().Unread(t) }
 	return l
 }
 
@@ -66,10 +64,10 @@ func (l Lifetime) Cutoffs(files *history.Table, now int64) manifest.Cutoffs {
 		}
 		exceeding++
 	}
-	starts := manifest.Cutoffs{}
+	starts, unread := manifest.Cutoffs{}, l.unread()
 	for p, start := range files.LogStarts {
-		if p < len(l.unread) {
-			start = min(start, l.unread[p])
+		if p < len(unread) {
+			start = min(start, unread[p])
 		}
 		starts[log.PartitionID(p)] = start
 	}

@@ -34,10 +34,13 @@ func exhaust(ctx context.Context, b *admission.MemoryBudget) (release func()) {
 func TestLoadIsRefusedOnlyBeforeItsFirstWrite(t *testing.T) {
 	t.Parallel()
 	var refused, slowed recorder
-	first := refused.loader(t, strings.NewReader(rowsBody(5000)), "", rowjson.AnyRow())
-	second := slowed.loader(t, strings.NewReader(rowsBody(5000)), "", rowjson.AnyRow())
+	body := rowsBody(5000)
+	end := strings.LastIndex(body, "}")
+	body = body[:end] + strings.Repeat(" ", 512<<10) + body[end:] // the last row exceeds what the load has reserved
+	first := refused.loader(t, strings.NewReader(body), "", rowjson.AnyRow())
+	second := slowed.loader(t, strings.NewReader(body), "", rowjson.AnyRow())
 	synctest.Test(t, func(t *testing.T) {
-		ctx, b := t.Context(), admission.NewMemoryBudget(nil, 32<<20)
+		ctx, b := t.Context(), admission.NewMemoryBudget(nil, 256<<20)
 		release := exhaust(ctx, b)
 		first.Memory = b.NewInput(ctx, time.Second)
 		if err := first.Run(ctx); !problem.Is(err, problem.Overloaded) || len(refused.batches) > 0 {
@@ -52,7 +55,7 @@ func TestLoadIsRefusedOnlyBeforeItsFirstWrite(t *testing.T) {
 			if len(slowed.batches) == 0 { // others take the memory, also that which this load frees
 				synctest.Wait()
 				release, hog := exhaust(ctx, b), b.NewInput(ctx, 0)
-				if err := hog.Add(admission.WithLocks(ctx), 32<<20); err != nil {
+				if err := hog.Add(admission.WithLocks(ctx), 256<<20); err != nil {
 					t.Error(err)
 				}
 				time.AfterFunc(time.Hour, func() { release(); hog.Close() })
