@@ -54,9 +54,11 @@ func TestResetHoldsOnNodesThatKeepRunning(t *testing.T) {
 		n.awaitMetric("kalam_clock_log_ahead_seconds 0")
 	}
 	nodes[0].sql(`INSERT INTO s VALUES (1); FLUSH TABLE s`)
-	expired := nodes[0].cell(`SELECT path FROM system.data_files`)
+	// After the jumps of the clocks, the other tables may be flushed too.
+	const files = `system.data_files WHERE table_id = (SELECT id FROM system.tables WHERE name = 's')`
+	expired := nodes[0].cell(`SELECT path FROM ` + files)
 	nodes[0].sql(`ALTER TABLE s SET (ttl = '1 second')`)
-	nodes[0].await(`SELECT count(*) FROM system.data_files`, "0")
+	nodes[0].await(`SELECT count(*) FROM `+files, "0")
 
 	// The expired file stays on the nodes that have it, because their queries may be reading it.
 	nodes[0].sql(`FLUSH TABLE b`)
