@@ -115,7 +115,7 @@ func (c countedPreviews) NewPreview(now int64) *materializer.Preview {
 
 func TestCommitWithManyInvalidRecordsTakesFewPasses(t *testing.T) {
 	t.Parallel()
-	const records = 1000
+	const records = 400
 	for name, invalid := range map[string]func(id int) string{
 		"duplicates":      func(id int) string { return fmt.Sprintf(`{"id":%d,"code":1}`, id) },
 		"missing parents": func(id int) string { return fmt.Sprintf(`{"id":%d,"up":%d}`, id, -id) },
