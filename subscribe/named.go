@@ -122,21 +122,25 @@ func (q *Request) restore(r *stored.Row) (err error) {
 
 // takeOver ends the open subscription to the stored query that q names, and reports whether that one
 // may have stored a reset since row was read. The new subscription starts at the old one's position,
-// which may be later than the stored position.
-func (r *Registry) takeOver(q *Request, row *stored.Row) (mayChange bool) {
+// which may be later than the stored position. If the old one has stored its last position since row
+// was read, takeOver returns stored.ErrConflict.
+func (r *Registry) takeOver(q *Request, row *stored.Row) (mayChange bool, err error) {
 	if row == nil || q.Name == "" {
-		return false
+		return false, nil
 	}
 	before := r.store.Latest(q.key)
+	if before == nil && r.store.HasRewritten(row) {
+		return false, stored.ErrConflict
+	}
 	if before == nil {
-		return false
+		return false, nil
 	}
 	before.Subscriber.Dismiss(resumedElsewhere(q.Name))
 	row.IncludeDelivered(before)
 	if at, _ := before.Confirmed(); q.atStored && q.Ack != stored.AckClient && !at.IsZero() && (row.Position == nil || at.Covers(*row.Position)) {
 		q.From = &at
 	}
-	return q.mark != 0 && (before.Subscriber.IsRunning() || before.Mark() != q.mark)
+	return q.mark != 0 && (before.Subscriber.IsRunning() || before.Mark() != q.mark), nil
 }
 
 func resumedElsewhere(id string) *problem.Error {

@@ -3,6 +3,7 @@ package subscribe
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -65,6 +66,30 @@ func TestNamedQueryResumesAfterDeliveredEvents(t *testing.T) {
 	}
 	if row := r.storedRows()["orders"]; row.Column(columnDelivered).Int() == 0 {
 		t.Errorf("row %v", row.Values())
+	}
+}
+
+// TestNamedQueryResumesWhileItsPositionIsWritten ends and resumes a query while the store writes its
+// row in the background. Each change must be delivered once.
+func TestNamedQueryResumesWhileItsPositionIsWritten(t *testing.T) {
+	t.Parallel()
+	r := newStoringRig(t, Options{Progress: time.Hour, StoreInterval: time.Microsecond})
+	table := r.create("t", catalog.Shared, 2, 1, "id BIGINT")
+	s, _ := r.named(nil)
+	for round := range 200 {
+		for id := 2*round + 1; id <= 2*round+2; id++ {
+			r.write(r.put(table, id))
+			if got := exactly(t, s, 1); !strings.Contains(got[0].Data, fmt.Sprintf(`"id":%d}`, id)) {
+				t.Fatalf("instead of row %d: %v", id, got)
+			}
+		}
+		s.Confirm()
+		s.Close()
+		time.Sleep(time.Duration(round%20) * 50 * time.Microsecond) // meet the write in each of its phases
+		var again []received
+		if s, again = r.named(byName); len(again) != 2 {
+			t.Fatalf("resumed in round %d: %v", round, again)
+		}
 	}
 }
 

@@ -138,7 +138,10 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err != nil && !r.needsRerun(err) {
 		return nil, err
 	}
-	mayChange := r.takeOver(&q, row)
+	mayChange, conflict := r.takeOver(&q, row)
+	if conflict != nil {
+		return nil, conflict
+	}
 	s := r.newSubscription(q, caller.Name)
 	if err == nil {
 		err = s.openTable(ctx, caller, statement, row)

@@ -98,6 +98,12 @@ func (s *Store) Latest(id string) *Entry {
 	return s.mu.ended[id]
 }
 
+// HasRewritten reports whether this node has written the row since it was read.
+func (s *Store) HasRewritten(row *Row) bool {
+	version, ok := s.version(row.Key)
+	return ok && version > row.version
+}
+
 // takeDirty returns the ids of the dirty rows in order, and marks them as clean.
 func (s *Store) takeDirty() []string {
 	s.mu.Lock()

@@ -104,6 +104,10 @@ func (s *Store) writeRows(ctx context.Context, ids []string) error {
 	if err != nil {
 		return fmt.Errorf("write rows of live queries: %w", err)
 	}
+	// A request that resumes a query reads its row on this node once the entry is forgotten.
+	if err := s.options.Log.Wait(ctx, r.Position); err != nil {
+		return err
+	}
 	for i, a := range r.Applied {
 		if err := s.recordWrite(rows[i], a); err != nil {
 			return err
@@ -117,6 +121,7 @@ type rowWrite struct {
 	id       string
 	entry    *Entry             // subscription of the row; nil: the row is removed
 	mutation *mutation.Mutation // nil: nothing to write
+	final    bool               // entry had ended, so mutation has its last position
 }
 
 // rowWriteOf returns the pending write for the row of id. A row that a user has deleted is not
@@ -125,6 +130,7 @@ func (s *Store) rowWriteOf(id string) (rowWrite, error) {
 	row := rowWrite{id: id, entry: s.Latest(id)}
 	s.mu.Lock()
 	removed := s.mu.removed[id]
+	row.final = s.mu.ended[id] == row.entry
 	s.mu.Unlock()
 	var m mutation.Mutation
 	var err error
@@ -186,34 +192,34 @@ func assignPosition(p log.Position) mutation.Assignment {
 // recordWrite updates the store after a row was written, or was skipped because its version had
 // changed.
 func (s *Store) recordWrite(row rowWrite, a mutation.Applied) error {
+	if row.entry != nil && a.Done {
+		row.entry.stored.Store(true)
+		s.setVersion(row.id, int64(a.Offset))
+	} else if row.entry != nil {
+		if again, err := s.recheck(row.id); again || err != nil {
+			return err
+		}
+	}
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if row.entry == nil {
 		delete(s.mu.removed, row.id)
 		delete(s.mu.versions, row.id)
 	}
-	if s.mu.ended[row.id] == row.entry {
+	if row.final && s.mu.ended[row.id] == row.entry {
 		delete(s.mu.ended, row.id)
 	}
-	s.mu.Unlock()
-	switch {
-	case row.entry == nil:
-		return nil
-	case a.Done:
-		row.entry.stored.Store(true)
-		s.setVersion(row.id, int64(a.Offset))
-		return nil
-	default:
-		return s.recheck(row.id)
-	}
+	return nil
 }
 
 // recheck handles a row that could not be written because its version had changed. If the row was
-// deleted, its subscription ends. If this node still serves the query, the row is written again.
-func (s *Store) recheck(id string) error {
+// deleted, its subscription ends. If this node was the last to serve the query, the row is written
+// again, which recheck reports.
+func (s *Store) recheck(id string) (again bool, err error) {
 	row, err := s.Read(id)
 	switch {
 	case err != nil:
-		return err
+		return false, err
 	case row == nil:
 		s.mu.Lock()
 		delete(s.mu.versions, id)
@@ -221,9 +227,10 @@ func (s *Store) recheck(id string) error {
 		if entry := s.options.Find(id); entry != nil {
 			entry.Kill()
 		}
-	case row.Options.Node == s.options.Node && s.options.Find(id) != nil:
+	case row.Options.Node == s.options.Node && s.Latest(id) != nil:
 		s.setVersion(id, row.version)
 		s.markDirty(id)
+		return true, nil
 	}
-	return nil
+	return false, nil
 }
