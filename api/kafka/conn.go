@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/produce"
 	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/internal/admission"
+	"kalamlog.dev/kalam/internal/net/hangup"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/callers"
@@ -38,7 +39,8 @@ type conn struct {
 	producer atomic.Pointer[identity.Caller]
 	slowed   bool // the last records have waited noticeably for admission
 
-	endWrites func() // drops the records that still wait
+	endWrites func()      // drops the records that still wait
+	watched   atomic.Bool // watchForHangUp has a timer
 }
 
 // peer is what handlers know of the client.
@@ -148,6 +150,24 @@ func (c *conn) stopIfIdle() {
 	}
 }
 
+// watchForHangUp drops the waiting records if the client disconnects before it has all responses. The
+// reader cannot see that while it waits for memory or for an earlier request.
+func (c *conn) watchForHangUp() {
+	if c.watched.Swap(true) {
+		return
+	}
+	time.AfterFunc(hangUpGrace, func() {
+		c.watched.Store(false)
+		switch {
+		case !c.busy.Load() || c.peer.writes.Err() != nil:
+		case hangup.Happened(c.net):
+			c.endWrites()
+		default:
+			c.watchForHangUp()
+		}
+	})
+}
+
 // promise is a response that is complete once done is closed. Until then the connection takes further
 // requests that are answered in this way, and sends the responses in order: so who commits each
 // record without waiting for the one before does not wait for the disk each time.
@@ -216,16 +236,8 @@ func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *tim
 		if !c.mayTake(promised) {
 			next = nil
 		}
-		var probe <-chan time.Time
-		if len(promised) > 0 && promised[0].key == produceCode && next == nil {
-			probe = time.After(hangUpGrace) // the reader is blocked, so it cannot see the end of the connection
-		}
 		var err error
 		select {
-		case <-probe:
-			if hasHungUp(c.net) {
-				c.endWrites()
-			}
 		case <-first:
 			err = c.send(ctx, promised[0])
 			promised = promised[1:]
@@ -234,6 +246,9 @@ func (c *conn) answerAll(ctx context.Context, requests <-chan request, idle *tim
 				return c.sendAll(ctx, promised)
 			}
 			c.busy.Store(true)
+			if q.Key == produceCode {
+				c.watchForHangUp()
+			}
 			if !q.joins(promised) {
 				err = c.sendAll(ctx, promised)
 				promised = nil

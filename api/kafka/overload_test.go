@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -126,17 +127,32 @@ func TestHangUpIsNoticedBehindUnreadRequests(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux reports it")
 	}
-	k := startStack(t, nil)
-	k.mustRun("topic busy 1")
-	c, w := congest(t, k, "busy"), k.dial()
-	for range 3 * maxProducing {
-		w.request(produceWithin("busy", time.Hour, oneRecord(-1, 0)))
+	records := produceWithin("busy", time.Hour, oneRecord(-1, 0))
+	for name, behind := range map[string][]kmsg.Request{
+		"records":        slices.Repeat([]kmsg.Request{records}, 3*maxProducing),
+		"other requests": slices.Repeat([]kmsg.Request{kmsg.NewPtrApiVersionsRequest()}, 3),
+		// The end of the connection arrives only if the request fits into the receive buffer.
+		"records that wait for memory": {produceWithin("busy", time.Hour, rowBatch(-1, 0, strings.Repeat(" ", 40_000)))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			memory := admission.NewMemoryBudget(nil, 1<<20)
+			k := startStack(t, func(o *Options) { o.Memory = memory })
+			k.mustRun("topic busy 1")
+			defer must(memory.Reserve(context.Background(), 1<<20))(t)()
+			c, w := congest(t, k, "busy"), k.dial()
+			exchange[*kmsg.ApiVersionsResponse](w, kmsg.NewPtrApiVersionsRequest())
+			w.request(records)
+			for _, q := range behind {
+				w.request(q)
+			}
+			c.await(t, slowedFrom)
+			w.Close()
+			c.await(t, 0)
+			c.cleared.Store(true)
+			k.dial().expectOffset("busy", oneRecord(-1, 0), errcode.None, 0)
+		})
 	}
-	c.await(t, slowedFrom)
-	w.Close()
-	c.await(t, 0)
-	c.cleared.Store(true)
-	k.dial().expectOffset("busy", oneRecord(-1, 0), errcode.None, 0)
 }
 
 func TestRequestsWaitForMemoryAndReturnIt(t *testing.T) {

@@ -1,12 +1,10 @@
 package postgres
 
 import (
-	"net"
 	"slices"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"kalamlog.dev/kalam/internal/net/hangup"
 )
 
 const watchInterval = 250 * time.Millisecond
@@ -26,21 +24,6 @@ func (s *Server) watchClients() {
 		for _, c := range gone {
 			c.terminate(errDisconnected)
 		}
-		gone = slices.DeleteFunc(s.connections(), func(c *conn) bool { return !c.busy.Load() || !hasHungUp(c.socket) })
+		gone = slices.DeleteFunc(s.connections(), func(c *conn) bool { return !c.busy.Load() || !hangup.Happened(c.socket) })
 	}
-}
-
-// hasHungUp reports whether the peer has closed a connection, even if some of its data is unread.
-func hasHungUp(c net.Conn) (closed bool) {
-	socket, ok := c.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	if raw, err := socket.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // fails only if the server has closed the connection
-			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: pollHangUp}}, 0)
-			closed = n > 0
-		})
-	}
-	return closed
 }

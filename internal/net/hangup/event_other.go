@@ -1,6 +1,6 @@
 //go:build !linux
 
-package postgres
+package hangup
 
 import (
 	"golang.org/x/sys/unix"

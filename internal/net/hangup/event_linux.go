@@ -1,4 +1,4 @@
-package postgres
+package hangup
 
 import (
 	"golang.org/x/sys/unix"
