@@ -9,7 +9,7 @@ func (p Piece) ReturnsRows() bool {
 	first := p.tokens.peek()
 	switch word := first.Name(); {
 	case slices.Contains(writers, word), word == "with" && writes(p.tokens, writers[:3]...):
-		_, returning := p.tokens.clauses("returning")["returning"]
+		_, returning := p.tokens.clauses(append(writers, "returning")...)["returning"]
 		return returning
 	case word == "select", word == "with":
 		parts := p.tokens.clauses("merge", "select", "insert", "into", "from")

@@ -16,12 +16,14 @@ func TestReturnsRows(t *testing.T) {
 		"WITH d AS (DELETE FROM t RETURNING id) INSERT INTO u SELECT id FROM d":      false,
 		"WITH c AS (SELECT 1) UPDATE t SET a = (SELECT 1)":                           false,
 		"WITH c AS (SELECT 1) MERGE INTO t USING c ON true WHEN MATCHED THEN DELETE": false,
-		"INSERT INTO t SELECT 1":       false,
-		"UPDATE t SET a = 'returning'": false,
-		"SELECT 1 AS a INTO t":         false,
-		"SELECT FROM t FOR UPDATE":     false,
-		"CREATE TABLE t AS SELECT 1":   false,
-		"CALL p()":                     false,
+		"DELETE FROM t RETURNING id":                                                 true,
+		"UPDATE t SET a = 1 RETURNING id":                                            true,
+		"INSERT INTO t SELECT 1":                                                     false,
+		"UPDATE t SET a = 'returning'":                                               false,
+		"SELECT 1 AS a INTO t":                                                       false,
+		"SELECT FROM t FOR UPDATE":                                                   false,
+		"CREATE TABLE t AS SELECT 1":                                                 false,
+		"CALL p()":                                                                   false,
 	} {
 		pieces, err := SplitVerbatim(sql)
 		if err != nil || len(pieces) != 1 {
