@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -34,15 +35,16 @@ func (fixedClock) Now() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, ti
 type stack struct {
 	remote bool // data files count as remote
 	testing.TB
-	dir    string
-	fs     vfs.FS // nil: that of the operating system
-	log    *log.Log
-	state  *materializer.Materializer
-	writer *materializer.Writer
-	small  bool   // engines that are opened take one thread, and two partitions a table
-	memory string // and so much memory, default 512MB
-	plans  int    // and keep so many plans, default as many as servers
-	tail   int    // and put as many changes that are not flushed into batches, default as many as servers
+	dir      string
+	fs       vfs.FS // nil: that of the operating system
+	log      *log.Log
+	state    *materializer.Materializer
+	writer   *materializer.Writer
+	small    bool       // engines that are opened take one thread, and two partitions a table
+	memory   string     // and so much memory, default 512MB
+	plans    int        // and keep so many plans, default as many as servers
+	tail     int        // and put as many changes that are not flushed into batches, default as many as servers
+	txMemory size.Bytes // and so much memory for transactions, default no limit
 	*Engine
 
 	version     feature.Version // with which the log is opened
@@ -142,7 +144,7 @@ func (s *stack) openEngine() {
 	if s.memory != "" {
 		o.MemoryLimit = s.memory
 	}
-	o.MaxPlans, o.TailRows = s.plans, s.tail
+	o.MaxPlans, o.TailRows, o.TransactionMemory = s.plans, s.tail, s.txMemory
 	if s.remote {
 		o.Remote = &linkedRemote{dir: s.dir, pins: map[string]int{}}
 	}

@@ -26,6 +26,7 @@ type Block struct {
 	local   *call.Local
 	cancel  context.CancelFunc // of the connection's running statement, or nil
 	tracked *activity.Request  // reused by the requests of a session
+	brief   bool               // see Manager.NewBlock
 
 	tx       *write.Interactive // nil outside a transaction, and after abort
 	implicit *implicit          // nil unless BeginImplicit was called
@@ -174,7 +175,8 @@ func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 // Begin starts a transaction in an idle block.
 func (b *Block) Begin(ctx context.Context, c *call.Call, modes setting.Modes) error {
 	tx, err := b.manager.Writes.Begin(ctx, c)
-	if err == nil {
+	b.uncount = func() {}
+	if err == nil && !b.brief {
 		b.uncount, err = b.manager.open.add(c, b.manager.MaxTransactions)
 	}
 	if err == nil {

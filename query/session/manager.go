@@ -53,8 +53,11 @@ func (m *Manager) Open() *Session {
 	return s
 }
 
-// NewBlock returns an idle block for a transaction that ends within its request.
-func (m *Manager) NewBlock(local *call.Local) *Block { return &Block{manager: m, local: local} }
+// NewBlock returns an idle block for a transaction that ends within its request. The limit on requests
+// bounds their number, so MaxTransactions does not apply.
+func (m *Manager) NewBlock(local *call.Local) *Block {
+	return &Block{manager: m, local: local, brief: true}
+}
 
 // openTransactions counts the interactive transactions of each user on this node.
 type openTransactions struct {

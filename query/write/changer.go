@@ -47,6 +47,7 @@ type changer struct {
 	search      *meter.Budget // of filter, for all rows
 	versions    []log.Offset  // of the found rows in batch
 	searches    int           // that have ended with errVanished
+	traced      int           // changes that deletedSince has read after the last search
 	stepwise    bool          // the found rows are written in several steps
 	ends        []log.Offset  // of the table when a large statement searched it
 	looked      int           // number of rows that were searched
@@ -68,7 +69,7 @@ func (c *changer) run(ctx context.Context) error {
 	}
 	err := c.bySearch(ctx, left)
 	for errors.Is(err, errVanished) {
-		c.searches++
+		c.searches, c.traced = c.searches+1, 0
 		c.discard()
 		c.reset()
 		err = c.bySearch(ctx, left)
@@ -242,7 +243,8 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	c.versions = append(c.versions, row.Version)
 	c.bytes += 2 * row.Row.Size()
 	if !c.stepwise {
-		return c.makeRoom(len(c.batch.Mutations) > maxAtomicRows || c.bytes > maxAtomicBytes)
+		n := len(c.batch.Mutations)
+		return c.makeRoom(n > maxAtomicRows || c.bytes > maxAtomicBytes || c.lacksMemory(c.table, c.returning, n, c.bytes/2))
 	}
 	if len(c.batch.Mutations) < maxStepRows && c.bytes+c.expressions < maxStepBytes {
 		return nil

@@ -132,6 +132,9 @@ type statement struct {
 	blind   bool           // it changes rows by key without having read them
 	inserts bool           // it is an INSERT
 
+	found   searchMemory // outside a transaction
+	counted bool         // lacksMemory has decided whether its rows can move to disk
+
 	planned  *catalog.Catalog // set by writable
 	aside    *Spool           // the mutations so far, if it is large
 	own      ownLocks         // likewise

@@ -52,6 +52,7 @@ type inserter struct {
 	records  *kafkarecord.Drafter // of a topic, else nil
 	steps    *writing             // not nil if the rows may be inserted in several steps
 	step     func() error
+	returns  *returning.Clause // may be nil
 }
 
 func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, error) {
@@ -96,6 +97,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	if err != nil {
 		return err
 	}
+	in.returns = ret
 	if s.fires != nil {
 		return in.runFiring(ctx, ret)
 	}
@@ -437,7 +439,8 @@ func (in *inserter) take(values []datum.Value) error {
 	if in.steps != nil && (n >= maxStepRows || in.bytes > maxStepBytes) {
 		return in.step()
 	}
-	return in.makeRoom(n > maxAtomicRows || in.bytes > maxAtomicBytes)
+	lacksMemory := in.steps == nil && in.lacksMemory(in.table, in.returns, len(in.batch.Mutations), in.bytes)
+	return in.makeRoom(n > maxAtomicRows || in.bytes > maxAtomicBytes || lacksMemory)
 }
 
 // End implements result.Sink.

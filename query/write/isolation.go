@@ -87,7 +87,7 @@ func (l *rowLocker) checkSnapshot(r *lockedRow) error {
 	if err != nil {
 		return err
 	}
-	if gone, err := l.deletedSince(r.Address(), then.Version+1); gone {
+	if gone, err := l.deletedSince(r.Address(), then.Version+1, nil); gone {
 		return cmp.Or[error](err, isolation.ErrUpdated)
 	}
 	if r.claim.Mode == lock.KeyShare {

@@ -319,6 +319,7 @@ func (l *rowLocker) excluded(c candidate) bool {
 // pin makes the commit expect the versions of the locked rows, unless one is newer than the query.
 func (l *rowLocker) pin(locked []candidate) (current bool, err error) {
 	var checks []mutation.Mutation
+	var traced int
 	current = true
 	for _, c := range locked {
 		for _, r := range c.rows {
@@ -335,7 +336,7 @@ func (l *rowLocker) pin(locked []candidate) (current bool, err error) {
 			if r.claim.Mode == lock.KeyShare { // others may still update the row
 				r.Version = mutation.AnyVersion
 			} else if r.Version >= int64(r.of.ends[r.Partition.ID]) {
-				gone, _ := l.deletedSince(r.Address(), r.of.ends[r.Partition.ID]) // true after an error
+				gone, _ := l.deletedSince(r.Address(), r.of.ends[r.Partition.ID], &traced) // true after an error
 				current, l.held = false, l.held && !gone
 			}
 			r.Miss = mutation.Refuse

@@ -16,14 +16,19 @@ func (x *Interactive) memory() int {
 
 // reserve makes room for the rows of the current statement, which have some bytes in total. x may be nil.
 func (x *Interactive) reserve(rows, bytes int) error {
+	if x == nil {
+		return nil
+	}
+	return x.account.Reserve(x.account.Held() + rowMemory(rows, bytes))
+}
+
+// rowMemory estimates the memory that a statement needs for some rows, which have some bytes in total.
+func rowMemory(rows, bytes int) int {
 	const (
 		perRow = 900
 		copies = 3 // also the new row
 	)
-	if x == nil {
-		return nil
-	}
-	return x.account.Reserve(x.account.Held() + rows*perRow + bytes*copies)
+	return rows*perRow + bytes*copies
 }
 
 // sizeOf returns the approximate size of the encoding of some mutations.

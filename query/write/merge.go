@@ -269,7 +269,7 @@ func (m *merger) take(values []datum.Value) error {
 	m.batch.Mutations = append(m.batch.Mutations, drafted)
 	m.bytes += len(drafted.Key) + len(drafted.Row) + 64
 	n := len(m.batch.Mutations)
-	if full, err := m.isFull(n, m.bytes, n > maxAtomicRows || m.bytes > maxAtomicBytes); !full {
+	if full, err := m.isFull(n, m.bytes, n > maxAtomicRows || m.bytes > maxAtomicBytes || m.lacksMemory(m.table, nil, n, m.bytes)); !full {
 		return err
 	}
 	defer m.reset()

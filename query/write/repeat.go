@@ -63,14 +63,19 @@ type Script struct {
 	Once     Once
 	Number   int  // of BEGIN among the statements of the request
 	Rollback bool // it ends with ROLLBACK
+	Returns  bool // a write has RETURNING, which can name columns that an interactive transaction refuses
 	// Run runs the statements in a transaction. It passes their errors through Blame.
 	Run func(*Transaction) error
+
+	found *searchMemory
 }
 
 // Transact runs a script and sends its results to out. If another client changes a row that the
 // transaction has pinned, Transact runs the script again. The error is ErrNeedsTransaction if the script
-// does not fit into one log entry.
+// does not fit into one log entry, or into memory.
 func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error {
+	s.found = &searchMemory{pinned: s.Returns || s.Once.Key != ""} // only a batch stores the results for its key
+	defer s.found.release()
 	x, err := e.attempt(ctx, s)
 	if x.lost != nil {
 		x, err = e.retry(ctx, s, x)

@@ -299,7 +299,8 @@ func (s *searcher) found(values []datum.Value, number int64) error {
 
 // makeRoom sets the found rows aside if they fill a batch.
 func (s *searcher) makeRoom() error {
-	if full, err := s.isFull(len(s.rows), s.bytes, len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes); !full {
+	oversized := len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes || s.lacksMemory(s.table, s.result, len(s.rows), s.bytes)
+	if full, err := s.isFull(len(s.rows), s.bytes, oversized); !full {
 		return err
 	}
 	b := s.batch()

@@ -22,6 +22,10 @@ var errVanished = errors.New("write: a row has vanished")
 
 const maxSearches = 8
 
+// maxTraced is the number of changes that one search reads from the log to find deletions of its rows.
+// Beyond it, another search is cheaper, and that finds the rows locked.
+const maxTraced = 1000
+
 // awaitFound waits for the transactions that are deleting the found rows.
 func (c *changer) awaitFound(ctx context.Context, w *writing) error {
 	if w.sum.Batches > 0 || c.searches >= maxSearches || c.Isolation != nil {
@@ -53,7 +57,7 @@ func (c *changer) checkRemains(ctx context.Context, at mutation.Address, since l
 		return nil
 	}
 	return c.Materializer.RetryAfterCommit(ctx, func() error {
-		gone, err := c.deletedSince(at, since)
+		gone, err := c.deletedSince(at, since, &c.traced)
 		if gone && err == nil {
 			return errVanished
 		}
@@ -103,13 +107,19 @@ func (c *changer) awaitAside(ctx context.Context) error {
 }
 
 // deletedSince reports whether the row at an address was deleted at an offset or later, even if
-// another row has its key now.
-func (e *Engine) deletedSince(at mutation.Address, since log.Offset) (bool, error) {
+// another row has its key now. It counts the changes that it reads in traced, which may be nil, and
+// also reports true if they exceed maxTraced.
+func (e *Engine) deletedSince(at mutation.Address, since log.Offset, traced *int) (bool, error) {
 	version, err := e.Materializer.VersionAt(at)
 	if err != nil || version == problem.NoVersion {
 		return true, err
 	}
 	for offset := log.Offset(version); offset >= since; {
+		if traced != nil && *traced == maxTraced {
+			return true, nil
+		} else if traced != nil {
+			*traced++
+		}
 		c, unread := new(returning.ChangeReader).Read(e.Log, mutation.Applied{Partition: at.Partition, Offset: offset}, false)
 		if unread != nil || !c.HasPrevious {
 			return true, nil //nolint:nilerr // in doubt, the search is repeated
