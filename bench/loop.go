@@ -16,6 +16,15 @@ type timing struct {
 
 func (t timing) rate() float64 { return float64(t.count) / t.took.Seconds() }
 
+// completionRate is like rate, but derives it from the latencies, so it is exact for few long requests.
+func (t timing) completionRate(workers int) float64 {
+	var busy time.Duration
+	for _, d := range t.all {
+		busy += d
+	}
+	return float64(t.count*workers) / busy.Seconds()
+}
+
 // at returns the quantile q (0 to 1) in milliseconds.
 func (t timing) at(q float64) float64 {
 	if len(t.all) == 0 {
