@@ -31,10 +31,36 @@ func Yielding(ctx context.Context) context.Context {
 	return context.WithValue(ctx, yieldingKey{}, true)
 }
 
+// An owner remembers the compact locks of its small requests, up to maxRecent. A trigger or a loop often
+// changes the same few rows, and each request costs a follower a round trip.
+const (
+	maxRecentRequest = 8 // claims
+	maxRecent        = 1 << 14
+)
+
 // AcquireCompact is like Acquire for any number of rows and values, whose tables the owner has locked.
 // Holds does not report these locks. added tells whether the owner lacked one of them. It requires
 // feature.Conversions.
-func (o *Owner) AcquireCompact(ctx context.Context, claims []Claim) (added bool, _ error) {
+func (o *Owner) AcquireCompact(ctx context.Context, claims []Claim) (added bool, err error) {
+	if len(claims) > maxRecentRequest || o.lost {
+		return o.requestCompact(ctx, claims)
+	}
+	if !slices.ContainsFunc(claims, func(c Claim) bool { return !o.recent[c] }) {
+		return false, nil
+	}
+	if added, err = o.requestCompact(ctx, claims); err != nil {
+		return added, err
+	}
+	if o.recent == nil || len(o.recent) >= maxRecent {
+		o.recent = map[Claim]bool{}
+	}
+	for _, c := range claims {
+		o.recent[c] = true
+	}
+	return added, nil
+}
+
+func (o *Owner) requestCompact(ctx context.Context, claims []Claim) (added bool, _ error) {
 	for len(claims) > 0 {
 		if o.lost {
 			return added, ErrLost

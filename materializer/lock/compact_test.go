@@ -81,6 +81,28 @@ func TestCompactLocksFollowSavepoints(t *testing.T) {
 	})
 }
 
+func TestRepeatedCompactLockNeedsNoRequest(t *testing.T) {
+	t.Parallel()
+	inCluster(t, func(c *cluster) {
+		a := c.beginLarge(2)
+		requests := func(claim Claim) int {
+			before := a.Mark()
+			c.expect("granted", c.lockCompact(a, claim))
+			return a.Mark() - before
+		}
+		mark := a.Mark()
+		if got := []int{requests(row("x", Share)), requests(row("x", Share)), requests(row("x", Update))}; !slices.Equal(got, []int{1, 0, 1}) {
+			c.Errorf("the requests were %v", got)
+		}
+		a.ReleaseFrom(c.Context(), mark)
+		other := c.begin(3)
+		c.expect("granted", c.lock(other, row("x", Update)))
+		again := c.expect("waits", c.lockCompact(a, row("x", Share)))
+		other.Release(c.Context())
+		c.expect("granted", again)
+	})
+}
+
 func TestCompactLockDoesNotPassAQueue(t *testing.T) {
 	t.Parallel()
 	inCluster(t, func(c *cluster) {

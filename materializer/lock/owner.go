@@ -30,8 +30,9 @@ type Owner struct {
 	requests int // the mark of the next request
 	lost     bool
 
-	compactBytes int  // on the leader
-	yields       bool // of the current request
+	compactBytes int            // on the leader
+	yields       bool           // of the current request
+	recent       map[Claim]bool // some of the compact locks
 }
 
 // replaced is the mode that an owner held before the request with a mark.
@@ -53,7 +54,7 @@ func (o *Owner) ID() int64 { return o.identity.ID }
 // records do not shrink before Release.
 func (o *Owner) Memory() int {
 	const record = 160
-	return o.bytes + o.compactBytes + cap(o.undo)*record
+	return o.bytes + o.compactBytes + (cap(o.undo)+len(o.recent))*record
 }
 
 // Holds reports whether the owner has a lock that satisfies c.
@@ -218,6 +219,7 @@ func (o *Owner) ReleaseFrom(ctx context.Context, mark int) {
 		o.Admin = admin
 		return
 	}
+	o.recent = nil
 	o.lost, o.requests = o.lost || err != nil, mark // a delayed request would release later locks
 	for n := len(o.undo) - 1; n >= 0 && o.undo[n].mark >= mark; n-- {
 		c := o.undo[n]
