@@ -35,7 +35,8 @@ type conn struct {
 
 	// busy is set while a request is being answered: a connection is idle only when it is not.
 	busy atomic.Bool
-	// producer is the caller of the last request, if it may produce. Nobody else can reserve memory.
+	// producer is the caller of the last request, if it may produce. All other connections together have the
+	// memory of one user.
 	producer atomic.Pointer[identity.Caller]
 	slowed   bool // the last records have waited noticeably for admission
 

@@ -162,17 +162,16 @@ func TestRequestsWaitForMemoryAndReturnIt(t *testing.T) {
 	k.sensors(1)
 	q := produceWithin("iot.sensors", time.Hour, rowBatch(-1, 0, `{"id":1}`+strings.Repeat(" ", 100_000)))
 	release := must(memory.Reserve(context.Background(), 1<<20))(t)
-	var clients []*wire
+	var clients []*wire // their first requests wait too, although their user is not yet known
 	for range 10 {
 		w := k.dial()
-		exchange[*kmsg.ApiVersionsResponse](w, kmsg.NewPtrApiVersionsRequest())
 		clients = append(clients, w)
 		w.request(q)
 	}
 	k.dial().expectOffset("iot.sensors", rowBatch(-1, 0, `{"id":2}`), errcode.None, 0)
 	release()
 	for _, w := range clients {
-		if r := receive[*kmsg.ProduceResponse](w, q, 2).Topics[0].Partitions[0]; r.ErrorCode != errcode.None || r.BaseOffset == 0 {
+		if r := receive[*kmsg.ProduceResponse](w, q, 1).Topics[0].Partitions[0]; r.ErrorCode != errcode.None || r.BaseOffset == 0 {
 			t.Errorf("got %+v", r)
 		}
 	}
