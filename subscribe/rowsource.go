@@ -43,6 +43,7 @@ type rowSource struct {
 	view         *materializer.View     // source of initial
 	initial      scan.Initial           // still to be sent; nil: none
 	turns        scan.Turns             // of initial
+	backlog      scan.Backlog           // of changes
 	readyDue     bool                   // Ready is still to be sent, after initial
 	from         log.Position           // the changes after it are to be sent
 	receivesFrom log.Position           // listener gets the events after it
@@ -262,6 +263,7 @@ func (s *rowSource) openLog() error {
 func (s *rowSource) catchUp(ctx context.Context) error {
 	quiet, cancel := context.WithTimeout(ctx, s.options.Progress)
 	defer cancel()
+	defer s.backlog.End()
 	for {
 		if len(s.changes.Pending) > 0 && s.guard.IsOutdated() {
 			return nil
@@ -282,6 +284,7 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			s.closeReplay()
 			return nil
 		}
+		s.backlog.End()
 		if admission.Yield(ctx) != nil {
 			return context.Cause(ctx)
 		}
@@ -291,7 +294,7 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			}
 			return nil
 		}
-		if err := s.changes.Poll(ctx, s.out.Budget()); problem.Is(err, problem.Trimmed) {
+		if err := s.poll(ctx); problem.Is(err, problem.Trimmed) {
 			s.from = s.changes.Position()
 			s.followTrim()
 			return nil
@@ -299,6 +302,19 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// poll reads the next changes. Data files need no turn, because they may wait for a storage.
+func (s *rowSource) poll(ctx context.Context) (err error) {
+	bytes := s.out.Budget()
+	if !s.changes.IsInFiles() {
+		if bytes, err = s.backlog.Begin(ctx, s.scanner, bytes); err != nil {
+			return err
+		}
+	}
+	err = s.changes.Poll(ctx, bytes)
+	s.backlog.Record(s.changes.Pending)
+	return err
 }
 
 // canCoalesceMore reports whether collected events may still be merged with later changes.

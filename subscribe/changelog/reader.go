@@ -82,6 +82,9 @@ func (r *Reader) poll(ctx context.Context, maxBytes int) (err error) {
 	return err
 }
 
+// IsInFiles reports whether r reads data files instead of the log.
+func (r *Reader) IsInFiles() bool { return r.files != nil }
+
 // Take removes and returns the oldest pending change.
 func (r *Reader) Take() log.Record {
 	record := r.Pending[0]

@@ -18,7 +18,7 @@ const (
 // NewSlots returns the gate that limits the concurrent scans of a node. The monitor may be nil.
 func NewSlots(m *admission.Monitor) *admission.Gate {
 	return admission.NewGate(admission.GateOptions{
-		Limit: int64(2 * runtime.GOMAXPROCS(0)), Cause: admission.Cause{Resource: admission.Processors, Subject: "initial rows"}, Monitor: m,
+		Limit: int64(2 * runtime.GOMAXPROCS(0)), Cause: admission.Cause{Resource: admission.Processors, Subject: "initial rows and missed changes"}, Monitor: m,
 	})
 }
 

@@ -167,11 +167,15 @@ func (r *liveResult) readScans(ctx context.Context) error {
 func (r *liveResult) collectOldRows(ctx context.Context) error {
 	b := r.build
 	last := b.view.Position().Part(r.options.Log.TableGroup(r.query.Table.ID)).Index
-	for {
+	for bytes := r.backlog.Probe(r.budget()); ; bytes = r.budget() { // the first step may have no slot
 		if admission.Yield(ctx) != nil {
 			return context.Cause(ctx)
 		}
-		done, err := changelog.ReadUpTo(b.changed, last, r.budget(), r.keepOldRow)
+		var done bool
+		_, err := r.options.Scanner.Step(ctx, &b.turns, func(context.Context) (err error) {
+			done, err = changelog.ReadUpTo(b.changed, last, bytes, r.keepOldRow)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -182,6 +186,9 @@ func (r *liveResult) collectOldRows(ctx context.Context) error {
 		}
 		if b.bytes > r.options.ResultBytes {
 			return problem.New(problem.Trimmed, "too much has changed since %s", r.at)
+		}
+		if r.memory.Resize(b.bytes) != nil {
+			return problem.New(problem.Trimmed, "there is no memory for the changes since %s", r.at)
 		}
 	}
 }

@@ -34,6 +34,7 @@ type liveResult struct {
 	misses  int       // steps that have read changes since the last matching row
 	awaited bool      // a subscriber waits for a position, so the result must not sleep
 
+	backlog   scan.Backlog
 	unapplied []log.Record // read from tail, but after `at`
 	// nextStop returns where a step that has read the log up to `to` must end. It may be nil.
 	nextStop func(from, to log.Position) log.Position
@@ -82,6 +83,7 @@ func (r *liveResult) advance(ctx context.Context) ([]result.Change, error) {
 // readChanges applies the next changes. If there are none, it returns once to report the new
 // position, and waits on the following call.
 func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
+	defer r.backlog.End()
 	if len(r.unapplied) == 0 {
 		if err := r.read(ctx); problem.Is(err, problem.Trimmed) {
 			return nil, result.ErrRebuild
@@ -134,12 +136,18 @@ func (r *liveResult) read(ctx context.Context) (err error) {
 	if r.shouldSleep() {
 		return r.sleep(ctx)
 	}
-	r.unapplied, err = r.tail.Poll(r.budget())
+	bytes, err := r.backlog.Begin(ctx, r.options.Scanner, r.budget())
+	if err != nil {
+		return err
+	}
+	defer func() { r.backlog.Record(r.unapplied) }()
+	r.unapplied, err = r.tail.Poll(bytes)
 	if err == nil && len(r.unapplied) == 0 && r.at.Covers(r.tail.Position()) {
+		r.backlog.End()
 		if r.torn { // the entry that ends the span may have no changes
 			return r.awaitSpan(ctx)
 		}
-		r.unapplied, err = r.tail.Next(ctx, r.budget())
+		r.unapplied, err = r.tail.Next(ctx, r.backlog.Probe(r.budget()))
 	}
 	if err != nil {
 		r.at, r.unapplied = r.tail.Position(), nil
