@@ -96,6 +96,8 @@ type Options struct {
 	MaxTransactions int
 	// TransactionMemory is the budget of all interactive transactions; default no limit.
 	TransactionMemory size.Bytes
+	// RequestMemory counts the rows that other writes find; default no limit.
+	RequestMemory *admission.MemoryBudget
 	// SpillRows is the number of rows above which a transaction moves to disk; default only if it does
 	// not fit into one log entry or into memory.
 	SpillRows int
@@ -262,7 +264,7 @@ func New(o Options) (*Engine, error) {
 	o.IDs.Counters, o.IDs.Keys = e.sequences, o.Materializer
 	e.writes = write.New(write.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Policies: e.policies, Statements: e.statements,
-		Sequences: e.sequences, Budget: e.budget, Disk: disk, SpillRows: o.SpillRows, Bus: notify.NewBus(o.Log, o.Materializer, o.Registerer),
+		Sequences: e.sequences, Budget: e.budget, Memory: o.RequestMemory, Disk: disk, SpillRows: o.SpillRows, Bus: notify.NewBus(o.Log, o.Materializer, o.Registerer),
 	})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.definitions = define.New(define.Options{
@@ -378,3 +380,6 @@ func (e *Engine) CheckCaller(caller *identity.Caller) error {
 func (e *Engine) Erase(ctx context.Context, selects func(log.TableID) bool) error {
 	return e.reads.Erase(ctx, selects)
 }
+
+// Disk returns the place for the temporary files of requests.
+func (e *Engine) Disk() spool.Disk { return e.writes.Disk }

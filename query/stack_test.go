@@ -11,8 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -40,11 +40,11 @@ type stack struct {
 	log      *log.Log
 	state    *materializer.Materializer
 	writer   *materializer.Writer
-	small    bool       // engines that are opened take one thread, and two partitions a table
-	memory   string     // and so much memory, default 512MB
-	plans    int        // and keep so many plans, default as many as servers
-	tail     int        // and put as many changes that are not flushed into batches, default as many as servers
-	txMemory size.Bytes // and so much memory for transactions, default no limit
+	small    bool                    // engines that are opened take one thread, and two partitions a table
+	memory   string                  // and so much memory, default 512MB
+	plans    int                     // and keep so many plans, default as many as servers
+	tail     int                     // and put as many changes that are not flushed into batches, default as many as servers
+	requests *admission.MemoryBudget // and this budget for their requests
 	*Engine
 
 	version     feature.Version // with which the log is opened
@@ -144,7 +144,7 @@ func (s *stack) openEngine() {
 	if s.memory != "" {
 		o.MemoryLimit = s.memory
 	}
-	o.MaxPlans, o.TailRows, o.TransactionMemory = s.plans, s.tail, s.txMemory
+	o.MaxPlans, o.TailRows, o.RequestMemory = s.plans, s.tail, s.requests
 	if s.remote {
 		o.Remote = &linkedRemote{dir: s.dir, pins: map[string]int{}}
 	}

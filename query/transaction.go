@@ -87,9 +87,6 @@ func needsLocks(p parse.Piece) bool {
 	return parse.TransactionWord(p) != "" || p.Locks() || classify.IsDDL(p) || p.FirstWord() == "execute"
 }
 
-// mayHaveReturning reports whether a statement can be a write with a RETURNING clause.
-func mayHaveReturning(p parse.Piece) bool { return p.FirstWord() != "select" && p.ReturnsRows() }
-
 // transact runs the statements of a transaction. They are one entry of the log if they fit.
 // They run again if another client changes a row that the transaction has changed or searched for.
 func (e *Engine) transact(ctx context.Context, x transaction) error {
@@ -100,7 +97,6 @@ func (e *Engine) transact(ctx context.Context, x transaction) error {
 	script := write.Script{
 		Call: x.call, Once: x.once, Number: x.first + 1,
 		Rollback: parse.TransactionWord(x.pieces[x.last]) == parse.RollbackWord,
-		Returns:  slices.ContainsFunc(x.pieces[x.first+1:x.last], mayHaveReturning),
 		Run:      func(tx *write.Transaction) error { return e.runIn(ctx, x, tx) },
 	}
 	err := e.writes.Transact(ctx, script, x.out)

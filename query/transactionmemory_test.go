@@ -2,10 +2,13 @@ package query
 
 import (
 	"fmt"
+	"log/slog"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
@@ -52,46 +55,49 @@ func TestTransactionMemoryEstimate(t *testing.T) {
 	}
 }
 
-// Another transaction holds the whole budget, so each search moves to disk unless its result would differ.
-func TestSearchesCountInTheBudget(t *testing.T) {
+// Another user holds all memory for large requests. Each search waits for it, and then runs once.
+func TestSearchesWaitForMemory(t *testing.T) {
 	t.Parallel()
-	s := (&stack{TB: t, dir: t.TempDir(), version: feature.Latest, txMemory: 2 << 20}).start(1)
-	m, holder := s.migrator("root"), s.migrator("root")
-	m.script(`CREATE TABLE t (id INT PRIMARY KEY, a INT); CREATE TABLE held (id INT PRIMARY KEY); CREATE TABLE copied (id INT PRIMARY KEY)
-		INSERT INTO t SELECT range, 0 FROM range(3000)`)
-	holder.script("BEGIN; INSERT INTO held SELECT * FROM range(5000)")
-	before := s.budget.Used()
-	for _, c := range []struct {
-		sql, key string
-		onDisk   bool
-	}{
-		{sql: "UPDATE t SET a = a + 1", onDisk: true},
-		{sql: "UPDATE t SET a = a + 1", key: "first", onDisk: true},
-		{sql: "UPDATE t SET a = t.a + 1 FROM t u WHERE u.id = t.id RETURNING t.id", onDisk: true},
-		{sql: "MERGE INTO t USING t u ON u.id = t.id WHEN MATCHED THEN UPDATE SET a = u.a + 1", onDisk: true},
-		{sql: "INSERT INTO copied SELECT id FROM t", onDisk: true},
-		{sql: "DELETE FROM copied", onDisk: true},
-		{sql: "BEGIN; UPDATE t SET a = a + 1; COMMIT", onDisk: true},
-		{sql: "BEGIN; UPDATE t SET a = a + 1 WHERE id < 1000; UPDATE t SET a = a + 1 WHERE id >= 1000 AND id < 2000;" +
-			"UPDATE t SET a = a + 1 WHERE id >= 2000; COMMIT", onDisk: true},
-		{sql: "UPDATE t SET a = a WHERE id < 100"},
-		{sql: "UPDATE t SET a = a + 1 RETURNING _offset"},
-		{sql: "UPDATE t SET a = a + 1 RETURNING id", key: "second"},
-		{sql: "BEGIN; UPDATE t SET a = a + 1; DELETE FROM copied RETURNING _offset; COMMIT"},
-		{sql: "BEGIN; UPDATE t SET a = a + 1; COMMIT", key: "third"},
+	monitor := admission.NewMonitor(slog.New(slog.DiscardHandler), nil)
+	budget := admission.NewMemoryBudget(monitor, 1<<20)
+	s := (&stack{TB: t, dir: t.TempDir(), version: feature.Latest, requests: budget}).start(1)
+	m := s.migrator("root")
+	m.script(`CREATE TABLE t (id INT PRIMARY KEY, a INT); CREATE TABLE copied (id INT PRIMARY KEY); INSERT INTO t SELECT range, 0 FROM range(3000)`)
+	for _, sql := range []string{
+		"UPDATE t SET a = a + 1 RETURNING _offset",
+		"UPDATE t SET a = t.a + 1 FROM t u WHERE u.id = t.id",
+		"MERGE INTO t USING t u ON u.id = t.id WHEN MATCHED THEN UPDATE SET a = u.a + 1",
+		"INSERT INTO copied SELECT id FROM t",
+		"DELETE FROM copied WHERE id >= 0",
+		"BEGIN; UPDATE t SET a = a + 1; COMMIT",
+		"BEGIN; UPDATE t SET a = a + 1 WHERE id < 1000; UPDATE t SET a = a + 1 WHERE id >= 1000 AND id < 2000; UPDATE t SET a = a + 1 WHERE id >= 2000; COMMIT",
 	} {
-		first := s.log.Position().Part(1).Index
-		if err := s.Run(as("root"), Request{SQL: c.sql, IdempotencyKey: c.key, Timeout: time.Minute}, new(collect)); err != nil {
-			t.Fatalf("%s: %v", c.sql, err)
+		lane, err := budget.Reserve(as("eve"), 1<<30)
+		s.must(err)
+		spare, err := budget.Reserve(admission.WithLocks(as("eve")), 1<<30)
+		s.must(err)
+		before, done := s.log.Position(), make(chan error, 1)
+		go func() {
+			done <- s.Run(as("root"), Request{SQL: sql, IdempotencyKey: sql[:20] + before.String(), Timeout: time.Minute}, new(collect))
+		}()
+		for !slices.ContainsFunc(monitor.Slowdowns(), func(d admission.Slowdown) bool { return d.Waiting > 0 }) {
+			select {
+			case err := <-done:
+				t.Fatalf("%s has not waited: %v", sql, err)
+			case <-time.After(time.Millisecond):
+			}
 		}
-		if entries := s.log.Position().Part(1).Index - first; entries > 1 != c.onDisk {
-			t.Errorf("%s has taken %d entries of the log", c.sql, entries)
+		m.script("UPDATE t SET a = a WHERE id < 100")
+		spare()
+		lane()
+		if err := <-done; err != nil {
+			t.Fatalf("%s: %v", sql, err)
 		}
-		if used := s.budget.Used(); used != before {
-			t.Fatalf("%s has left %s in the budget", c.sql, used-before)
+		if used, _ := budget.Used(); used != 0 {
+			t.Fatalf("%s has left %d bytes in the budget", sql, used)
 		}
 	}
-	m.script("SELECT min(a), max(a) FROM t => 10 | 10")
+	m.script("SELECT min(a), max(a), (SELECT count(*) FROM copied) FROM t => 5 | 5 | 0")
 }
 
 // The second statement waits for rows that all change meanwhile, and one of them gets another key.

@@ -44,6 +44,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 		SlowStatement:     s.config.Log.SlowStatement,
 		MaxTransactions:   s.config.Limits.Transactions,
 		SpillRows:         s.config.Limits.SpillRows,
+		RequestMemory:     s.memory,
 		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,
 		SequencePeers:     s.cluster.SequencePeers(),

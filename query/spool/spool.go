@@ -7,14 +7,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
-	"syscall"
-
-	"kalamlog.dev/kalam/internal/problem"
 )
 
 const (
@@ -73,16 +68,8 @@ func (s *Spool) sort() {
 func (s *Spool) flush() error { return s.flushWith(s.writeRun) }
 
 func (s *Spool) flushWith(write func() error) error {
-	if s.disk.Room != nil {
-		if err := s.disk.Room(); err != nil {
-			return err
-		}
-	}
-	switch err := write(); {
-	case errors.Is(err, syscall.ENOSPC):
-		return problem.New(problem.DiskFull, "the disk has no room for the temporary data of the statement").Because(err)
-	case err != nil:
-		return fmt.Errorf("write temporary file: %w", err)
+	if err := s.disk.write(write); err != nil {
+		return err
 	}
 	s.data, s.records = s.data[:0], s.records[:0]
 	return nil
@@ -112,16 +99,10 @@ func (s *Spool) writeRun() error {
 }
 
 func (s *Spool) open() (err error) {
-	if s.file != nil {
-		return nil
+	if s.file == nil {
+		s.file, err = s.disk.create()
 	}
-	if err := os.MkdirAll(s.disk.Dir, 0o700); err != nil {
-		return err
-	}
-	if s.file, err = os.CreateTemp(s.disk.Dir, "spool"); err != nil {
-		return err
-	}
-	return os.Remove(s.file.Name())
+	return err
 }
 
 // Each calls f for the records until it fails. The slices are valid during the call.

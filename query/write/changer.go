@@ -244,7 +244,10 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	c.bytes += 2 * row.Row.Size()
 	if !c.stepwise {
 		n := len(c.batch.Mutations)
-		return c.makeRoom(n > maxAtomicRows || c.bytes > maxAtomicBytes || c.lacksMemory(c.table, c.returning, n, c.bytes/2))
+		if err := c.collected.count(n, c.bytes/2); err != nil {
+			return err
+		}
+		return c.makeRoom(n > maxAtomicRows || c.bytes > maxAtomicBytes)
 	}
 	if len(c.batch.Mutations) < maxStepRows && c.bytes+c.expressions < maxStepBytes {
 		return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -39,9 +40,10 @@ type Options struct {
 	Policies     *policy.Engine
 	Sequences    *sequence.Service
 	Budget       *txbudget.Budget
-	Disk         spool.Disk             // for large transactions
-	SpillRows    int                    // see query.Options; may be 0
-	Statements   *prometheus.CounterVec // counts the batches that were written
+	Memory       *admission.MemoryBudget // may be nil
+	Disk         spool.Disk              // for large transactions
+	SpillRows    int                     // see query.Options; may be 0
+	Statements   *prometheus.CounterVec  // counts the batches that were written
 }
 
 // Engine runs the statements that change rows. It is safe for concurrent use.
@@ -132,8 +134,7 @@ type statement struct {
 	blind   bool           // it changes rows by key without having read them
 	inserts bool           // it is an INSERT
 
-	found   searchMemory // outside a transaction
-	counted bool         // lacksMemory has decided whether its rows can move to disk
+	collected *searchMemory // nil unless it counts the rows that it finds
 
 	planned  *catalog.Catalog // set by writable
 	aside    *Spool           // the mutations so far, if it is large

@@ -52,7 +52,6 @@ type inserter struct {
 	records  *kafkarecord.Drafter // of a topic, else nil
 	steps    *writing             // not nil if the rows may be inserted in several steps
 	step     func() error
-	returns  *returning.Clause // may be nil
 }
 
 func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, error) {
@@ -71,9 +70,7 @@ func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, er
 // Insert runs INSERT so that it inserts all rows or none. If the terms allow steps,
 // the rows of a query take several batches.
 func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, insert parse.Insert, out result.Sink) error {
-	s := e.start(st, terms, out)
-	defer s.close(ctx)
-	err := s.conclude(ctx, insert.Returning, s.insert(ctx, insert))
+	err := e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, insert.Returning, s.insert(ctx, insert)) })
 	if problem.Is(err, problem.DuplicateKey) && !insert.Replace {
 		return problem.As(err).WithHint("INSERT ... ON CONFLICT DO UPDATE changes the row that is there")
 	}
@@ -97,7 +94,6 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 	if err != nil {
 		return err
 	}
-	in.returns = ret
 	if s.fires != nil {
 		return in.runFiring(ctx, ret)
 	}
@@ -439,8 +435,10 @@ func (in *inserter) take(values []datum.Value) error {
 	if in.steps != nil && (n >= maxStepRows || in.bytes > maxStepBytes) {
 		return in.step()
 	}
-	lacksMemory := in.steps == nil && in.lacksMemory(in.table, in.returns, len(in.batch.Mutations), in.bytes)
-	return in.makeRoom(n > maxAtomicRows || in.bytes > maxAtomicBytes || lacksMemory)
+	if err := in.collected.count(len(in.batch.Mutations), in.bytes); err != nil {
+		return err
+	}
+	return in.makeRoom(n > maxAtomicRows || in.bytes > maxAtomicBytes)
 }
 
 // End implements result.Sink.

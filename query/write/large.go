@@ -72,7 +72,10 @@ func (s *statement) setAside(b *proposal, ret *returning.Clause) error {
 	if s.aside == nil {
 		s.aside = &Spool{records: s.Disk.New()}
 		s.Interactive().EndStatement() // returns the memory that was reserved for them
-		s.found.release()
+		if s.collected != nil {
+			s.collected.attempt.Release()
+			s.collected = nil
+		}
 	}
 	var others [][]datum.Value
 	if ret != nil {
@@ -93,10 +96,6 @@ func (s *statement) discard() {
 func (s *statement) close(ctx context.Context) {
 	if s.fires.hasBegun() && !s.fires.waits {
 		s.fires.run.Close()
-	}
-	s.found.release()
-	if s.Transaction != nil && s.Interactive() == nil {
-		s.Transaction.found.endStatement()
 	}
 	if s.discard(); s.implicit {
 		s.Interactive().Rollback(ctx)

@@ -52,9 +52,7 @@ type merger struct {
 
 // Merge runs MERGE atomically.
 func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merge parse.Merge, out result.Sink) error {
-	s := e.start(st, terms, out)
-	defer s.close(ctx)
-	return s.conclude(ctx, nil, s.merge(ctx, merge))
+	return e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, nil, s.merge(ctx, merge)) })
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
@@ -269,7 +267,10 @@ func (m *merger) take(values []datum.Value) error {
 	m.batch.Mutations = append(m.batch.Mutations, drafted)
 	m.bytes += len(drafted.Key) + len(drafted.Row) + 64
 	n := len(m.batch.Mutations)
-	if full, err := m.isFull(n, m.bytes, n > maxAtomicRows || m.bytes > maxAtomicBytes || m.lacksMemory(m.table, nil, n, m.bytes)); !full {
+	if err := m.collected.count(n, m.bytes); err != nil {
+		return err
+	}
+	if full, err := m.isFull(n, m.bytes, n > maxAtomicRows || m.bytes > maxAtomicBytes); !full {
 		return err
 	}
 	defer m.reset()

@@ -113,7 +113,7 @@ func (in *inserter) runMoving(ctx context.Context, fresh func() (*inserter, erro
 		if err != nil {
 			return err
 		}
-		next.may, next.returns = in.may, ret
+		next.may = in.may
 		if next.allowed, err = in.policies().Conflicts(ctx, in.Caller, in.table); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -63,19 +64,23 @@ type Script struct {
 	Once     Once
 	Number   int  // of BEGIN among the statements of the request
 	Rollback bool // it ends with ROLLBACK
-	Returns  bool // a write has RETURNING, which can name columns that an interactive transaction refuses
 	// Run runs the statements in a transaction. It passes their errors through Blame.
 	Run func(*Transaction) error
 
-	found *searchMemory
+	memory *admission.Attempt
 }
 
 // Transact runs a script and sends its results to out. If another client changes a row that the
 // transaction has pinned, Transact runs the script again. The error is ErrNeedsTransaction if the script
-// does not fit into one log entry, or into memory.
+// does not fit into one log entry.
 func (e *Engine) Transact(ctx context.Context, s Script, out result.Sink) error {
-	s.found = &searchMemory{pinned: s.Returns || s.Once.Key != ""} // only a batch stores the results for its key
-	defer s.found.release()
+	return e.Memory.Repeat(ctx, func(a *admission.Attempt) error {
+		s.memory = a
+		return e.transact(ctx, s, out)
+	})
+}
+
+func (e *Engine) transact(ctx context.Context, s Script, out result.Sink) error {
 	x, err := e.attempt(ctx, s)
 	if x.lost != nil {
 		x, err = e.retry(ctx, s, x)
@@ -137,6 +142,7 @@ func (e *Engine) runScript(ctx context.Context, s Script) (*Transaction, error) 
 	var err error
 	if changing := policy.Repeat(ctx, func() (valid bool) {
 		x = e.begin(s)
+		x.collected = &searchMemory{attempt: s.memory}
 		valid, err = x.validate(ctx, x.run(ctx, e, s))
 		return valid
 	}); changing != nil {

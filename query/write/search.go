@@ -299,8 +299,10 @@ func (s *searcher) found(values []datum.Value, number int64) error {
 
 // makeRoom sets the found rows aside if they fill a batch.
 func (s *searcher) makeRoom() error {
-	oversized := len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes || s.lacksMemory(s.table, s.result, len(s.rows), s.bytes)
-	if full, err := s.isFull(len(s.rows), s.bytes, oversized); !full {
+	if err := s.collected.count(len(s.rows), s.bytes); err != nil {
+		return err
+	}
+	if full, err := s.isFull(len(s.rows), s.bytes, len(s.rows) > maxAtomicRows || s.bytes > maxAtomicBytes); !full {
 		return err
 	}
 	b := s.batch()

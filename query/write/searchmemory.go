@@ -1,58 +1,53 @@
 package write
 
 import (
-	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/txbudget"
-	"kalamlog.dev/kalam/query/write/returning"
+	"context"
+
+	"kalamlog.dev/kalam/internal/admission"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/result"
 )
 
-// uncountedBytes is the memory that the rows of a search may use without an account.
-const uncountedBytes = 1 << 20
+// errLacksMemory ends a search, which starts again when it has more memory.
+var errLacksMemory = problem.New(problem.Overloaded, "other requests hold the memory; nothing was written")
 
 // searchMemory counts the rows that a statement or a script has found, outside an interactive
-// transaction. The rows that a request brings are counted with its text; see package admission.
+// transaction. The rows that a request brings are counted with its text.
 type searchMemory struct {
-	account *txbudget.Account // nil below uncountedBytes
-	earlier int               // bytes of the earlier statements of a script
+	attempt *admission.Attempt
+	earlier int // bytes of the earlier statements of a script
 	current int
-	pinned  bool // the script would have another result on disk
 }
 
-// endStatement records that the rows of the current statement remain until the script ends.
-func (m *searchMemory) endStatement() { m.earlier, m.current = m.earlier+m.current, 0 }
-
-// release returns all memory. m may be nil.
-func (m *searchMemory) release() {
+// count records the rows that the current statement has found so far. m may be nil.
+func (m *searchMemory) count(rows, bytes int) error {
 	if m == nil {
-		return
-	}
-	if m.account != nil {
-		m.account.Set(0)
-	}
-	m.earlier, m.current = 0, 0
-}
-
-// lacksMemory counts the rows that a search of t has found so far, and reports whether they must move to
-// disk. They are only counted if that would change the result of the statement. ret may be nil.
-func (s *statement) lacksMemory(t *catalog.Table, ret *returning.Clause, rows, bytes int) bool {
-	if s.aside != nil || s.Interactive() != nil {
-		return false
-	}
-	m := &s.found
-	if s.Transaction != nil {
-		m = s.Transaction.found
+		return nil
 	}
 	m.current = rowMemory(rows, bytes)
-	if m.earlier+m.current <= uncountedBytes {
-		return false
+	if !m.attempt.Fits(m.earlier + m.current) {
+		return errLacksMemory
 	}
-	if m.account == nil {
-		m.account = s.Budget.Open(&s.Caller)
+	return nil
+}
+
+// runSearching runs a statement that may search for its rows.
+func (e *Engine) runSearching(ctx context.Context, st call.Statement, terms Terms, out result.Sink, run func(*statement) error) error {
+	once := func(m *searchMemory) error {
+		s := e.start(st, terms, out)
+		defer s.close(ctx)
+		s.collected = m
+		return run(s)
 	}
-	if !s.counted {
-		sameResult := ret == nil || s.Once.Key == "" && ret.CheckUncommitted() == nil
-		m.account.Exempt = m.pinned || !sameResult || t.Topic != nil || t.IsQueue() || !s.canSpill()
-		s.counted = true
+	if x := terms.Transaction; x != nil {
+		if m := x.collected; m != nil {
+			m.earlier, m.current = m.earlier+m.current, 0
+		}
+		return once(x.collected)
 	}
-	return m.account.Reserve(m.earlier+m.current) != nil
+	if terms.Steps { // an earlier step cannot be repeated, and each is small
+		return once(nil)
+	}
+	return e.Memory.Repeat(ctx, func(a *admission.Attempt) error { return once(&searchMemory{attempt: a}) })
 }

@@ -36,7 +36,7 @@ type Transaction struct {
 	written  int // size of the rows and expressions in changes, in bytes
 
 	interactive *Interactive  // nil for a Script
-	found       *searchMemory // nil for an Interactive
+	collected   *searchMemory // nil for an Interactive
 	target      log.TableID   // of its last write, even if that has changed nothing
 
 	permits []*policy.Permit // of its statements
@@ -49,10 +49,9 @@ type Transaction struct {
 
 func (e *Engine) begin(s Script) *Transaction {
 	b := s.Once.Batch(s.Call)
-	s.found.release() // of an earlier attempt
 	return &Transaction{
 		changes: access.NewPending(&b, e.Materializer, s.Call.Now), caller: s.Call.Caller, policies: e.Policies, state: e.Materializer,
-		actor: s.Call.Actor, catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}}, planned: e.Materializer.Catalog(), found: s.found,
+		actor: s.Call.Actor, catchUp: s.Call.CatchUp, begin: s.Number, results: []heldResult{{}}, planned: e.Materializer.Catalog(),
 	}
 }
 

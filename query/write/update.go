@@ -27,9 +27,7 @@ const (
 // when the batch is applied: a row that no longer fulfils it is not changed. If the terms allow
 // steps, many rows take several batches.
 func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, update parse.Update, out result.Sink) error {
-	s := e.start(st, terms, out)
-	defer s.close(ctx)
-	return s.conclude(ctx, update.Returning, s.update(ctx, update))
+	return e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, update.Returning, s.update(ctx, update)) })
 }
 
 func (s *statement) update(ctx context.Context, st parse.Update) error {
@@ -67,9 +65,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 
 // Delete runs DELETE. It finds and changes rows as Update does.
 func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, remove parse.Delete, out result.Sink) error {
-	s := e.start(st, terms, out)
-	defer s.close(ctx)
-	return s.conclude(ctx, remove.Returning, s.delete(ctx, remove))
+	return e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, remove.Returning, s.delete(ctx, remove)) })
 }
 
 func (s *statement) delete(ctx context.Context, st parse.Delete) error {
