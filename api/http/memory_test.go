@@ -1,19 +1,22 @@
 package http
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
-	"time"
+
+	"github.com/tidwall/gjson"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // newScarceStack returns a stack with 8 MiB for its requests, and a table t.
@@ -134,19 +137,59 @@ func TestSocketsSlowDownWithoutMemory(t *testing.T) {
 	awaitFreeMemory(t, b)
 }
 
-func TestLargeSocketResponsesCountInTheBudget(t *testing.T) {
+// The responses are larger than the budget and the socket buffers, and nobody reads them at first.
+func TestStalledSocketsHoldNoMemory(t *testing.T) {
 	t.Parallel()
 	s, b := newScarceStack(t)
-	const size = 16 << 20 // more than the socket buffers
-	c := s.dial(t)
-	c.send(`{"type": "sql", "id": "1", "body": {"sql": "SELECT repeat('x', 1024) FROM range(%d)"}}`, size>>10)
-	for used := int64(0); used < size; used, _ = b.Used() {
-		if !clock.Sleep(t.Context(), time.Millisecond) {
-			t.Fatal("the response is not counted")
+	const rows = 16 << 10
+	stalled := s.dial(t)
+	stalled.send(`{"type": "sql", "id": "1", "body": {"sql": "SELECT range, repeat('x', 1024) FROM range(%d) ORDER BY 1"}}`, rows)
+	release := takeLargeLanes(t, b)
+	m := stalled.next("1", "")
+	release()
+	got := gjson.GetBytes(m.Body, "results.0.rows.#.0").Array()
+	if m.Status != http.StatusOK || len(got) != rows {
+		t.Fatalf("status %d with %d rows: %.200s", m.Status, len(got), m.Body)
+	}
+	for i, n := range got {
+		if n.Int() != int64(i) {
+			t.Fatalf("row %d is %s", i, n)
 		}
 	}
-	if m := c.next("1", ""); m.Status != http.StatusOK || len(m.Body) < size {
-		t.Errorf("status %d with %d bytes", m.Status, len(m.Body))
+}
+
+// Each upload needs more than the budget, and stops before its last byte until all have begun.
+func TestSlowUploadsHoldNoMemory(t *testing.T) {
+	t.Parallel()
+	s, b := newScarceStack(t)
+	var last []*io.PipeWriter
+	var uploads sync.WaitGroup
+	for n := range 3 {
+		path, body := "/v1/tables/default/t/rows?atomic=true", fmt.Sprintf(`{"id": %d, "s": "%s"}`, n, strings.Repeat("x", 3<<20))
+		if n == 0 {
+			path, body = "/v1/sql", fmt.Sprintf(`{"sql": "INSERT INTO t VALUES (0, $1)", "params": ["%s"]}`, strings.Repeat("x", 3<<20))
+		}
+		in, out := io.Pipe()
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+path, in)
+		must(t, err)
+		r.ContentLength, last = int64(len(body))+1, append(last, out)
+		uploads.Go(func() {
+			reply, err := http.DefaultClient.Do(r)
+			if err != nil || reply.Body.Close() != nil || reply.StatusCode != http.StatusOK {
+				t.Errorf("upload %d: %v, %v", n, reply, err)
+			}
+		})
+		_, err = io.WriteString(out, body)
+		must(t, err)
 	}
+	s.write("/v1/tables/default/t/rows", `{"id": -1, "s": "`+strings.Repeat("x", 200<<10)+`"}`)
 	awaitFreeMemory(t, b)
+	for _, out := range last {
+		_, err := io.WriteString(out, "\n")
+		must(t, errors.Join(err, out.Close()))
+	}
+	uploads.Wait()
+	if got := first(s.sql(`SELECT sum(length(s)) FROM t WHERE id >= 0`)); got != strconv.Itoa(9<<20) {
+		t.Errorf("the rows have %s bytes", got)
+	}
 }

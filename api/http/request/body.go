@@ -160,6 +160,8 @@ func (s *Reader) Buffer(c echo.Context, limit int64) (raw []byte, release func()
 		return nil, nil, err
 	}
 	defer done()
+	in, discard := s.Receive(c.Request(), in)
+	defer discard()
 	memory := s.NewInput(ctx)
 	raw, _, err = memory.ReadAll(ctx, in, c.Request().ContentLength)
 	if err == nil && s.Clock.Now().Sub(began) > slowBody {

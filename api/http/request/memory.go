@@ -1,7 +1,10 @@
 package request
 
 import (
+	"bytes"
 	"context"
+	"io"
+	"net/http"
 
 	"kalamlog.dev/kalam/internal/admission"
 )
@@ -31,3 +34,30 @@ func (s *Reader) Reserve(ctx context.Context, bytes int64) (release func(), err 
 	defer cancel()
 	return s.Memory.Reserve(ctx, bytes)
 }
+
+// largestUnspooled is the length up to which a body goes to memory as it arrives.
+const largestUnspooled = 512 << 10
+
+// Receive returns a reader of the same bytes as body, which is that of r. It first copies a long body to
+// disk, so that a request that needs all of it holds no memory while its client is slow. If the disk has no
+// room, the rest is read later. done must be called.
+func (s *Reader) Receive(r *http.Request, body io.Reader) (_ io.Reader, done func()) {
+	if r.ContentLength <= largestUnspooled || IsBuffered(r.Context()) {
+		return body, func() {}
+	}
+	file, buf := s.Disk.NewFile(), make([]byte, 64<<10)
+	for {
+		n, err := body.Read(buf)
+		if err != nil {
+			body = failingReader{err}
+		}
+		if err != nil || file.Append(buf[:n]) != nil {
+			return io.MultiReader(file.Reader(), bytes.NewReader(buf[:n]), body), file.Close
+		}
+	}
+}
+
+// failingReader repeats the end of a body.
+type failingReader struct{ err error }
+
+func (r failingReader) Read([]byte) (int, error) { return 0, r.err }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
 )
@@ -25,6 +26,7 @@ type Reader struct {
 	Auth          *auth.Service
 	Quotas        *quota.Quotas
 	Memory        *admission.MemoryBudget
+	Disk          spool.Disk
 	Clock         clock.Clock
 	ClientTimeout time.Duration // how long a client may send nothing
 }

@@ -5,11 +5,27 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/labstack/echo/v4"
+
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/service/ingest"
 )
+
+// uploadBody returns the body of a request with rows. An atomic upload holds all of them, so it starts when
+// they have arrived.
+func (s *Handler) uploadBody(c echo.Context, atomic bool) (io.Reader, func(), error) {
+	body, done, err := s.Reader.Body(c, s.Reader.BodyLimit(c.Request().Context(), s.MaxBody))
+	if err != nil || !atomic {
+		return body, done, err
+	}
+	body, discard := s.Reader.Receive(c.Request(), body)
+	return body, func() {
+		discard()
+		done()
+	}, nil
+}
 
 // uploadMemory returns the Input that counts the rows of a request as they arrive. If they have all
 // arrived already, it reserves their memory at once instead.

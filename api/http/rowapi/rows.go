@@ -111,7 +111,7 @@ func (s *Handler) newLoader(c echo.Context) (in *ingest.Loader, done func(), err
 	if err != nil {
 		return nil, nil, err
 	}
-	body, closeBody, err := s.Reader.Body(c, s.Reader.BodyLimit(c.Request().Context(), s.MaxBody))
+	body, closeBody, err := s.uploadBody(c, atomic)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -13,8 +13,8 @@ import (
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/http/rowapi"
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/spool"
 )
 
 // Limits of POST /v1/writes.
@@ -101,15 +101,18 @@ func (s *Handler) relay(ctx context.Context, outer *http.Request, m *wire.Socket
 	return append(appendSession(bytes.TrimSuffix(reply.buf, []byte("\n")), reply.header), '}'), nil
 }
 
+// largestInMemory is the number of bytes beyond which a response waits for its client on disk.
+const largestInMemory = 256 << 10
+
 // socketReply collects an HTTP response as a wire.SocketAnswer without its closing brace. A
 // response that outgrows a buffer waits for largeSlot, so a connection holds at most one large
 // response.
 type socketReply struct {
-	largeSlot chan struct{}           // held while the response is large
-	limit     int64                   // maximum size in bytes
-	ctx       context.Context         // the connection's context
-	budget    *admission.MemoryBudget // may be nil
-	memory    *admission.Input        // holds a large response
+	largeSlot chan struct{}   // held while the response is large
+	limit     int64           // maximum size in bytes
+	ctx       context.Context // the connection's context
+	head      *spool.File     // takes what precedes buf in a large response; nil: buf has all
+	spooled   int64           // bytes in head
 	id        string
 	header    http.Header
 	buf       []byte
@@ -149,31 +152,28 @@ func (w *socketReply) Write(p []byte) (int, error) {
 	if !w.large && len(w.buf)+len(p) > response.BufferBytes {
 		select {
 		case w.largeSlot <- struct{}{}:
-			w.large, w.memory = true, w.budget.NewInput(w.ctx, admission.DeadlockPatience)
+			w.large = true
 		case <-w.ctx.Done():
 			w.failed = w.ctx.Err()
 			return 0, w.failed
 		}
 	}
-	if int64(len(w.buf)+len(p)) > w.limit {
+	if w.spooled+int64(len(w.buf)+len(p)) > w.limit {
 		w.failed = problem.New(problem.BodyTooLarge, "the answer is larger than %d bytes", w.limit).
 			WithHint("ask for fewer rows, or by POST /v1/sql, which streams them; statements that change something may have been done")
 		w.buf = nil
 		return 0, w.failed
 	}
-	if w.memory.Add(w.ctx, int64(len(p))) != nil { // its error would claim that nothing was written
-		w.failed = problem.New(problem.OutOfMemory, "other requests hold the memory for the answer").
-			WithHint("ask by POST /v1/sql, which streams the rows; statements that change something may have been done")
-		w.buf = nil
-		return 0, w.failed
+	if w.head != nil && len(w.buf) > largestInMemory && w.head.Append(w.buf) == nil { // a full disk must not end reads
+		w.spooled, w.buf = w.spooled+int64(len(w.buf)), w.buf[:0]
 	}
 	w.buf = append(w.buf, p...)
 	return len(p), nil
 }
 
-// free releases largeSlot and the memory if the response holds them.
+// free releases largeSlot and the file if the response holds them.
 func (w *socketReply) free() {
-	w.memory.Close()
+	w.head.Close()
 	if w.large {
 		<-w.largeSlot
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
 
@@ -202,7 +203,7 @@ func (k *socket) Explain(err error) error {
 
 // relay waits for the ticket, passes the request to the HTTP route for path and sends the response.
 func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t writeorder.Ticket, path string) {
-	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: k.large, limit: k.handler.MaxAnswer, budget: k.handler.Reader.Memory}
+	reply := &socketReply{ctx: ctx, id: m.ID, largeSlot: k.large, limit: k.handler.MaxAnswer, head: k.handler.Reader.Disk.NewFile()}
 	defer reply.free()
 	answer, err := func() ([]byte, error) {
 		defer t.Done()
@@ -218,7 +219,11 @@ func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t writeorder.
 	if err != nil {
 		answer = k.refusal(m.ID, err)
 	}
-	_ = k.send(answer) // a failed send aborts the connection
+	var head io.Reader
+	if err == nil && reply.spooled > 0 {
+		head = reply.head.Reader()
+	}
+	_ = k.sendParts(head, answer, false) // a failed send aborts the connection
 }
 
 // readRow serves a key read. Most reads take no longer than a handoff to another goroutine, so it

@@ -312,12 +312,15 @@ func (k *socket) send(message []byte) error { return k.SendCorked(message, false
 
 // SendCorked is like send, but may buffer the message if more is set. The caller must then send
 // another message or flush soon.
-func (k *socket) SendCorked(message []byte, more bool) error {
+func (k *socket) SendCorked(message []byte, more bool) error { return k.sendParts(nil, message, more) }
+
+// sendParts is SendCorked for a message that begins with head, unless that is nil.
+func (k *socket) sendParts(head io.Reader, message []byte, more bool) error {
 	k.senders.Add(1)
 	k.writing.Lock()
 	defer k.writing.Unlock()
 	k.tcp.Expect(k.senders.Add(-1) > 0 || more)
-	err := k.write(message)
+	err := k.write(head, message)
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			k.handler.Metrics.CutOff(metrics.Slow)
@@ -327,14 +330,19 @@ func (k *socket) SendCorked(message []byte, more bool) error {
 	return err
 }
 
-func (k *socket) write(message []byte) error {
+func (k *socket) write(head io.Reader, message []byte) error {
 	ctx := context.Background() // deadlines are set on the connection
-	if len(message) <= response.BufferBytes {
+	if head == nil && len(message) <= response.BufferBytes {
 		return k.conn.Write(ctx, websocket.MessageText, message)
 	}
 	w, err := k.conn.Writer(ctx, websocket.MessageText)
 	if err != nil {
 		return fmt.Errorf("begin message: %w", err)
+	}
+	if head != nil {
+		if _, err := io.Copy(w, head); err != nil {
+			return fmt.Errorf("write message: %w", err)
+		}
 	}
 	for len(message) > 0 {
 		n := min(len(message), response.BufferBytes)
