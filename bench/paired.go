@@ -104,7 +104,10 @@ func pairedWorks(ctx context.Context) []pairedWork {
 		return t.post(pairedPath, fmt.Appendf(nil, "[%s]", bytes.Join(rows, []byte(","))))
 	}
 	return []pairedWork{
-		{"write", 1, write}, {"write", 64, write}, {"key read", 64, read("")}, {"latest key read", 64, read("?at_least=latest")},
+		{"write", 1, write},
+		{"write", 64, write},
+		{"key read", 64, read("")},
+		{"latest key read", 64, read("?at_least=latest")},
 		{"bulk load", 4, load},
 		{"transaction", 8, statement("BEGIN; SELECT n FROM bench.counters WHERE id = 1 FOR SHARE; UPDATE bench.counters SET n = n + 1 WHERE id = 2; COMMIT")},
 		{"GROUP BY", 2, statement("SELECT id % 10, sum(n) FROM bench.counters GROUP BY 1")},
