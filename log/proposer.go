@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/internal/metrics"
@@ -181,7 +182,7 @@ func (p *proposer) await(ctx context.Context, w *proposal) (Receipt, error) {
 	p.mu.Lock()
 	w.repeatable = false
 	p.mu.Unlock()
-	for errors.Is(context.Cause(ctx), context.DeadlineExceeded) && p.applies(stallTime) {
+	for errors.Is(context.Cause(ctx), context.DeadlineExceeded) && p.applies(max(stallTime, admission.StallOf(ctx))) {
 		select {
 		case a := <-w.answer:
 			return a.Receipt, a.Err

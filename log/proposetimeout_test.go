@@ -1,6 +1,7 @@
 package log
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/lni/dragonboat/v4"
 
+	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/internal/metrics"
@@ -57,5 +59,26 @@ func TestEntryThatNobodyCommits(t *testing.T) {
 	if _, err := p.propose(testContext(t), []byte("batch"), ProposeOptions{}); !problem.Is(err, problem.Timeout) ||
 		!problem.HasReason(err, problem.OutcomeUnknown) || !errors.Is(err, dragonboat.ErrTimeout) {
 		t.Errorf("the entry: %v", err)
+	}
+}
+
+// The group has applied nothing for a second when the deadline of an admitted write passes.
+func TestLateWriterOutwaitsAStall(t *testing.T) {
+	t.Parallel()
+	for stall, wantUnknown := range map[time.Duration]bool{0: true, time.Minute: false} {
+		w := &proposal{answer: make(chan Answer, 1), encoded: make(chan struct{})}
+		close(w.encoded)
+		p := &proposer{applies: func(lately time.Duration) bool {
+			if lately > time.Second {
+				w.answer <- Answer{}
+			}
+			return lately > time.Second
+		}}
+		ctx, cancel := context.WithTimeout(admission.WithRequest(t.Context(), &admission.Request{Stall: stall}), 0)
+		_, err := p.await(ctx, w)
+		cancel()
+		if problem.HasReason(err, problem.OutcomeUnknown) != wantUnknown {
+			t.Errorf("with a stall of %v: %v", stall, err)
+		}
 	}
 }

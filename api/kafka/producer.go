@@ -25,6 +25,9 @@ const (
 	leastTimeout   = time.Second      // Kafka writes a batch however short the timeout is
 	defaultTimeout = 30 * time.Second // of a request that has none
 	silentTimeout  = time.Hour        // with acks=0, the client neither waits nor retries
+	// longestStall exceeds the pauses of an overloaded Raft group. A producer repeats records after any
+	// timeout, so a late answer is better than none.
+	longestStall = 5 * time.Second
 	// hangUpGrace is how long the records of a client that has disconnected may still wait. After that
 	// they are dropped, because the client sends them again.
 	hangUpGrace = 250 * time.Millisecond
@@ -56,7 +59,7 @@ func outlive(ctx context.Context) (_ context.Context, end func()) {
 // client wants no response.
 func (s *Server) serveProduce(ctx context.Context, p *peer, q *kmsg.ProduceRequest) (kmsg.Response, error) {
 	p.wait = s.countProduced(ctx, q)
-	life, request := p.writes, &admission.Request{}
+	life, request := p.writes, &admission.Request{Stall: longestStall}
 	if q.Acks == 0 { // such a client may have left long ago
 		life = s.writes
 	}

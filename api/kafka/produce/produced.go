@@ -57,6 +57,9 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 			r.ErrorCode, r.ErrorMessage = errcode.InvalidRecord, new(bad.Error())
 			bad.enter(r)
 		}
+		if p.header.ProducerID < 0 && problem.HasReason(err, problem.OutcomeUnknown) {
+			p.s.o.Logger.Warn("kafka: a producer may repeat records that were written", "topic", p.topic.Name, "partition", p.part.Partition, "error", err)
+		}
 		if r.ErrorCode == errcode.UnknownServer {
 			p.s.o.Logger.Error("kafka: produce failed", "topic", p.topic.Name, "partition", p.part.Partition, "error", err)
 		}
