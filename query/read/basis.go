@@ -84,6 +84,16 @@ func (b *Basis) IsStale() bool {
 		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return b.engine.Materializer.Readiness().ViewFailure(t) != nil })
 }
 
+// Following returns b for the rows of another caller's execution, whose basis is other.
+func (b *Basis) Following(other *Basis) *Basis {
+	if b.removals == other.removals && b.purges == other.purges {
+		return b
+	}
+	next := *b
+	next.removals, next.purges = other.removals, other.purges
+	return &next
+}
+
 // IsWhole reports whether no materialized view of the query has a partial result at a position.
 func (b *Basis) IsWhole(at log.Position) bool {
 	return !slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return !b.engine.Materializer.Readiness().WasWhole(t.ID, at) })

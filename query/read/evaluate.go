@@ -33,6 +33,7 @@ type LiveQuery struct {
 	Translated bool          // see call.Call
 	Timeout    time.Duration // of each execution; 0: the engine's
 	Memory     size.Bytes    // of each execution; 0: the engine's
+	Sharing    Sharing
 }
 
 // Evaluation describes one execution of a live query.
@@ -47,6 +48,8 @@ type Evaluation struct {
 	PolicyReads         []*readset.Read
 	BoundAfter, BoundBy log.Position
 
+	Verdicts *Verdicts // nil unless other callers can share the execution
+
 	Scanned bool          // DuckDB has run the query
 	Cost    time.Duration // the processor time; it is also set after an error
 }
@@ -58,7 +61,7 @@ type Moment struct {
 }
 
 // Evaluate is like Run for a live query. out.Begin may be called again, and then discards the rows.
-func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Moment, out result.Sink) (ev Evaluation, err error) {
+func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Moment, sharing Sharing, out result.Sink) (ev Evaluation, err error) {
 	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
 		return ev, err
 	}
@@ -69,10 +72,34 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 			return ev, err
 		}
 	}
-	x := evaluator{engine: e, statement: st, plan: p, out: out}
+	x := evaluator{engine: e, statement: st, plan: p, sharing: sharing, out: out}
 	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
 	if err = explainLag(x.run(ctx, at)); err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
+	}
+	return x.Evaluation, err
+}
+
+// Agree compares the caller with the verdicts of another's execution. If they agree, it returns the caller's
+// Basis and the reads of its policies, and the caller may see that execution's rows while these hold.
+// Otherwise Basis is nil.
+func (e *Engine) Agree(ctx context.Context, st call.Statement, p *Plan, v *Verdicts) (ev Evaluation, err error) {
+	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
+		return ev, err
+	}
+	x := evaluator{engine: e, statement: st, plan: p}
+	x.Cost = cputime.OfGoroutine(func() {
+		var r shortRead
+		began := e.Log.Position()
+		if err = e.prepareShort(ctx, st.Call, p, nil, &r); err == nil {
+			err = x.begin(ctx, began, began, r.policies)
+		}
+		if err == nil && r.agrees(p, v) {
+			x.Basis = x.basis(0, 0)
+		}
+	})
+	if _, unsupported := errors.AsType[*exec.Fallback](err); unsupported {
+		err = nil
 	}
 	return x.Evaluation, err
 }
@@ -102,6 +129,7 @@ type evaluator struct {
 	engine    *Engine
 	statement call.Statement
 	plan      *Plan
+	sharing   Sharing
 	out       result.Sink
 	catalog   *catalog.Catalog // with which the query was planned and authorized
 	rewound   bool             // see Basis
@@ -110,7 +138,13 @@ type evaluator struct {
 // run executes the query, and measures its cost.
 func (x *evaluator) run(ctx context.Context, at Moment) error {
 	err := x.plan.align.Read(ctx, func() (err error) {
-		x.Cost += cputime.OfGoroutine(func() { err = x.fromState(ctx, at) })
+		x.Cost += cputime.OfGoroutine(func() {
+			err = x.fromState(ctx, at)
+			if _, failed := errors.AsType[*exec.Fallback](err); failed && x.sharing == SameRows {
+				x.sharing = SameConditions
+				err = x.fromState(ctx, at)
+			}
+		})
 		return err
 	})
 	if _, x.Scanned = errors.AsType[*exec.Fallback](err); !x.Scanned {
@@ -152,6 +186,10 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 		return err
 	}
 	x.Reads = r.recordReads()
+	var verdicts *Verdicts
+	if x.sharing != Unshared {
+		verdicts, r.tentative = r.recordVerdicts(x.plan, x.sharing), x.sharing == SameRows
+	}
 	if err := r.runOnView(ctx, x.plan); err != nil {
 		return x.statement.Locate(err)
 	}
@@ -159,6 +197,9 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 	columns, err := e.columnsOf(ctx, x.statement, x.plan, r.variant)
 	if err != nil {
 		return fallback("DuckDB rejects it")
+	}
+	if !r.rewound { // which depends on the tables of the caller's policies
+		x.Verdicts = verdicts
 	}
 	return r.send(columns, x.out, "")
 }

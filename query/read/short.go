@@ -23,9 +23,10 @@ import (
 // shortRead is one execution of a query by package exec.
 type shortRead struct {
 	*variant
-	env      exec.Env
-	policies []*policy.Bound
-	rewound  bool
+	env       exec.Env
+	policies  []*policy.Bound
+	rewound   bool
+	tentative bool // a fallback says nothing about later executions
 	exec.Result
 }
 
@@ -92,8 +93,12 @@ func (r *shortRead) runNow(ctx context.Context, p *Plan) (err error) {
 
 // runOnView runs the query on env.View.
 func (r *shortRead) runOnView(ctx context.Context, p *Plan) (err error) {
+	run := r.program.Run
+	if r.tentative {
+		run = r.program.Attempt
+	}
 	if err = r.rewind(ctx, p); err == nil {
-		r.Result, err = r.program.Run(ctx, r.env)
+		r.Result, err = run(ctx, r.env)
 	}
 	if errors.Is(err, storage.ErrStale) {
 		return errNoSnapshot
