@@ -110,6 +110,7 @@ func (s *Server) openSubscriptions(context.Context) error {
 		Scheduler:    s.scheduler,
 		Select:       s.engine.Select,
 		Evaluate:     s.engine.Evaluate,
+		Agree:        s.engine.Agree,
 		UserCores:    float64(s.config.Limits.UserLiveCPU*runtime.GOMAXPROCS(0)) / 100,
 		Writer:       s.core.writer,
 		Logger:       s.logger.With("part", "subscribe"),

@@ -58,6 +58,8 @@ type Options struct {
 
 	// Evaluate runs the queries that cannot be maintained incrementally. If it is nil, they are rejected.
 	Evaluate rerun.Evaluator
+	// Agree lets users who see the same rows share those executions. It may be nil.
+	Agree rerun.Comparer
 	// UserCores limits the processor time of one user's executions, as a number of cores; default 1.
 	UserCores float64
 

@@ -73,7 +73,7 @@ func New(o Options) *Registry {
 		BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Memory: o.Memory, Progress: o.Progress,
 	})
 	r.reruns = rerun.New(rerun.Options{
-		Log: l, Materializer: m, Evaluate: o.Evaluate, Registerer: o.Registerer, Watches: r.watches,
+		Log: l, Materializer: m, Evaluate: o.Evaluate, Agree: o.Agree, Registerer: o.Registerer, Watches: r.watches,
 		ResultBytes: o.ResultBytes, Memory: o.Memory, UserCores: o.UserCores, Progress: o.Progress,
 	})
 	r.visibility = &visibility.Evaluator{

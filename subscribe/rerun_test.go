@@ -33,6 +33,9 @@ type sqlRig struct {
 	scans  atomic.Int64
 	before atomic.Pointer[func()] // is called before each execution
 	cost   atomic.Int64           // of each execution
+
+	agreements atomic.Int64
+	unshared   atomic.Bool // no user agrees with another
 }
 
 func newSQLRig(t *testing.T, o Options) *sqlRig {
@@ -48,6 +51,14 @@ func newSQLRig(t *testing.T, o Options) *sqlRig {
 			r.scans.Add(1)
 		}
 		ev.Cost = time.Duration(r.cost.Load())
+		return ev, err
+	}
+	o.Agree = func(ctx context.Context, q *read.LiveQuery, c identity.Caller, v *read.Verdicts) (read.Evaluation, error) {
+		ev, err := r.engine.Agree(ctx, q, c, v)
+		if r.agreements.Add(1); r.unshared.Load() {
+			ev.Basis = nil
+		}
+		ev.Cost = 0
 		return ev, err
 	}
 	r.rig = newStoringRig(t, o)

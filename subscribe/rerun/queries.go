@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/net/remote"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/metric"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/read"
@@ -29,12 +30,16 @@ import (
 // Evaluator is query.Engine.Evaluate.
 type Evaluator func(context.Context, *read.LiveQuery, identity.Caller, read.Moment, result.Sink) (read.Evaluation, error)
 
-// Options configures Queries. Only Registerer and Memory may be zero.
+// Comparer is query.Engine.Agree.
+type Comparer func(context.Context, *read.LiveQuery, identity.Caller, *read.Verdicts) (read.Evaluation, error)
+
+// Options configures Queries. Only Agree, Registerer and Memory may be zero.
 type Options struct {
 	Log          *changelog.Log
 	Materializer *materializer.Materializer
 	Watches      *watch.Hub
 	Evaluate     Evaluator
+	Agree        Comparer // nil: callers share no executions
 	Registerer   prometheus.Registerer
 	Memory       *admission.MemoryBudget
 	ResultBytes  int           // memory limit of one result
@@ -48,11 +53,12 @@ type Queries struct {
 	snapshots snapshots
 	jobs      sync.WaitGroup
 
-	runs        *prometheus.CounterVec
-	cost, delay prometheus.Counter
+	runs                   *prometheus.CounterVec
+	cost, delay, adoptions prometheus.Counter
 
 	mu        sync.Mutex
 	queries   map[queryKey]*query
+	crowds    map[statementKey]*crowd
 	users     map[userKey]*user
 	idle      list.List // of the queries without references, oldest first
 	idleBytes int
@@ -82,11 +88,16 @@ func keyOf(c *identity.Caller) callerKey {
 	return k
 }
 
-// queryKey is equal for the subscribers that can share executions.
-type queryKey struct {
-	callerKey
+// statementKey identifies what a subscriber has requested.
+type statementKey struct {
 	sql, namespace, params string
 	translated             bool
+}
+
+// queryKey is equal for the subscribers that always have the same result.
+type queryKey struct {
+	callerKey
+	statementKey
 }
 
 // New returns an empty Queries, which must be closed.
@@ -94,10 +105,11 @@ func New(o Options) *Queries {
 	f := metric.New(o.Registerer, "kalam_subscribe_")
 	return &Queries{
 		options: o, snapshots: snapshots{state: o.Materializer},
-		queries: map[queryKey]*query{}, users: map[userKey]*user{},
-		runs:  f.Counters("reruns_total", "Executions of live queries that are not maintained incrementally.", "path"),
-		cost:  f.Counter("rerun_seconds_total", "Processor time charged for those executions."),
-		delay: f.Counter("rerun_delay_seconds_total", "Time that they have waited because of limits.user_live_cpu."),
+		queries: map[queryKey]*query{}, crowds: map[statementKey]*crowd{}, users: map[userKey]*user{},
+		runs:      f.Counters("reruns_total", "Executions of live queries that are not maintained incrementally.", "path"),
+		adoptions: f.Counter("rerun_shared_total", "Results of such queries that were taken from the execution of another user."),
+		cost:      f.Counter("rerun_seconds_total", "Processor time charged for those executions."),
+		delay:     f.Counter("rerun_delay_seconds_total", "Time that they have waited because of limits.user_live_cpu."),
 	}
 }
 
@@ -114,13 +126,17 @@ func (qs *Queries) Close() {
 
 // acquire returns a reference to the query that a caller requests.
 func (qs *Queries) acquire(r *read.LiveQuery, caller *identity.Caller) *query {
-	key := queryKey{keyOf(caller), r.Piece.Text(), r.Namespace, compiled.ParamsKey(r.Params), r.Translated}
+	key := queryKey{keyOf(caller), statementKey{r.Piece.Text(), r.Namespace, compiled.ParamsKey(r.Params), r.Translated}}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q := qs.queries[key]
 	if q == nil {
 		q = &query{node: qs, key: key, pace: budget{cores: qs.options.UserCores / 2}, turn: make(semaphore, 1), changed: make(chan struct{})}
-		qs.queries[key] = q
+		if q.crowd = qs.crowds[key.statementKey]; q.crowd == nil {
+			q.crowd = &crowd{tags: map[log.Tag]int{}}
+		}
+		qs.queries[key], qs.crowds[key.statementKey] = q, q.crowd
+		q.crowd.queries++
 	}
 	qs.holdLocked(q)
 	return q
@@ -210,7 +226,12 @@ func (qs *Queries) evictLocked(before time.Time) {
 		qs.holdLocked(q)
 		delete(qs.queries, q.key)
 		if v, _ := q.current(); v != nil {
-			v.watch.Close()
+			v.unwatch()
+			q.crowd.retag(v.tag, 0)
+		}
+		q.leaveParty()
+		if q.crowd.queries--; q.crowd.queries == 0 {
+			delete(qs.crowds, q.key.statementKey)
 		}
 	}
 }

@@ -4,27 +4,28 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/internal/admission"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 // query is shared by the subscribers with one queryKey.
 type query struct {
-	node *Queries
-	key  queryKey
-	pace budget       // leaves a part of the user's budget to other queries
-	turn semaphore    // is held during an execution
-	cost atomic.Int64 // of the last execution
+	node  *Queries
+	key   queryKey
+	crowd *crowd
+	seat  seat
+	pace  budget       // leaves a part of the user's budget to other queries
+	turn  semaphore    // is held during an execution
+	cost  atomic.Int64 // of the last execution
 
 	// These fields are guarded by Queries.mu.
 	references int
@@ -43,8 +44,30 @@ type version struct {
 	*content
 	at    log.Position
 	basis *read.Basis
-	watch *watch.Watch // is open while this is the latest version
+	watch *watch.Watch // is open while this is the latest version of its query or party
 	spans int
+
+	agreement *agreement // nil unless it is adopted from a party
+	sharers   int        // the members of that party
+}
+
+// isAffected reports whether a change is known to affect v.
+func (v *version) isAffected() bool {
+	a := v.agreement
+	return v.watch.IsAffected() || a != nil && (a.ended.Load() || a.watch.IsAffected())
+}
+
+// holdsAt is like watch.Watch.HoldsAt.
+func (v *version) holdsAt(ctx context.Context, p log.Position) bool {
+	a := v.agreement
+	return v.watch.HoldsAt(ctx, p) && (a == nil || !a.ended.Load() && a.watch.HoldsAt(ctx, p))
+}
+
+// unwatch must be called when v is no longer the latest version of its query.
+func (v *version) unwatch() {
+	if v.agreement == nil {
+		v.watch.Close()
+	}
 }
 
 // demand asks for the result at a position that the log has reached.
@@ -60,7 +83,15 @@ type demand struct {
 
 // admits reports whether v has the definitions of an exact demand's position.
 func (d *demand) admits(v *version) bool {
-	return d.at.Covers(v.at) || v.basis.HoldsIn(d.moment.Snapshot.Catalog, d.caller)
+	return v.agreement == nil && d.at.Covers(v.at) || v.basis.HoldsIn(d.moment.Snapshot.Catalog, d.caller)
+}
+
+// positionOf returns the position at which v must hold in order to meet d.
+func (d *demand) positionOf(v *version) log.Position {
+	if d.moment.Snapshot != nil {
+		return d.at
+	}
+	return d.at.Max(v.at)
 }
 
 // answer is a version, and a position at which it is the result.
@@ -96,13 +127,18 @@ func (q *query) memory() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := queryOverhead + len(q.key.sql) + len(q.key.params)
-	if v := q.latest; v != nil {
-		n += v.bytes + v.spans*spanOverhead
+	v := q.latest
+	if v == nil {
+		return n
 	}
+	results := v.bytes + v.spans*spanOverhead
 	for _, c := range q.earlier {
-		n += c.bytes
+		results += c.bytes
 	}
-	return n
+	if v.agreement != nil {
+		return n + v.agreement.spans*spanOverhead + results/v.sharers
+	}
+	return n + results
 }
 
 // reserveMemory counts the results of q. The first caller since q was idle pays for them.
@@ -153,9 +189,12 @@ func (q *query) install(v *version, caller identity.Caller) {
 		q.earlier = append(slices.Delete(q.earlier, 0, len(q.earlier)/maxEarlier), old.content)
 	}
 	q.mu.Unlock()
+	var before log.Tag
 	if old != nil {
-		old.watch.Close()
+		before = old.tag
+		old.unwatch()
 	}
+	q.crowd.retag(before, v.tag)
 	q.notify()
 }
 
@@ -182,6 +221,12 @@ func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
 	if a, ok := q.reuse(ctx, d); ok {
 		return a, nil
 	}
+	if a, err := q.share(ctx, d); err == nil {
+		q.install(a.version, d.caller)
+		return a, nil
+	} else if !errors.Is(err, errAlone) {
+		return answer{}, err
+	}
 	v, err := q.run(ctx, d)
 	if err != nil {
 		return answer{}, err
@@ -199,13 +244,8 @@ func (q *query) reuse(ctx context.Context, d *demand) (answer, bool) {
 	if v == nil || !v.basis.Holds(d.caller) || v.basis.IsStale() {
 		return answer{}, false
 	}
-	a := answer{version: v, position: d.at}
-	if d.moment.Snapshot == nil {
-		a.position = d.at.Max(v.at)
-	} else if !d.admits(v) {
-		return a, false
-	}
-	return a, v.watch.HoldsAt(ctx, a.position)
+	a := answer{version: v, position: d.positionOf(v)}
+	return a, (d.moment.Snapshot == nil || d.admits(v)) && v.holdsAt(ctx, a.position)
 }
 
 func (q *query) laneOf(d *demand) *lane { return d.user.laneFor(time.Duration(q.cost.Load())) }
@@ -214,78 +254,4 @@ func (q *query) pay(ctx context.Context, b *budget) error {
 	debt := b.debt(now())
 	q.node.delay.Add(debt.Seconds())
 	return sleep(ctx, debt)
-}
-
-var errPoliciesChanged = problem.New(problem.Serialization, "the tables that the policies read change too often").WithHint("subscribe again")
-
-// run executes the query, and starts to watch its reads.
-func (q *query) run(ctx context.Context, d *demand) (*version, error) {
-	node, out := q.node, collector{limit: q.node.options.ResultBytes}
-	var ev read.Evaluation
-	err := node.options.Materializer.RetryAfterCommit(ctx, func() (err error) {
-		ev, err = q.evaluate(ctx, d, &out)
-		if materializer.IsCommittingError(err) {
-			d.moment = read.Moment{}
-		}
-		return err
-	})
-	if err == nil {
-		err = node.options.Log.Wait(ctx, ev.Position.Max(ev.BoundBy)) // the state can be ahead of the log
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := node.awaitCommits(ctx, &ev); err != nil {
-		return nil, err
-	}
-	if node.options.Watches.Affects(ctx, ev.PolicyReads, ev.BoundAfter, ev.BoundBy) {
-		return nil, errPoliciesChanged
-	}
-	v, reads := &version{content: out.finish(ev.Ordered), at: ev.Position, basis: ev.Basis}, slices.Concat(ev.Reads, ev.PolicyReads)
-	for _, r := range reads {
-		v.spans += r.Compact()
-	}
-	v.watch, err = node.options.Watches.Watch(ctx, reads, v.at, q.notify)
-	return v, err
-}
-
-var errLargeTransaction = problem.New(problem.Serialization, "large transactions keep changing the tables of the query").WithHint("subscribe again")
-
-// awaitCommits rejects an execution within the span of a large transaction, once that has ended. Its
-// result lacks changes that precede its position, which no watch would notice.
-func (qs *Queries) awaitCommits(ctx context.Context, ev *read.Evaluation) error {
-	m := qs.options.Materializer
-	for _, r := range slices.Concat(ev.Reads, ev.PolicyReads) {
-		for _, at := range []log.Position{ev.BoundAfter, ev.Position} {
-			if !m.Readiness().Committed(r.Table.ID, at).Covers(at) {
-				end, err := m.Readiness().NextWhole(ctx, r.Table.ID, at)
-				return cmp.Or(err, qs.options.Log.Wait(ctx, end), error(errLargeTransaction))
-			}
-		}
-	}
-	return nil
-}
-
-// evaluate executes the query within the budget of its user.
-func (q *query) evaluate(ctx context.Context, d *demand, out *collector) (ev read.Evaluation, err error) {
-	l := q.laneOf(d)
-	if err := l.slots.acquire(ctx); err != nil {
-		return ev, err
-	}
-	defer l.slots.release()
-	if err := q.pay(ctx, &l.budget); err != nil {
-		return ev, err
-	}
-	start := now()
-	ev, err = q.node.options.Evaluate(ctx, d.request, d.caller, d.moment, out)
-	d.user.charge(l, start, ev.Cost)
-	q.cost.Store(int64(ev.Cost))
-	q.pace.charge(start, ev.Cost)
-	path := "index"
-	if ev.Scanned {
-		path = "duckdb"
-	}
-	q.node.runs.WithLabelValues(path).Inc()
-	q.node.cost.Add(ev.Cost.Seconds())
-	return ev, err
 }

@@ -134,7 +134,7 @@ func (r *Reader) Advance(ctx context.Context) error {
 		r.memory.Close()
 		latest, changed := r.query.current()
 		if r.job == nil {
-			r.startJob(caller, !allowed || latest != r.sender.version || latest.watch.IsAffected() || latest.basis.IsStale())
+			r.startJob(caller, !allowed || latest != r.sender.version || latest.isAffected() || latest.basis.IsStale())
 		} else if r.pin.Load() != nil {
 			r.job.yield(errYielded)
 		}

@@ -28,7 +28,8 @@ import (
 // TestLiveJoinsEqualSelect follows random queries under random policies, alone and in sets, while two
 // writers change the rows and the memberships. Clients disconnect at random events and resume. AS OF
 // would apply the current memberships, so the test then repeats the transactions in another schema, and
-// runs ann's SELECT at each position that a client has received.
+// runs each user's SELECT at each position that its clients have received. The users have the same queries,
+// so they share executions whenever they see the same rows.
 func TestLiveJoinsEqualSelect(t *testing.T) {
 	onBothExecutors(t, func(t *testing.T, start func() *node) {
 		n, random := start(), seed.Rand(t)
@@ -99,12 +100,19 @@ type joinRound struct {
 	ctx           context.Context // ends after the first error
 	nodes         []*node
 	schema, setup string
-	ann, writer   string        // tokens
+	users         []string      // tokens
+	writer        string        // likewise
 	reported      chan struct{} // receives a value when a client has a position
 
 	mu      sync.Mutex
 	commits []commit
-	results []liveRows // at the positions that the clients have received
+	results []userRows // at the positions that the clients have received
+}
+
+// userRows is a result of the user with a token.
+type userRows struct {
+	liveRows
+	token string
 }
 
 type commit struct {
@@ -113,7 +121,8 @@ type commit struct {
 }
 
 func newJoinRound(t *testing.T, random *rand.Rand, schema string, nodes ...*node) *joinRound {
-	r := &joinRound{drawer: drawer{random, conditions()}, t: t, nodes: nodes, schema: schema, ann: token(claims[0]), reported: make(chan struct{})}
+	r := &joinRound{drawer: drawer{random, conditions()}, t: t, nodes: nodes, schema: schema, reported: make(chan struct{})}
+	r.users = []string{token(claims[0]), token(claims[0] + `,"device":2`), token(`,"tenant":"b"`)}
 	maps.Copy(r.rules, joinRules())
 	r.setup = tables + r.expand("{schema}") + r.rows("rooms", 1, 4, "{tenant}") + r.rows("members", 1, 6, "{1-4}, {owner}") +
 		r.rows("docs", 1, 7, "{values}") + r.rows("tags", 1, 7, "{1-8}, {label}")
@@ -141,20 +150,29 @@ func (r *joinRound) followers() []*follower {
 	transports := []transport{(*world).overSSE, (*world).overSocket, (*world).overPoll}
 	var all []*follower
 	for _, connect := range transports[:2] {
-		all = append(all, &follower{connect, []*liveRows{{sql: r.expand("{one_table}")}}, r.report})
+		all = append(all, &follower{connect: connect, queries: []*liveRows{{sql: r.expand("{one_table}")}}})
 	}
 	for i, form := range r.Perm(len(r.rules["query"]))[:6] {
 		sql := r.expand(r.rules["query"][form])
 		all[i%2].queries = append(all[i%2].queries, &liveRows{sql: sql})
-		all = append(all, &follower{transports[i%3], []*liveRows{{sql: sql}}, r.report})
+		all = append(all, &follower{connect: transports[i%3], queries: []*liveRows{{sql: sql}}})
 	}
 	return all
 }
 
-func (r *joinRound) report(l *liveRows, position string) {
+// of returns a client of a user with the queries of f.
+func (r *joinRound) of(f *follower, token string) *follower {
+	own := &follower{connect: f.connect, report: func(l *liveRows, position string) { r.report(token, l, position) }}
+	for _, l := range f.queries {
+		own.queries = append(own.queries, &liveRows{sql: l.sql})
+	}
+	return own
+}
+
+func (r *joinRound) report(token string, l *liveRows, position string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.results = append(r.results, liveRows{sql: l.sql, position: position, rows: slices.Clone(l.rows)})
+	r.results = append(r.results, userRows{liveRows{sql: l.sql, position: position, rows: slices.Clone(l.rows)}, token})
 	select {
 	case r.reported <- struct{}{}:
 	default:
@@ -171,8 +189,10 @@ func (r *joinRound) run(work func()) {
 	working, finish := context.WithCancel(ctx)
 	defer finish()
 	for _, f := range r.followers() {
-		d := r.fork()
-		clients.Go(func() error { return r.follow(working, f, d) })
+		for _, token := range r.users {
+			d := r.fork()
+			clients.Go(func() error { return r.follow(working, r.of(f, token), token, d) })
+		}
 	}
 	work()
 	finish()
@@ -199,9 +219,9 @@ func (r *joinRound) retry(ctx context.Context, d drawer, token string, attempt f
 }
 
 // follow runs a client until working ends, and then until it has all writes.
-func (r *joinRound) follow(working context.Context, f *follower, d drawer) error {
+func (r *joinRound) follow(working context.Context, f *follower, token string, d drawer) error {
 	connect := func(ctx context.Context, atLeast string, leaves func(complete bool) bool) error {
-		return r.retry(ctx, d, r.ann, func(w *world) error {
+		return r.retry(ctx, d, token, func(w *world) error {
 			request := f.request(r.schema)
 			request["at_least"] = atLeast
 			return f.connect(w, ctx, request, func(e wire.LiveEvent) error {
@@ -231,7 +251,7 @@ func (r *joinRound) write(each int) {
 		d.rules["own"], d.rules["own_profile"] = keys, []string{"'ann'", "'bob'"}[i:i+1]
 		writers.Go(func() {
 			for range each {
-				r.awaitReports(d.IntN(3) * 4)
+				r.awaitReports(d.IntN(3) * 4 * len(r.users))
 				if err := r.commit(d); err != nil {
 					r.t.Error(err)
 					return
@@ -287,7 +307,7 @@ func (r *joinRound) included(p log.Position) (count int) {
 
 // check repeats the transactions, and compares the results after each with those of SELECT.
 func (r *joinRound) check() {
-	after, statements := make([][]liveRows, len(r.commits)+1), make([]string, len(r.commits)+1)
+	after, statements := make([][]userRows, len(r.commits)+1), make([]string, len(r.commits)+1)
 	for _, l := range r.results {
 		p, err := log.ParsePosition(l.position)
 		must(r.t, err)
@@ -298,19 +318,21 @@ func (r *joinRound) check() {
 	for _, c := range r.commits {
 		statements[r.included(c.position)] += c.sql + ";"
 	}
-	w, distinct := &world{node: r.nodes[0], token: r.ann}, map[string]bool{}
+	w, distinct := &world{node: r.nodes[0]}, map[string]bool{}
 	w.useNewSchema(r.schema + "_again")
 	for i, results := range after {
 		w.admin(statements[i] + "SELECT 1")
 		want := map[string]string{}
 		for _, l := range results {
-			if want[l.sql] == "" {
-				want[l.sql] = w.selected(l.sql)
+			key := l.token + l.sql
+			if w.token = l.token; want[key] == "" {
+				want[key] = w.selected(l.sql)
 			}
-			if got := fmt.Sprint(l.rows); got != want[l.sql] {
-				r.t.Fatalf("%s\n%s\nat %s has\n%s, but SELECT has\n%s", strings.Join(statements[:i+1], "\n"), l.sql, l.position, got, want[l.sql])
+			if got := fmt.Sprint(l.rows); got != want[key] {
+				r.t.Fatalf("%s\n%s\nof user %d at %s has\n%s, but SELECT has\n%s",
+					strings.Join(statements[:i+1], "\n"), l.sql, slices.Index(r.users, l.token), l.position, got, want[key])
 			}
-			distinct[l.sql+want[l.sql]] = true
+			distinct[l.sql+want[key]] = true
 		}
 	}
 	r.t.Logf("%d results were compared, of which %d differ from each other", len(r.results), len(distinct))

@@ -312,7 +312,7 @@ func (p *process) openSubscriptions() error {
 	}
 	p.registry = subscribe.New(subscribe.Options{
 		Log: p.log, Materializer: p.state, Writer: p.writer, Archive: p.archive, Logger: p.logger,
-		Select: p.engine.Select, Evaluate: p.engine.Evaluate, Node: uint64(p.node.id), Cluster: p.cluster.ID(), Origin: origin,
+		Select: p.engine.Select, Evaluate: p.engine.Evaluate, Agree: p.engine.Agree, Node: uint64(p.node.id), Cluster: p.cluster.ID(), Origin: origin,
 		BufferBytes: p.layout.bufferBytes, Progress: time.Second,
 	})
 	p.onClose(p.registry.Close)
