@@ -144,6 +144,7 @@ func (b *bench) measurements() []measurement {
 		{"live-stopped", "writes while a subscriber reads nothing", liveBench{b}.liveStopped},
 		{"live-stored", "resuming 1,000 stored live queries after a crash", liveBench{b}.liveStored},
 		{"live-joins", "a top 50 over three tables for each of 1,000 users, beside its SELECT and one table", liveBench{b}.liveJoins},
+		{"live-crowd", "a write while 1,000 users watch one list with joins, beside one table", liveBench{b}.liveCrowd},
 		{"live-socket", "pipelined writes and key reads on one WebSocket", liveBench{b}.liveSocket},
 		{"kafka", "producers and consumers, beside Apache Kafka", kafkaBench{b}.kafka},
 		{"bulk", "keyed bulk load of the flights", b.bulk},
