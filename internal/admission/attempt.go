@@ -1,6 +1,12 @@
 package admission
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrOutgrown is the cause of an error with which the work of an Attempt asks to start again.
+var ErrOutgrown = errors.New("admission: the work needs more memory than it has")
 
 // freeAttempt is the number of bytes that an Attempt has without a reservation.
 const freeAttempt = 1 << 20
@@ -18,8 +24,8 @@ type Attempt struct {
 	wanted   int64  // by a call of Fits that has failed
 }
 
-// Repeat calls work, and again with a larger reservation whenever Fits has reported false during the call.
-// The work must then have had no effect. The errors of a wait are those of Gate.Acquire.
+// Repeat calls work, and again with a larger reservation whenever it fails with ErrOutgrown after Fits has
+// reported false. It must then have had no effect. The errors of a wait are those of Gate.Acquire.
 func (b *MemoryBudget) Repeat(ctx context.Context, work func(*Attempt) error) error {
 	if b == nil {
 		return work(nil)
@@ -28,7 +34,7 @@ func (b *MemoryBudget) Repeat(ctx context.Context, work func(*Attempt) error) er
 	defer a.Release()
 	for {
 		err := work(a)
-		if a.wanted == 0 || err == nil {
+		if a.wanted == 0 || !errors.Is(err, ErrOutgrown) {
 			return err
 		}
 		a.Release()

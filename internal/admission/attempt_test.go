@@ -9,8 +9,6 @@ import (
 	"time"
 )
 
-var errNoRoom = errors.New("no room")
-
 func TestAttemptsStayWithinTheBudget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -22,7 +20,7 @@ func TestAttemptsStayWithinTheBudget(t *testing.T) {
 					attempts.Add(1)
 					for n := mib; n <= total; n += mib {
 						if !a.Fits(n) {
-							return errNoRoom
+							return ErrOutgrown
 						}
 						defer used.Add(-mib)
 						if all := used.Add(mib); all > 2*testBudget {
@@ -51,17 +49,24 @@ func TestAttemptsStayWithinTheBudget(t *testing.T) {
 	})
 }
 
-func TestAttemptReturnsOtherErrors(t *testing.T) {
+// The work may have gone on after a failed Fits, and have had an effect.
+func TestAttemptIsNotRepeatedAfterOtherErrors(t *testing.T) {
 	t.Parallel()
-	b, calls := NewMemoryBudget(nil, testBudget), 0
-	err := b.Repeat(t.Context(), func(a *Attempt) error {
-		if calls++; !a.Fits(10*testBudget) || !a.Fits(100*testBudget) {
-			t.Error("the only request does not fit")
+	b, calls, unknown := NewMemoryBudget(nil, testBudget), 0, errors.New("the outcome is unknown")
+	release, err := b.Reserve(t.Context(), 10*testBudget)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = b.Repeat(t.Context(), func(a *Attempt) error {
+		calls++
+		if a.Fits(10 * testBudget) {
+			t.Error("a second request of that size fits")
 		}
-		return errNoRoom
+		return unknown
 	})
-	if !errors.Is(err, errNoRoom) || calls != 1 {
+	if !errors.Is(err, unknown) || calls != 1 {
 		t.Errorf("got %v after %d calls", err, calls)
 	}
+	release()
 	requireEmpty(t, b)
 }

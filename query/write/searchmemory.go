@@ -10,7 +10,7 @@ import (
 )
 
 // errLacksMemory ends a search, which starts again when it has more memory.
-var errLacksMemory = problem.New(problem.Overloaded, "other requests hold the memory; nothing was written")
+var errLacksMemory = problem.New(problem.Overloaded, "other requests hold the memory; nothing was written").Because(admission.ErrOutgrown)
 
 // searchMemory counts the rows that a statement or a script has found, outside an interactive
 // transaction. The rows that a request brings are counted with its text.
