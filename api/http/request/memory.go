@@ -35,8 +35,10 @@ func (s *Reader) Reserve(ctx context.Context, bytes int64) (release func(), err 
 	return s.Memory.Reserve(ctx, bytes)
 }
 
-// largestUnspooled is the length up to which a body goes to memory as it arrives.
-const largestUnspooled = 512 << 10
+const (
+	largestUnspooled = 512 << 10 // length up to which a body goes to memory as it arrives
+	mostSpooled      = 64 << 20  // bytes of a body, so that one that is too large is still refused soon
+)
 
 // Receive returns a reader of the same bytes as body, which is that of r. It first copies a long body to
 // disk, so that a request that needs all of it holds no memory while its client is slow. If the disk has no
@@ -46,12 +48,13 @@ func (s *Reader) Receive(r *http.Request, body io.Reader) (_ io.Reader, done fun
 		return body, func() {}
 	}
 	file, buf := s.Disk.NewFile(), make([]byte, 64<<10)
-	for {
+	for total := 0; ; {
 		n, err := body.Read(buf)
+		total += n
 		if err != nil {
 			body = failingReader{err}
 		}
-		if err != nil || file.Append(buf[:n]) != nil {
+		if err != nil || total > mostSpooled || file.Append(buf[:n]) != nil {
 			return io.MultiReader(file.Reader(), bytes.NewReader(buf[:n]), body), file.Close
 		}
 	}
