@@ -35,8 +35,7 @@ type conn struct {
 
 	// busy is set while a request is being answered: a connection is idle only when it is not.
 	busy atomic.Bool
-	// producer is the caller of the last request, if it may produce. All other connections together have the
-	// memory of one user.
+	// producer is the current caller, if it may produce. Nobody else can reserve memory.
 	producer atomic.Pointer[identity.Caller]
 	slowed   bool // the last records have waited noticeably for admission
 
@@ -112,6 +111,7 @@ func (c *conn) serve() {
 	writes, endWrites := outlive(life)
 	defer endWrites()
 	c.peer.writes, c.endWrites = writes, endWrites
+	c.setProducer(c.s.callerOf(&c.peer)) // the first request may have records
 	ctx := admission.NewConnection(life)
 	requests := make(chan request)
 	var readErr error
@@ -142,6 +142,14 @@ func (c *conn) serve() {
 		_ = c.net.Close()
 	}
 	c.report(answerErr, readErr)
+}
+
+func (c *conn) setProducer(caller identity.Caller) {
+	if mayProduce(&caller) {
+		c.producer.Store(&caller)
+	} else {
+		c.producer.Store(nil)
+	}
 }
 
 // stopIfIdle runs IdleTimeout after the last request came or was answered.
@@ -431,11 +439,7 @@ func (c *conn) dispatch(ctx context.Context, k *apiKey, q kmsg.Request) (kmsg.Re
 	if c.peer.signedIn && caller.Name == "" && k.access != identity.Public { // which signs in anew
 		c.peer.refused = true
 	}
-	if mayProduce(&caller) {
-		c.producer.Store(&caller)
-	} else {
-		c.producer.Store(nil)
-	}
+	c.setProducer(caller)
 	return c.s.handle(identity.NewContext(ctx, caller), k, &c.peer, q)
 }
 

@@ -162,7 +162,7 @@ func TestRequestsWaitForMemoryAndReturnIt(t *testing.T) {
 	k.sensors(1)
 	q := produceWithin("iot.sensors", time.Hour, rowBatch(-1, 0, `{"id":1}`+strings.Repeat(" ", 100_000)))
 	release := must(memory.Reserve(context.Background(), 1<<20))(t)
-	var clients []*wire // their first requests wait too, although their user is not yet known
+	var clients []*wire // records are their first requests
 	for range 10 {
 		w := k.dial()
 		clients = append(clients, w)

@@ -57,11 +57,10 @@ func (c *conn) readRequest(ctx context.Context, arrived *arrivals) (q request, e
 // of its own so that the stack of an idle connection stays small.
 func (c *conn) readRecords(ctx context.Context, q *request, size int) (err error) {
 	if caller := c.producer.Load(); caller != nil {
-		ctx = identity.NewContext(ctx, *caller)
-	}
-	// The frame is copied into a batch of the log.
-	if q.release, err = c.s.o.Memory.Reserve(ctx, 2*int64(size)); err != nil {
-		return io.EOF // the connection is ending
+		// The frame is copied into a batch of the log.
+		if q.release, err = c.s.o.Memory.Reserve(identity.NewContext(ctx, *caller), 2*int64(size)); err != nil {
+			return io.EOF // the connection is ending
+		}
 	}
 	stuck := time.AfterFunc(c.s.o.WriteTimeout*time.Duration(1+size/writeChunk), c.stopReading) // it holds memory
 	defer stuck.Stop()
