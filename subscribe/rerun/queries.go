@@ -133,7 +133,7 @@ func (qs *Queries) acquire(r *read.LiveQuery, caller *identity.Caller) *query {
 	if q == nil {
 		q = &query{node: qs, key: key, pace: budget{cores: qs.options.UserCores / 2}, turn: make(semaphore, 1), changed: make(chan struct{})}
 		if q.crowd = qs.crowds[key.statementKey]; q.crowd == nil {
-			q.crowd = &crowd{tags: map[log.Tag]int{}}
+			q.crowd = &crowd{tags: make(map[log.Tag]int)}
 		}
 		qs.queries[key], qs.crowds[key.statementKey] = q, q.crowd
 		q.crowd.queries++
