@@ -41,6 +41,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Writer:       s.core.writer,
 		IDs:          s.ids,
 		Memory:       s.memory,
+		Disk:         s.engine.Disk(),
 		Logger:       s.logger.With("part", "http"),
 		Registerer:   s.metrics,
 		Gatherer:     s.metrics,

@@ -23,7 +23,7 @@ import (
 func newScarceStack(t *testing.T) (*stack, *admission.MemoryBudget) {
 	t.Helper()
 	b := admission.NewMemoryBudget(nil, 8<<20)
-	s := newStack(t, RequestLimits{}).beside(t, func(o *Options) { o.Memory = b })
+	s := newStack(t, RequestLimits{}).beside(t, func(o *Options) { o.Memory, o.Disk = b, o.Engine.Disk() })
 	s.sql(`CREATE TABLE t (id INT PRIMARY KEY, s TEXT)`)
 	return s, b
 }

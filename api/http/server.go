@@ -38,6 +38,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/profile"
+	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/sessions"
@@ -58,6 +59,7 @@ type Options struct {
 	Auth         *auth.Service              // required: authenticates callers
 	Audit        *audit.Log                 // records administrative actions; may be nil
 	Memory       *admission.MemoryBudget    // default: no limit
+	Disk         spool.Disk                 // for the data of slow clients; default: it stays in memory
 	Clock        clock.Clock                // default: the system clock
 	Logger       *slog.Logger               // default: no logging
 	Registerer   prometheus.Registerer      // registers kalam_http_*; may be nil
@@ -206,7 +208,7 @@ func New(o Options) (*Server, error) {
 
 func (s *Server) createHandlers() {
 	o, timeout := &s.options, s.options.Limits.ClientTimeout
-	s.reader = &request.Reader{Log: o.Log, Auth: o.Auth, Quotas: s.quotas, Memory: o.Memory, Disk: o.Engine.Disk(), Clock: o.Clock, ClientTimeout: timeout}
+	s.reader = &request.Reader{Log: o.Log, Auth: o.Auth, Quotas: s.quotas, Memory: o.Memory, Disk: o.Disk, Clock: o.Clock, ClientTimeout: timeout}
 	s.rows = &rowapi.Handler{
 		Engine: o.Engine, Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
 		Files: &fileprogram.Runner{Program: o.Files, MaxRow: o.Limits.Row}, Reader: s.reader, Metrics: s.metrics,
