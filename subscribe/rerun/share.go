@@ -65,7 +65,8 @@ func (q *query) share(ctx context.Context, d *demand) (answer, error) {
 			return a, err
 		}
 		tried = append(tried, s.party)
-		if q.leaveParty(); tag == 0 { // it has no reason to prefer another one
+		q.leaveParty()
+		if tag == 0 { // it has no reason to prefer another one
 			return answer{}, errAlone
 		}
 	}
