@@ -164,7 +164,7 @@ func TestSlowUploadsHoldNoMemory(t *testing.T) {
 	s, b := newScarceStack(t)
 	var last []*io.PipeWriter
 	var uploads sync.WaitGroup
-	for n := range 3 {
+	for n := range 5 {
 		path, body := "/v1/tables/default/t/rows?atomic=true", fmt.Sprintf(`{"id": %d, "s": "%s"}`, n, strings.Repeat("x", 3<<20))
 		if n == 0 {
 			path, body = "/v1/sql", fmt.Sprintf(`{"sql": "INSERT INTO t VALUES (0, $1)", "params": ["%s"]}`, strings.Repeat("x", 3<<20))
@@ -172,7 +172,9 @@ func TestSlowUploadsHoldNoMemory(t *testing.T) {
 		in, out := io.Pipe()
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+path, in)
 		must(t, err)
-		r.ContentLength, last = int64(len(body))+1, append(last, out)
+		if last = append(last, out); n < 3 { // the others are chunked
+			r.ContentLength = int64(len(body)) + 1
+		}
 		uploads.Go(func() {
 			reply, err := http.DefaultClient.Do(r)
 			if err != nil || reply.Body.Close() != nil || reply.StatusCode != http.StatusOK {
@@ -189,7 +191,7 @@ func TestSlowUploadsHoldNoMemory(t *testing.T) {
 		must(t, errors.Join(err, out.Close()))
 	}
 	uploads.Wait()
-	if got := first(s.sql(`SELECT sum(length(s)) FROM t WHERE id >= 0`)); got != strconv.Itoa(9<<20) {
+	if got := first(s.sql(`SELECT sum(length(s)) FROM t WHERE id >= 0`)); got != strconv.Itoa(15<<20) {
 		t.Errorf("the rows have %s bytes", got)
 	}
 }

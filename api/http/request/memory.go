@@ -37,6 +37,7 @@ func (s *Reader) Reserve(ctx context.Context, bytes int64) (release func(), err 
 
 const (
 	largestUnspooled = 512 << 10 // length up to which a body goes to memory as it arrives
+	spoolBlock       = 60 << 10
 	mostSpooled      = 64 << 20  // bytes of a body, so that one that is too large is still refused soon
 )
 
@@ -44,18 +45,18 @@ const (
 // disk, so that a request that needs all of it holds no memory while its client is slow. If the disk has no
 // room, the rest is read later. done must be called.
 func (s *Reader) Receive(r *http.Request, body io.Reader) (_ io.Reader, done func()) {
-	if r.ContentLength <= largestUnspooled || IsBuffered(r.Context()) {
+	if r.ContentLength >= 0 && r.ContentLength <= largestUnspooled || IsBuffered(r.Context()) {
 		return body, func() {}
 	}
-	file, buf := s.Disk.NewFile(), make([]byte, 64<<10)
-	for total := 0; ; {
-		n, err := body.Read(buf)
+	file, buf := s.Disk.NewFile(), new(bytes.Buffer)
+	for total := int64(0); ; buf.Reset() {
+		n, err := io.CopyN(buf, body, spoolBlock) // a short body of unknown length does not reach the disk
 		total += n
 		if err != nil {
 			body = failingReader{err}
 		}
-		if err != nil || total > mostSpooled || file.Append(buf[:n]) != nil {
-			return io.MultiReader(file.Reader(), bytes.NewReader(buf[:n]), body), file.Close
+		if err != nil || total > mostSpooled || file.Append(buf.Bytes()) != nil {
+			return io.MultiReader(file.Reader(), buf, body), file.Close
 		}
 	}
 }
