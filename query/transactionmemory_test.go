@@ -63,7 +63,9 @@ func TestSearchesWaitForMemory(t *testing.T) {
 	s := (&stack{TB: t, dir: t.TempDir(), version: feature.Latest, requests: budget}).start(1)
 	m := s.migrator("root")
 	m.script(`CREATE TABLE t (id INT PRIMARY KEY, a INT); CREATE TABLE copied (id INT PRIMARY KEY); INSERT INTO t SELECT range, 0 FROM range(3000)`)
+	const inSteps = "UPDATE t SET a = u.a + 1 FROM t u WHERE u.id = t.id"
 	for _, sql := range []string{
+		inSteps,
 		"UPDATE t SET a = a + 1 RETURNING _offset",
 		"UPDATE t SET a = t.a + 1 FROM t u WHERE u.id = t.id",
 		"MERGE INTO t USING t u ON u.id = t.id WHEN MATCHED THEN UPDATE SET a = u.a + 1",
@@ -78,7 +80,11 @@ func TestSearchesWaitForMemory(t *testing.T) {
 		s.must(err)
 		before, done := s.log.Position(), make(chan error, 1)
 		go func() {
-			done <- s.Run(as("root"), Request{SQL: sql, IdempotencyKey: sql[:20] + before.String(), Timeout: time.Minute}, new(collect))
+			r := Request{SQL: sql, NotAtomic: sql == inSteps, Timeout: time.Minute}
+			if !r.NotAtomic {
+				r.IdempotencyKey = sql[:20] + before.String()
+			}
+			done <- s.Run(as("root"), r, new(collect))
 		}()
 		for !slices.ContainsFunc(monitor.Slowdowns(), func(d admission.Slowdown) bool { return d.Waiting > 0 }) {
 			select {
@@ -97,7 +103,7 @@ func TestSearchesWaitForMemory(t *testing.T) {
 			t.Fatalf("%s has left %d bytes in the budget", sql, used)
 		}
 	}
-	m.script("SELECT min(a), max(a), (SELECT count(*) FROM copied) FROM t => 5 | 5 | 0")
+	m.script("SELECT min(a), max(a), (SELECT count(*) FROM copied) FROM t => 6 | 6 | 0")
 }
 
 // The second statement waits for rows that all change meanwhile, and one of them gets another key.

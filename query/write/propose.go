@@ -112,6 +112,7 @@ func (w *writing) receive(ctx context.Context, b *proposal, receipt materializer
 // step writes one of several batches. If it fails, the changes of the earlier ones stay, and the
 // error says how many rows they have changed.
 func (w *writing) step(ctx context.Context, b *proposal) error {
+	w.collected = nil // the statement cannot start again, and later steps reuse the memory of this one
 	err := w.write(ctx, b)
 	if err == nil || w.sum.Batches == 0 {
 		return err

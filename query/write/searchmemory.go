@@ -46,8 +46,5 @@ func (e *Engine) runSearching(ctx context.Context, st call.Statement, terms Term
 		}
 		return once(x.collected)
 	}
-	if terms.Steps { // an earlier step cannot be repeated, and each is small
-		return once(nil)
-	}
 	return e.Memory.Repeat(ctx, func(a *admission.Attempt) error { return once(&searchMemory{attempt: a}) })
 }
