@@ -20,7 +20,7 @@ import (
 )
 
 // Client sends requests to a server. It is safe for concurrent use. It has no goroutine of its own, but
-// for the one that reads the connection of a Pipelined client.
+// for the one that reads the connection of a Pipelined client, and those that send the rows of writers.
 type Client struct {
 	address  string // http://host:port, perhaps with a path, without a slash at the end
 	path     string // of the address, escaped
@@ -58,6 +58,7 @@ func New(address string, options ...Option) (*Client, error) {
 	c.defaults.backoff = defaultBackoff
 	c.defaults.silence = defaultSilence
 	c.defaults.timeout = defaultTimeout
+	c.defaults.linger, c.defaults.bufferSize = defaultLinger, defaultBufferSize
 	c.defaults.onRetry = (&outage{address: c.address, report: reportOutage}).note
 	if err := c.defaults.apply(forClient, options); err != nil {
 		return nil, err

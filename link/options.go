@@ -29,6 +29,7 @@ const (
 	forRows      // Insert, Upsert, Patch and Delete
 	forRead
 	forTransaction // always together with forStatement
+	forWriter
 
 	forAll = forClient | forSubscribe | forStatement | forRows | forRead
 )
@@ -43,6 +44,8 @@ func (u use) String() string {
 		return "a statement"
 	case forRead:
 		return "a read by key"
+	case forWriter:
+		return "a writer"
 	default:
 		return "a write of rows"
 	}
@@ -69,6 +72,9 @@ type settings struct {
 	params    []json.RawMessage
 	key       string // idempotency key
 	atomic    *bool
+
+	linger     time.Duration
+	bufferSize int
 
 	from     string
 	snapshot *bool
@@ -249,6 +255,24 @@ func IdempotencyKey(key string) Option {
 // many rows.
 func Atomic(on bool) Option {
 	return option("Atomic", forStatement|forRows, func(s *settings) { s.atomic = &on })
+}
+
+// Linger is how long a row of a Writer may wait for others to share its request. The default is
+// 5 ms.
+func Linger(d time.Duration) Option {
+	return option("Linger", forClient|forWriter, func(s *settings) { s.linger = d })
+}
+
+// BufferSize is the size in bytes of the unacknowledged rows at which Writer.Append waits. The
+// default is 256 KiB.
+func BufferSize(bytes int) Option {
+	return Option{name: "BufferSize", uses: forClient | forWriter, set: func(s *settings) error {
+		if bytes <= 0 {
+			return fmt.Errorf("%d is not a positive size", bytes)
+		}
+		s.bufferSize = bytes
+		return nil
+	}}
 }
 
 // From makes a live query start after position, without initial rows. "offset:N" starts with the

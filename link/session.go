@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 )
 
 // ErrUserChanged ends the requests that have no answer yet when SetToken or SetTokenFrom is called.
@@ -19,6 +20,7 @@ type session struct {
 	ctx           context.Context // ends when the user changes
 	end           context.CancelFunc
 	writes        writeOrder
+	batchers      sync.Map // *batcher by the path of its table
 }
 
 func newSession(authorization []string, t *tokens) *session {
