@@ -33,6 +33,22 @@ export class KalamError extends Error {
   }
 }
 
+/** A writer has stopped. */
+export class WriterError extends Error {
+  /**
+   * @param {number} stored
+   * @param {number} uncertain
+   * @param {unknown} cause
+   */
+  constructor(stored, uncertain, cause) {
+    const more = uncertain > 0 ? `, and possibly ${uncertain} more` : '';
+    super(`the writer stopped (rows stored: ${stored}${more}): ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    this.name = 'WriterError';
+    this.stored = stored;
+    this.uncertain = uncertain;
+  }
+}
+
 /** Ends an attempt during which the server was silent. */
 export class Silence extends Error {
   /** @param {boolean} reachable the server has answered another request meanwhile */

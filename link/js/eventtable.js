@@ -1,6 +1,8 @@
 import { encode, parse } from './json.js';
 import { checkOptions } from './options.js';
 import { writeResults } from './pendingwrites.js';
+import { locate } from './table.js';
+import { Writer } from './writer.js';
 
 /** @import { Client } from './client.js' */
 /** @import { EventTable, EventTableOptions, Input, Row } from './index.js' */
@@ -31,6 +33,21 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
   let streamType;
 
   /**
+   * Returns a function that makes a row of the n-th new event, from 0.
+   * @param {Input} stream
+   * @param {bigint | number | null} expectedVersion
+   * @returns {(event: Row, n: number) => object}
+   */
+  function completion(stream, expectedVersion) {
+    const first = expectedVersion === null ? null : BigInt(expectedVersion) + 1n;
+    return (event, n) => ({
+      ...Object.fromEntries(Object.entries(event).filter(([field]) => !keys.includes(field.toLowerCase()))),
+      [streamColumn]: streamValue(stream) ?? null,
+      ...(first !== null && { [versionColumn]: first + BigInt(n) }),
+    });
+  }
+
+  /**
    * @param {Input} stream
    * @param {object} events
    * @param {import('./index.js').AppendOptions} [options]
@@ -41,11 +58,7 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
     /** @type {Row[]} */
     const given = parse(encode([events].flat()));
     if (given.length === 0 || given.some((row) => !row || typeof row !== 'object' || Array.isArray(row))) throw new TypeError('events are one or more objects');
-    const rows = given.map((row, i) => ({
-      ...Object.fromEntries(Object.entries(row).filter(([field]) => !keys.includes(field.toLowerCase()))),
-      [streamColumn]: streamValue(stream) ?? null,
-      ...(expectedVersion !== null && { [versionColumn]: BigInt(expectedVersion) + BigInt(i + 1) }),
-    }));
+    const rows = given.map(completion(stream, expectedVersion));
     const written = await client.table(name).insert(rows, { signal, idempotencyKey, atomic: true });
     const first = Object.entries(written.generated?.[0] ?? {}).find(([field]) => field.toLowerCase() === keys[1]);
     if (!first) throw new Error(`the rows are stored, but ${name} has returned no event version "${versionColumn}"`);
@@ -59,6 +72,12 @@ export function eventTableOf(client, name, { streamColumn = 'stream', versionCol
       writeResults.set(last, written);
       return last;
     }),
+
+    writer(stream, options = {}) {
+      checkOptions('writer', options, ['expectedVersion', 'linger', 'bufferSize', 'signal']);
+      const complete = completion(stream, options.expectedVersion ?? null);
+      return new Writer(client, locate(client, name).path, options, (text, n) => encode(complete(parse(text), n)));
+    },
 
     async read(stream, range = {}) {
       checkOptions('read', range, ['from', 'backward', 'limit', 'atLeast', 'signal']);

@@ -264,6 +264,47 @@ export interface LiveRows<R = Row> extends LiveActions<R> {
 /** The key of a row. A BLOB is base64, as in rows, or a Uint8Array. */
 export type Key = Input | Uint8Array | readonly (Input | Uint8Array)[];
 
+export interface WriterOptions {
+  /** For how many ms a row may wait for others to share its request; default 5. */
+  linger?: number;
+  /** The size of the unacknowledged rows, in characters of JSON, at which `append` waits; default 262,144. */
+  bufferSize?: number;
+  /** Aborts the writer. */
+  signal?: AbortSignal;
+}
+
+/**
+ * Inserts rows in order and exactly once, without waiting for each reply. The writers of one client
+ * and table share their requests. After a failure, all promises reject with a WriterError.
+ */
+export interface Writer<R extends object = object> {
+  /**
+   * Adds a copy of one row at once, or throws a TypeError. The promise resolves when the buffer has
+   * room for more. If it is ignored, the buffer has no limit.
+   */
+  append(row: R): Promise<void>;
+  /** Waits until the rows that were appended before the call are stored. */
+  flush(): Promise<void>;
+  /** Ends the writer and waits until its rows are stored. */
+  close(): Promise<void>;
+  /** Ends the writer and discards the rows that were not sent yet. */
+  abort(reason?: unknown): void;
+  /** The number of rows that are known to be stored. */
+  readonly stored: number;
+  /** A position for `atLeast` that includes the stored rows, or "" if there are none. */
+  readonly position: string;
+}
+
+/** A writer has stopped. */
+export class WriterError extends Error {
+  /** The writer's first rows that are stored. */
+  readonly stored: number;
+  /** The next rows, which were sent without a conclusive answer. No later row is stored. */
+  readonly uncertain: number;
+  /** A KalamError if the server has refused the next row. */
+  readonly cause: unknown;
+}
+
 export interface Table {
   /** Returns the row with a key, which is an array if it has several columns. */
   read<R = Row>(key: Key, options?: ReadOptions): Promise<R | undefined>;
@@ -275,6 +316,8 @@ export interface Table {
   patch(rows: object | readonly object[], options?: WriteOptions): Promise<Written>;
   /** Removes the rows with these keys. */
   delete(keys: object | readonly object[], options?: WriteOptions): Promise<Written>;
+  /** Returns a writer that inserts rows as the current user. */
+  writer<R extends object = object>(options?: WriterOptions): Writer<R>;
 }
 
 export interface EventTableOptions {
@@ -301,10 +344,17 @@ export interface RangeOptions extends RequestOptions {
   atLeast?: string;
 }
 
+export interface EventWriterOptions extends WriterOptions {
+  /** The current version. The writer then stops with `version_conflict` if anyone else appends. */
+  expectedVersion?: bigint | number;
+}
+
 export interface EventTable {
   /** Appends rows atomically and returns the new version. Their stream and version are ignored. */
   append(stream: Input, events: object | readonly object[], options?: AppendOptions): Promise<bigint>;
   read<R = Row>(stream: Input, options?: RangeOptions): Promise<R[]>;
+  /** Returns a writer of events. Their stream and version are ignored. */
+  writer<R extends object = object>(stream: Input, options?: EventWriterOptions): Writer<R>;
 }
 
 /** The SQL that commits together with the acknowledgement of a job. */
@@ -382,7 +432,7 @@ export interface Conflict {
   currentVersion: bigint | null;
 }
 
-/** A refusal by the server, or `user_changed`. */
+/** A refusal by the server, `user_changed`, or `aborted`. */
 export class KalamError extends Error {
   /** Stable name: unknown_table, duplicate_key ... */
   readonly code: string;

@@ -1,3 +1,3 @@
 export { Client } from './client.js';
-export { KalamError } from './error.js';
+export { KalamError, WriterError } from './error.js';
 export { stringify } from './json.js';

@@ -28,6 +28,8 @@ export class Session {
   /** @type {KalamError | undefined} why nothing is sent any more */
   ended;
   deliveries = new Deliveries();
+  /** @type {Map<string, import('./batcher.js').Batcher>} by the path of their table */
+  batchers = new Map();
   /** @type {Set<AbortController>} */
   #calls = new Set();
 

@@ -1,32 +1,46 @@
 import { KalamError } from './error.js';
 import { encode, typed } from './json.js';
 import { keyOf } from './key.js';
+import { checkOptions } from './options.js';
 import { isOpaqueCollection } from './sendable.js';
+import { Writer } from './writer.js';
 
 /** @import { Client } from './client.js' */
 /** @import { Key, ReadOptions, Table, WriteOptions } from './index.js' */
 
 /**
- * Returns the table with a name. The namespace ends at the first dot: a table's own name may
- * contain more, as those of Kafka topics do.
+ * Splits the name of a table. The namespace ends at the first dot: a table's own name may contain
+ * more, as those of Kafka topics do.
+ * @param {Client} client
+ * @param {string} name
+ */
+export function locate(client, name) {
+  const dot = name.indexOf('.');
+  const namespace = dot < 0 ? client.settings.namespace : name.slice(0, dot);
+  const table = name.slice(dot + 1);
+  return { namespace, table, path: `/v1/tables/${encodeURIComponent(namespace)}/${encodeURIComponent(table)}/rows` };
+}
+
+/**
  * @param {Client} client
  * @param {string} name
  * @returns {Table}
  */
 export function tableOf(client, name) {
-  const dot = name.indexOf('.');
-  const namespace = dot < 0 ? client.settings.namespace : name.slice(0, dot);
-  const table = name.slice(dot + 1);
-  const path = `/v1/tables/${encodeURIComponent(namespace)}/${encodeURIComponent(table)}/rows`;
+  const { namespace, table, path } = locate(client, name);
   /**
    * @param {string} mode
    * @returns {Table['insert']}
    */
-  const writer = (mode) => (rows, options = {}) =>
+  const method = (mode) => (rows, options = {}) =>
     client.session.deliveries.track(() => write(client, `${path}?mode=${mode}`, { namespace, table, mode }, rows, options));
   return {
-    insert: writer('insert'), upsert: writer('upsert'), patch: writer('patch'), delete: writer('delete'),
+    insert: method('insert'), upsert: method('upsert'), patch: method('patch'), delete: method('delete'),
     read: (key, options = {}) => read(client, path, key, options),
+    writer(options = {}) {
+      checkOptions('writer', options, ['linger', 'bufferSize', 'signal']);
+      return new Writer(client, path, options);
+    },
   };
 }
 

@@ -6,6 +6,7 @@ import { tests as eventSource } from './eventsource.js';
 import { online, tests as faults } from './faults.js';
 import { tests as live } from './live.js';
 import { tests as suite } from './suite.js';
+import { tests as writer } from './writer.js';
 
 /** @import { World } from './suite.js' */
 
@@ -25,6 +26,6 @@ export async function run(world) {
     unfinished.delete(name);
     return `passed: ${name}, ${Math.round(performance.now() - began)} ms`;
   };
-  const concurrent = Object.entries({ ...suite, ...eventSource, ...live, ...auth, ...faults });
+  const concurrent = Object.entries({ ...suite, ...eventSource, ...live, ...auth, ...faults, ...writer });
   return [await attempt(['online', online]), ...await Promise.all(concurrent.map(attempt))].join('\n');
 }

@@ -38,5 +38,10 @@ export const reset: Event = { type: 'reset', reason: '' };
 
 export const one: Promise<Message | undefined> = client.table('app.messages').read<Message>(1n);
 
+const writer = client.table('app.messages').writer<Message>({ linger: 0 });
+export const appended: Promise<void> = writer.append({ id: 1n, body: '' });
+// @ts-expect-error: the row has no body
+writer.append({ id: 1n });
+
 client.setToken(async () => 'secret');
 client.setToken(null);
