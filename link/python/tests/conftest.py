@@ -1,15 +1,22 @@
 """Real servers, which go test ./test/linktest -run Python starts."""
 
+import asyncio
+import functools
 import itertools
+import json
 import os
+import threading
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
+from typing import Any
 
 import pytest
 from blocking import async_client
 
-from kalam_link import Client
+from kalam_link import Client, KalamError
+from kalam_link.connections import Reply
+from kalam_link.transport import Request
 
 if "LINKTEST_RIG" not in os.environ:
     raise RuntimeError(
@@ -30,6 +37,57 @@ def gateway(name: str, state: str) -> str:
 def token_of(root: Client, user: str, seconds: int = 3600) -> str:
     token: str = root._transport.post("/v1/auth/token", {"user": user, "ttl_seconds": seconds}, "")["token"]
     return token
+
+
+def on_loop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    return functools.wraps(test)(lambda **fixtures: asyncio.run(asyncio.wait_for(test(**fixtures), 180)))
+
+
+Send = Callable[[], Reply]
+
+
+class Tap:
+    """Records the requests with rows of a client. around can interfere with the n-th, from 0."""
+
+    def __init__(self, client: Any) -> None:
+        self.transport = getattr(client, "_transport", None) or client._sync._transport
+        self.requests: list[Request] = []
+        self.around: Callable[[int, Send], Reply] = lambda _, send: send()
+        self.arrived, self.release = threading.Event(), threading.Event()
+        self._attempt, self.transport.attempt = self.transport.attempt, self._record
+
+    def _record(self, request: Request) -> Reply:
+        send: Send = functools.partial(self._attempt, request)
+        if not request.path.startswith(("/v1/tables/", "/v1/writes")):
+            return send()
+        self.requests.append(request)
+        return self.around(len(self.requests) - 1, send)
+
+    def hold_first(self, then: Callable[[int, Send], Reply] = lambda _, send: send()) -> None:
+        """Make the first request set arrived and wait for release."""
+
+        def around(n: int, send: Send) -> Reply:
+            if n == 0:
+                self.arrived.set()
+                self.release.wait(180)
+            return then(n, send)
+
+        self.around = around
+
+    def sizes(self) -> list[int]:
+        """Return the number of rows, or of shared writes, in each request."""
+        bodies = [json.loads(request.body or b"") for request in self.requests]
+        return [len(body if isinstance(body, list) else body.get("writes", [body])) for body in bodies]
+
+
+def unreliable(n: int, send: Send) -> Reply:
+    """Refuse one request, lose the response to the next, and pass the third."""
+    if n % 3 == 0:
+        raise KalamError({"code": "overloaded", "retry_after": 0.001}, 503)
+    reply = send()
+    if n % 3 == 1:
+        raise ConnectionResetError
+    return reply
 
 
 class Rig:

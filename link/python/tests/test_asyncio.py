@@ -2,26 +2,21 @@
 
 import asyncio
 import contextlib
-import functools
 import inspect
 import signal
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator
 from typing import Any
 from unittest import mock
 
 import pytest
-from conftest import MakeTable, gateway, sync_only
+from conftest import MakeTable, gateway, on_loop, sync_only
 
 import kalam_link
 from kalam_link import AsyncClient, Event, Initial, Insert, KalamError, Ready, Row
 
 pytestmark = sync_only
-
-
-def on_loop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    return functools.wraps(test)(lambda **fixtures: asyncio.run(asyncio.wait_for(test(**fixtures), 180)))
 
 
 @contextlib.asynccontextmanager
@@ -50,7 +45,7 @@ async def next_of(kind: type, events: AsyncIterator[Event]) -> Any:
     return event
 
 
-@pytest.mark.parametrize("name", ["Client", "Table", "EventTable", "Subscription", "LiveRows"])
+@pytest.mark.parametrize("name", ["Client", "Table", "EventTable", "Subscription", "LiveRows", "Writer"])
 def test_both_clients_have_the_same_methods(name: str) -> None:
     def methods(name: str) -> dict[str, object]:
         return {

@@ -10,7 +10,7 @@ from .asyncclient import AsyncClient, AsyncEventTable, AsyncTable, AsyncTransact
 from .asyncsubscription import AsyncSubscription
 from .auth import Login
 from .client import Client, Column, Result, Table, Written
-from .error import Conflict, KalamError
+from .error import Conflict, KalamError, WriterError
 from .events import Delete, Event, Initial, Insert, Progress, Ready, Reset, Row, Update
 from .eventtable import EventTable
 from .live import AsyncLiveRows, LiveRows
@@ -18,6 +18,7 @@ from .liveresult import Snapshot
 from .subscription import Subscription
 from .transaction import Transaction
 from .worker import Effect
+from .writer import AsyncWriter, Writer
 
 __all__ = [
     "AsyncClient",
@@ -26,6 +27,7 @@ __all__ = [
     "AsyncSubscription",
     "AsyncTable",
     "AsyncTransaction",
+    "AsyncWriter",
     "Client",
     "Column",
     "Conflict",
@@ -48,5 +50,7 @@ __all__ = [
     "Table",
     "Transaction",
     "Update",
+    "Writer",
+    "WriterError",
     "Written",
 ]

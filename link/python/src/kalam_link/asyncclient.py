@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import inspect
 import math
 import ssl
-import sys
 import threading
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
@@ -24,12 +22,12 @@ from .liveresult import Snapshot
 from .order import is_ordered, is_query
 from .session import Session
 from .subscription import Subscription
-from .threads import Caller, Pool, blocking
+from .threads import Caller, Pool, blocking, coroutine_function
 from .transaction import Isolation, Transaction
 from .transport import Transport
 from .worker import Effect
+from .writer import BUFFER_SIZE, LINGER, AsyncWriter
 
-F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
 S = TypeVar("S")
 T = TypeVar("T")
@@ -77,15 +75,6 @@ def _kind_of(sql: str, *_: object, **__: object) -> Kind:
     return "read" if is_query(sql) else "write" if is_ordered(sql) else "wait"
 
 
-def _coroutine_function(function: F) -> F:
-    """Mark a function that returns a coroutine, so that unittest.mock treats it as asynchronous."""
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(function)
-    else:
-        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
-    return function
-
-
 def _awaitable(
     method: Callable[Concatenate[S, P], T], kind: Kind | None = None
 ) -> Callable[Concatenate[_Wrapper[S], P], Coroutine[Any, Any, T]]:
@@ -102,7 +91,7 @@ def _awaitable(
         coroutine.__qualname__ = f"Async{method.__qualname__}"  # for the warning about a missing await
         return coroutine
 
-    return _coroutine_function(call)
+    return coroutine_function(call)
 
 
 class AsyncClient(_Wrapper[Client]):
@@ -126,17 +115,20 @@ class AsyncClient(_Wrapper[Client]):
         read_own_writes: bool = False,
         timeout: float = 10.0,
         ordered: bool = True,
+        combine: bool | None = None,
     ) -> None:
         """Make a client of the server at http://host:port; nothing is sent yet.
 
         Callbacks run on the event loop if they are asynchronous, and otherwise in a thread.
-        With ordered, writes are sent one at a time, in the order in which they start.
+        With ordered, writes are applied in the order in which they start. Those that wait share the
+        next request, unless combine is false.
         """
         client = Client(
             address, user=user, password=password, token=_adapted(token), namespace=namespace, headers=headers, tls=tls,
             patience=patience, on_retry=_adapted(on_retry), read_own_writes=read_own_writes, timeout=timeout,
-            ordered=ordered,
+            ordered=ordered, combine=ordered if combine is None else combine,
         )  # fmt: skip
+        client._transport.serial = False  # calls reserve their turns, and workers remain independent
         super().__init__(client, _Runner(client._transport))
         self._subscriptions = weakref.WeakSet[Subscription]()
 
@@ -148,17 +140,17 @@ class AsyncClient(_Wrapper[Client]):
     refresh = _awaitable(Client.refresh, "wait")
     change_password = _awaitable(Client.change_password, "wait")
 
-    @_coroutine_function
+    @coroutine_function
     def sign_up(self, user: str, password: str) -> Coroutine[Any, Any, Login]:
         """Create an account and sign in. The server must allow sign-up."""
         return self._start("signup", user=user, password=password)
 
-    @_coroutine_function
+    @coroutine_function
     def sign_in(self, user: str, password: str) -> Coroutine[Any, Any, Login]:
         """Start a session and switch to its user. If calls overlap, the later one wins."""
         return self._start("signin", user=user, password=password)
 
-    @_coroutine_function
+    @coroutine_function
     def resume(self, refresh_token: str) -> Coroutine[Any, Any, Login]:
         """Like sign_in, but continue the session of an earlier Login."""
         return self._start("refresh", refresh_token=refresh_token)
@@ -167,7 +159,7 @@ class AsyncClient(_Wrapper[Client]):
         start = self._sync._auth.prepare(action, **body)
         return self._runner.run("wait", self._runner.transport.without_credentials, start)
 
-    @_coroutine_function
+    @coroutine_function
     def sign_out(self) -> Coroutine[Any, Any, None]:
         """End the session. The client is anonymous at once, even if the call is cancelled."""
         self._sync._auth.become_anonymous()
@@ -183,12 +175,15 @@ class AsyncClient(_Wrapper[Client]):
         self._sync.set_token(_adapted(token))
 
     async def close(self) -> None:
-        """End all live queries and close idle connections. The client may be used again."""
+        """End all live queries, and then act like Client.close. The client may be used again."""
         for subscription in self._subscriptions:
             subscription.close()
         for result in self._sync._live.results.copy():
             self._sync._live.remove(result)
-        self._sync.close()
+        if self._runner.transport.session.batchers:
+            await self._runner.run("wait", self._runner.transport.session, self._sync.close)
+        else:
+            self._sync.close()
 
     async def __aenter__(self) -> AsyncClient:
         return self
@@ -313,12 +308,24 @@ class AsyncTable(_Wrapper[Table]):
     patch = _awaitable(Table.patch, "write")
     delete = _awaitable(Table.delete, "write")
 
+    def writer(self, *, linger: float = LINGER, buffer_size: int = BUFFER_SIZE) -> AsyncWriter:
+        """Return a writer, like Table.writer. Use async with."""
+        return AsyncWriter(self._sync.writer(linger=linger, buffer_size=buffer_size))
+
 
 class AsyncEventTable(_Wrapper[EventTable]):
     """An EventTable whose methods are awaited."""
 
     read = _awaitable(EventTable.read, "read")
     append = _awaitable(EventTable.append, "write")
+
+    def writer(
+        self, stream: object, *, expected_version: int | None = None, linger: float = LINGER,
+        buffer_size: int = BUFFER_SIZE,
+    ) -> AsyncWriter:  # fmt: skip
+        """Return a writer, like EventTable.writer. Use async with."""
+        sync = self._sync.writer(stream, expected_version=expected_version, linger=linger, buffer_size=buffer_size)
+        return AsyncWriter(sync)
 
 
 def _adapted(option: object) -> Any:

@@ -22,6 +22,7 @@ from .liveresult import LiveResult, Snapshot
 from .liveset import LiveSet
 from .order import is_ordered
 from .result import Column, Result, Written, read_result, single
+from .shared import statement_target
 from .subscription import Subscription
 from .table import Table
 from .transaction import Isolation, SqlSession, Transaction
@@ -57,6 +58,7 @@ class Client:
         read_own_writes: bool = False,
         timeout: float = 10.0,
         ordered: bool = True,
+        combine: bool | None = None,
     ) -> None:
         """Make a client of the server at http://host:port; nothing is sent yet.
 
@@ -75,11 +77,17 @@ class Client:
         Later attempts get more time, and a statement as much as the server works on it.
         With ordered, writes wait for earlier ones that are being retried or are overdue, and are
         then sent one at a time in the order of the calls.
+        With combine, one request of writes runs at a time, and the writes that wait meanwhile share
+        the next. It is the default only for AsyncClient.
         """
+        if combine and not ordered:
+            raise ValueError("combine needs ordered writes")
         if user:
             scheme, _, host = address.partition("://")
             address = f"{scheme}://{quote(user, safe='')}:{quote(password, safe='')}@{host.rpartition('@')[2]}"
-        self._transport = Transport(address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered)
+        self._transport = Transport(
+            address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered, bool(combine)
+        )
         self._namespace = namespace
         self._seen = self._transport.seen if read_own_writes else None
         self._live = LiveSet(self._transport, read_own_writes)
@@ -150,7 +158,12 @@ class Client:
         return asyncio.get_running_loop().run_in_executor(session.worker, contextvars.copy_context().run, run)
 
     def close(self) -> None:
-        """Close idle connections. Live queries continue, and the client may be used again."""
+        """Wait for the rows of writers, and close idle connections.
+
+        Live queries and writers continue, and the client may be used again.
+        """
+        for batcher in list(self._transport.session.batchers.values()):
+            batcher.drain()
         self._transport.close()
 
     def __enter__(self) -> Client:
@@ -173,7 +186,9 @@ class Client:
     ) -> list[Result]:
         """Run one or more statements and return the result of each."""
         statement = self._statement(sql, params, at_least)
-        return self._results(lambda: self._transport.post(SQL, statement, idempotency_key, writes=is_ordered(sql)))
+        writes, target = is_ordered(sql), statement_target(sql)
+        post = self._transport.post
+        return self._results(lambda: post(SQL, statement, idempotency_key, writes=writes, target=target))
 
     def call(
         self,
@@ -228,8 +243,7 @@ class Client:
     def table(self, name: str) -> Table:
         """Return the table with the name "namespace.table". The first dot ends the namespace."""
         namespace, table = name.split(".", 1) if "." in name else ("", name)
-        path = f"/v1/tables/{quote(namespace or self._namespace, safe='')}/{quote(table, safe='')}/rows"
-        return Table(self._transport, path, self._wrote, self._at_least)
+        return Table(self._transport, namespace or self._namespace, table, self._wrote, self._at_least)
 
     def event_table(self, name: str, *, stream_column: str = "stream", version_column: str = "version") -> EventTable:
         """Return an event table, named as in table. Reuse it: its first read fetches a type."""

@@ -23,7 +23,7 @@ class Conflict:
 
 
 class KalamError(Exception):
-    """A refusal by the server, or user_changed."""
+    """A refusal by the server, user_changed, or aborted."""
 
     def __init__(self, error: dict[str, Any], status: int, results: list[Any] | None = None) -> None:
         self.code: str = error["code"]
@@ -65,6 +65,23 @@ def _restore(fields: dict[str, Any]) -> KalamError:
     error = KalamError({**fields, "conflict": None}, fields["status"], fields["results"])
     error.__dict__.update(fields)
     return error
+
+
+class WriterError(Exception):
+    """A writer has stopped. Its __cause__ is the same as cause."""
+
+    def __init__(self, stored: int, uncertain: int, cause: BaseException) -> None:
+        super().__init__(stored, uncertain, cause)
+        self.stored = stored
+        """The writer's first rows that are stored."""
+        self.uncertain = uncertain
+        """The next rows, which were sent without a conclusive answer. No later row is stored."""
+        self.cause = self.__cause__ = cause
+        """A KalamError if the server has refused the next row."""
+
+    def __str__(self) -> str:
+        more = f", and possibly {self.uncertain} more" if self.uncertain else ""
+        return f"the writer stopped (rows stored: {self.stored}{more}): {self.cause}"
 
 
 class SilenceError(TimeoutError):

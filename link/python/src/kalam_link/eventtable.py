@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from .values import Row, encode, plain
+from .writer import BUFFER_SIZE, LINGER, Writer
 
 if TYPE_CHECKING:
     from .client import Client
@@ -51,17 +52,38 @@ class EventTable:
             raise TypeError("events are one or more mappings or dataclasses")
         if isinstance(stream, _BYTES):
             self._stream_param(stream)
-        keys = (self._stream.lower(), self._version.lower())
-        rows = [{field: value for field, value in row.items() if field.lower() not in keys} for row in rows]
-        for n, row in enumerate(rows, 1):
-            row[self._stream] = _stream_value(stream)
-            if expected_version is not None:
-                row[self._version] = expected_version + n
+        complete = self._completion(stream, expected_version)
+        rows = [complete(row, n) for n, row in enumerate(rows)]
         written = self._client.table(self._name).insert(rows, idempotency_key=idempotency_key, atomic=True)
         for field, first in (written.generated or [{}])[0].items():
-            if field.lower() == keys[1]:
+            if field.lower() == self._version.lower():
                 return int(first) + len(rows) - 1
         raise ValueError(f"the rows are stored, but {self._name} has returned no event version {self._version!r}")
+
+    def writer(
+        self, stream: object, *, expected_version: int | None = None, linger: float = LINGER,
+        buffer_size: int = BUFFER_SIZE,
+    ) -> Writer:  # fmt: skip
+        """Return a writer of events, like Table.writer. Their stream and version are ignored.
+
+        With expected_version, it stops with version_conflict if anyone else appends to the stream.
+        """
+        writer = self._client.table(self._name).writer(linger=linger, buffer_size=buffer_size)
+        writer._complete = self._completion(stream, expected_version)
+        return writer
+
+    def _completion(self, stream: object, expected_version: int | None) -> Callable[[Row, int], Row]:
+        """Return a function that makes a row of the n-th new event, from 0."""
+        keys, value = (self._stream.lower(), self._version.lower()), _stream_value(stream)
+
+        def complete(event: Row, n: int) -> Row:
+            row = {field: member for field, member in event.items() if field.lower() not in keys}
+            row[self._stream] = value
+            if expected_version is not None:
+                row[self._version] = expected_version + n + 1
+            return row
+
+        return complete
 
     def read(
         self,

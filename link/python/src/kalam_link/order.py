@@ -7,7 +7,9 @@ import threading
 import time
 from collections import deque
 
+from .connections import Reply
 from .scope import on_cancel
+from .shared import MAX_BYTES, MAX_WRITES
 
 _LEAST_OVERDUE = 0.05
 _OVERDUE_FACTOR = 4
@@ -31,6 +33,8 @@ class Turn:
         self.large = False  # its upload can take seconds on a slow link
         self.left = False
         self.ready = threading.Event()  # it may be sent
+        self.text = b""  # its form in a shared request; empty: it cannot share one, or not yet
+        self.answer: Reply | None = None  # from the request of an earlier write
 
 
 class WriteOrder:
@@ -73,6 +77,21 @@ class WriteOrder:
                 turn.ready.set()
             self._turns.append(turn)
             return turn
+
+    def sharing(self, first: Turn) -> list[Turn]:
+        """Return the writes that the request of the first one can carry, and mark them as sent."""
+        with self._lock:
+            turns, size = list[Turn](), 0
+            if first.left or first is not self._turns[0]:
+                return turns
+            for turn in self._turns:
+                size += len(turn.text)
+                waits = turn is first or not (turn.ready.is_set() or turn.failing or turn.answer)
+                if not waits or not turn.text or size > MAX_BYTES or len(turns) == MAX_WRITES:
+                    break
+                turn.attempted = True
+                turns.append(turn)
+            return turns
 
     def failed(self, turn: Turn, error: Exception) -> None:
         """Note that an attempt has failed, and that the write will be sent again."""

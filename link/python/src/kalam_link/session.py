@@ -9,11 +9,15 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
 
 from .connections import interrupt
 from .error import KalamError, TokenError
 from .order import WriteOrder
 from .scope import Cancelled, Signal, check_cancelled, on_cancel
+
+if TYPE_CHECKING:
+    from .batcher import Batcher
 
 
 def _trimmed(token: str) -> str:
@@ -115,6 +119,7 @@ class Session:
         self.token = token
         self.tokens = Tokens(token, timeout, self.check) if callable(token) else None
         self.writes = WriteOrder()
+        self.batchers: dict[tuple[int, str], Batcher] = {}  # by process and path
         self.worker = ThreadPoolExecutor(1, "kalam-link")  # its thread starts with the first call
         self.ended = False
         self._end = Signal()

@@ -6,6 +6,7 @@ import asyncio
 import contextvars
 import inspect
 import os
+import sys
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable
@@ -14,6 +15,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from .scope import Scope, check_cancelled, current_scope, on_cancel
 
+F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -65,6 +67,15 @@ class Pool:
                 except BaseException as error:
                     future.set_exception(error)
             del future, call  # they may keep an abandoned live query open
+
+
+def coroutine_function(function: F) -> F:
+    """Mark a function that returns a coroutine, so that unittest.mock treats it as asynchronous."""
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(function)
+    else:
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return function
 
 
 def later(seconds: float, call: Callable[[], object]) -> threading.Timer:

@@ -25,6 +25,7 @@ from .order import Turn
 from .position import Frontier
 from .retry import Outage, asked_pause, pause
 from .session import Session
+from .shared import WRITES, shared_text
 from .values import decode, encode
 
 SQL = "/v1/sql"
@@ -52,6 +53,8 @@ class Request:
     """The method if it has no body."""
     observe: Callable[[Request, Message], None] = lambda *_: None
     """Gets the headers of each response."""
+    target: dict[str, Any] | None = None
+    """Its type and table in a shared request; None if it needs its own."""
 
 
 class Transport:
@@ -60,7 +63,7 @@ class Transport:
     def __init__(
         self, address: str, headers: dict[str, str], token: str | Callable[[], str] | None,
         tls: ssl.SSLContext | None, patience: float | None, on_retry: Callable[[Exception], None] | None,
-        timeout: float, ordered: bool,
+        timeout: float, ordered: bool, combine: bool,
     ) -> None:  # fmt: skip
         url = urlsplit(address)
         if url.scheme not in ("http", "https") or not url.hostname:
@@ -79,6 +82,9 @@ class Transport:
         self.outage = Outage(f"{url.scheme}://{url.netloc.rpartition('@')[2]}", on_retry)
         self._connections = Connections(url, tls, timeout)
         self._patience, self._ordered, self._timeout = patience, ordered, timeout
+        self.serial = combine
+        """A write without a reserved turn waits for all earlier ones too."""
+        self._shares = combine  # false also if the server or a proxy refuses shared requests
         self._lock = threading.Lock()
         self.seen = Frontier()
         """What the client has written with read_own_writes, or optimistically."""
@@ -133,14 +139,14 @@ class Transport:
 
     def post(
         self, path: str, payload: object, key: str | None = None, *, writes: bool = False,
-        session: Session | None = None,
+        session: Session | None = None, target: dict[str, Any] | None = None,
     ) -> Any:  # fmt: skip
         """Send JSON and return the reply's.
 
         key is the idempotency key: by default a random one. With an empty one it is sent only once.
         """
         key = secrets.token_hex(16) if key is None else _key_text(key)
-        request = Request(session or self.session, path, encode(payload), key, once=not key)
+        request = Request(session or self.session, path, encode(payload), key, once=not key, target=target)
         return decode(self.send(request, writes=writes).body)
 
     def send(self, request: Request, *, writes: bool = False) -> Reply:
@@ -148,7 +154,9 @@ class Transport:
         if not writes or not self._ordered:
             return self._again(request, None)
         order, answered = request.session.writes, False
-        turn = self._reserved.get() or order.enter()
+        turn = self._reserved.get() or (order.enter_line() if self.serial else order.enter())
+        if self._shares and request.target and request.key and request.body:
+            turn.text = shared_text(request.target, request.key, request.body)
         turn.large = len(request.body or b"") > 64 << 10
         self.on_write(turn)
         try:
@@ -169,13 +177,13 @@ class Transport:
         while True:
             if turn:
                 since = session.writes.wait(turn, self.patience)
-                if since and (seconds := session.writes.remaining_pause(since + self.patience)):
+                if since and not turn.answer and (seconds := session.writes.remaining_pause(since + self.patience)):
                     session.sleep(seconds, threading.Event())
                     continue
                 failed, turn.attempted = failed or since, True
             began = time.monotonic()
             try:
-                return self.attempt(request)
+                return self._attempt_shared(request, turn) if turn and turn.text and n == 0 else self.attempt(request)
             except Exception as caught:
                 session.check()
                 self.seen.forget_if_lost(caught)
@@ -195,6 +203,33 @@ class Transport:
             self.outage.note(error, began)
             session.sleep(seconds, threading.Event())
             n += 1
+
+    def _attempt_shared(self, request: Request, turn: Turn) -> Reply:
+        """Make the first attempt of a write, unless the request of an earlier one has made it.
+
+        The writes that get no answer are sent again later, with the same idempotency keys.
+        """
+        if not turn.answer and self._shares and len(turns := request.session.writes.sharing(turn)) > 1:
+            for other, answer in zip(turns, self._exchange_shared(request.session, turns), strict=False):
+                other.answer = answer
+        if not turn.answer or turn.answer.status == http.client.UNAUTHORIZED:  # it may need a new token
+            return self.attempt(request)
+        return self._accepted(turn.answer)
+
+    def _exchange_shared(self, session: Session, turns: list[Turn]) -> list[Reply]:
+        """Send writes in one request, and return the answers to the first of them."""
+        body = b'{"writes":[%s]}' % b",".join(turn.text for turn in turns)
+        try:
+            reply = self.attempt(Request(session, WRITES, body, secrets.token_hex(16)))
+            return [Reply(a["status"], reply.headers, encode(a["body"])) for a in decode(reply.body)["answers"]]
+        except KalamError as error:
+            if may_pass(error) or error.status in (0, http.client.UNAUTHORIZED):
+                raise
+            if error.status < 500:  # an older server, a proxy or a limit
+                self._shares = False
+        except (json.JSONDecodeError, KeyError):
+            self._shares = False
+        return []
 
     def attempt(self, request: Request) -> Reply:
         """Send a request once. A refusal by the server is a KalamError."""
@@ -249,6 +284,10 @@ class Transport:
             reply = attempt({**session.headers, "Authorization": f"Bearer {used}"})
             if reply.status == http.client.UNAUTHORIZED:
                 reply = attempt({**session.headers, "Authorization": f"Bearer {session.tokens.other(used, stop)}"})
+        return self._accepted(reply)
+
+    def _accepted(self, reply: Reply) -> Reply:
+        """Return a reply, or raise its refusal."""
         if reply.status < 300:
             self.outage.end()
             return reply
@@ -287,7 +326,7 @@ class Transport:
         is why the time also grows for statements.
         """
         self.close()  # the idle connections may be dead too
-        asks = request.path == SQL or request.once
+        asks = request.path in (SQL, WRITES) or request.once
         if asks and (self._is_running(request) or request.once):
             return
         if periods >= request.periods:

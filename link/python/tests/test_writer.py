@@ -1,0 +1,281 @@
+"""Writers."""
+
+import asyncio
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+from conftest import MakeTable, Rig, Send, Tap, gateway, on_loop, sync_only, token_of, unreliable
+
+from kalam_link import AsyncClient, Client, KalamError, Writer, WriterError
+from kalam_link.connections import Reply
+
+TOKENS = "(stream TEXT, version BIGINT, n INT CHECK (n >= 0), PRIMARY KEY (stream, version)) WITH (type = 'events')"
+NEVER = 3600  # a linger that no test outlasts
+
+
+@pytest.fixture
+def name(table: MakeTable) -> str:
+    return table(TOKENS)
+
+
+@pytest.fixture
+def client(url: str, root: Client) -> Client:
+    return Client(url, patience=180, on_retry=lambda _: None)
+
+
+def append(writer: Writer, numbers: Iterable[int]) -> Writer:
+    for n in numbers:
+        writer.append({"n": n})
+    return writer
+
+
+def stored(client: Client, name: str, stream: str = "s") -> list[int]:
+    return [row["n"] for row in client.event_table(name).read(stream)]
+
+
+def stop(call: Callable[[], object]) -> tuple[int, int, str]:
+    with pytest.raises(WriterError) as raised:
+        call()
+    error = raised.value
+    assert error.__cause__ is error.cause
+    assert f"rows stored: {error.stored}" in str(error)
+    return error.stored, error.uncertain, getattr(error.cause, "code", type(error.cause).__name__)
+
+
+@pytest.mark.parametrize(
+    "definition",
+    ["(n INT PRIMARY KEY)", "(n INT PRIMARY KEY) WITH (type = 'user')", "(n INT) WITH (type = 'stream')"],
+)
+def test_rows_are_copied_and_travel_together(url: str, table: MakeTable, definition: str) -> None:
+    name, row, client = table(definition), {}, Client(url, read_own_writes=True)
+    tap = Tap(client)
+    with client.table(name).writer(linger=NEVER) as writer:
+        for row["n"] in range(50):
+            writer.append(row)
+    assert (tap.sizes(), writer.stored, str(client._transport.seen)) == ([50], 50, writer.position)
+    assert [r["n"] for r in client.query(f"SELECT n FROM {name} ORDER BY n")] == list(range(50))
+    writer.abort()
+    writer.close()
+    with pytest.raises(ValueError, match="closed"):
+        writer.append(row)
+
+
+def test_writers_share_requests(client: Client, name: str) -> None:
+    (tap := Tap(client)).hold_first()
+    writers = [append(client.event_table(name).writer("first", linger=0.001), [0])]
+    tap.arrived.wait()
+    writers += [append(client.event_table(name).writer(n, linger=0), range(7)) for n in range(200)]
+    tap.release.set()
+    for writer in writers:
+        writer.close()
+    assert tap.sizes() == [1, 1000, 400]
+    assert stored(client, name, "142") == list(range(7))  # it is in both batches
+
+
+def test_a_batch_of_large_rows_stays_atomic(client: Client, table: MakeTable) -> None:
+    tap, name = Tap(client), table("(text TEXT) WITH (type = 'stream')")
+    with client.table(name).writer(linger=NEVER, buffer_size=1 << 30) as writer:
+        for size in 100, 100, 100, 1500, 1:
+            writer.append({"text": "x" * (size << 10)})
+    assert (tap.sizes(), writer.stored) == ([2, 1, 1, 1], 5)
+
+
+@pytest.mark.parametrize("bad", [0, 3, 6])
+def test_a_refused_row_stops_only_its_writer(client: Client, name: str, bad: int) -> None:
+    tap, events = Tap(client), client.event_table(name)
+    writer, other = events.writer("s", linger=NEVER), events.writer("other", linger=NEVER)
+    for n in range(7):
+        append(other, [n])
+        append(writer, [-1 if n == bad else n])
+    for call in writer.flush, lambda: append(writer, [8]), writer.close:
+        assert stop(call) == (bad, 0, "check_violation")
+    other.close()
+    assert (stored(client, name), stored(client, name, "other")) == (list(range(bad)), list(range(7)))
+    assert len(tap.requests) <= 8
+
+
+def test_an_expected_version_excludes_other_writers(client: Client, name: str) -> None:
+    events = client.event_table(name)
+    writer = events.writer("s", expected_version=0, linger=NEVER)
+    writer.append({"n": 0, "Stream": "ignored", "version": 9})
+    append(writer, [1]).flush()
+    events.append("s", {"n": 100})
+    assert stop(append(writer, [2, 3]).close) == (2, 0, "version_conflict")  # 3 has the next version
+    assert stored(client, name) == [0, 1, 100]
+
+
+def test_invalid_input_does_not_stop_a_writer(client: Client, name: str) -> None:
+    options: Any
+    for options in {"linger": -1}, {"linger": float("nan")}, {"buffer_size": 0}:
+        with pytest.raises(ValueError, match="linger"):
+            client.table(name).writer(**options)
+    with client.event_table(name).writer("s", expected_version=0) as writer:
+        for row in None, [{"n": 1}], {"n": object()}, {"n": "\ud800"}:
+            with pytest.raises((TypeError, UnicodeError)):
+                writer.append(row)
+        append(writer, [1])
+    assert stored(client, name) == [1]
+
+
+def test_append_waits_while_the_buffer_is_full(client: Client, name: str) -> None:
+    (tap := Tap(client)).hold_first()
+    writer = client.event_table(name).writer("s", linger=NEVER, buffer_size=2 * len('{"n":0,"stream":"s"}'))
+    with ThreadPoolExecutor(1) as pool:
+        appending = pool.submit(append, writer, range(5))
+        tap.arrived.wait()  # a full buffer does not linger
+        assert not appending.done()
+        tap.release.set()
+        appending.result().close()
+    assert (tap.sizes(), stored(client, name)) == ([2, 2, 1], list(range(5)))
+
+
+@pytest.mark.parametrize("code", ["aborted", "user_changed"])
+def test_unsent_rows_are_discarded(client: Client, name: str, code: str) -> None:
+    (tap := Tap(client)).hold_first()
+    writer = append(client.event_table(name).writer("s", linger=0), [0])
+    tap.arrived.wait()
+    append(writer, [1, 2])
+    writer.abort() if code == "aborted" else client.set_token(None)
+    tap.release.set()
+    assert stop(writer.close) == (0, 1, code)
+    append(client.event_table(name).writer("s"), [7]).close()
+    assert stored(client, name) == [7]
+
+
+@pytest.mark.parametrize(("failure", "kept"), [(ZeroDivisionError, [0]), (KeyboardInterrupt, [])])
+def test_a_failed_block_keeps_its_rows_unless_interrupted(
+    client: Client, name: str, failure: type[BaseException], kept: list[int]
+) -> None:
+    def fail() -> None:
+        with client.event_table(name).writer("s", linger=NEVER) as writer:
+            append(writer, [0])
+            raise failure
+
+    with pytest.raises(failure):
+        fail()
+    client.close()
+    assert stored(client, name) == kept
+
+
+def test_closing_the_client_stores_the_rows_and_logs_a_refusal(
+    client: Client, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    append(client.event_table(name).writer("s", linger=NEVER), [0, 1, -1])
+    client.close()
+    assert stored(client, name) == [0, 1]
+    assert "(rows stored: 2): check_violation" in caplog.text
+
+
+def test_retries_store_each_row_once(client: Client, name: str) -> None:
+    Tap(client).around = unreliable
+    writer = append(client.event_table(name).writer("s", linger=NEVER), [0, 1, 2, -1, 4])
+    assert stop(writer.close) == (3, 0, "check_violation")
+    assert stored(client, name) == [0, 1, 2]
+
+
+def test_an_outage_leaves_the_last_batch_uncertain(name: str) -> None:
+    client = Client(gateway(name, "up"), patience=0)
+    writer = append(client.event_table(name).writer("s", linger=NEVER), [0])
+    writer.flush()
+    gateway(name, "down")
+    assert stop(append(writer, [1, 2]).close)[:2] == (1, 2)
+
+
+def test_a_late_attempt_of_a_refused_batch_is_not_duplicated(client: Client, root: Client, table: MakeTable) -> None:
+    name = table(TOKENS.replace("CHECK (n >= 0)", "UNIQUE"))
+    root.event_table(name).append("obstacle", {"n": 1})
+    attempts: list[Send] = []
+
+    def around(n: int, send: Send) -> Reply:
+        attempts.append(send)
+        if n == 0:
+            raise ConnectionResetError
+        if n == 2:
+            root.exec(f"DELETE FROM {name} WHERE stream = 'obstacle'")
+            attempts[0]()
+        return send()
+
+    Tap(client).around = around
+    first, second = (client.event_table(name).writer(stream, linger=NEVER) for stream in "st")
+    first.append({})
+    append(second, [1])
+    assert stop(first.close) == stop(second.close) == (0, 1, "idempotency_mismatch")
+    assert len(stored(root, name)) == 1
+
+
+def test_writers_outlast_crashes_and_cut_connections(request: pytest.FixtureRequest) -> None:
+    rig = Rig("pywriter" + request.node.callspec.id)
+    client = Client(rig.url, patience=180, on_retry=lambda _: None)
+    client.exec(f"CREATE TABLE tokens {TOKENS}")
+    rig.do("cut?bytes=20000&seed=1")
+    writers = [client.event_table("tokens").writer(n, linger=0, buffer_size=200) for n in range(5)]
+    for n in range(200):
+        for writer in writers:
+            append(writer, [n])
+        if n % 100 == 50:
+            rig.do("kill")
+            rig.do("start")
+    for n, writer in enumerate(writers):
+        writer.close()
+        assert stored(client, "tokens", str(n)) == list(range(200))
+    rig.do("kill")
+
+
+_PROGRAM = """
+import os, sys, kalam_link
+
+events = kalam_link.Client(sys.argv[1]).event_table(sys.argv[2])
+writer = events.writer("s", linger=3600)
+writer.append({"n": 1})
+if os.fork() == 0:
+    try:
+        writer.append({"n": 2})
+    except RuntimeError:
+        events.writer("child", linger=3600).append({"n": 3})
+else:
+    os.wait()
+"""
+
+
+@sync_only
+def test_each_process_stores_its_own_rows_at_exit(url: str, root: Client, name: str) -> None:
+    subprocess.run([sys.executable, "-c", _PROGRAM, url, name], check=True, timeout=180)
+    assert (stored(root, name), stored(root, name, "child")) == ([1], [3])
+
+
+@sync_only
+@on_loop
+async def test_cancellation_aborts_only_close(url: str, root: Client, name: str) -> None:
+    root.exec(f"GRANT INSERT ON {name} TO authenticated")
+    threads = []
+
+    async def token() -> str:
+        threads.append(threading.current_thread())
+        return token_of(root, "ann")
+
+    async def cancel(call: Any) -> None:
+        task = asyncio.create_task(call)
+        await asyncio.sleep(0)
+        await asyncio.to_thread(tap.arrived.wait)
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+    client = AsyncClient(url, token=token)
+    (tap := Tap(client)).hold_first()
+    kept, aborted = (client.event_table(name).writer(stream, buffer_size=1) for stream in "st")
+    await cancel(kept.append({"n": 1}))
+    await cancel(kept.flush())
+    await cancel(aborted.append({"n": 2}))
+    await cancel(aborted.close())
+    tap.release.set()
+    await client.close()
+    assert (stored(root, name), stored(root, name, "t"), threads) == ([1], [], [threading.current_thread()])
+    with pytest.raises(WriterError) as raised:
+        await aborted.flush()
+    assert isinstance(raised.value.cause, KalamError)
