@@ -19,8 +19,8 @@ import (
 	"kalamlog.dev/kalam/internal/net/http1"
 )
 
-// Client sends requests to a server. It is safe for concurrent use. It has no goroutine of its own, but
-// for the one that reads the connection of a Pipelined client, and those that send the rows of writers.
+// Client sends requests to a server. It is safe for concurrent use. Its only goroutines read the
+// connection of a Pipelined client, and send the rows of writers.
 type Client struct {
 	address  string // http://host:port, perhaps with a path, without a slash at the end
 	path     string // of the address, escaped

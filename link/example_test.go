@@ -126,3 +126,36 @@ func ExampleError() {
 	}
 	// Output: unknown_table 42P01
 }
+
+func ExampleEventTable_Writer() {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	client, err := link.New(os.Getenv("KALAM_URL"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = client.Exec(ctx, `CREATE TABLE answers (stream TEXT, version BIGINT, text TEXT,
+		PRIMARY KEY (stream, version)) WITH (type = 'events')`)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer client.Exec(ctx, "DROP TABLE answers")
+
+	w, err := client.EventTable("answers").Writer("answer-1", link.AnyVersion)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer w.Abort()
+	for _, text := range []string{"Hello", ", ", "world"} {
+		if err := w.Append(ctx, map[string]string{"text": text}); err != nil {
+			fmt.Println(err)
+			return
+		}
+	}
+	err = w.Close(ctx)
+	fmt.Println(w.Stored(), err)
+	// Output: 3 <nil>
+}

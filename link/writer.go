@@ -39,6 +39,9 @@ func (e *WriterError) Unwrap() error { return e.Err }
 // client and table share their requests. After a failure, Append, Flush and Close return the same
 // *WriterError. Rows are lost if the program exits before Flush or Close has returned.
 //
+// The rows of one request commit together, so subscribers receive them in order only within each
+// partition.
+//
 // A Writer is safe for concurrent use.
 type Writer struct {
 	batcher    *batcher

@@ -5,12 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -172,7 +172,7 @@ func TestWritersShareRequests(t *testing.T) {
 	appendNumbers(t, writers[0], 0)
 	<-arrived
 	for i := range 200 {
-		w := streamWriter(t, c, table, fmt.Sprint(i))
+		w := streamWriter(t, c, table, strconv.Itoa(i))
 		appendNumbers(t, w, upTo(7)...)
 		writers = append(writers, w)
 	}
@@ -355,7 +355,7 @@ func TestWriterCrash(t *testing.T) {
 	table := newTable(t, c, tokenEvents)
 	var writers []*Writer
 	for i := range 5 {
-		writers = append(writers, streamWriter(t, c, table, fmt.Sprint(i), Linger(0), BufferSize(200)))
+		writers = append(writers, streamWriter(t, c, table, strconv.Itoa(i), Linger(0), BufferSize(200)))
 	}
 	s.cut(20_000, 1)
 	for n := range int64(300) {
@@ -370,6 +370,6 @@ func TestWriterCrash(t *testing.T) {
 	s.cut(0, 0)
 	for i, w := range writers {
 		must(t, w.Close(within(t)))
-		expectStream(t, c, table, fmt.Sprint(i), upTo(300)...)
+		expectStream(t, c, table, strconv.Itoa(i), upTo(300)...)
 	}
 }
