@@ -30,9 +30,9 @@ async def main() -> None:
         async def answer(question: Row) -> Effect:
             # After a crash, the answer continues. The expected version excludes a second agent.
             so_far = [token["text"] for token in await tokens.read(question["id"])]
-            version = len(so_far)
-            async for text in generate(question["text"], so_far):
-                version = await tokens.append(question["id"], {"text": text}, expected_version=version)
+            async with tokens.writer(question["id"], expected_version=len(so_far)) as writer:
+                async for text in generate(question["text"], so_far):
+                    await writer.append({"text": text})
             return Effect("INSERT INTO tokens (stream, text) VALUES ($1, '')", [question["id"]])
 
         await asyncio.gather(*(client.work("unanswered", answer) for _ in range(4)))
