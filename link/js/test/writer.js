@@ -214,6 +214,76 @@ export const tests = {
     equal(await stored(), [null], 'the stream');
   },
 
+  async 'only the first refusal for a missing table is bisected'({ shared }) {
+    const { client, sizes } = await tapped(shared);
+    const writers = upTo(4).map((stream) => append(client.eventTable('missing').writer(stream), [0, 1]));
+    for (const writer of writers) equal(await stop(writer.close()), [0, 0, 'unknown_table'], 'the error');
+    equal(sizes, [8, 4, 2, 1, 1, 1, 1], 'the inserts');
+  },
+
+  async 'a batch that may be stored is not sent in parts'({ shared }) {
+    /** @type {[number, string, string][]} */
+    const replies = [
+      [401, '{"error":{"code":"unauthorized"}}', 'unauthorized'],
+      [500, '{"error":{"code":"internal"}}', 'internal'],
+      [403, 'blocked by a proxy', 'http_status'],
+      [200, '{}', 'SyntaxError: the reply has no position'],
+    ];
+    for (const [status, body, cause] of replies) {
+      const { events, sizes } = await tapped(shared, async () => new Response(body, { status }));
+      const error = await stop(append(events.writer('s'), [0, 1]).close());
+      equal([error.join(), sizes], [`0,2,${cause}`, [2]], 'the error and the inserts');
+    }
+  },
+
+  async 'a batch that is too large for a proxy is split'({ shared }) {
+    /** @type {Around} */
+    const limit = async (n, send) => (Number(sizes[n]) > 2 ? new Response('', { status: 413 }) : send());
+    const { events, sizes, stored } = await tapped(shared, limit);
+    await append(events.writer('s'), upTo(7)).close();
+    equal(await stored(), upTo(7), 'the stream');
+  },
+
+  async 'a retry after a rename counts as stored'({ shared }) {
+    const { client, name, events, sizes } = await tapped(shared, async (n, send) => {
+      const response = await send();
+      if (n > 0) return response;
+      await response.text();
+      await client.exec(`ALTER TABLE ${name} RENAME TO ${name.split('.')[1]}_old`);
+      throw new TypeError('the response is lost');
+    });
+    const writer = append(events.writer('s'), [0, 1]);
+    await writer.close();
+    equal([writer.stored, sizes, (await client.query(`FROM ${name}_old`)).rowCount], [2, [2, 2], 2], 'the counts');
+  },
+
+  async 'each stream is the prefix that its writer reports'({ shared }) {
+    let state = 20_261_123;
+    const random = (/** @type {number} */ n) => (state = (state * 48_271) % (2 ** 31 - 1)) % n;
+    const { events, stored } = await tapped(shared, async (_, send) => {
+      const fault = random(6);
+      if (fault > 1) return send();
+      if (fault === 1) await (await send()).text();
+      throw new TypeError('a message is lost');
+    });
+    const streams = upTo(20).map((n) => ({ writer: events.writer(n, { bufferSize: 150 }), given: /** @type {number[]} */ ([]) }));
+    for (let step = 0; step < 600; step++) {
+      const { writer, given } = /** @type {(typeof streams)[0]} */ (streams[random(streams.length)]);
+      const action = random(100);
+      given.push(action < 3 ? -1 : given.length);
+      if (action === 0) writer.abort();
+      else await writer.append({ n: given.at(-1) }).catch(() => {}); // close has the same error
+    }
+    for (const [n, { writer, given }] of streams.entries()) {
+      const bad = given.indexOf(-1);
+      const what = `stream ${n}`;
+      const [least, uncertain, cause] = bad < 0 ? await writer.close().then(() => [given.length, 0]) : await stop(writer.close());
+      if (bad >= 0 && cause !== 'aborted') equal([least, uncertain, cause], [bad, 0, 'check_violation'], what);
+      const got = await stored(String(n));
+      equal([got, got.length >= least, got.length <= least + uncertain], [given.slice(0, got.length), true, true], what);
+    }
+  },
+
   async 'writers outlast crashes and cut connections'({ rig }) {
     /** @param {string} what */
     const steer = async (what) => (await fetch(`${rig}/servers/jswriter/${what}`, { method: 'POST' })).text();

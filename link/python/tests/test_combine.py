@@ -141,3 +141,41 @@ async def test_tasks_combine_by_default_and_outlast_a_cancelled_sender(
     await asyncio.gather(*tasks[2:])
     assert (tasks[1].cancelled(), tap.sizes()) == (True, sizes)
     assert [row["n"] for row in await client.query(f"SELECT n FROM {name} ORDER BY _offset")] == [0, 1, 2, 3]
+
+
+def test_shared_writes_keep_their_mode_and_atomicity(line: Line, table: MakeTable) -> None:
+    name = table("(id INT PRIMARY KEY, a INT, b DOUBLE)")
+    rows, too_many = line.client.table(name), [{"id": n % 1500 + 10} for n in range(1501)]
+    results = line.run(
+        [
+            lambda: rows.insert([{"id": 1, "a": 1}, {"id": 2}]),
+            lambda: rows.upsert({"id": 1, "a": 2}),
+            lambda: rows.patch({"id": 1, "b": 0.5}),
+            lambda: rows.delete({"id": 2}),
+            lambda: rows.insert(too_many, atomic=True),
+        ]
+    )
+    assert (line.tap.sizes(), results[-1]) == ([1, 5], "duplicate_key")
+    assert line.client.query(f"FROM {name}").rows == [{"id": 1, "a": 2, "b": 0.5}]
+
+
+def test_a_key_is_the_same_in_a_shared_request(line: Line, root: Client) -> None:
+    first = root.table(line.name).insert({"n": 1}, idempotency_key=line.name)
+    results = line.run([*line.inserts(1, idempotency_key=line.name), *line.inserts(2)])
+    assert (results[0], line.tap.sizes(), line.stored()) == (first, [1, 2], [1, 0, 2])
+
+
+def test_a_large_write_has_its_own_request(line: Line, table: MakeTable) -> None:
+    large = functools.partial(line.client.table(table("(text TEXT)")).insert, {"text": "x" * (1 << 20)})
+    line.run([*line.inserts(1, 2), large, *line.inserts(3, 4)])
+    assert (line.tap.sizes(), line.stored()) == ([1, 2, 1, 2], [0, 1, 2, 3, 4])
+
+
+def test_a_change_of_user_ends_all_shared_writes(line: Line) -> None:
+    def around(n: int, send: Send) -> Reply:
+        if n == 1:
+            line.client.set_token(None)
+        return send()
+
+    assert line.run(line.inserts(1, 2, 3), around) == ["user_changed"] * 3
+    assert line.stored() == [0]

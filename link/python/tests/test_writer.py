@@ -1,6 +1,8 @@
 """Writers."""
 
 import asyncio
+import contextlib
+import random
 import subprocess
 import sys
 import threading
@@ -279,3 +281,96 @@ async def test_cancellation_aborts_only_close(url: str, root: Client, name: str)
     with pytest.raises(WriterError) as raised:
         await aborted.flush()
     assert isinstance(raised.value.cause, KalamError)
+
+
+def test_only_the_first_refusal_for_a_missing_table_is_bisected(client: Client) -> None:
+    tap = Tap(client)
+    writers = [append(client.event_table("missing").writer(n, linger=NEVER), [0, 1]) for n in range(4)]
+    assert [stop(writer.close) for writer in writers] == [(0, 0, "unknown_table")] * 4
+    assert tap.sizes() == [8, 4, 2, 1, 1, 1, 1]
+
+
+@pytest.mark.parametrize(
+    ("status", "code"), [(401, "unauthorized"), (500, "internal"), (429, "rate_limited"), (403, "http_status")]
+)
+def test_a_batch_that_may_be_stored_is_not_sent_in_parts(url: str, name: str, status: int, code: str) -> None:
+    def refuse(*_: object) -> Reply:
+        raise KalamError({"code": code}, status)
+
+    client = Client(url, patience=0)
+    (tap := Tap(client)).around = refuse
+    writer = append(client.event_table(name).writer("s", linger=NEVER), [0, 1])
+    assert (stop(writer.close), tap.sizes()) == ((0, 2, code), [2])
+
+
+def test_a_batch_that_is_too_large_for_a_proxy_is_split(client: Client, name: str) -> None:
+    def limit(n: int, send: Send) -> Reply:
+        if tap.sizes()[n] > 2:
+            raise KalamError({"code": "http_status"}, 413)
+        return send()
+
+    (tap := Tap(client)).around = limit
+    append(client.event_table(name).writer("s", linger=NEVER), range(7)).close()
+    assert stored(client, name) == list(range(7))
+
+
+def test_a_retry_after_a_rename_counts_as_stored(client: Client, root: Client, name: str) -> None:
+    def around(n: int, send: Send) -> Reply:
+        reply = send()
+        if n == 0:
+            root.exec(f"ALTER TABLE {name} RENAME TO {name}_old")
+            raise ConnectionResetError
+        return reply
+
+    (tap := Tap(client)).around = around
+    writer = append(client.event_table(name).writer("s", linger=NEVER), [0, 1])
+    writer.close()
+    assert (writer.stored, tap.sizes(), stored(root, f"{name}_old")) == (2, [2, 2], [0, 1])
+
+
+def test_a_policy_stops_only_the_writer_that_violates_it(url: str, root: Client, name: str) -> None:
+    root.exec(f"GRANT INSERT ON {name} TO authenticated; CREATE POLICY own ON {name} USING (stream = current_user)")
+    events = Client(url, token=token_of(root, "ann")).event_table(name)
+    foreign, own = (append(events.writer(stream, linger=NEVER), [0, 1]) for stream in ("bob", "ann"))
+    own.close()
+    assert stop(foreign.close)[:2] == (0, 0)
+    assert (stored(root, name, "ann"), stored(root, name, "bob")) == ([0, 1], [])
+
+
+def test_flush_confirms_an_optimistic_change(client: Client, table: MakeTable) -> None:
+    name = table("(n INT PRIMARY KEY)")
+    with client.live(f"SELECT n FROM {name}") as live, client.table(name).writer(linger=NEVER) as writer:
+        live.wait()
+        with live.optimistic(lambda rows: [*rows, {"n": 1, "pending": True}]):
+            append(writer, [1]).flush()
+        confirmed = next(snapshot.rows for snapshot in live if all("pending" not in row for row in snapshot.rows))
+    assert confirmed == [{"n": 1}]
+
+
+def test_threads_can_share_a_writer(client: Client, name: str) -> None:
+    writer = client.event_table(name).writer("s", expected_version=0, buffer_size=300)
+    with writer, ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda first: append(writer, range(first, 200, 4)), range(4)))
+    assert sorted(stored(client, name), key=lambda n: n % 4) == sorted(range(200), key=lambda n: n % 4)
+
+
+def test_each_stream_is_the_prefix_that_its_writer_reports(client: Client, name: str) -> None:
+    choices, faults = random.Random(1), random.Random(2)
+    Tap(client).around = lambda _, send: unreliable(faults.choice([0, 1, 2, 2, 2, 2, 2, 2]), send)
+    writers = [client.event_table(name).writer(n, buffer_size=150) for n in range(20)]
+    given: list[list[int]] = [[] for _ in writers]
+    for _ in range(500):
+        i, action = choices.randrange(len(writers)), choices.randrange(100)
+        given[i].append(-1 if action < 3 else len(given[i]))
+        with contextlib.suppress(WriterError):
+            writers[i].abort() if action == 0 else append(writers[i], given[i][-1:])
+    for i, (writer, numbers) in enumerate(zip(writers, given, strict=True)):
+        if -1 in numbers:
+            least, uncertain, code = stop(writer.close)
+            assert code == "aborted" or (least, uncertain, code) == (numbers.index(-1), 0, "check_violation")
+        else:
+            writer.close()
+            least, uncertain = len(numbers), 0
+        got = stored(client, name, str(i))
+        assert least <= len(got) <= least + uncertain
+        assert got == numbers[: len(got)]
