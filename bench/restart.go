@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"kalamlog.dev/kalam/test/process"
 )
@@ -184,20 +184,16 @@ func (b *bench) idling(what string, s *process.Server) error {
 
 // processorSeconds returns the processor time that a process has used.
 func processorSeconds(pid int) (float64, error) {
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
+	// This is the ID that clock_getcpuclockid(3) returns. /proc counts only in steps of 10 ms.
+	clock := int32(^pid<<3 | 2)
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		return 0, fmt.Errorf("read the processor time of process %d: %w", pid, err)
 	}
-	_, rest, ok := strings.Cut(string(raw), ") ") // behind the name, which may hold anything
-	fields := strings.Fields(rest)
-	if !ok || len(fields) < 13 {
-		return 0, fmt.Errorf("unexpected /proc/%d/stat: %s", pid, raw)
-	}
-	const hertz = 100 // of the kernel's clock ticks, on every Linux of today
-	return float64(number(fields[11])+number(fields[12])) / hertz, nil
+	return time.Duration(used.Nano()).Seconds(), nil
 }
 
-// number parses an integer that the kernel or this program has formatted. It returns 0 on error.
+// number parses an integer that this program has formatted. It returns 0 on error.
 func number(s string) int {
 	n, _ := strconv.Atoi(s)
 	return n
