@@ -42,7 +42,7 @@ func main() {
 	before := flag.String("before", "", "`path` of another build, which takes its turns among the peers and the brokers; empty: none")
 	data := flag.String("dataset", "", "`directory` with the flights, as \"make data\" stores them; empty: a small sample")
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
-	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale, large, dump, live-joins and live-idle follow it")
+	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale, large, dump, live-joins, live-crowd and live-idle follow it")
 	viewRows := flag.Int("view-rows", 10_000_000, "`number` of rows that views backfills, and of groups in its largest view")
 	viewPairs := flag.Int("view-pairs", 20_000_000, "`number` of joined rows that views builds and then updates")
 	viewJoin := flag.Int("view-join", 1_000_000, "`number` of those rows that one change joins")
@@ -144,7 +144,12 @@ func (b *bench) measurements() []measurement {
 		{"live-stopped", "writes while a subscriber reads nothing", liveBench{b}.liveStopped},
 		{"live-stored", "resuming 1,000 stored live queries after a crash", liveBench{b}.liveStored},
 		{"live-joins", "a top 50 over three tables for each of 1,000 users, beside its SELECT and one table", liveBench{b}.liveJoins},
-		{"live-crowd", "a write while 1,000 users watch one list with joins, beside one table", liveBench{b}.liveCrowd},
+		{"live-crowd-list", "a write while 1,000 users watch one list with joins, beside one table", liveBench{b}.liveCrowd},
+		{"live-crowd-channel", "the same with a channel that shows each user's own reactions", liveBench{b}.liveChannel},
+		{"live-crowd-inbox", "the same with each user's conversations and unread counts", liveBench{b}.liveInbox},
+		{"live-crowd-timeline", "the same with the posts of the authors that each user follows", liveBench{b}.liveTimeline},
+		{"live-crowd-large", "one changed row in one user's join of 5,000 rows", liveBench{b}.liveLargeJoin},
+		{"live-crowd-tokens", "a token after 4,000 others, with and without ORDER BY", liveBench{b}.liveTokens},
 		{"live-idle-crowd", "100,000 idle live queries of 20,000 users: processor time, memory, sign-ins and a restart", liveBench{b}.liveIdle},
 		{"live-idle-sets", "sign-ins, new users and new tokens while 1,000 users have sessions and sets of queries", liveBench{b}.liveIdleSets},
 		{"live-socket", "pipelined writes and key reads on one WebSocket", liveBench{b}.liveSocket},
