@@ -42,13 +42,13 @@ func main() {
 	before := flag.String("before", "", "`path` of another build, which takes its turns among the peers and the brokers; empty: none")
 	data := flag.String("dataset", "", "`directory` with the flights, as \"make data\" stores them; empty: a small sample")
 	flights := flag.Int("flights", 1_000_000, "`number` of flights to load")
-	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale, large, dump, live-joins, live-crowd and live-idle follow it")
+	rows := flag.Int("rows", 1_000_000, "`number` of rows of each bulk load beside the peers; the sizes of size-tables, size-rows, scale, large, dump, live-joins, live-crowd, live-idle and token-streams follow it")
 	viewRows := flag.Int("view-rows", 10_000_000, "`number` of rows that views backfills, and of groups in its largest view")
 	viewPairs := flag.Int("view-pairs", 20_000_000, "`number` of joined rows that views builds and then updates")
 	viewJoin := flag.Int("view-join", 1_000_000, "`number` of those rows that one change joins")
 	each := flag.Duration("each", 4*time.Second, "`time` of each loop of requests")
 	only := flag.String("only", "", "`names` of the measurements to run, separated by commas; live stands for all live-..., and so on; empty: all")
-	works := flag.String("works", "", "`names` of what the peers do, separated by commas: writes, reads, events, fan-out, loads, topics; empty: all")
+	works := flag.String("works", "", "`names` of what the peers do, separated by commas: writes, reads, events, fan-out, loads, topics; in token-streams the systems: kalam, nats, centrifugo; empty: all")
 	turns := flag.Int("turns", 3, "`number` of turns that each peer and each broker has with a work")
 	judges := flag.String("judges", ".cache/kafka-judges", "`directory` of Apache Kafka, as \"make kafka-compat\" fetches it")
 	dir := flag.String("dir", "", "`directory` for the data of the servers; empty: the temporary directory")
@@ -168,6 +168,7 @@ func (b *bench) measurements() []measurement {
 		{"paired", "rates of this build over those of -before, on one node and three", b.paired},
 		{"failover", "pause of writes when the leader fails", b.failover},
 		{"peers", "the same work on Kalam, PostgreSQL, NATS, PocketBase, DuckDB and Kafka, as a table", b.peers},
+		{"token-streams", "200 streams of 50 tokens a second among 2,000 users, beside NATS JetStream and Centrifugo", b.tokenStreams},
 		{"json-load", "load of JSON rows into four partitions, beside PostgreSQL's COPY", b.jsonWork((*jsonRun).load)},
 		{"json-write", "p50 and p99 of one client's writes, beside PostgreSQL", b.jsonWork((*jsonRun).write)},
 		{"json-group", "GROUP BY over these rows, beside DuckDB on its own file", b.jsonWork((*jsonRun).group)},

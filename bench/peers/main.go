@@ -1,7 +1,8 @@
 // Command peers runs the same workloads, in turn, against Kalam, PostgreSQL, NATS, PocketBase and a
 // minimal reference server, which is this program started with different arguments. It is run by
-// "go run ./bench -only peers", which starts Kalam, adds DuckDB and prints the table. It is a
-// separate module, so that the other systems and their clients are not dependencies of Kalam.
+// "go run ./bench -only peers", which starts Kalam, adds DuckDB and prints the table.
+// "-only token-streams" runs it to compare Kalam with NATS and Centrifugo. It is a separate module,
+// so that the other systems and their clients are not dependencies of Kalam.
 package main
 
 import (
@@ -24,16 +25,19 @@ func main() {
 	url := flag.String("kalam", "", "`URL` of a Kalam server that flushes only on request")
 	before := flag.String("before", "", "`URL` of a second such server that runs another build; empty: none")
 	bin := flag.String("postgres", "", "`directory` that contains the PostgreSQL programs")
-	tools := flag.String("tools", "", "`directory` that contains nats-server and the PocketBase program, which is named base")
+	tools := flag.String("tools", "", "`directory` that contains nats-server, centrifugo and the PocketBase program, which is named base")
 	flag.StringVar(&r.dir, "dir", "", "`directory` for data; it must be accessible to other users")
 	flag.IntVar(&r.rows, "rows", 1_000_000, "`number` of rows in a bulk load")
 	flag.DurationVar(&r.each, "each", 4*time.Second, "`duration` of each request loop")
 	flag.IntVar(&r.turns, "turns", 3, "`number` of times that each system runs each workload")
 	only := flag.String("only", "", "`names` of the workloads, separated by commas: writes, reads, events, fan-out, loads; empty: all")
+	tokens := flag.String("tokens", "", "`path` of a Kalam server; if set, only token streams are measured, and -only names the systems")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := r.start(ctx, *url, *before, *bin, *tools)
-	if err == nil {
+	var err error
+	if *tokens != "" {
+		err = r.tokenStreams(ctx, *tokens, *tools, *only)
+	} else if err = r.start(ctx, *url, *before, *bin, *tools); err == nil {
 		err = r.all(ctx, *only)
 	}
 	for _, s := range r.systems {
@@ -95,7 +99,7 @@ func (r *run) start(ctx context.Context, url, before, bin, tools string) error {
 		return err
 	}
 	r.systems = append(r.systems, p)
-	j, err := startJetStream(ctx, filepath.Join(tools, "nats-server"), r.dir, clients)
+	j, err := startJetStream(ctx, filepath.Join(tools, "nats-server"), r.dir, "always", clients)
 	if err != nil {
 		return err
 	}

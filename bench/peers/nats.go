@@ -23,14 +23,14 @@ type jetStream struct {
 	streams []jetstream.JetStream
 }
 
-func startJetStream(ctx context.Context, program, dir string, workers int) (*jetStream, error) {
+func startJetStream(ctx context.Context, program, dir, syncInterval string, workers int) (*jetStream, error) {
 	port, err := freePort(ctx)
 	if err != nil {
 		return nil, err
 	}
 	j := &jetStream{address: fmt.Sprintf("127.0.0.1:%d", port)}
 	settings := filepath.Join(dir, "nats.conf")
-	text := fmt.Sprintf("listen: %q\nping_interval: \"1h\"\njetstream { store_dir: %q, sync_interval: always }\n", j.address, filepath.Join(dir, "nats"))
+	text := fmt.Sprintf("listen: %q\nping_interval: \"1h\"\njetstream { store_dir: %q, sync_interval: %q }\n", j.address, filepath.Join(dir, "nats"), syncInterval)
 	if err := os.WriteFile(settings, []byte(text), 0o600); err != nil {
 		return nil, err
 	}
