@@ -17,7 +17,7 @@ type natsRelay struct {
 	backend jetstream.JetStream
 }
 
-func startNATSRelay(ctx context.Context, program, dir, syncInterval string) (relay, error) {
+func startNATSRelay(ctx context.Context, program, dir, syncInterval string, users int) (relay, error) {
 	j, err := startJetStream(ctx, program, dir, syncInterval, 1)
 	if err != nil {
 		return nil, err
@@ -25,7 +25,10 @@ func startNATSRelay(ctx context.Context, program, dir, syncInterval string) (rel
 	n := natsRelay{jetStream: j}
 	// With the default limit, PublishAsync fails when the server falls behind.
 	if n.backend, err = jetstream.New(j.conns[0], jetstream.WithPublishAsyncMaxPending(1<<20)); err == nil {
-		_, err = n.backend.CreateStream(ctx, jetstream.StreamConfig{Name: "tokens", Subjects: []string{"tokens.*"}, Storage: jetstream.FileStorage})
+		_, err = n.backend.CreateStream(ctx, jetstream.StreamConfig{
+			Name: "tokens", Subjects: []string{"tokens.*"}, Storage: jetstream.FileStorage,
+			MaxConsumers: 2 * users, // an ordered consumer is replaced after a gap
+		})
 	}
 	if err != nil {
 		n.stop()

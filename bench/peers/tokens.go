@@ -61,11 +61,11 @@ func (r *run) tokenStreams(ctx context.Context, binary, tools, only string) erro
 		},
 		{
 			"nats", "NATS JetStream, PublishAsync: files synced every 2 minutes (the default), no access control",
-			func(dir string) (relay, error) { return startNATSRelay(ctx, nats, dir, "2m") },
+			func(dir string) (relay, error) { return startNATSRelay(ctx, nats, dir, "2m", users) },
 		},
 		{
 			"nats", "NATS JetStream, PublishAsync: each message synced, no access control",
-			func(dir string) (relay, error) { return startNATSRelay(ctx, nats, dir, "always") },
+			func(dir string) (relay, error) { return startNATSRelay(ctx, nats, dir, "always", users) },
 		},
 		{
 			"centrifugo", "Centrifugo, each publication awaited: history in memory, not durable, user-limited channels",
@@ -122,13 +122,13 @@ func (r *run) measureRelay(ctx context.Context, server relay, streams int) (err 
 	if err = errors.Join(err, unread); err != nil {
 		return err
 	}
+	fmt.Fprintf(r.log, "    %d tokens due, %d sent, %d delivered\n", streams*int(2*r.each)/int(tokenInterval), sent, len(lags))
 	if len(lags) == 0 {
-		fmt.Fprintf(r.log, "    delivered 0 of %d\n", sent)
 		return nil
 	}
 	slices.Sort(lags)
-	fmt.Fprintf(r.log, "    delivered %d of %d, p50 %.1f ms, p99 %.1f ms, server CPU %.0f µs per delivered token\n",
-		len(lags), sent, median(lags), lags[len(lags)*99/100].Seconds()*1e3, (after-before).Seconds()*1e6/float64(len(lags)))
+	fmt.Fprintf(r.log, "    p50 %.1f ms, p99 %.1f ms, server CPU %.0f µs per delivered token\n",
+		median(lags), lags[len(lags)*99/100].Seconds()*1e3, (after-before).Seconds()*1e6/float64(len(lags)))
 	return nil
 }
 
