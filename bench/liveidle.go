@@ -74,8 +74,10 @@ func (b liveBench) liveIdleSets(ctx context.Context) error {
 }
 
 func (c *chat) run(ctx context.Context, steps ...func(context.Context) error) (err error) {
-	if c.pprof, err = freeAddress(); err != nil {
-		return err
+	if c.pprof = c.oltp.pprof; c.pprof == "" {
+		if c.pprof, err = freeAddress(); err != nil {
+			return err
+		}
 	}
 	c.options = process.Options{
 		Binary: c.binary, Data: filepath.Join(c.dir, "chat"),
@@ -275,7 +277,11 @@ func (c *chat) resume(ctx context.Context) error {
 		return err
 	}
 	took := time.Since(started).Seconds()
-	c.report("resuming all queries after kill -9, s", took, "%.1f   after a start of %.1f s", took, started.Sub(began).Seconds())
+	used, err := processorSeconds(c.node.PID())
+	if err != nil {
+		return err
+	}
+	c.report("resuming all queries after kill -9, s", took, "%.1f   after a start of %.1f s; both took %.1f s of server CPU", took, started.Sub(began).Seconds(), used)
 	resumed := c.queries - int(c.crowd.resets.Load())
 	c.report("queries resumed without a reset", float64(resumed), "%d   (budget: %d)", resumed, c.queries)
 	began = time.Now()
