@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
-
 	"kalamlog.dev/kalam/link"
 	"kalamlog.dev/kalam/test/process"
 )
