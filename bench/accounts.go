@@ -3,16 +3,16 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
+	"crypto/pbkdf2"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
-	"golang.org/x/crypto/argon2"
-
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/test/process"
 )
 
@@ -52,11 +52,12 @@ func script(statement string, from, to int) string {
 	return all.String()
 }
 
-// cheapHash returns a hash of notesPassword with which many users can sign in quickly.
-func cheapHash() string {
-	salt, encode := make([]byte, 16), base64.RawStdEncoding.EncodeToString
-	sum := argon2.IDKey([]byte(notesPassword), salt, 1, 8, 1, 32)
-	return fmt.Sprintf("$argon2id$v=%d$m=8,t=1,p=1$%s$%s", argon2.Version, encode(salt), encode(sum))
+// cheapHash returns a SCRAM verifier of notesPassword, with which many users can sign in quickly.
+func cheapHash() (string, error) {
+	salt := make([]byte, 16)
+	salted, err := pbkdf2.Key(sha256.New, notesPassword, salt, credential.FewestIterations, sha256.Size)
+	verifier := credential.NewVerifier(credential.SCRAMSHA256, credential.FewestIterations, salt, salted)
+	return credential.FormatVerifiers([]credential.Verifier{verifier}), err
 }
 
 // signIn returns the access token of a new session.
@@ -83,7 +84,11 @@ func (c *chat) accountsWithSets(ctx context.Context) error {
 	var sets audience
 	defer sets.close()
 	users := len(c.crowd.users)
-	if err := c.exec("BEGIN;" + script("ALTER USER u%d PASSWORD '"+cheapHash()+"'", 0, users) + "COMMIT"); err != nil {
+	hash, err := cheapHash()
+	if err != nil {
+		return err
+	}
+	if err := c.exec("BEGIN;" + script("ALTER USER u%d PASSWORD '"+hash+"'", 0, users) + "COMMIT"); err != nil {
 		return err
 	}
 	for user := range users {
