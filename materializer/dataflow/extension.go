@@ -122,7 +122,8 @@ func (e Extension) retractsOtherValues(op *operator) bool {
 func (e Extension) lacks(op *operator, i int) bool {
 	switch {
 	case op.Op == flowplan.Project:
-		return slices.ContainsFunc(op.reads(i), func(read int) bool { return e.lacks(op.inputs[0], read) })
+		reads := slices.Compact(slices.Sorted(slices.Values(op.reads(i)))) // repetitions would take exponential time
+		return slices.ContainsFunc(reads, func(read int) bool { return e.lacks(op.inputs[0], read) })
 	case op.Op == flowplan.Filter || op.Op == flowplan.Freeze || op.Op == flowplan.Temporal || op.Op == flowplan.Collect:
 		return e.lacks(op.inputs[0], i)
 	case op.Op == flowplan.Window || op.Op == flowplan.Top || op.Op == flowplan.Group && len(op.Keys) > 0:

@@ -28,11 +28,18 @@ type term struct {
 	aggregates []int // of the nearest Group, in the order of their use
 }
 
+// maxUses is the length beyond which term.aggregates loses its order and its repetitions. Each projection
+// can multiply them.
+const maxUses = 4096
+
 // termOf returns the term that applies an operation to others.
 func termOf(operation any, operands ...term) (t term) {
 	text := fmt.Append(nil, operation)
 	for _, o := range operands {
 		text, t.aggregates = append(append(text, 0), o.digest...), append(t.aggregates, o.aggregates...)
+	}
+	if len(t.aggregates) > maxUses {
+		t.aggregates = slices.Compact(slices.Sorted(slices.Values(t.aggregates)))
 	}
 	sum := sha256.Sum256(text)
 	t.digest = string(sum[:])
