@@ -65,6 +65,10 @@ func (b *block) resolve(n expr.Node) expr.Node {
 		return b.name(parse.ColumnPath(x))
 	case expr.Call:
 		return b.call(x)
+	case expr.Binary:
+		if b.Stored && slices.Contains([]string{"<", "<=", ">", ">="}, x.Op) {
+			return expr.MapChildren(x, b.comparedAge)
+		}
 	case expr.Cast:
 		if i, ok := parse.TermOf(x.X); ok && b.Stored && x.Type.Precision == 38 && x.Type.Scale == 0 {
 			x.X = b.term(i)

@@ -47,6 +47,7 @@ type Options struct {
 	Omitted   int                              // the number of columns at the end of Order that the plan leaves out
 	Queue     bool                             // each new row ID becomes a job
 	Exact     bool                             // the cluster has feature.Safeguards
+	Deep      bool                             // all nodes can analyze long chains of projections
 	Version   int                              // of the plan: the highest that all nodes can run
 	Expiry    catalog.Expiry
 	Within    *catalog.StoredView // see bind.Options
@@ -70,7 +71,7 @@ func Build(sql string, o Options) (result Result, err error) {
 
 // planned runs the phases on a bound query.
 func planned(q *plan.Query, o Options) (result Result) {
-	symbols, sources := &symbolTable{version: o.Version, exact: o.Exact}, new(sourceList)
+	symbols, sources := &symbolTable{version: o.Version, exact: o.Exact, deep: o.Deep}, new(sourceList)
 	keys, times := keyFinder{symbols, o.Queue}, timeFinder{symbols}
 	rw := rewriter{symbols, keys, sources}
 	r, outputs := translate(q, o.Order, rw)

@@ -20,6 +20,7 @@ type symbolTable struct {
 	fields  []datum.Field
 	version int  // of the plan
 	exact   bool // as in Options
+	deep    bool // as in Options
 }
 
 // requireVersion2 refuses a construct that the first version of plans cannot express.

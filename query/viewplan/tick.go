@@ -27,15 +27,16 @@ func (rw rewriter) ticking(r *relation, n expr.Node) (*relation, expr.Node) {
 			return r, c
 		}
 	}
-	daily := func(s flowplan.ClockStep) bool {
-		return s.Op == flowplan.Truncate && (s.Months > 0 || s.Micros >= microsPerDay)
-	}
-	if steps, _ := tryStepsOf(n); !slices.ContainsFunc(steps, daily) {
+	if steps, _ := tryStepsOf(n); !slices.ContainsFunc(steps, isDaily) {
 		return r, nil
 	}
 	rw.symbols.requireVersion2("the current date")
 	r, symbol := rw.withTick(r, clockOf(n))
 	return r, rw.symbols.cast(ref(symbol), datum.TypeOf(valueAt(n, sampleTime)))
+}
+
+func isDaily(s flowplan.ClockStep) bool {
+	return s.Op == flowplan.Truncate && (s.Months > 0 || s.Micros >= microsPerDay)
 }
 
 // withTick returns r with a column for the time of a clock.

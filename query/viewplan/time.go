@@ -36,6 +36,12 @@ func (rw rewriter) temporal(r *relation, n expr.Node) *relation {
 		return r
 	}
 	comparison, ok := clockComparison(timed[0])
+	if !ok && len(timed) == 1 {
+		if solve := rw.solutionOf(timed[0]); solve != nil {
+			r, comparison = solve(r)
+			ok = true
+		}
+	}
 	if !ok || len(timed) > 1 {
 		return rw.filter(rw.withoutClock(r, n))
 	}
@@ -56,9 +62,9 @@ func during(r *relation, bounds ...flowplan.Bound) *relation {
 
 // waived returns a bound that does not restrict the rows which satisfy a condition.
 func (rw rewriter) waived(r *relation, b flowplan.Bound, condition expr.Node) (*relation, flowplan.Bound) {
-	open := expr.Cast{X: text("-infinity"), Type: timestampTZ}
+	open := minusInfinity
 	if b.Leaves {
-		open.X = text("infinity")
+		open = infinity
 	}
 	r, b.Column = rw.symbols.extend(r, expr.Case{Whens: []expr.When{{Cond: condition, Then: open}}, Else: ref(b.Column)})
 	return r, b
@@ -99,7 +105,9 @@ func (rw rewriter) withoutClock(r *relation, n expr.Node) (*relation, expr.Node)
 		}
 		if comparison, ok := clockComparison(n); ok {
 			r, value = rw.versioned(rw.turningPoint(r, comparison))
-		} else if parts := clockConjuncts(n); slices.ContainsFunc(parts, isClockComparison) {
+		} else if solve := rw.solutionOf(n); solve != nil {
+			r, value = rw.versioned(rw.turningPoint(solve(r)))
+		} else if parts := clockConjuncts(n); slices.ContainsFunc(parts, rw.hasTurningPoint) {
 			value = expr.MapChildren(chain("AND", parts), func(part expr.Node) expr.Node { return expr.Replace(part, replace) })
 		} else if cases := rw.withoutDefault(n); cases != nil {
 			value = expr.Replace(cases, replace)
@@ -111,6 +119,10 @@ func (rw rewriter) withoutClock(r *relation, n expr.Node) (*relation, expr.Node)
 	n = expr.Replace(n, replace)
 	rw.symbols.compile(n) // refuses any other use
 	return r, n
+}
+
+func (rw rewriter) hasTurningPoint(n expr.Node) bool {
+	return isClockComparison(n) || rw.solutionOf(n) != nil
 }
 
 // withoutDefault splits a comparison that has one coalesce(x, now()) into its two cases, or returns nil.

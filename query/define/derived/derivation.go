@@ -220,7 +220,7 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 func (d *derivation) planOptions(order []int) viewplan.Options {
 	o := viewplan.Options{
 		Catalog: d.catalog, Namespace: d.generation.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: flowplan.FirstVersion,
-		ViewQuery: read.ViewQuery,
+		ViewQuery: read.ViewQuery, Deep: d.Writer.Has(feature.Conversions),
 	}
 	if d.Writer.Has(feature.Pipelines) {
 		o.Version = flowplan.Version
