@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -115,6 +116,8 @@ type Materializer struct {
 	notified  *catalog.Catalog
 	listeners []func(*catalog.Catalog)
 	droppers  []func(log.TableID)
+
+	generalListeners []func(*catalog.Catalog)
 }
 
 var (
@@ -203,6 +206,13 @@ func (m *Materializer) OnCatalogChange(f func(*catalog.Catalog)) {
 	m.listeners = append(m.listeners, f)
 }
 
+// OnGeneralChange is like OnCatalogChange, but omits the changes that concern only one user.
+func (m *Materializer) OnGeneralChange(f func(*catalog.Catalog)) {
+	m.notifying.Lock()
+	defer m.notifying.Unlock()
+	m.generalListeners = append(m.generalListeners, f)
+}
+
 // OnDrop registers f, which is called with each table that is dropped: by the apply goroutine of
 // the table's group, after the commit. Nothing writes to the table any more then. f must be quick.
 func (m *Materializer) OnDrop(f func(log.TableID)) {
@@ -219,8 +229,16 @@ func (m *Materializer) notifyCatalog() {
 	if c == m.notified {
 		return
 	}
+	before := m.notified
 	m.notified = c
 	for _, f := range m.listeners {
+		f(c)
+	}
+	// A table that stops lagging changes no version.
+	if before != nil && c.Version() != before.Version() && c.GeneralVersion() == before.GeneralVersion() && slices.Equal(c.Unfinished(), before.Unfinished()) {
+		return
+	}
+	for _, f := range m.generalListeners {
 		f(c)
 	}
 }

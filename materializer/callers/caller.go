@@ -14,6 +14,7 @@ import (
 // Caller is one who stays: the user of a connection or a stream. It is safe for concurrent use.
 type Caller struct {
 	watcher *Watcher
+	number  uint64 // unique within the Watcher
 
 	mu        sync.Mutex
 	now       *identity.Caller
@@ -100,7 +101,7 @@ func (k *Caller) Renew(c identity.Caller) error {
 	if err := k.replace(c); err != nil {
 		return err
 	}
-	k.look(clock.Micros(k.watcher.clock), true)
+	k.look(clock.Micros(k.watcher.clock))
 	return nil
 }
 
@@ -117,32 +118,36 @@ func (k *Caller) replace(c identity.Caller) error {
 	return nil
 }
 
-// look finds out what the caller may do at a time, and tells its followers if that may have changed:
-// the rights or the credentials are others than before, or they have expired.
-func (k *Caller) look(now int64, changed bool) {
+// look finds out what the caller may do at a time, and tells its followers.
+func (k *Caller) look(now int64) {
 	k.mu.Lock()
 	if k.ended != nil {
 		k.mu.Unlock()
 		return
 	}
-	changed = changed || k.until != 0 && k.until <= now
-	if changed {
-		r := k.watcher.state.Catalog().Rights() // under mu, so that older rights never replace newer ones
-		c, err := r.Caller(k.now.Name, k.now.Login, now)
-		k.now, k.ended, k.until = &c, problem.As(err), expiryOf(r, &c)
+	for k.renewLocked(now) {
 	}
-	until, ended := k.until, k.ended
-	var followers []Follower
-	if changed {
-		followers = slices.Clone(k.followers)
-	}
+	ended, followers := k.ended, slices.Clone(k.followers)
 	k.mu.Unlock()
-	if ended == nil {
-		k.watcher.expect(until)
-	}
 	for _, f := range followers {
 		f.CallerChanged(ended)
 	}
+}
+
+// renewLocked applies the current rights. It reports whether they have changed again before the Watcher
+// could know that this concerns k.
+func (k *Caller) renewLocked(now int64) (again bool) {
+	w := k.watcher
+	r := w.state.Catalog().Rights() // under mu, so that older rights never replace newer ones
+	c, err := r.Caller(k.now.Name, k.now.Login, now)
+	k.now, k.ended, k.until = &c, problem.As(err), expiryOf(r, &c)
+	if k.ended != nil {
+		w.remove(k)
+		return false
+	}
+	standing := r.StandingOf(&c)
+	w.place(k, standing.Users, k.until)
+	return !standing.HoldsIn(w.state.Catalog().Rights())
 }
 
 // NewContext returns a context whose caller is always what k is by then.

@@ -19,7 +19,7 @@ func NewBuilder(c *Catalog) Builder { return Builder{c.clone()} }
 func (b Builder) Catalog() *Catalog { return b.c }
 
 // SetVersion sets the version of a catalog that is being loaded.
-func (b Builder) SetVersion(version uint64) { b.c.version = version }
+func (b Builder) SetVersion(version uint64) { b.c.version, b.c.personal = version, 0 }
 
 // CountChange advances the version. temporary is true for a change of a temporary object.
 func (b Builder) CountChange(temporary bool) {
@@ -29,6 +29,9 @@ func (b Builder) CountChange(temporary bool) {
 		b.c.temporaryRun = 0
 	}
 }
+
+// CountPersonal records that the last counted change concerns only one user.
+func (b Builder) CountPersonal() { b.c.personal++ }
 
 // SetRights replaces the roles and privileges.
 func (b Builder) SetRights(r *rights.Rights) { b.c.rights = r }

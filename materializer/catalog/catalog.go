@@ -16,6 +16,7 @@ import (
 // concurrent use.
 type Catalog struct {
 	version    uint64
+	personal   uint64      // see GeneralVersion
 	lastID     log.TableID // highest ID ever assigned in order
 	namespaces []string    // sorted
 	tables     tables
@@ -71,6 +72,10 @@ func (c *Catalog) clone() *Catalog {
 // Version returns a number that increases with every change of the catalog, including across
 // restarts.
 func (c *Catalog) Version() uint64 { return c.version }
+
+// GeneralVersion is like Version, but does not count the changes that concern only one user, such as a new
+// token. rights.Standing follows those. It is not comparable across restarts.
+func (c *Catalog) GeneralVersion() uint64 { return c.version - c.personal }
 
 // Namespaces returns all namespaces, sorted.
 func (c *Catalog) Namespaces() []string { return slices.Clone(c.namespaces) }

@@ -14,7 +14,7 @@ func (c *Catalog) Rights() *rights.Rights { return c.rights }
 // because it is not a state that the log has produced.
 func (c *Catalog) WithRights(r *rights.Rights) *Catalog {
 	n := *c
-	n.version, n.rights = 0, r
+	n.version, n.personal, n.rights = 0, 0, r
 	return &n
 }
 

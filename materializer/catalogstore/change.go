@@ -61,6 +61,9 @@ func Apply(c *catalog.Catalog, change *row.Change) (_ *catalog.Catalog, changed 
 	if err != nil {
 		return nil, 0, err
 	}
+	if !c.IsPrivate() && markPersonal(c, b.Catalog(), change.Partition.Table, key) {
+		b.CountPersonal()
+	}
 	return b.Catalog(), changed, nil
 }
 

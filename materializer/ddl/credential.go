@@ -108,16 +108,20 @@ func (e SessionEditor) SetPasswordInSession(session *rights.Token, hash string, 
 	return e.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
 }
 
-// CreateSession stores a session and the hash of its secret. It also removes expired sessions of all
+// sweptRange is the number of tokens among which a new session looks for expired ones. Its ID is random.
+const sweptRange = 1000
+
+// CreateSession stores a session and the hash of its secret. It also removes some expired sessions of any
 // users and, if the owner has too many, those that expire first.
 func (e SessionEditor) CreateSession(t *rights.Token, hash string) *Editor {
 	var expired, own []*rights.Token
-	for _, old := range e.Catalog.Rights().Tokens() {
-		switch {
-		case !IsSession(old.ID):
-		case old.Expires <= t.Created && len(expired) < maxSwept:
+	for _, old := range e.Catalog.Rights().TokensAround(t.ID, sweptRange) {
+		if IsSession(old.ID) && old.Expires <= t.Created && len(expired) < maxSwept {
 			expired = append(expired, old)
-		case old.Owner == t.Owner:
+		}
+	}
+	for _, old := range e.Catalog.Rights().TokensOf(t.Owner) {
+		if IsSession(old.ID) && !slices.Contains(expired, old) {
 			own = append(own, old)
 		}
 	}

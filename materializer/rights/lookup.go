@@ -2,6 +2,7 @@ package rights
 
 import (
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/log"
 )
@@ -33,6 +34,9 @@ func (r *Rights) GrantOf(role string, o Object) *Grant {
 
 // Members returns the roles that were made members of a role itself.
 func (r *Rights) Members(role string) []string {
+	if _, ok := r.members.Get(role); !ok {
+		return nil
+	}
 	var members []string
 	r.groups.Scan(func(member string, of []string) bool {
 		if slices.Contains(of, role) {
@@ -56,7 +60,16 @@ func (r *Rights) IsWithin(role, other string) bool {
 
 // TokensOf returns the API tokens of a user.
 func (r *Rights) TokensOf(owner string) []*Token {
-	return slices.DeleteFunc(r.Tokens(), func(t *Token) bool { return t.Owner != owner })
+	var all []*Token
+	prefix := ownedKey(owner, "")
+	r.owned.Ascend(prefix, func(key string, _ struct{}) bool {
+		id, ok := strings.CutPrefix(key, prefix)
+		if t := r.Token(id); ok && t != nil {
+			all = append(all, t)
+		}
+		return ok
+	})
+	return all
 }
 
 // PoliciesTo returns the policies that name a role.

@@ -12,7 +12,9 @@ import (
 // zero value contains only the predefined roles.
 type Rights struct {
 	roles       cow.Map[string, *Role]
+	owned       cow.Map[string, struct{}] // the tokens, by ownedKey
 	groups      cow.Map[string, []string] // the roles that a role is a member of
+	members     cow.Map[string, int]      // the number of members of a role
 	grants      cow.Map[string, []*Grant] // by role
 	defaults    cow.Map[string, []*Grant] // by role; see Future
 	usage       cow.Map[string, []*Grant] // by role; see UsageOf
@@ -23,19 +25,20 @@ type Rights struct {
 	closed      bool                    // root has a password, so nobody is root without signing in
 	signedSince int64                   // tokens that the server signed before are revoked, in microseconds
 
-	cache *effectiveCache // nil disables caching
+	revisions revisions
+	cache     *effectiveCache // nil disables caching
 }
 
 // New returns the Rights of a server on which nobody has created or granted anything. What callers may
 // do is worked out once, as after each Change.
-func New() *Rights { return &Rights{cache: newEffectiveCache()} }
+func New() *Rights { return &Rights{cache: newEffectiveCache(), revisions: newRevisions()} }
 
 // Change returns a copy that f has changed.
 func (r *Rights) Change(f func(n *Rights) error) (*Rights, error) {
 	n := &Rights{
 		roles: r.roles.Clone(), groups: r.groups.Clone(), grants: r.grants.Clone(), policies: r.policies.Clone(), tokens: r.tokens.Clone(),
 		defaults: r.defaults.Clone(), usage: r.usage.Clone(), acls: r.acls.Clone(), lockouts: r.lockouts.Clone(),
-		closed: r.closed, signedSince: r.signedSince,
+		members: r.members.Clone(), owned: r.owned.Clone(), closed: r.closed, signedSince: r.signedSince, revisions: newRevisions(),
 	}
 	err := f(n)
 	n.cache = newEffectiveCache() // n is immutable from here on
@@ -60,12 +63,17 @@ func (r *Rights) PutRole(name string, row []datum.Value) error {
 
 // PutMember makes member a member of role, or no longer.
 func (r *Rights) PutMember(role, member string, is bool) {
-	of, _ := r.groups.Get(member)
-	of = slices.DeleteFunc(slices.Clone(of), func(g string) bool { return g == role })
+	before, _ := r.groups.Get(member)
+	of := slices.DeleteFunc(slices.Clone(before), func(g string) bool { return g == role })
 	if is {
 		of = append(of, role)
 	}
 	setOrDelete(&r.groups, member, of)
+	if n, _ := r.members.Get(role); n+len(of) > len(before) {
+		r.members.Set(role, n+len(of)-len(before))
+	} else {
+		r.members.Delete(role)
+	}
 }
 
 // PutGrant adds or replaces a grant by its row in system.grants; nil removes it.
@@ -100,16 +108,21 @@ func (r *Rights) PutPolicy(table log.TableID, name string, row []datum.Value) er
 
 // PutToken adds or replaces a token by its row in system.tokens; nil removes it.
 func (r *Rights) PutToken(id string, row []datum.Value) error {
+	if old, ok := r.tokens.Delete(id); ok {
+		r.owned.Delete(ownedKey(old.Owner, id))
+	}
 	if row == nil {
-		r.tokens.Delete(id)
 		return nil
 	}
 	t, err := tokenOf(row)
 	if err == nil {
 		r.tokens.Set(id, t)
+		r.owned.Set(ownedKey(t.Owner, id), struct{}{})
 	}
 	return err
 }
+
+func ownedKey(owner, token string) string { return owner + "\x00" + token }
 
 // PutRootPassword notes whether root has a password.
 func (r *Rights) PutRootPassword(has bool) { r.closed = has }
@@ -177,6 +190,19 @@ func (r *Rights) Token(id string) *Token {
 
 // Tokens returns all API tokens, sorted by id.
 func (r *Rights) Tokens() []*Token { return r.tokens.Values() }
+
+// TokensAround returns up to n tokens from an id on, followed by the first ones.
+func (r *Rights) TokensAround(id string, n int) (all []*Token) {
+	for _, from := range []string{id, ""} {
+		r.tokens.Ascend(from, func(_ string, t *Token) bool {
+			if len(all) < min(n, r.tokens.Len()) {
+				all = append(all, t)
+			}
+			return len(all) < min(n, r.tokens.Len())
+		})
+	}
+	return all
+}
 
 // Groups returns the roles that a role was made a member of, in the order of the grants.
 func (r *Rights) Groups(member string) []string {

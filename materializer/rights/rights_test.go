@@ -1,6 +1,7 @@
 package rights
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
@@ -206,5 +207,48 @@ func TestLoginMovesToANodeThatIsBehind(t *testing.T) {
 		if ann, err = r.Caller("ann", ann.Login, 1); problem.Is(err, problem.Unauthorized) != (lockout == 11) {
 			t.Errorf("a login after the lockout at 10, on a node that has the lockout at %d: %v", lockout, err)
 		}
+	}
+}
+
+func TestPersonalChanges(t *testing.T) {
+	r := New()
+	change := func(user string, f func(*Rights) error) bool {
+		next, err := r.Change(f)
+		if err != nil {
+			t.Fatal(err)
+		}
+		personal := next.MarkPersonal(r, user)
+		r = next
+		return personal
+	}
+	put := func(role *Role) bool {
+		return change(role.Name, func(n *Rights) error { return n.PutRole(role.Name, rowOf(t, role)) })
+	}
+	if put(&Role{Name: "staff"}) {
+		t.Error("the tokens of others can name a new group")
+	}
+	start := r.Revision()
+	if !put(&Role{Name: "ann", CanLogin: true}) || !put(&Role{Name: "backend", CanLogin: true}) ||
+		!change("", func(n *Rights) error {
+			return n.PutToken("t", rowOf(t, &Token{ID: "t", Owner: "ann", Maker: Maker{Name: "backend"}}))
+		}) {
+		t.Error("new users and tokens concern everybody")
+	}
+	if users, ok := r.ChangedUsers(start); !ok || !slices.Equal(users, []string{"backend", "ann"}) {
+		t.Errorf("changed: %v, %v", users, ok)
+	}
+	own, delegated := r.StandingOf(&identity.Caller{Name: "ann"}), r.StandingOf(&identity.Caller{Name: "ann", Login: identity.Login{Token: "t"}})
+	if put(&Role{Name: "backend", CanLogin: true, ValidUntil: 1}); !own.HoldsIn(r) || delegated.HoldsIn(r) {
+		t.Error("a change of the maker must concern only its tokens")
+	}
+	change("ann", func(n *Rights) error {
+		n.PutMember("backend", "ann", true)
+		return nil
+	})
+	if own = r.StandingOf(&identity.Caller{Name: "ann"}); put(&Role{Name: "backend", CanLogin: true}) || own.HoldsIn(r) {
+		t.Error("a change of a user must concern its members")
+	}
+	if _, ok := r.ChangedUsers(start); ok {
+		t.Error("a general change was overlooked")
 	}
 }

@@ -66,7 +66,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table does not exist any more")
 	}
-	out := &Bound{table: t, version: b.catalog.Version()}
+	out := &Bound{table: t, version: b.catalog.GeneralVersion()}
 	if !authorize.For(b.catalog, e.subject(caller)).HasPoliciesFor(t) {
 		return out, nil
 	}
@@ -184,7 +184,7 @@ func (b *binding) parsedOf(p *rights.Policy) (*parsed, error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.begin(b.catalog.Version()); b.version == b.catalog.Version() {
+	if b.begin(b.catalog.GeneralVersion()); b.version == b.catalog.GeneralVersion() {
 		b.parsed[p] = read
 	}
 	return read, nil

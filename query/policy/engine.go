@@ -48,7 +48,7 @@ type shared struct {
 	answers  atomic.Int64 // that lookups have cached
 
 	mu      sync.RWMutex
-	version uint64 // of the catalog that what follows belongs to
+	version uint64 // the general version of the catalog that what follows belongs to
 	parsed  map[*rights.Policy]*parsed
 	bound   map[boundKey]*Bound
 	values  int         // in bound
@@ -66,6 +66,7 @@ type boundKey struct {
 	session    identity.Session
 	behalf     identity.Behalf
 	maintains  bool
+	rights     rights.Revision
 	// of a limited token, which decides whether the caller counts as the owner of a table
 	privileges identity.Access
 	schemas    string
@@ -104,7 +105,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
 	key.session, key.behalf, key.maintains = caller.Login.Session(), caller.Behalf, caller.Maintains
-	key.complete, key.live, key.among = e.complete, e.live, e.amongDigest
+	key.complete, key.live, key.among, key.rights = e.complete, e.live, e.amongDigest, c.Rights().RevisionOf(&caller)
 	if e.owner != nil {
 		key.owner = e.owner.Name
 	}
@@ -124,7 +125,7 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		}
 		defer release()
 	}
-	old := e.remembered(c.Version(), key)
+	old := e.remembered(c.GeneralVersion(), key)
 	if old != nil && e.Current(old) && !e.readsCommitting(old) {
 		return *old, nil
 	}
@@ -136,10 +137,10 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 	if caller.Login.Settings.Size() > maxBoundSettings {
 		return *b, nil
 	}
-	e.remember(c.Version(), key, b)
+	e.remember(c.GeneralVersion(), key, b)
 	if e.complete && !e.live && b.values <= maxEager { // a short list is better than a lookup
 		key.complete = false
-		e.remember(c.Version(), key, b)
+		e.remember(c.GeneralVersion(), key, b)
 	}
 	return *b, nil
 }

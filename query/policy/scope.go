@@ -47,7 +47,7 @@ func (e *Engine) KeyScope(c *identity.Caller, key, sql string) string {
 	id := scopeKey{c.Login.Claims, c.Login.Role, c.Login.By.Name}
 	e.mu.RLock()
 	scope, known := e.scopes[id]
-	known = known && e.version == catalog.Version()
+	known = known && e.version == catalog.GeneralVersion()
 	e.mu.RUnlock()
 	if known {
 		return scope
@@ -55,7 +55,7 @@ func (e *Engine) KeyScope(c *identity.Caller, key, sql string) string {
 	scope = scopeOf(&c.Login, e.claimsOf(catalog), own)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.version == catalog.Version() {
+	if e.version == catalog.GeneralVersion() {
 		if len(e.scopes) >= maxBound {
 			clear(e.scopes)
 		}
@@ -121,7 +121,7 @@ func (e *Engine) claimsOf(c *catalog.Catalog) claimPaths {
 	e.mu.RLock()
 	known, version := e.claims, e.version
 	e.mu.RUnlock()
-	if known != nil && version == c.Version() {
+	if known != nil && version == c.GeneralVersion() {
 		return *known
 	}
 	var read claimPaths
@@ -141,7 +141,7 @@ func (e *Engine) claimsOf(c *catalog.Catalog) claimPaths {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.begin(c.Version()); e.version == c.Version() {
+	if e.begin(c.GeneralVersion()); e.version == c.GeneralVersion() {
 		e.claims = &read
 	}
 	return read

@@ -37,7 +37,7 @@ func (e *Engine) inSnapshot(ctx context.Context, caller identity.Caller, t *cata
 		memo.private = c
 	}
 	b, ok := e.changes.Memo[memo].(Bound)
-	if !ok || b.version != e.state.Catalog().Version() || slices.ContainsFunc(b.Sets, func(s Set) bool { return e.changes.Count(s.Table) != s.changes }) {
+	if !ok || b.version != e.state.Catalog().GeneralVersion() || slices.ContainsFunc(b.Sets, func(s Set) bool { return e.changes.Count(s.Table) != s.changes }) {
 		if b, err = e.bindSnapshot(ctx, caller, t, key); err != nil {
 			return Bound{}, err
 		}

@@ -51,7 +51,7 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *c
 			return b, nil
 		}
 		own = &b
-	} else if own != nil && own.version == e.state.Catalog().Version() && e.Current(own) && !slices.ContainsFunc(own.Sets, changed) {
+	} else if own != nil && own.version == e.state.Catalog().GeneralVersion() && e.Current(own) && !slices.ContainsFunc(own.Sets, changed) {
 		return *own, nil
 	}
 	if err := e.changes.Settle(); err != nil {

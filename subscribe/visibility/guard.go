@@ -37,15 +37,15 @@ type Guard struct {
 	table        atomic.Uint64 // ID of the current table
 	state        atomic.Pointer[State]
 	stale        atomic.Bool
-	authorizedAt uint64                        // the catalog version with which passFence last checked the caller
-	authorizedBy atomic.Pointer[rights.Rights] // the newest that the subscription has taken into account
+	authorizedAt uint64                          // the general version of the catalog with which passFence last checked the caller
+	authorizedBy atomic.Pointer[rights.Standing] // the newest that the subscription has taken into account
 }
 
 // NewGuard evaluates what a caller may see of t, which Table has returned from c.
 func (e *Evaluator) NewGuard(ctx context.Context, c *catalog.Catalog, caller identity.Caller, t *catalog.Table, s *compiled.Statement, sub Subscriber) (*Guard, error) {
 	g := &Guard{node: e, subscriber: sub, first: t}
 	g.table.Store(uint64(t.ID))
-	g.authorizedBy.Store(c.Rights())
+	g.noteRights(c, &caller)
 	vs, err := e.evaluate(ctx, caller, t, s, nil, g.alarm)
 	g.state.Store(vs)
 	return g, err
@@ -112,11 +112,11 @@ func (g *Guard) MayBeOutdated() bool {
 // subscription has not taken into account, on this node or in a Raft group that lags here.
 func (g *Guard) isFenced() bool {
 	o := g.node
-	if o.Materializer.Catalog().Rights() != g.authorizedBy.Load() {
+	if !g.authorizedBy.Load().HoldsIn(o.Materializer.Catalog().Rights()) {
 		return true
 	}
 	needs, ok := o.Materializer.AccessFence(&g.State().caller)
-	return ok && (!o.Log.Covers(needs) || o.Materializer.Catalog().Version() != g.authorizedAt)
+	return ok && (!o.Log.Covers(needs) || o.Materializer.Catalog().GeneralVersion() != g.authorizedAt)
 }
 
 // passFence waits until this node has applied such changes, and then authorizes the caller again.
@@ -139,10 +139,15 @@ func (g *Guard) passFence(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		g.authorizedAt = c.Version()
-		g.authorizedBy.Store(c.Rights())
+		g.authorizedAt = c.GeneralVersion()
+		g.noteRights(c, &caller)
 	}
 	return nil
+}
+
+// noteRights records that the subscription has taken the caller's rights in c into account.
+func (g *Guard) noteRights(c *catalog.Catalog, caller *identity.Caller) {
+	g.authorizedBy.Store(new(c.Rights().StandingOf(caller)))
 }
 
 // Change is the outcome of Refresh.
@@ -293,7 +298,7 @@ func (g *Guard) CallerChanged(ended *problem.Error) {
 		g.MarkStale()
 		g.subscriber.Interrupt()
 	default:
-		g.authorizedBy.Store(c.Rights())
+		g.noteRights(c, &caller)
 	}
 }
 

@@ -54,9 +54,9 @@ type State struct {
 	tables    []*catalog.Table // definitions of the subscribed table and those of sets
 	// watches has one receiver for each of sets, which gets an event when that set changes.
 	watches []*feed.Receiver
-	// catalog is the catalog version that supplied the policies for the tables of sets, or 0 if
-	// there are no sets.
+	// catalog and rights identify the policies for the tables of sets. They are 0 if there are no sets.
 	catalog uint64
+	rights  rights.Revision
 	// The sets were read between checked and readBy. They are valid from checked onward, as long as
 	// the log contains no later change to them. checked belongs to Next, which advances it.
 	checked, readBy log.Position
@@ -102,7 +102,7 @@ func (e *Evaluator) evaluate(ctx context.Context, caller identity.Caller, t *cat
 			return nil, err
 		}
 		if len(bound.Sets) > 0 {
-			vs.catalog = cat.Version()
+			vs.catalog, vs.rights = cat.GeneralVersion(), cat.Rights().RevisionOf(&caller)
 		}
 		// A set must be watched before it is read, or a change in between would be missed.
 		if slices.EqualFunc(vs.sets, bound.Sets, sameSet) {
@@ -220,7 +220,7 @@ func (vs *State) isAltered(c *catalog.Catalog) bool {
 func (vs *State) isValidFor(c *catalog.Catalog, caller identity.Caller, t *catalog.Table) bool {
 	rules, limited := authorize.For(c, caller).PoliciesFor(t, identity.Select)
 	return vs.reader.HasColumns(authorize.For(c, caller).StreamedColumns(t)) && vs.Owner == ownerOf(t, caller) && limited == (vs.Policy != nil) && slices.Equal(vs.rules, rules) &&
-		(vs.catalog == 0 || vs.catalog == c.Version()) &&
+		(vs.catalog == 0 || vs.catalog == c.GeneralVersion() && vs.rights == c.Rights().RevisionOf(&caller)) &&
 		vs.caller.Login.Claims == caller.Login.Claims && vs.caller.Login.Role == caller.Login.Role && vs.caller.Login.Session() == caller.Login.Session()
 }
 
