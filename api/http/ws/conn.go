@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/internal/net/cork"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // socketConn is the network connection of a WebSocket. Under load it sends many messages in one
@@ -18,12 +19,20 @@ type socketConn struct {
 	cork.Conn
 	timeout   time.Duration
 	inMessage atomic.Bool
-	closing   atomic.Bool // the deadline is that of the closing handshake
+	closing   atomic.Bool  // the deadline is that of the closing handshake
+	lastWrite atomic.Int64 // the time after opened
+	opened    time.Time
+}
+
+// idleTime returns the time since the last write.
+func (c *socketConn) idleTime() time.Duration {
+	return clock.System{}.Now().Sub(c.opened) - time.Duration(c.lastWrite.Load())
 }
 
 // Write implements io.Writer. It sets the deadline, because the library also writes pings and pongs.
 func (c *socketConn) Write(p []byte) (int, error) {
-	if !c.closing.Load() {
+	now := clock.System{}.Now()
+	if c.lastWrite.Store(int64(now.Sub(c.opened))); !c.closing.Load() {
 		_ = c.SetWriteDeadline(request.Deadline(c.timeout))
 	}
 	return c.Conn.Write(p)
@@ -53,7 +62,8 @@ func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	g := &socketConn{Conn: cork.Conn{Conn: conn}, timeout: h.socket.handler.ClientTimeout}
+	g := &socketConn{Conn: cork.Conn{Conn: conn}, timeout: h.socket.handler.ClientTimeout, opened: clock.System{}.Now()}
 	h.socket.tcp, h.socket.in = g, buffers.Reader // the reader reads from g from now on
-	return g, bufio.NewReadWriter(buffers.Reader, bufio.NewWriter(g)), nil
+	buffers.Writer.Reset(g)
+	return g, buffers, nil
 }

@@ -87,7 +87,6 @@ type socket struct {
 	opened  *http.Request      // the request that opened the connection
 	cancel  context.CancelFunc // cancels all work of the connection
 	caller  *callers.Caller
-	ended   chan *problem.Error // why the caller's login has ended; capacity 1
 
 	senders atomic.Int32        // goroutines that hold or wait for writing
 	writing sync.Mutex          // serializes messages in arrival order
@@ -100,11 +99,15 @@ type socket struct {
 	sessionOrder writeorder.Order // like order, but by session instead of by table
 
 	work         sync.WaitGroup // requests and live queries
+	background   sync.WaitGroup // see inBackground
 	shuttingDown chan struct{}  // closed by Dismiss
 
 	mu struct {
 		sync.Mutex
 		draining      bool // shuttingDown is closed and no work is accepted
+		closed        bool // serve is returning
+		signedOut     bool // the caller's login has ended
+		heartbeat     *time.Timer
 		subscriptions map[string]*socketSubscription
 	}
 }
@@ -128,8 +131,7 @@ func (s *Handler) Serve(c echo.Context) error {
 	ctx, cancel := context.WithCancel(callers.NewContext(sqlapi.WithSession(r.Context(), session), caller))
 	defer cancel()
 	k := &socket{
-		caller: caller, ended: make(chan *problem.Error, 1),
-		handler: s, opened: r, cancel: cancel, pending: semaphore.NewWeighted(maxSocketMessage),
+		caller: caller, handler: s, opened: r, cancel: cancel, pending: semaphore.NewWeighted(maxSocketMessage),
 		large: make(chan struct{}, 1), shuttingDown: make(chan struct{}),
 	}
 	// A request cannot be refused before its ID is known, so only a deadlock ends the wait.
@@ -161,37 +163,14 @@ func (s *Handler) Serve(c echo.Context) error {
 
 // serve returns when the connection has closed and all its work has finished.
 func (k *socket) serve(ctx context.Context) {
-	var beat sync.WaitGroup
-	beat.Go(func() { k.heartbeat(ctx) })
+	k.scheduleHeartbeat(ctx, hijack.HeartbeatInterval)
 	defer func() {
 		k.cancel()
 		_ = k.conn.CloseNow()
 		k.work.Wait()
-		beat.Wait()
+		k.stopBackground()
 	}()
 	k.reject(k.read(ctx))
-}
-
-// heartbeat prevents proxies from treating an idle connection as dead. It closes the connection
-// when the caller's login ends.
-func (k *socket) heartbeat(ctx context.Context) {
-	ticker := time.NewTicker(hijack.HeartbeatInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case why := <-k.ended:
-			k.close(websocket.StatusPolicyViolation, why)
-			return
-		case <-ticker.C:
-		}
-		wait, cancel := context.WithTimeout(ctx, hijack.HeartbeatInterval)
-		// The pong is not read while the reader waits for requests to finish. Only sending the ping
-		// matters.
-		_ = k.conn.Ping(wait)
-		cancel()
-	}
 }
 
 // read dispatches requests until the connection ends. If the error is a problem, it should be
@@ -399,8 +378,10 @@ func (k *socket) Go(cost int64, f func()) bool {
 
 // run asynchronously runs f, which k.work already counts, and then releases cost. A panic ends only
 // this connection.
-func (k *socket) run(cost int64, f func()) {
-	k.handler.workers.run(func() {
+func (k *socket) run(cost int64, f func()) { k.handler.workers.run(k.task(cost, f)) }
+
+func (k *socket) task(cost int64, f func()) func() {
+	return func() {
 		defer k.work.Done()
 		defer k.release(cost)
 		defer func() {
@@ -410,7 +391,7 @@ func (k *socket) run(cost int64, f func()) {
 			}
 		}()
 		f()
-	})
+	}
 }
 
 var _ hijack.Dismisser = (*socket)(nil)
@@ -431,28 +412,6 @@ func (k *socket) Dismiss(why *problem.Error) {
 	}
 	k.work.Wait()
 	k.closeHandshake(websocket.StatusGoingAway, string(why.Code))
-}
-
-// KeepAlive implements hijack.Conn. It only warns a caller whose token expires soon, because a
-// WebSocket has its own heartbeat, which waits for a response.
-func (k *socket) KeepAlive() {
-	if at, soon := k.caller.Expires(); soon {
-		k.handler.Conns.Go(func() {
-			_ = k.send(response.Encode(wire.SocketEvent{ID: authID, Event: wire.Expiring, Data: response.Encode(wire.Expiry{At: at})}))
-		})
-	}
-}
-
-// CallerChanged implements callers.Follower. It ignores changes of rights, which each request
-// checks again.
-func (k *socket) CallerChanged(ended *problem.Error) {
-	if ended == nil {
-		return
-	}
-	select {
-	case k.ended <- ended:
-	default: // already signaled
-	}
 }
 
 // Abort cancels all work and closes the connection immediately.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"net/http"
+	"slices"
 	"sync"
 
 	"kalamlog.dev/kalam/api/http/live"
@@ -43,16 +44,25 @@ func (k *socket) subscribe(ctx context.Context, m *wire.SocketRequest, _ int) er
 		return k.refuse(m.ID, p)
 	}
 	k.run(0, func() {
-		defer cancel(nil)
-		last := k.follow(ctx, f, m.Body)
-		if k.unregister(ctx, f) {
-			last = response.Encode(wire.SocketAnswer{ID: f.id, Status: http.StatusOK, Body: json.RawMessage("{}")})
+		sub, err := k.handler.Live.Open(ctx, m.Body)
+		if err != nil {
+			k.finish(ctx, f, k.queryRefusal(f.id, err))
+			return
 		}
-		if last != nil {
-			_ = k.send(last) // a failed send aborts the connection
-		}
+		k.follow(ctx, f, sub, true)
 	})
 	return nil
+}
+
+// finish sends the final message of a live query, which may be nil.
+func (k *socket) finish(ctx context.Context, f *socketSubscription, last []byte) {
+	defer f.cancel(nil)
+	if k.unregister(ctx, f) {
+		last = response.Encode(wire.SocketAnswer{ID: f.id, Status: http.StatusOK, Body: json.RawMessage("{}")})
+	}
+	if last != nil {
+		_ = k.send(last) // a failed send aborts the connection
+	}
 }
 
 // register reserves the ID of f and counts f as work.
@@ -80,46 +90,65 @@ func (k *socket) unregister(ctx context.Context, f *socketSubscription) (asked b
 	return errors.Is(context.Cause(ctx), errUnsubscribed)
 }
 
-// follow sends the events of a live query until it ends. It returns the final message, which gives
-// the reason, or nil if the client has disconnected.
-func (k *socket) follow(ctx context.Context, f *socketSubscription, body []byte) []byte {
-	sub, err := k.handler.Live.Open(ctx, body)
-	if err != nil {
-		return k.queryRefusal(f.id, err)
+// follow sends the events of a live query until it ends. The start of a query needs a large stack, so another
+// goroutine takes over after it.
+func (k *socket) follow(ctx context.Context, f *socketSubscription, sub live.Subscription, starting bool) {
+	var last []byte
+	started := false
+	defer func() {
+		if !started {
+			sub.Close()
+			k.finish(ctx, f, last)
+		}
+	}()
+	if starting && k.isShuttingDown() { // the node was isolated while the query started
+		last = k.refusal(f.id, slots.ErrShuttingDown())
+		return
 	}
-	defer sub.Close()
-	select {
-	case <-k.shuttingDown: // the node was isolated while the query started
-		return k.refusal(f.id, slots.ErrShuttingDown())
-	default:
-	}
-	var buf []byte
-	for {
+	for ended := false; !ended && !started; {
 		d, err := sub.Next(ctx)
-		var events []event.Event
-		if err == nil {
-			events = d.Events
+		last, ended = k.forward(ctx, f, d, err)
+		started = starting && !ended && slices.ContainsFunc(d.Events, endsStart)
+	}
+	if started {
+		k.work.Add(1)
+		go k.task(0, func() { k.follow(ctx, f, sub, false) })()
+	}
+}
+
+func (k *socket) isShuttingDown() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.mu.draining
+}
+
+func endsStart(e event.Event) bool { return e.Type == event.Ready || e.Type == event.Consistent }
+
+// messageOverhead is the approximate size of a message without its data.
+const messageOverhead = 128
+
+// forward sends the outcome of Next, in one write if the credit suffices. If the query has ended, it returns the
+// final message, or nil if the client has disconnected.
+func (k *socket) forward(ctx context.Context, f *socketSubscription, d *event.Delivery, err error) (last []byte, ended bool) {
+	var buf []byte
+	for i := 0; err == nil && i < len(d.Events); i++ {
+		e := &d.Events[i]
+		if e.Type == event.Failed {
+			return appendMessage(nil, f.id, e), true
 		}
-		for i := range events {
-			e := &events[i]
-			if e.Type == event.Failed {
-				return appendMessage(nil, f.id, e)
-			}
-			if err = f.consumeCredit(ctx, k.shuttingDown); err != nil {
-				break
-			}
-			buf = appendMessage(buf[:0], f.id, e)
-			if k.send(buf) != nil {
-				return nil
-			}
+		var spare bool
+		if spare, err = f.consumeCredit(ctx, k.shuttingDown); err != nil {
+			break
 		}
-		if err != nil {
-			return appendMessage(nil, f.id, &event.Event{Type: event.Failed, Problem: response.Problem(err)})
-		}
-		if cap(buf) > response.BufferBytes {
-			buf = nil
+		buf = appendMessage(slices.Grow(buf[:0], len(e.Data)+messageOverhead), f.id, e)
+		if k.SendCorked(buf, spare && i+1 < len(d.Events)) != nil {
+			return nil, true
 		}
 	}
+	if err != nil {
+		return appendMessage(nil, f.id, &event.Event{Type: event.Failed, Problem: response.Problem(err)}), true
+	}
+	return nil, false
 }
 
 // queryRefusal returns the message that rejects a live query. If the caller's login has ended, this
@@ -139,8 +168,8 @@ func appendMessage(dst []byte, id string, e *event.Event) []byte {
 }
 
 // consumeCredit takes credit for one event, and waits if there is none. Shutdown interrupts the
-// wait.
-func (f *socketSubscription) consumeCredit(ctx context.Context, shuttingDown <-chan struct{}) error {
+// wait. spare reports that the next call will not wait.
+func (f *socketSubscription) consumeCredit(ctx context.Context, shuttingDown <-chan struct{}) (spare bool, _ error) {
 	for {
 		f.mu.Lock()
 		credit := f.credit
@@ -149,14 +178,14 @@ func (f *socketSubscription) consumeCredit(ctx context.Context, shuttingDown <-c
 		}
 		f.mu.Unlock()
 		if credit != 0 {
-			return ctx.Err()
+			return credit != 1, ctx.Err()
 		}
 		select {
 		case <-f.more:
 		case <-ctx.Done():
-			return ctx.Err()
+			return false, ctx.Err()
 		case <-shuttingDown:
-			return problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect and resume after the last position")
+			return false, problem.New(problem.ShuttingDown, "the server is shutting down").WithHint("reconnect and resume after the last position")
 		}
 	}
 }
