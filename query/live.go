@@ -17,7 +17,7 @@ import (
 // of SELECT. See read.Engine.Evaluate.
 func (e *Engine) Evaluate(ctx context.Context, q *read.LiveQuery, caller identity.Caller, at read.Moment, out Sink) (read.Evaluation, error) {
 	return e.runLive(ctx, q, caller, func(ctx context.Context, st call.Statement, p *read.Plan) (read.Evaluation, error) {
-		return e.reads.Evaluate(ctx, st, p, at, q.Sharing, out)
+		return e.reads.Evaluate(ctx, st, p, at, q, out)
 	})
 }
 

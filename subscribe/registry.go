@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
@@ -44,6 +46,7 @@ type Registry struct {
 	visibility *visibility.Evaluator
 	store      *stored.Store  // nil: live queries are not stored
 	open       sync.WaitGroup // one for each open subscription
+	count      atomic.Int64   // likewise
 
 	mu struct {
 		sync.Mutex
@@ -64,17 +67,17 @@ func New(o Options) *Registry {
 	r.scanner = &scan.Scanner{Log: l, Materializer: m, RowsRead: r.metrics.rowsRead, Select: o.Select, Slots: scan.NewSlots(o.Admission)}
 	r.feeds = feed.NewHub(feed.Options{
 		Log: l, Materializer: m, Logger: o.Logger, Batches: &r.batches, Events: r.metrics.events, Attached: r.metrics.attached,
-		BufferBytes: o.BufferBytes, TotalBytes: o.TotalBytes, Progress: o.Progress,
+		BufferBytes: o.BufferBytes, TotalBytes: o.TotalBytes, Progress: r.progressInterval,
 	})
 	metric.New(o.Registerer, "kalam_subscribe_").GaugeFunc("waiting_bytes", "Memory of events that subscribers have not taken yet, or are being sent.",
 		func() float64 { return float64(r.feeds.Backlog()) })
 	r.results = shared.New(shared.Options{
 		Log: l, Materializer: m, Logger: o.Logger, Scanner: r.scanner, Watches: r.watches,
-		BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Memory: o.Memory, Progress: o.Progress,
+		BufferBytes: o.BufferBytes, ResultBytes: o.ResultBytes, Memory: o.Memory, Progress: r.progressInterval,
 	})
 	r.reruns = rerun.New(rerun.Options{
 		Log: l, Materializer: m, Evaluate: o.Evaluate, Agree: o.Agree, Registerer: o.Registerer, Watches: r.watches,
-		ResultBytes: o.ResultBytes, Memory: o.Memory, UserCores: o.UserCores, Progress: o.Progress,
+		ResultBytes: o.ResultBytes, Memory: o.Memory, UserCores: o.UserCores, Progress: r.progressInterval,
 	})
 	r.visibility = &visibility.Evaluator{
 		Log: l, Materializer: m, Callers: callers.New(m, o.Clock), Policies: policy.New(m, o.Log, o.Clock).Complete(), Feeds: r.feeds, Batches: &r.batches,
@@ -85,9 +88,21 @@ func New(o Options) *Registry {
 			Interval: o.StoreInterval, Timeout: o.StoreTimeout, ResumeWithin: o.ResumeWithin,
 		})
 	}
-	m.OnCatalogChange(r.followCatalog)
+	m.OnGeneralChange(r.followCatalog)
 	o.Log.OnIsolated(r.dismissAll)
 	return r
+}
+
+// Many subscriptions receive Progress less often.
+const (
+	subscriptionsPerInterval = 2500
+	maxProgressFactor        = 24
+)
+
+// progressInterval returns the time between two Progress events of a subscription.
+func (r *Registry) progressInterval() time.Duration {
+	factor := float64(r.count.Load()) / subscriptionsPerInterval
+	return time.Duration(float64(r.options.Progress) * min(max(factor, 1), maxProgressFactor))
 }
 
 // Callers returns the watcher that ends a subscription when its caller is no longer authorized. It
@@ -210,6 +225,7 @@ func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscripti
 	before = r.mu.subscriptions[s.entry.Key]
 	r.mu.subscriptions[s.entry.Key] = s
 	r.open.Add(1)
+	r.count.Add(1)
 	r.metrics.active.Inc()
 	s.entry.Save()
 	s.stopWatching = context.AfterFunc(ctx, func() { s.life.end(context.Cause(ctx), nil) })
@@ -250,6 +266,7 @@ func (r *Registry) remove(s *Subscription) {
 		s.entry.End()
 	}
 	r.metrics.active.Dec()
+	r.count.Add(-1)
 	r.open.Done()
 }
 

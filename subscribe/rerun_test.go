@@ -31,6 +31,8 @@ type sqlRig struct {
 	engine *query.Engine
 	runs   atomic.Int64
 	scans  atomic.Int64
+	wholes atomic.Int64           // executions that have computed all rows
+	parts  atomic.Int64           // that the others have computed
 	before atomic.Pointer[func()] // is called before each execution
 	cost   atomic.Int64           // of each execution
 
@@ -38,7 +40,9 @@ type sqlRig struct {
 	unshared   atomic.Bool // no user agrees with another
 }
 
-func newSQLRig(t *testing.T, o Options) *sqlRig {
+func newSQLRig(t *testing.T, o Options) *sqlRig { return newSQLRigWith(t, o, query.Options{}) }
+
+func newSQLRigWith(t *testing.T, o Options, engine query.Options) *sqlRig {
 	t.Parallel()
 	r := new(sqlRig)
 	o.Progress = time.Hour
@@ -49,6 +53,11 @@ func newSQLRig(t *testing.T, o Options) *sqlRig {
 		ev, err := r.engine.Evaluate(ctx, q, c, at, out)
 		if r.runs.Add(1); ev.Scanned {
 			r.scans.Add(1)
+		}
+		if ev.Only == nil {
+			r.wholes.Add(1)
+		} else {
+			r.parts.Add(int64(len(ev.Only.Parts)))
 		}
 		ev.Cost = time.Duration(r.cost.Load())
 		return ev, err
@@ -65,7 +74,8 @@ func newSQLRig(t *testing.T, o Options) *sqlRig {
 	r.write(r.put(r.state.Catalog().TableByID(catalog.SystemCluster), materializer.FeatureProperty, feature.Latest.String()))
 	r.writer = r.state.Writer(r.log)
 	var err error
-	if r.engine, err = query.New(query.Options{Log: r.log, Materializer: r.state, Writer: r.writer, DataDir: r.dir}); err != nil {
+	engine.Log, engine.Materializer, engine.Writer, engine.DataDir = r.log, r.state, r.writer, r.dir
+	if r.engine, err = query.New(engine); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -464,19 +474,19 @@ func TestRerunRefusals(t *testing.T) {
 	r := newSQLRig(t, Options{ResultBytes: 4096})
 	r.sql("CREATE VIEW lucky AS SELECT id FROM people WHERE random() < 0.5")
 	for want, q := range map[string]Request{
-		"random()":      {SQL: "SELECT * FROM lucky"},
-		"now()":         {SQL: "SELECT now() AS t FROM people"},
-		"current_date":  {SQL: "SUBSCRIBE TO SELECT current_date FROM assigned"},
-		"SAMPLE":        {SQL: "SELECT * FROM people USING SAMPLE 2"},
-		"system table":  {SQL: "SELECT DISTINCT name FROM system.tables"},
-		"past rows":     {SQL: fmt.Sprintf("SELECT * FROM people AS OF POSITION '%s'", r.log.Position())},
-		"locks":         {SQL: "SELECT * FROM people FOR UPDATE"},
-		"only a SELECT": {SQL: "DELETE FROM people"},
-		"one SELECT":    {SQL: "FROM people; FROM people"},
-		"parameter":     {SQL: "SELECT * FROM assigned WHERE id = $1"},
-		"last_rows":     {SQL: topTickets, LastRows: 1},
-		"no history":    {SQL: topTickets, Since: new(Earliest)},
-		"4096 bytes":    {SQL: "SELECT * FROM tickets, people"},
+		"random()":       {SQL: "SELECT * FROM lucky"},
+		"now()":          {SQL: "SELECT now() AS t FROM people"},
+		"localtimestamp": {SQL: "SUBSCRIBE TO SELECT localtimestamp FROM assigned"},
+		"SAMPLE":         {SQL: "SELECT * FROM people USING SAMPLE 2"},
+		"system table":   {SQL: "SELECT DISTINCT name FROM system.tables"},
+		"past rows":      {SQL: fmt.Sprintf("SELECT * FROM people AS OF POSITION '%s'", r.log.Position())},
+		"locks":          {SQL: "SELECT * FROM people FOR UPDATE"},
+		"only a SELECT":  {SQL: "DELETE FROM people"},
+		"one SELECT":     {SQL: "FROM people; FROM people"},
+		"parameter":      {SQL: "SELECT * FROM assigned WHERE id = $1"},
+		"last_rows":      {SQL: topTickets, LastRows: 1},
+		"no history":     {SQL: topTickets, Since: new(Earliest)},
+		"4096 bytes":     {SQL: "SELECT * FROM tickets, people"},
 	} {
 		if _, err := r.registry.Subscribe(testContext(t), q); problem.As(err) == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", q.SQL, err, want)

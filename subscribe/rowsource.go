@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/scan"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/visibility"
+	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 // rowSource is the source of a query whose rows are those of its table. It reads a view, the data files
@@ -31,6 +32,7 @@ type rowSource struct {
 	log      *changelog.Log
 	scanner  *scan.Scanner
 	feeds    *feed.Hub
+	watches  *watch.Hub
 	behind   prometheus.Gauge
 	request  *Request
 	entry    *stored.Entry
@@ -48,6 +50,8 @@ type rowSource struct {
 	from         log.Position           // the changes after it are to be sent
 	receivesFrom log.Position           // listener gets the events after it
 	changes      *changelog.Reader      // reads the log up to receivesFrom; nil: caught up
+	skim         *watch.Skim            // has the next changes instead of changes; nil: none
+	skims        bool                   // changes may have a backlog that is worth one
 	changeover   *changeover.Changeover // to the caller's current visibility; nil: none
 	readsHistory bool                   // it started in the past with the privilege to do so
 
@@ -141,6 +145,8 @@ func (s *rowSource) Advance(ctx context.Context) error {
 			return nil
 		case s.readyDue:
 			err = s.finishSpan(ctx)
+		case s.skim != nil:
+			err = s.emitSkimmed(ctx)
 		case s.changes != nil:
 			err = s.catchUp(ctx)
 		default:
@@ -253,7 +259,7 @@ func (s *rowSource) openLog() error {
 		return fmt.Errorf("tail %s after %s: %w", s.guard.TableName(), s.from, err)
 	}
 	changes.ReadWhole(s.options.Materializer)
-	s.changes = changes
+	s.changes, s.skims = changes, true
 	s.behind.Inc()
 	return nil
 }
@@ -284,7 +290,9 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			s.closeReplay()
 			return nil
 		}
-		s.backlog.End()
+		if s.backlog.End(); s.startSkim() {
+			return nil
+		}
 		if admission.Yield(ctx) != nil {
 			return context.Cause(ctx)
 		}
@@ -393,7 +401,7 @@ func (s *rowSource) closeChanges() {
 func (s *rowSource) closeLog() {
 	if s.changes != nil {
 		s.changes.Close()
-		s.changes = nil
+		s.changes, s.skim = nil, nil
 		s.behind.Dec()
 	}
 }

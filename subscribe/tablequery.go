@@ -120,7 +120,7 @@ func (s *tableQuery) openRows(ctx context.Context, compile func(*catalog.Catalog
 	r := s.registry
 	s.listener = listener{life: s.life, entry: s.entry, guard: s.guard, out: s.out, events: r.metrics.events, coalesce: s.request.Coalesce}
 	rows := &rowSource{
-		options: &r.options, log: r.log, scanner: r.scanner, feeds: r.feeds, behind: r.metrics.behind,
+		options: &r.options, log: r.log, scanner: r.scanner, feeds: r.feeds, watches: r.watches, behind: r.metrics.behind,
 		request: s.request, entry: s.entry, guard: s.guard, out: s.out, listener: &s.listener, readsHistory: readsHistory,
 	}
 	s.source = rows

@@ -121,6 +121,12 @@ func (p *planner) throughSorted(op *plan.Scan, want need, bounds []*plan.Bound) 
 	default:
 		s.whole = tooLarge(op, rows, want)
 		s.whole.always = len(p.env.refuted) == 0
+		s.constant = slices.DeleteFunc(slices.Clone(bounds), func(b *plan.Bound) bool {
+			var e estimate
+			p.evaluates(&e, b.Values...)
+			_, stored := op.Place(b.Column)
+			return !stored || isMatch(b) || len(b.Reads.Columns())+len(e.lazy) > 0
+		})
 		return estimate{op: s, scans: 1, rows: tableRows / float64(1+10*len(bounds)), cost: prefixRows, path: scanPath}
 	}
 	if len(r.order) == 0 && len(want.order) > 0 {

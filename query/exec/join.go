@@ -6,7 +6,10 @@ import (
 )
 
 // loop runs inner for each row of outer.
-type loop struct{ outer, inner operator }
+type loop struct {
+	outer, inner operator
+	single       bool // outer has at most one row
+}
 
 func (l *loop) describe() (string, []operator) {
 	if o, ok := l.inner.(*optional); ok {
@@ -64,7 +67,7 @@ func (p *planner) fullJoin(n *plan.Node, op *plan.Join, have plan.Set) (e estima
 	for i, in := range n.Inputs {
 		other := matching(n.Inputs[1-i], op)
 		outer, inner := p.build(in, need{have: have}), p.build(other, need{have: have.Union(in.Produces)})
-		sides[i], e.rows = &loop{outer.op, &optional{inner.op, p.used(other), i == 1}}, e.rows+outer.rows*inner.rows
+		sides[i], e.rows = &loop{outer: outer.op, inner: &optional{inner.op, p.used(other), i == 1}}, e.rows+outer.rows*inner.rows
 		e.include(&outer, 1)
 		e.include(&inner, outer.rows)
 	}

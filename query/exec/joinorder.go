@@ -123,7 +123,7 @@ func (r *region) extend(p prefix, i int) prefix {
 		p.ordered = e.ordered
 	}
 	if p.op != nil {
-		e.op = &loop{p.op, e.op}
+		e.op = &loop{p.op, e.op, p.one}
 	}
 	p.include(&e, p.rows)
 	p.op, p.rows, p.one = e.op, p.rows*e.rows, p.one && e.one

@@ -118,7 +118,16 @@ func (l *limit) describe() (string, []operator) { return "limit", []operator{l.i
 const unlimited = math.MaxInt32
 
 // window returns the number of rows to skip, and the number after which to stop. l may be nil.
-func (x *run) window(l *plan.Limit) (skip, end int, _ error) {
+func (x *run) window(l *plan.Limit) (skip, end int, err error) {
+	skip, end, err = x.counts(l)
+	if d := x.tree.division; d != nil && l != nil && l == d.limit {
+		return 0, withReserve(skip, end), err
+	}
+	return skip, end, err
+}
+
+// counts is window as the query states it.
+func (x *run) counts(l *plan.Limit) (skip, end int, _ error) {
 	switch l {
 	case nil:
 		return 0, unlimited, nil
@@ -201,6 +210,7 @@ func (m *membership) values(x *run) ([]datum.Value, error) {
 	if values, known := x.lists[m]; known {
 		return values, nil
 	}
+	defer x.setPart(x.setPart(""))
 	values, err := x.valuesOf(m.Among)
 	if err != nil {
 		return nil, err

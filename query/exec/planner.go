@@ -104,7 +104,11 @@ func newTree(q *plan.Query, e *Env) *tree {
 	if s, ok := op.(*scan); ok && len(q.Lazy) == 0 {
 		s.alone = len(s.routes) == 1 && s.routes[0].key != nil
 	}
-	return &tree{root: root, lazy: p.lazy}
+	t := &tree{root: root, lazy: p.lazy}
+	if e.Divides {
+		t.division = p.divide(&root)
+	}
+	return t
 }
 
 // build chooses the operators for a node.

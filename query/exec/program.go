@@ -50,6 +50,11 @@ type Env struct {
 
 	Serializable bool // it may read more, because DuckDB cannot report which keys it has read
 
+	// These fields are for live queries, which have Reads.
+	Divides bool    // the Result has Parts if the plan allows it
+	Only    *Subset // nil: all parts
+	Horizon int64   // the time up to which Result.Due is determined; 0: it is not
+
 	refuted  []int        // the indexes of the premises that do not hold
 	byGuard  []*plan.Scan // these take the paths of a guard
 	bySearch []*plan.Scan // these have no orderTrial
@@ -77,6 +82,9 @@ type Result struct {
 	Position log.Position  // zero if no table was read
 	Read     int           // rows and index entries
 	Path     string        // see call.Usage
+
+	Parts *Parts           // nil unless the execution was divided
+	Due   map[string]int64 // when the time alone can change a part, or with "" anything, before Env.Horizon
 
 	buffer *[]datum.Value
 }
@@ -110,7 +118,8 @@ type Program struct {
 	query   *plan.Query
 	runs    sync.Pool
 	backoff backoff
-	empty   tree // serves until the inputs have values
+	clock   *clockUses // nil if it does not read the time
+	empty   tree       // serves until the inputs have values
 
 	mu    sync.RWMutex
 	trees map[string]*tree // by the shape of the guards
@@ -120,13 +129,15 @@ type Program struct {
 type tree struct {
 	root estimate
 	lazy []*subquery // by column
+
+	division *division // may be nil
 }
 
 const maxTrees = 8
 
 // New returns the program of a query.
 func New(q *plan.Query) *Program {
-	return &Program{query: q, empty: tree{lazy: make([]*subquery, len(q.Fields))}, trees: map[string]*tree{}}
+	return &Program{query: q, clock: findClock(q), empty: tree{lazy: make([]*subquery, len(q.Fields))}, trees: map[string]*tree{}}
 }
 
 // tree returns the operators for an execution. They differ if guards restrict indexed columns, or if
@@ -135,6 +146,9 @@ func (p *Program) tree(e *Env) *tree {
 	shape := make([]byte, 0, 64)
 	if e.User != "" {
 		shape = append(shape, 'u')
+	}
+	if e.Divides {
+		shape = append(shape, 'd')
 	}
 	for _, i := range e.refuted {
 		shape = append(shape, 'p', byte(i>>16), byte(i>>8), byte(i))
@@ -221,11 +235,24 @@ func (p *Program) execute(ctx context.Context, e Env) (Result, error) {
 	if e.Calls != nil {
 		e.Calls.Begin(false)
 	}
+	if e.Divides { // an earlier attempt may have had other parts
+		for _, r := range e.Reads {
+			r.Spaces, r.Drives = nil, false
+		}
+	}
 	x, err := p.start(ctx, e)
 	defer p.finish(x)
-	if err == nil {
-		x.result.buffer, _ = spareValues.Get().(*[]datum.Value)
-		x.result.Values = *x.result.buffer
+	if err != nil {
+		return x.result, err
+	}
+	x.result.buffer, _ = spareValues.Get().(*[]datum.Value)
+	x.result.Values = *x.result.buffer
+	switch d := x.tree.division; {
+	case d != nil:
+		err = x.runDivided(d)
+	case e.Only != nil:
+		err = errOtherDriver
+	default:
 		err = x.tree.root.op.run(x, x.output)
 	}
 	return x.result, err

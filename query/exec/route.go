@@ -62,6 +62,10 @@ func (x *run) valuesOf(b *plan.Bound) (all []datum.Value, _ error) {
 		all = slices.Clone(b.Limit.Values)
 	}
 	for _, s := range b.Values {
+		if ends, ok := x.clock.ends(b, s); ok {
+			all = append(all, ends[:]...)
+			continue
+		}
 		switch v, err := x.eval(s); {
 		case err != nil:
 			return nil, err

@@ -62,6 +62,9 @@ type run struct {
 	scratch []datum.Value
 	current row.Row // for guards
 
+	selected string // the part that is being computed, if there is a Subset
+	clock    *clock // nil unless changes in time are recorded
+
 	evaluation, evaluations int               // the number of the innermost call of eval, and of the last one
 	caused                  map[*subquery]int // the evaluation in which each has last had its effects
 
@@ -76,7 +79,7 @@ type run struct {
 func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 	x, _ = p.runs.Get().(*run)
 	if x == nil {
-		x = &run{frame: make([]datum.Value, len(p.query.Fields))}
+		x = &run{frame: make([]datum.Value, partColumn(p.query)+1)}
 	}
 	x.Env, x.ctx, x.query = e, ctx, p.query
 	x.tree = &p.empty
@@ -93,6 +96,9 @@ func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 		if err != nil {
 			return x, err
 		}
+	}
+	if e.Horizon != 0 && p.clock != nil {
+		x.clock = newClock(x, p.clock)
 	}
 	x.checkPremises()
 	x.tree = p.tree(&x.Env)
@@ -147,6 +153,13 @@ func (x *run) Column(i int) datum.Value {
 
 // eval never returns the error of the expression, which DuckDB may not evaluate at all.
 func (x *run) eval(s *plan.Scalar) (datum.Value, error) {
+	if x.clock != nil {
+		x.clock.observe(s)
+	}
+	return x.evalUnobserved(s)
+}
+
+func (x *run) evalUnobserved(s *plan.Scalar) (datum.Value, error) {
 	outer := x.evaluation
 	x.evaluations++
 	x.evaluation = x.evaluations
@@ -178,6 +191,9 @@ func (x *run) holds(conditions ...*plan.Scalar) (bool, error) {
 func (x *run) scaled(most int) int {
 	if x.searches {
 		return searchFactor * most
+	}
+	if d := x.tree.division; d != nil && d.limit == nil {
+		return dividedFactor * most
 	}
 	if x.Serializable {
 		return serializableFactor * most

@@ -21,11 +21,13 @@ type scan struct {
 	*plan.Scan
 	places   []int // of the columns that the query uses
 	routes   []route
-	whole    *Fallback   // if not nil, there are no routes, and this is the error for a large table
-	limit    *plan.Limit // tells how far to read ahead; may be nil
+	whole    *Fallback     // if not nil, there are no routes, and this is the error for a large table
+	limit    *plan.Limit   // tells how far to read ahead; may be nil
+	constant []*plan.Bound // with whole, the bounds on stored columns that read no other column
 	covering bool
 	wide     bool // the paths of a guard may be shorter than its route
 	alone    bool // it is the only read of the execution, and reads one key
+	drives   bool // see division
 }
 
 var errTruncated = &Fallback{Reason: "its order depends on values that an index has truncated"}
@@ -43,9 +45,17 @@ func (s *scan) describe() (string, []operator) {
 }
 
 func (s *scan) run(x *run, emit func() error) error {
+	if s.drives {
+		return s.drive(x, emit)
+	}
+	return s.find(x, emit)
+}
+
+func (s *scan) find(x *run, emit func() error) error {
 	if s.whole != nil {
 		rows, err := s.load(x)
 		for i := 0; err == nil && i < len(rows); i++ {
+			s.enter(x, &rows[i])
 			s.set(x, &rows[i])
 			err = cmp.Or(emit(), x.step(1))
 		}
@@ -87,7 +97,7 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 		return errRows
 	}
 	path.Covering = s.covering
-	fetch, found := 0, 0
+	fetch, found, part := 0, 0, x.part()
 	if path.Index != nil && !s.covering {
 		fetch = stepsPerFetch
 	}
@@ -108,14 +118,14 @@ func (s *scan) read(x *run, path *access.Path, seen map[string]bool, emit func()
 		}
 		before := x.bytes
 		if err := cmp.Or(s.yield(x, path, &row, emit), x.step(fetch)); err != nil {
-			x.Reads[s.Scan].AddPath(path, row.ExactEntry())
+			x.Reads[s.Scan].For(part).AddPath(path, row.ExactEntry())
 			return err
 		}
 		if path.Search != nil && seen == nil && x.bytes == before+len(row.Raw) { // no operator has buffered the row
 			x.bytes = before
 		}
 	}
-	x.Reads[s.Scan].AddPath(path, nil)
+	x.Reads[s.Scan].For(part).AddPath(path, nil)
 	return nil
 }
 
@@ -133,9 +143,13 @@ func (s *scan) readKey(x *run, parts []*plan.Scalar, emit func() error) error {
 	if err != nil {
 		return err
 	}
-	x.Reads[s.Scan].AddKey(raw)
+	x.Reads[s.Scan].For(x.part()).AddKey(raw)
+	return s.yieldKey(x, partition, raw, emit)
+}
+
+func (s *scan) yieldKey(x *run, partition log.PartitionID, key []byte, emit func() error) (err error) {
 	row := access.Row{Partition: partition}
-	row.KeyedRow, err = s.fetch(x, partition, raw)
+	row.KeyedRow, err = s.fetch(x, partition, key)
 	if err == nil {
 		err = s.yield(x, nil, &row, emit)
 	} else if problem.Is(err, problem.KeyNotFound) {
@@ -163,6 +177,7 @@ func (s *scan) yield(x *run, path *access.Path, row *access.Row, emit func() err
 	if visible, err := s.admit(x, row); !visible {
 		return err
 	}
+	s.enter(x, row)
 	if row.Raw != nil {
 		s.set(x, row)
 		return emit()
@@ -252,7 +267,8 @@ func (s *scan) load(x *run) ([]access.Row, error) {
 // source returns the rows that load reads, and the number at which it gives up.
 func (s *scan) source(x *run) (_ access.Rows, most int, _ error) {
 	paths, err := s.guardPaths(x, maxRows)
-	if paths == nil && (x.SmallTable == 0 || s.Table.ID < catalog.FirstUserTable) {
+	small := x.smallTable(s)
+	if paths == nil && (small == 0 || s.Table.ID < catalog.FirstUserTable) {
 		err = s.whole
 	}
 	if err != nil {
@@ -264,12 +280,41 @@ func (s *scan) source(x *run) (_ access.Rows, most int, _ error) {
 		return nil, 0, err
 	case paths != nil:
 		for _, path := range paths {
-			x.Reads[s.Scan].AddPath(path, nil)
+			x.Reads[s.Scan].For("").AddPath(path, nil)
 		}
 		return x.Changes.RowsOnAny(paths, v), maxRows, nil
 	}
-	x.Reads[s.Scan].AddAll()
-	return x.Changes.Rows(access.Through(nil, predicate.Filtered(s.Table, nil, ""), nil), v, true), x.SmallTable, nil
+	if r := x.Reads[s.Scan]; r != nil {
+		r.For("").AddCandidates(s.candidates(x))
+	}
+	return x.Changes.Rows(access.Through(nil, predicate.Filtered(s.Table, nil, ""), nil), v, true), small, nil
+}
+
+// candidates returns the rows of a whole table that its constant bounds leave.
+func (s *scan) candidates(x *run) *predicate.Rows {
+	defer x.setPart(x.setPart(""))
+	rows := predicate.Filtered(s.Table, nil, "")
+	for _, b := range s.constant {
+		if len(b.Values) == 0 {
+			narrowByConstant(rows, s.Scan, b)
+		} else if values, _ := x.valuesOf(b); len(values) > 0 {
+			place, _ := s.Place(b.Column)
+			rows.Narrow(place, new(limitOf(b, values)))
+		}
+	}
+	return rows
+}
+
+// liveTable is the number of rows up to which some live queries need no index.
+const liveTable = 25_000
+
+// smallTable returns the number of rows up to which s needs no index. Some live queries save later
+// executions by avoiding DuckDB.
+func (x *run) smallTable(s *scan) int {
+	if x.SmallTable > 0 && (s.drives || x.clock != nil) {
+		return max(x.SmallTable, liveTable)
+	}
+	return x.SmallTable
 }
 
 // minHidden is the number of hidden rows from which a scan considers the paths of its guards.

@@ -38,7 +38,9 @@ func (s *subquery) compute(x *run, c plan.Column) (err error) {
 		if x.memos == nil {
 			x.memos = map[plan.Column][]datum.Value{}
 		}
-		x.memos[c] = x.save(last[:0], s.reads)
+		if x.memos[c] = x.save(last[:0], s.reads); len(s.reads) == 0 && x.tree.division != nil {
+			defer x.setPart(x.setPart(""))
+		}
 		x.frame[c], err = s.value(x, c)
 	}
 	if err == nil && s.Kind == plan.List { // the reader searches it

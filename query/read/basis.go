@@ -18,7 +18,8 @@ type Basis struct {
 	plan     *Plan
 	tables   []*catalog.Table   // of the query and of its policies
 	policies [][]*rights.Policy // see policiesIn
-	version  uint64             // of the catalog
+	version  uint64             // the general version of the catalog
+	rights   rights.Revision    // of the caller
 
 	removals, purges log.Offset
 	rewound          bool // the result omits changes that a lagging view lacked
@@ -27,7 +28,8 @@ type Basis struct {
 func (x *evaluator) basis(removals, purges log.Offset) *Basis {
 	b := &Basis{
 		engine: x.engine, plan: x.plan, tables: slices.Clone(x.plan.Tables),
-		version: x.catalog.Version(), removals: removals, purges: purges, rewound: x.rewound,
+		version: x.catalog.GeneralVersion(), rights: x.catalog.Rights().RevisionOf(&x.statement.Caller),
+		removals: removals, purges: purges, rewound: x.rewound,
 	}
 	for _, r := range x.PolicyReads {
 		b.tables = append(b.tables, x.catalog.TableByID(r.Table.ID))
@@ -66,7 +68,7 @@ func (b *Basis) Holds(caller identity.Caller) bool {
 // HoldsIn is like Holds for any catalog.
 func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
 	p := b.plan
-	if c.Version() == b.version {
+	if c.GeneralVersion() == b.version && c.Rights().RevisionOf(&caller) == b.rights {
 		return true
 	}
 	caller.Subscribes = true
@@ -82,6 +84,17 @@ func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
 func (b *Basis) IsStale() bool {
 	return b.rewound || b.engine.removals(b.plan) != b.removals ||
 		slices.ContainsFunc(b.plan.Tables, func(t *catalog.Table) bool { return b.engine.Materializer.Readiness().ViewFailure(t) != nil })
+}
+
+// CanContinue reports whether the rows of b's execution can be combined with those of a later one.
+func (b *Basis) CanContinue() bool {
+	return !b.IsStale() && b.engine.changesOf(catalog.SystemPurges) == b.purges
+}
+
+// Equal reports whether two executions of one caller have had the same definitions and policies.
+func (b *Basis) Equal(other *Basis) bool {
+	return slices.Equal(b.tables, other.tables) && slices.Equal(b.plan.Views, other.plan.Views) && slices.Equal(b.plan.enums, other.plan.enums) &&
+		slices.EqualFunc(b.policies, other.policies, samePolicies)
 }
 
 // Following returns b for the rows of another caller's execution, whose basis is other.

@@ -33,7 +33,20 @@ type LiveQuery struct {
 	Translated bool          // see call.Call
 	Timeout    time.Duration // of each execution; 0: the engine's
 	Memory     size.Bytes    // of each execution; 0: the engine's
-	Sharing    Sharing
+
+	Sharing   Sharing
+	Undivided bool     // the Evaluation has no Parts
+	Earlier   *Earlier // may be nil
+}
+
+// Earlier is a divided execution of the same query. Evaluate computes only the parts that have changed since,
+// if it can.
+type Earlier struct {
+	Driver   int       // see exec.Parts
+	Horizon  int64     // see Evaluation
+	Verdicts *Verdicts // nil if the execution was not shared
+	// Changed returns the parts that differ at a position and a time. It reports false if all may differ.
+	Changed func(ctx context.Context, at log.Position, now int64) (parts []string, ok bool)
 }
 
 // Evaluation describes one execution of a live query.
@@ -49,6 +62,15 @@ type Evaluation struct {
 	BoundAfter, BoundBy log.Position
 
 	Verdicts *Verdicts // nil unless other callers can share the execution
+	Private  bool      // no execution of the query can be shared
+
+	Parts *exec.Parts     // nil unless the execution was divided
+	Only  *exec.Subset // nil unless the rows and reads are only those of some parts
+
+	// A result that depends on the current time, Now, holds until Horizon, or until one of its parts is Due.
+	// Otherwise Horizon is 0.
+	Now, Horizon int64
+	Due          map[string]int64
 
 	Scanned bool          // DuckDB has run the query
 	Cost    time.Duration // the processor time; it is also set after an error
@@ -61,7 +83,7 @@ type Moment struct {
 }
 
 // Evaluate is like Run for a live query. out.Begin may be called again, and then discards the rows.
-func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Moment, sharing Sharing, out result.Sink) (ev Evaluation, err error) {
+func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Moment, q *LiveQuery, out result.Sink) (ev Evaluation, err error) {
 	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
 		return ev, err
 	}
@@ -72,7 +94,7 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 			return ev, err
 		}
 	}
-	x := evaluator{engine: e, statement: st, plan: p, sharing: sharing, out: out}
+	x := evaluator{engine: e, statement: st, plan: p, request: q, sharing: q.Sharing, out: out}
 	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
 	if err = explainLag(x.run(ctx, at)); err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
@@ -91,6 +113,10 @@ func (e *Engine) Agree(ctx context.Context, st call.Statement, p *Plan, v *Verdi
 	x.Cost = cputime.OfGoroutine(func() {
 		var r shortRead
 		began := e.Log.Position()
+		if v.scanned {
+			err = x.agreeWithScan(ctx, began, v)
+			return
+		}
 		if err = e.prepareShort(ctx, st.Call, p, nil, &r); err == nil {
 			err = x.begin(ctx, began, began, r.policies)
 		}
@@ -98,19 +124,36 @@ func (e *Engine) Agree(ctx context.Context, st call.Statement, p *Plan, v *Verdi
 			x.Basis = x.basis(0, 0)
 		}
 	})
-	if _, unsupported := errors.AsType[*exec.Fallback](err); unsupported {
+	if isFallback(err) {
 		err = nil
 	}
 	return x.Evaluation, err
 }
 
-// checkLive returns an error unless the result follows from the current rows of the tables.
+// agreeWithScan is Agree for an execution in DuckDB.
+func (x *evaluator) agreeWithScan(ctx context.Context, began log.Position, v *Verdicts) error {
+	policies, err := x.engine.bindPolicies(ctx, x.statement.Call, x.plan, nil)
+	if err == nil {
+		err = x.begin(ctx, began, began, slices.Collect(maps.Values(policies)))
+	}
+	if err != nil {
+		return err
+	}
+	if own := x.plan.verdictsOfScan(x.statement.Call, policies); own != nil && own.outline == v.outline {
+		x.Basis = x.basis(0, 0)
+	}
+	return nil
+}
+
+// checkLive returns an error unless the result follows from the current rows of the tables and the time.
 func (p *Plan) checkLive() error {
 	var why string
 	hint := "run it as a SELECT"
 	switch {
 	case p.volatile != "":
 		why, hint = "the result of "+p.volatile+" does not follow from the rows", "pass the value as a parameter"
+	case p.ticking != "":
+		why, hint = "the result of "+p.ticking+" changes all the time", "use it only in comparisons, such as seen > now() - INTERVAL '1 minute', or pass the value as a parameter"
 	case len(p.past) > 0:
 		why = "it reads past rows"
 	case slices.ContainsFunc(p.readings, func(r reading) bool {
@@ -129,6 +172,7 @@ type evaluator struct {
 	engine    *Engine
 	statement call.Statement
 	plan      *Plan
+	request   *LiveQuery
 	sharing   Sharing
 	out       result.Sink
 	catalog   *catalog.Catalog // with which the query was planned and authorized
@@ -139,17 +183,22 @@ type evaluator struct {
 func (x *evaluator) run(ctx context.Context, at Moment) error {
 	err := x.plan.align.Read(ctx, func() (err error) {
 		x.Cost += cputime.OfGoroutine(func() {
-			err = x.fromState(ctx, at)
-			if _, failed := errors.AsType[*exec.Fallback](err); failed && x.sharing == SameRows {
+			err = x.fromState(ctx, at, x.request.Earlier)
+			if isFallback(err) && x.Only != nil {
+				err = x.fromState(ctx, at, nil)
+			}
+			if isFallback(err) && x.sharing == SameRows {
 				x.sharing = SameConditions
-				err = x.fromState(ctx, at)
+				err = x.fromState(ctx, at, nil)
 			}
 		})
 		return err
 	})
-	if _, x.Scanned = errors.AsType[*exec.Fallback](err); !x.Scanned {
+	if x.Scanned = isFallback(err); !x.Scanned {
 		return err
 	}
+	x.Parts, x.Only, x.Due = nil, nil, nil
+	x.setHorizon(exec.Tick)
 	own := cputime.OfGoroutine(func() {
 		err = x.fromDuckDB(ctx, at)
 		if at.TimeTravel && err != nil && ctx.Err() == nil { // the past may be unavailable
@@ -160,9 +209,34 @@ func (x *evaluator) run(ctx context.Context, at Moment) error {
 	return err
 }
 
-func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
+func isFallback(err error) bool {
+	_, is := errors.AsType[*exec.Fallback](err)
+	return is
+}
+
+// lookAhead is the time for which an execution on keys and indexes finds the rows that will enter the result.
+const lookAhead = time.Minute
+
+func (x *evaluator) setHorizon(after time.Duration) {
+	if x.Now = x.statement.Now; x.plan.timed {
+		x.Horizon = x.Now + after.Microseconds()
+	}
+}
+
+// selectParts restricts the execution to the parts that have changed since an earlier one, if possible.
+func (x *evaluator) selectParts(ctx context.Context, earlier *Earlier) {
+	if earlier == nil {
+		return
+	}
+	if parts, ok := earlier.Changed(ctx, x.Position, x.Now); ok {
+		x.Only, x.Horizon = &exec.Subset{Driver: earlier.Driver, Parts: parts}, earlier.Horizon
+	}
+}
+
+func (x *evaluator) fromState(ctx context.Context, at Moment, earlier *Earlier) (err error) {
 	var r shortRead
 	defer r.Release()
+	x.Only, x.Verdicts = nil, nil
 	e, began := x.engine, x.engine.Log.Position()
 	if err := e.prepareShort(ctx, x.statement.Call, x.plan, nil, &r); err != nil {
 		return err
@@ -185,15 +259,31 @@ func (x *evaluator) fromState(ctx context.Context, at Moment) (err error) {
 	if err := x.begin(ctx, began, r.env.View.Position(), r.policies); err != nil {
 		return err
 	}
+	return x.execute(ctx, &r, earlier)
+}
+
+// execute runs the query on the view of r.
+func (x *evaluator) execute(ctx context.Context, r *shortRead, earlier *Earlier) error {
+	x.setHorizon(lookAhead)
+	x.selectParts(ctx, earlier)
 	x.Reads = r.recordReads()
 	var verdicts *Verdicts
 	if x.sharing != Unshared {
-		verdicts, r.tentative = r.recordVerdicts(x.plan, x.sharing), x.sharing == SameRows
+		verdicts = r.recordVerdicts(x.plan, x.sharing)
 	}
+	r.tentative = x.sharing == SameRows || x.Only != nil
+	r.env.Divides, r.env.Only, r.env.Horizon = !x.request.Undivided, x.Only, x.Horizon
 	if err := r.runOnView(ctx, x.plan); err != nil {
 		return x.statement.Locate(err)
 	}
-	x.rewound = r.rewound
+	if x.Only != nil && earlier.Verdicts != nil {
+		verdicts = earlier.Verdicts.with(verdicts)
+	}
+	if x.Only != nil && (r.rewound || (verdicts == nil) != (earlier.Verdicts == nil)) {
+		return fallback("its parts do not fit the earlier ones")
+	}
+	x.rewound, x.Parts, x.Due = r.rewound, r.Parts, r.Due
+	e := x.engine
 	columns, err := e.columnsOf(ctx, x.statement, x.plan, r.variant)
 	if err != nil {
 		return fallback("DuckDB rejects it")
@@ -249,6 +339,10 @@ func (x *evaluator) fromDuckDB(ctx context.Context, at Moment) error {
 				began, position = at.Snapshot.Position, at.Snapshot.Position
 			}
 			x.Reads, x.rewound = x.plan.candidates(st.Call, snap), slices.ContainsFunc(p.Tables, snap.IsRewound)
+			x.Verdicts = x.plan.verdictsOfScan(x.statement.Call, snap.policies)
+			if x.Private = x.Verdicts == nil; x.rewound {
+				x.Verdicts = nil
+			}
 			return x.begin(ctx, began, position, slices.Collect(maps.Values(snap.policies)))
 		})
 	})

@@ -42,6 +42,8 @@ type Plan struct {
 	clock        bool                  // the query may ask for the time
 	calls        bool                  // it has callbacks
 	volatile     string                // see references.Shape
+	timed        bool                  // likewise
+	ticking      string                // likewise
 	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
 

@@ -124,7 +124,7 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 		return nil, err
 	}
 	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
-	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile}
+	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking}
 	p.repeatable, p.short, p.plan.short = c.Snapshot, new(shortPlans), new(shortText)
 	p.plan.source, p.isolated = sel.Text, c.Isolation != nil
 	p.numberParameters()

@@ -4,12 +4,16 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/policy"
@@ -35,6 +39,8 @@ type Verdicts struct {
 	outline [sha256.Size]byte // see shortRead.outline
 	plan    *Plan             // keeps the addresses in outline from being reused
 	guards  []map[string]verdict
+	room    int  // the number of verdicts that later executions of parts may add
+	scanned bool // DuckDB has run the query, so the outline has all conditions
 }
 
 // verdict tells whether a policy shows the rows that have some values in its columns.
@@ -58,6 +64,60 @@ func (v *Verdicts) Covers(other *Verdicts) bool {
 	return true
 }
 
+// with returns the verdicts of an execution that consists of v's and of the parts of other, which may be
+// nil. It returns nil if no caller could agree with both, or if too many verdicts may be obsolete.
+func (v *Verdicts) with(other *Verdicts) *Verdicts {
+	if other == nil || v.outline != other.outline {
+		return nil
+	}
+	if v.Covers(other) {
+		return v
+	}
+	all := *v
+	all.guards = slices.Clone(v.guards)
+	for i, rows := range other.guards {
+		all.guards[i] = maps.Clone(v.guards[i])
+		for key, verdict := range rows {
+			if own, ok := all.guards[i][key]; !ok {
+				all.guards[i][key], all.room = verdict, all.room-1
+			} else if own.visible != verdict.visible {
+				return nil
+			}
+		}
+	}
+	if all.room < 0 {
+		return nil
+	}
+	return &all
+}
+
+// verdictsOfScan returns the Verdicts of an execution in DuckDB, or nil if it cannot be shared. Only a query
+// that binds for package exec is known to take nothing else from its caller.
+func (p *Plan) verdictsOfScan(c *call.Call, policies boundPolicies) *Verdicts {
+	r := shortRead{env: exec.Env{User: c.Restricted(), Session: c.Functions(), Guards: map[*plan.Scan][]exec.Guard{}}}
+	var err error
+	if r.variant, _, err = p.variantFor(c); err != nil {
+		return nil
+	}
+	for _, s := range r.Scans {
+		keys := []policyKey{{table: s.Table.ID}}
+		if s.Within != nil {
+			keys = append(keys, policyKey{s.Table.ID, s.Within.Owner})
+		}
+		for _, key := range keys {
+			if b := policies[key]; b != nil {
+				r.env.Guards[s] = append(r.env.Guards[s], b)
+			}
+		}
+	}
+	sum, guards, ok := r.outline(p, SameConditions)
+	if !ok || slices.ContainsFunc(guards, func(g scanGuard) bool { return !g.exact }) {
+		return nil
+	}
+	sum[0]++ // it covers no execution on indexes
+	return &Verdicts{Sharing: SameConditions, outline: sum, plan: p, scanned: true}
+}
+
 // scanGuard is one of the policies that apply to a scan.
 type scanGuard struct {
 	*policy.Bound
@@ -78,7 +138,7 @@ func (r *shortRead) outline(p *Plan, sharing Sharing) (sum [sha256.Size]byte, gu
 		text = fmt.Appendf(text, " %p", e)
 	}
 	for _, in := range r.Inputs {
-		if in.Call != nil {
+		if in.Call != nil && builtin.FunctionKindOf(in.Call.Name) != funckind.Clock {
 			v, _, err := r.env.Session.Call(*in.Call)
 			if err != nil {
 				return sum, nil, false
@@ -109,6 +169,9 @@ func (r *shortRead) outline(p *Plan, sharing Sharing) (sum [sha256.Size]byte, gu
 	return sha256.Sum256(text), guards, !p.calls
 }
 
+// spareVerdicts is the room of Verdicts beyond the number that they have at first.
+const spareVerdicts = 64
+
 // recordVerdicts returns the Verdicts that the next execution fills, or nil if it cannot be shared. It must
 // follow recordReads.
 func (r *shortRead) recordVerdicts(p *Plan, sharing Sharing) *Verdicts {
@@ -116,13 +179,13 @@ func (r *shortRead) recordVerdicts(p *Plan, sharing Sharing) *Verdicts {
 	if !ok {
 		return nil
 	}
-	v, hidden := &Verdicts{Sharing: sharing, outline: sum, plan: p, guards: make([]map[string]verdict, len(guards))}, new(int)
+	v, hidden := &Verdicts{Sharing: sharing, outline: sum, plan: p, room: spareVerdicts, guards: make([]map[string]verdict, len(guards))}, new(int)
 	for i, g := range guards {
 		if g.exact {
 			continue
 		}
 		v.guards[i] = map[string]verdict{}
-		recorder := &recordingGuard{Bound: g.Bound, columns: g.columns, verdicts: v.guards[i]}
+		recorder := &recordingGuard{Bound: g.Bound, columns: g.columns, verdicts: v.guards[i], room: &v.room}
 		r.env.Guards[g.scan][g.index] = recorder
 		if sharing == SameRows {
 			r.env.Guards[g.scan][g.index], r.env.Reads[g.scan].Filter = blindGuard{recorder, hidden}, nil
@@ -162,6 +225,7 @@ type recordingGuard struct {
 	*policy.Bound
 	columns  []int
 	verdicts map[string]verdict
+	room     *int // see Verdicts
 	key      []byte
 }
 
@@ -182,6 +246,7 @@ func (g *recordingGuard) Evaluate(row datum.Row) (bool, error) {
 		values[i] = row.Column(place).Clone()
 	}
 	g.verdicts[string(g.key)] = verdict{values, visible}
+	*g.room++
 	return visible, nil
 }
 

@@ -33,7 +33,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	}
 	invoker := cmp.Or(p.invoker, &p.caller)
 	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewReader(p.catalog, v, *invoker), invoker: invoker, within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated}
-	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, Views: append(p.plan.Views, v), past: p.plan.past}
+	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) && !v.Invoker {
 		return "", nil, ownerDenied(v, err)
 	} else if err != nil {
@@ -152,6 +152,7 @@ func (p *Plan) take(in *Plan) {
 func (p *Plan) include(in *Plan) {
 	p.enums, p.unknownType = append(p.enums, in.enums...), p.unknownType || in.unknownType
 	p.clock, p.volatile = p.clock || in.clock, cmp.Or(p.volatile, in.volatile)
+	p.timed, p.ticking = p.timed || in.timed, cmp.Or(p.ticking, in.ticking)
 	for _, t := range in.Tables {
 		if !slices.Contains(p.Tables, t) {
 			p.Tables = append(p.Tables, t)

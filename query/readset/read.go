@@ -6,11 +6,13 @@ package readset
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"math"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -28,6 +30,31 @@ type Read struct {
 	Spaces  []Space
 
 	Retained int // the estimated bytes that Where keeps in memory
+
+	// An execution can consist of parts, one for each row of one table. See PartOf.
+	Number int    // its place among the reads of its execution
+	Drives bool   // this is that table, so the change of a row affects only the part of that row
+	part   string // of the spans that are added next
+}
+
+// PartOf names the part of an execution that follows from one row.
+func PartOf(partition log.PartitionID, key []byte) string {
+	return string(append(binary.BigEndian.AppendUint32(make([]byte, 0, 64), uint32(partition)), key...))
+}
+
+// RowOf is the inverse of PartOf.
+func RowOf(part string) (log.PartitionID, []byte) {
+	raw := []byte(part)
+	return log.PartitionID(binary.BigEndian.Uint32(raw)), raw[4:]
+}
+
+// For attributes the spans that are added next to a part, or to the whole execution if that is empty. It
+// returns r.
+func (r *Read) For(part string) *Read {
+	if r != nil {
+		r.part = part
+	}
+	return r
 }
 
 // Space holds the ranges that were read of the primary key or of an index.
@@ -37,7 +64,10 @@ type Space struct {
 }
 
 // Span has the entries from Low up to but excluding High. An empty High is unbounded.
-type Span struct{ Low, High string }
+type Span struct {
+	Low, High string
+	Part      string // that depends on them; empty: the whole execution
+}
 
 // Contains reports whether an entry is in s.
 func (s Span) Contains(entry []byte) bool {
@@ -54,6 +84,7 @@ func (r *Read) add(ix *catalog.Index, s Span) {
 	if i < 0 {
 		i, r.Spaces = len(r.Spaces), append(r.Spaces, Space{Index: ix})
 	}
+	s.Part = r.part
 	r.Spaces[i].Spans = append(r.Spaces[i].Spans, s)
 }
 
@@ -68,7 +99,7 @@ func (r *Read) AddAll() {
 func (r *Read) AddKey(key []byte) {
 	if r != nil {
 		next := string(key) + "\x00"
-		r.add(nil, Span{next[:len(key)], next})
+		r.add(nil, Span{Low: next[:len(key)], High: next})
 	}
 }
 
@@ -92,7 +123,7 @@ func (r *Read) AddPath(p *access.Path, stop []byte) {
 		}
 	}
 	for _, in := range p.Ranges {
-		s := Span{string(in.Start), string(in.End)}
+		s := Span{Low: string(in.Start), High: string(in.End)}
 		last := stop != nil && s.Contains(stop)
 		if last && in.Reverse {
 			s.Low = string(stop)
@@ -129,7 +160,9 @@ func (r *Read) AddCandidates(rows *predicate.Rows) {
 func (r *Read) Compact() (spans int) {
 	for i := range r.Spaces {
 		sp := &r.Spaces[i]
-		slices.SortFunc(sp.Spans, func(a, b Span) int { return cmp.Or(cmp.Compare(a.Low, b.Low), cmp.Compare(a.High, b.High)) })
+		slices.SortFunc(sp.Spans, func(a, b Span) int {
+			return cmp.Or(cmp.Compare(a.Low, b.Low), cmp.Compare(a.High, b.High), cmp.Compare(a.Part, b.Part))
+		})
 		sp.Spans = slices.Compact(sp.Spans)
 		spans += len(sp.Spans)
 	}

@@ -31,7 +31,9 @@ type Shape struct {
 	Questions int             // number of ? parameters
 	Arrows    []int           // offsets of arrows that need a higher precedence
 	Clock     bool            // the query may read the current time
-	Volatile  string          // a part whose result does not follow from the rows and the caller, or empty
+	Timed     bool            // it certainly does
+	Ticking   string          // a call of it outside comparisons, other than of the date, or empty
+	Volatile  string          // a part whose result does not follow from the rows, the caller and the time, or empty
 	Ordered   bool            // the outermost query has ORDER BY
 
 	references []reference      // see Reads

@@ -31,7 +31,7 @@ func tableFunctions() []string {
 
 // scalarFunction allows only functions that access nothing but their arguments. Server settings,
 // files and the state of other sessions must stay inaccessible.
-func (w *walker) scalarFunction(n map[string]any) {
+func (w *walker) scalarFunction(n map[string]any, in scope) {
 	name, _ := n["function_name"].(string)
 	if strings.Contains(name, "`") { // DuckDB parses it as an operator
 		w.fail(problem.New(problem.SyntaxError, "syntax error at or near \"`\"").At(w.Position(strings.IndexByte(w.Text, '`'))).WithHint("names are quoted like \"this\""))
@@ -50,18 +50,27 @@ func (w *walker) scalarFunction(n map[string]any) {
 	kind := builtin.FunctionKindOf(name)
 	w.Clock = w.Clock || kind == funckind.Clock
 	// DuckDB marks error() as volatile to keep it in place. age() of two times does not read the clock.
-	if kind == funckind.Clock && len(arguments(n)) < 2 || kind == funckind.Random && !strings.EqualFold(name, "error") {
+	if kind == funckind.Clock && len(arguments(n)) < 2 {
+		w.readClock(strings.ToLower(name)+"()", in)
+	} else if kind == funckind.Random && !strings.EqualFold(name, "error") {
 		w.Volatile = name + "()"
 	}
 }
 
+// readClock notes a call that returns the current time or date.
+func (w *walker) readClock(call string, in scope) {
+	if w.Timed = true; !in.compared && !strings.HasPrefix(call, "current_date") && call != "today()" {
+		w.Ticking = call
+	}
+}
+
 // bareFunction notes a column reference that may be the call of a function without parentheses.
-func (w *walker) bareFunction(names []string) {
+func (w *walker) bareFunction(names []string, in scope) {
 	if len(names) != 1 || builtin.FunctionKindOf(names[0]) != funckind.Clock {
 		return
 	}
 	w.Clock = true
 	if name := strings.ToLower(names[0]); strings.HasPrefix(name, "current_") || strings.HasPrefix(name, "localtime") {
-		w.Volatile = name
+		w.readClock(name, in)
 	}
 }

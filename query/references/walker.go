@@ -19,6 +19,8 @@ type scope struct {
 	direct *[]*Table // tables of the FROM clause that this select list's stars expand
 	from   any       // that FROM clause
 	listed bool      // inside a select list
+
+	compared bool // inside a comparison
 }
 
 func (s scope) with(name string) scope {
@@ -84,8 +86,10 @@ func (w *walker) object(n map[string]any, in scope) {
 		for _, name := range texts(n["using_columns"]) {
 			w.Columns = append(w.Columns, Column{Names: []string{name}, At: -1})
 		}
+	case class == "COMPARISON" || class == "BETWEEN":
+		in.compared = true
 	case class == "FUNCTION":
-		w.scalarFunction(n)
+		w.scalarFunction(n, in)
 		lambdas(n)
 	case class == "PARAMETER":
 		if at := place(n); at >= 0 && at < len(w.Text) && w.Text[at] == '?' {
@@ -96,7 +100,7 @@ func (w *walker) object(n map[string]any, in scope) {
 	case class == "COLUMN_REF":
 		names := texts(n["column_names"])
 		w.Columns = append(w.Columns, Column{Names: names, At: place(n)})
-		w.bareFunction(names)
+		w.bareFunction(names, in)
 	case class == "STAR":
 		w.star(n, in)
 	}

@@ -142,7 +142,7 @@ func newRig(t testing.TB) *rig {
 		Log: l, Materializer: r.state, Logger: logger, Batches: &event.Pool{BufferBytes: 1 << 20},
 		Events:      event.NewCounters(prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"type"})),
 		Attached:    prometheus.NewGauge(prometheus.GaugeOpts{Name: "attached"}),
-		BufferBytes: 1 << 20, TotalBytes: 256 << 20, Progress: time.Hour,
+		BufferBytes: 1 << 20, TotalBytes: 256 << 20, Progress: func() time.Duration { return time.Hour },
 	})
 	t.Cleanup(r.hub.Close)
 	return r

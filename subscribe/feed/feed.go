@@ -34,6 +34,8 @@ type feed struct {
 
 	due []Subscriber // subscribers with events published since the last dispatch
 
+	progress progressRound // belongs to run
+
 	mu struct {
 		sync.Mutex
 		ended        bool          // no further subscriber can attach
@@ -107,7 +109,7 @@ func (f *feed) run(ctx context.Context) {
 	defer f.hub.open.Done()
 	defer f.changes.Close()
 	for {
-		tick, cancel := context.WithTimeout(ctx, f.hub.options.Progress)
+		tick, cancel := context.WithTimeout(ctx, f.progress.wait(f.hub.options.Progress()))
 		err := f.read(tick)
 		cancel()
 		switch {
@@ -254,33 +256,6 @@ func (f *feed) sendLocked(bc *broadcast, d *event.Delivery, size int) {
 
 // messageOverhead is the approximate size of a message in bytes, excluding its delivery.
 const messageOverhead = 256
-
-// emitProgress sends the feed's position to the subscribers that have had no events since the
-// previous call.
-func (f *feed) emitProgress() {
-	whole := f.hub.options.Materializer.Readiness().WasWhole(f.table.ID, f.changes.Position())
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.publishLocked(f.changes.Position())
-	if !whole {
-		return
-	}
-	b := f.hub.options.Batches.Get()
-	defer f.hub.options.Batches.Put(b)
-	for _, ix := range f.mu.indexes {
-		for _, bc := range ix.broadcasts {
-			idle := bc.idle
-			bc.idle = true
-			if !idle || bc.query.IsWatch() || bc.known.Covers(f.mu.published) {
-				continue
-			}
-			b.Reset()
-			b.AddPosition(event.Progress, bc.query.Tagged(f.mu.published))
-			bc.known = f.mu.published
-			f.sendLocked(bc, b.Share(len(bc.receivers), f.hub.options.Events), 0)
-		}
-	}
-}
 
 // detachSlowLocked detaches the receivers of bc that have nearly BufferBytes pending. It schedules
 // the next check for when another receiver could reach that amount.

@@ -29,10 +29,10 @@ type Options struct {
 	Logger       *slog.Logger
 	Batches      *event.Pool
 	Events       event.Counters
-	Attached     prometheus.Gauge // number of receivers
-	BufferBytes  int              // limit for the pending events of one receiver
-	TotalBytes   int              // limit for those of all receivers
-	Progress     time.Duration    // interval of Progress events
+	Attached     prometheus.Gauge     // number of receivers
+	BufferBytes  int                  // limit for the pending events of one receiver
+	TotalBytes   int                  // limit for those of all receivers
+	Progress     func() time.Duration // interval of Progress events
 }
 
 // Hub runs a feed for each table that has receivers. It is safe for concurrent use.

@@ -109,7 +109,7 @@ func (p *party) remove(q *query) {
 	p.mu.Unlock()
 	c.mu.Unlock()
 	if last != nil {
-		last.watch.Close()
+		last.unwatch()
 	}
 }
 
@@ -137,7 +137,7 @@ func (p *party) state() partyState {
 // find returns an execution that is the result at the position of a demand, or else nil.
 func (s *partyState) find(ctx context.Context, d *demand) *execution {
 	for _, x := range slices.Backward(s.executions) {
-		if !x.basis.IsStale() && x.watch.HoldsAt(ctx, d.positionOf(&x.version)) {
+		if !x.isStale() && x.watch.HoldsAt(ctx, d.positionOf(&x.version)) {
 			return x
 		}
 		if d.moment.Snapshot == nil {
@@ -172,7 +172,7 @@ func (p *party) end(x *execution, sharing read.Sharing) {
 	p.running, p.sharing = nil, sharing
 	p.mu.Unlock()
 	if unwatched != nil {
-		unwatched.watch.Close()
+		unwatched.unwatch()
 		p.notify()
 	}
 }

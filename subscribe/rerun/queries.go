@@ -42,9 +42,9 @@ type Options struct {
 	Agree        Comparer // nil: callers share no executions
 	Registerer   prometheus.Registerer
 	Memory       *admission.MemoryBudget
-	ResultBytes  int           // memory limit of one result
-	UserCores    float64       // processor time of one user, as a number of cores
-	Progress     time.Duration // interval of Progress events
+	ResultBytes  int                  // memory limit of one result
+	UserCores    float64              // processor time of one user, as a number of cores
+	Progress     func() time.Duration // interval of Progress events
 }
 
 // Queries holds the queries of a node. It is safe for concurrent use.

@@ -46,10 +46,20 @@ type version struct {
 	basis *read.Basis
 	watch *watch.Watch // is open while this is the latest version of its query or party
 	spans int
+	held  int // rows, including those outside of LIMIT and OFFSET
+
+	parts  *parts  // nil unless the execution was divided
+	expiry *expiry // nil unless the query reads the time
 
 	agreement *agreement // nil unless it is adopted from a party
 	sharers   int        // the members of that party
 }
+
+// weight measures what v and its watch hold.
+func (v *version) weight() int { return v.held + v.spans }
+
+// isStale reports whether the result may have changed although no table has.
+func (v *version) isStale() bool { return v.expiry.hasPassed() || v.basis.IsStale() }
 
 // isAffected reports whether a change is known to affect v.
 func (v *version) isAffected() bool {
@@ -67,6 +77,7 @@ func (v *version) holdsAt(ctx context.Context, p log.Position) bool {
 func (v *version) unwatch() {
 	if v.agreement == nil {
 		v.watch.Close()
+		v.expiry.stop()
 	}
 }
 
@@ -104,7 +115,7 @@ type answer struct {
 // Approximate sizes in bytes.
 const (
 	queryOverhead = 4096
-	spanOverhead  = 160
+	spanOverhead  = 200
 )
 
 // maxEarlier limits query.earlier.
@@ -131,7 +142,7 @@ func (q *query) memory() int {
 	if v == nil {
 		return n
 	}
-	results := v.bytes + v.spans*spanOverhead
+	results := v.bytes + v.held*rowOverhead + v.spans*spanOverhead
 	for _, c := range q.earlier {
 		results += c.bytes
 	}
@@ -241,7 +252,7 @@ func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
 // reuse meets a demand with the latest version, if possible.
 func (q *query) reuse(ctx context.Context, d *demand) (answer, bool) {
 	v, _ := q.current()
-	if v == nil || !v.basis.Holds(d.caller) || v.basis.IsStale() {
+	if v == nil || !v.basis.Holds(d.caller) || v.isStale() {
 		return answer{}, false
 	}
 	a := answer{version: v, position: d.positionOf(v)}

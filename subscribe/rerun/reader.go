@@ -60,7 +60,7 @@ func (qs *Queries) Open(ctx context.Context, request read.LiveQuery, sub Subscri
 	r.sender = sender{id: sub.ID, sql: sub.SQL, out: sub.Out}
 	switch {
 	case sub.From == nil && sub.Snapshot:
-	case sub.From == nil, sub.From.Tag() == first.tag:
+	case sub.From == nil, first.hasTag(sub.From.Tag()):
 		r.sender.rows = first.content
 	default:
 		if r.sender.rows = r.query.recall(sub.From.Tag(), caller); r.sender.rows == nil {
@@ -134,7 +134,7 @@ func (r *Reader) Advance(ctx context.Context) error {
 		r.memory.Close()
 		latest, changed := r.query.current()
 		if r.job == nil {
-			r.startJob(caller, !allowed || latest != r.sender.version || latest.isAffected() || latest.basis.IsStale())
+			r.startJob(caller, !allowed || latest != r.sender.version || latest.isAffected() || latest.isStale())
 		} else if r.pin.Load() != nil {
 			r.job.yield(errYielded)
 		}
@@ -162,7 +162,7 @@ func (r *Reader) startJob(caller identity.Caller, outdated bool) {
 		r.node.snapshots.release(p)
 		p = nil
 	}
-	due := now().Sub(r.checked) >= r.node.options.Progress
+	due := now().Sub(r.checked) >= r.node.options.Progress()
 	if p != nil {
 		d.at, d.moment = p.at, read.Moment{Snapshot: p.snapshot, TimeTravel: p.snapshot != nil && r.misses >= maxMisses}
 	} else if !outdated && !due {
@@ -182,7 +182,7 @@ func (r *Reader) wait(ctx context.Context, changed <-chan struct{}) error {
 	if r.job != nil {
 		done, changed = r.job.done, nil
 	} else {
-		due = time.After(r.node.options.Progress - now().Sub(r.checked))
+		due = time.After(r.node.options.Progress() - now().Sub(r.checked))
 	}
 	select {
 	case <-done:

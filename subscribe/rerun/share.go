@@ -147,9 +147,12 @@ func (q *query) execute(ctx context.Context, d *demand, p *party, s *partyState)
 	}
 	sharing := s.sharing
 	defer func() { p.end(x, sharing) }()
-	request := *d.request
-	request.Sharing = sharing
-	v, ev, err := q.evaluate(ctx, d, l, &request)
+	ev := attempt{request: *d.request}
+	if ev.request.Sharing = sharing; len(s.executions) > 0 {
+		last := s.executions[len(s.executions)-1]
+		ev.base, ev.verdicts = &last.version, last.verdicts
+	}
+	err := q.evaluate(ctx, d, l, &ev)
 	if err != nil && (ctx.Err() != nil || problem.Is(err, problem.Serialization) || problem.Is(err, problem.Overloaded)) {
 		return nil, err
 	}
@@ -157,7 +160,8 @@ func (q *query) execute(ctx context.Context, d *demand, p *party, s *partyState)
 		sharing = read.Unshared
 		return nil, errors.Join(err, errDissent)
 	}
-	if err := q.watch(ctx, v, ev.Reads, p.notify); err != nil {
+	v, err := q.complete(ctx, &ev, ev.Reads, p.notify)
+	if err != nil {
 		return nil, err
 	}
 	sharing = ev.Verdicts.Sharing
@@ -183,11 +187,12 @@ func (q *query) agree(ctx context.Context, d *demand, v *read.Verdicts) error {
 	if err := node.awaitReads(ctx, &ev); err != nil {
 		return err
 	}
-	own := version{at: ev.BoundAfter}
-	if err := q.watch(ctx, &own, ev.PolicyReads, q.notify); err != nil {
+	compact(ev.PolicyReads)
+	own, err := node.options.Watches.Watch(ctx, ev.PolicyReads, ev.BoundAfter, q.notify)
+	if err != nil {
 		return err
 	}
-	a := &agreement{verdicts: v, basis: ev.Basis, watch: own.watch, bound: ev.BoundAfter.Max(ev.BoundBy), spans: own.spans}
+	a := &agreement{verdicts: v, basis: ev.Basis, watch: own, bound: ev.BoundAfter.Max(ev.BoundBy), spans: own.Spans()}
 	a.since = a.bound
 	if old := q.seat.agreement; old != nil && old.basis.Holds(d.caller) {
 		a.since = old.since

@@ -1,14 +1,11 @@
 package shared
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math/bits"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/admission"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -16,11 +13,11 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/exec"
-	"kalamlog.dev/kalam/subscribe/changelog"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/result"
 	"kalamlog.dev/kalam/subscribe/scan"
+	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 // resultBuild builds a result from a view of the table, in interruptible steps. The result may be
@@ -36,6 +33,9 @@ type resultBuild struct {
 
 	choice  *scan.Choice // the alternatives to ordered scans; nil: the scans are final
 	skipped int          // rows of the scans that did not match
+
+	skim    *watch.Skim // has the next changes instead of changed; may be nil
+	skimmed bool        // the rest is read from changed
 }
 
 // startBuild starts building the current result.
@@ -160,57 +160,6 @@ func (r *liveResult) readScans(ctx context.Context) error {
 			b.scans = b.scans[1:]
 		}
 	}
-	return nil
-}
-
-// collectOldRows reads the changes between the earlier position and the view.
-func (r *liveResult) collectOldRows(ctx context.Context) error {
-	b := r.build
-	last := b.view.Position().Part(r.options.Log.TableGroup(r.query.Table.ID)).Index
-	for bytes := r.backlog.Probe(r.budget()); ; bytes = r.budget() { // the first step may have no slot
-		if admission.Yield(ctx) != nil {
-			return context.Cause(ctx)
-		}
-		var done bool
-		_, err := r.options.Scanner.Step(ctx, &b.turns, func(context.Context) (err error) {
-			done, err = changelog.ReadUpTo(b.changed, last, bytes, r.keepOldRow)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		if done {
-			b.changed.Close()
-			b.changed = nil
-			return nil
-		}
-		if b.bytes > r.options.ResultBytes {
-			return problem.New(problem.Trimmed, "too much has changed since %s", r.at)
-		}
-		if r.memory.Resize(b.bytes) != nil {
-			return problem.New(problem.Trimmed, "there is no memory for the changes since %s", r.at)
-		}
-	}
-}
-
-// oldRowBytes is the approximate size of an entry of resultBuild.old, excluding its key and row.
-const oldRowBytes = 48
-
-// keepOldRow keeps the row before the first change of each key.
-func (r *liveResult) keepOldRow(c row.Change) error {
-	b, id := r.build, scan.RowID(c.Key, c.Partition.ID)
-	if _, known := b.old[id]; known {
-		return nil
-	}
-	_, matched, err := r.decodeMatch(c.Old)
-	if err != nil {
-		return err
-	}
-	b.old[id] = nil
-	if matched {
-		b.old[id] = bytes.Clone(c.Old)
-	}
-	b.bytes += len(id) + len(b.old[id]) + oldRowBytes
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/result"
 	"kalamlog.dev/kalam/subscribe/scan"
+	"kalamlog.dev/kalam/subscribe/watch"
 )
 
 // liveResult computes the result of a query with aggregates or ORDER BY. It builds the result from
@@ -31,8 +32,9 @@ type liveResult struct {
 	reserve int       // see result.Result.Reset
 	skipped bool      // the last step may have skipped positions with a different result
 	torn    bool      // `at` lies within a span, so output is not yet a result
-	misses  int       // steps that have read changes since the last matching row
-	awaited bool      // a subscriber waits for a position, so the result must not sleep
+
+	selection *watch.Selection // takes the place of tail while the result keeps up; may be nil
+	readTo    log.Position     // the position of the one that is open
 
 	backlog   scan.Backlog
 	unapplied []log.Record // read from tail, but after `at`
@@ -91,7 +93,7 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 			return nil, err
 		}
 	}
-	records, to := r.unapplied, r.tail.Position()
+	records, to := r.unapplied, r.readTo
 	if len(records) > 0 && r.nextStop != nil {
 		to = r.nextStop(r.at, to)
 	}
@@ -104,7 +106,6 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	}
 	r.unapplied = nil
 	if len(records) > 0 {
-		r.misses++
 		last := r.options.Log.TablePart(r.query.Table.ID, to).Parts()[0].Index
 		if n := slices.IndexFunc(records, func(c log.Record) bool { return c.Index > last }); n >= 0 {
 			records, r.unapplied = records[:n], records[n:]
@@ -128,13 +129,13 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 
 // read fills r.unapplied. It waits for changes only if the position has not moved.
 func (r *liveResult) read(ctx context.Context) (err error) {
+	if r.selection != nil {
+		return r.readSelection(ctx)
+	}
 	if r.tail == nil {
 		if r.tail, err = r.openTail(r.at); err != nil {
 			return err
 		}
-	}
-	if r.shouldSleep() {
-		return r.sleep(ctx)
 	}
 	bytes, err := r.backlog.Begin(ctx, r.options.Scanner, r.budget())
 	if err != nil {
@@ -142,15 +143,20 @@ func (r *liveResult) read(ctx context.Context) (err error) {
 	}
 	defer func() { r.backlog.Record(r.unapplied) }()
 	r.unapplied, err = r.tail.Poll(bytes)
-	if err == nil && len(r.unapplied) == 0 && r.at.Covers(r.tail.Position()) {
+	r.readTo = r.tail.Position()
+	switch idle := err == nil && len(r.unapplied) == 0; {
+	case idle && len(r.query.Limits) > 0 && !r.torn:
+		return r.startSelection(ctx)
+	case idle && r.at.Covers(r.readTo):
 		r.backlog.End()
 		if r.torn { // the entry that ends the span may have no changes
 			return r.awaitSpan(ctx)
 		}
 		r.unapplied, err = r.tail.Next(ctx, r.backlog.Probe(r.budget()))
+		r.readTo = r.tail.Position()
 	}
 	if err != nil {
-		r.at, r.unapplied = r.tail.Position(), nil
+		r.at, r.unapplied = r.readTo, nil
 	}
 	return err
 }
@@ -227,9 +233,6 @@ func (r *liveResult) decodeMatch(raw []byte) (row.Row, bool, error) {
 		return row, false, fmt.Errorf("decode row of %s: %w", r.query.Table.QualifiedName(), err)
 	}
 	ok, err := r.query.Match(row)
-	if ok {
-		r.misses = 0
-	}
 	return row, ok, err
 }
 
@@ -263,8 +266,9 @@ func (r *liveResult) reserveMemory() error { return r.memory.Resize(r.output.Mem
 func (r *liveResult) close() {
 	r.started, r.torn = r.complete(), false
 	r.stopBuild()
+	r.stopSelection()
 	if r.tail != nil {
 		r.tail.Close()
-		r.tail, r.unapplied = nil, nil
 	}
+	r.tail, r.unapplied = nil, nil
 }

@@ -221,7 +221,7 @@ func (r *Reader) stopRestoring() {
 // follow waits until the result has changed. If the progress interval passes without a change, it
 // reports progress.
 func (r *Reader) follow(ctx context.Context) error {
-	quiet, cancel := context.WithTimeout(ctx, r.results.options.Progress)
+	quiet, cancel := context.WithTimeout(ctx, r.results.options.Progress())
 	defer cancel()
 	// A shared result may lag, and may then contain rows from before the request or rows that were
 	// never visible to the caller. Its positions include only the table's group, so they never

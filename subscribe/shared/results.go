@@ -28,9 +28,9 @@ type Options struct {
 	Scanner      *scan.Scanner
 	Watches      *watch.Hub
 	Memory       *admission.MemoryBudget
-	BufferBytes  int           // memory limit of one subscriber
-	ResultBytes  int           // memory limit of one result
-	Progress     time.Duration // interval of Progress events
+	BufferBytes  int                  // memory limit of one subscriber
+	ResultBytes  int                  // memory limit of one result
+	Progress     func() time.Duration // interval of Progress events
 }
 
 // Results holds the results of a node. It is safe for concurrent use.

@@ -54,7 +54,7 @@ func newRig(t testing.TB) *rig {
 	watches := watch.NewHub(l)
 	t.Cleanup(watches.Wait)
 	r.results = New(Options{
-		Log: l, Materializer: r.state, Logger: logger, Watches: watches, BufferBytes: 1 << 20, ResultBytes: 16 << 20, Progress: time.Hour,
+		Log: l, Materializer: r.state, Logger: logger, Watches: watches, BufferBytes: 1 << 20, ResultBytes: 16 << 20, Progress: func() time.Duration { return time.Hour },
 		Scanner: &scan.Scanner{Log: l, Materializer: r.state, RowsRead: prometheus.NewCounter(prometheus.CounterOpts{Name: "rows"})},
 	})
 	return r

@@ -104,7 +104,7 @@ func (s *sharedResult) work(ctx context.Context, moved <-chan struct{}) error {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.mu.Lock()
-	s.mu.interrupt, s.result.awaited = cancel, !s.mu.awaited.IsZero()
+	s.mu.interrupt = cancel
 	s.mu.Unlock()
 	changes, err := s.result.advance(waiting)
 	if err != nil && event.IsEndOf(waiting, err) {

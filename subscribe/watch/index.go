@@ -27,6 +27,13 @@ type space struct {
 
 const maxPrefix = 96
 
+func (s *space) index() *catalog.Index {
+	if s.plan == nil {
+		return nil
+	}
+	return s.plan.Index
+}
+
 // node is a span in a list.
 type node struct {
 	span       *readset.Span
@@ -34,15 +41,7 @@ type node struct {
 	target     *target
 	space      *space
 	prev, next *node
-}
-
-// target is the part of a Watch for one table.
-type target struct {
-	reads []*readset.Read
-	after log.Index // changes up to this entry are ignored
-	hit   log.Index // the first entry that affects it, or 0
-	wake  func()
-	nodes []node // while it is in an index
+	sibling    *node // the next one of its part
 }
 
 func newIndex(t *catalog.Table) *index { return &index{table: t, targets: map[*target]bool{}} }
@@ -75,28 +74,28 @@ func (x *index) spaceOf(ix *catalog.Index) *space {
 	return s
 }
 
-func (x *index) add(t *target) {
+// add makes the spans of reads affect t.
+func (x *index) add(t *target, reads []*readset.Read) {
 	x.targets[t] = true
-	for _, r := range t.reads {
+	for _, r := range reads {
 		for _, of := range r.Spaces {
-			s := x.spaceOf(of.Index)
-			t.nodes = slices.Grow(t.nodes, len(of.Spans))
+			s, nodes := x.spaceOf(of.Index), make([]node, 0, len(of.Spans))
 			for i := range of.Spans {
-				t.nodes = append(t.nodes, node{span: &of.Spans[i], read: r, target: t, space: s})
+				if span := &of.Spans[i]; !t.repeats(r, of.Index, span) {
+					nodes = append(nodes, node{span: span, read: r, target: t, space: s})
+					t.attach(&nodes[len(nodes)-1])
+				}
 			}
 		}
-	}
-	for i := range t.nodes {
-		t.nodes[i].link()
 	}
 }
 
 // remove is idempotent.
 func (x *index) remove(t *target) {
-	for i := range t.nodes {
-		t.nodes[i].unlink()
+	for part := range t.parts {
+		t.detach(part)
 	}
-	t.nodes = nil
+	t.detach("")
 	delete(x.targets, t)
 	x.spaces = slices.DeleteFunc(x.spaces, func(s *space) bool { return len(s.lists) == 0 })
 }
@@ -126,19 +125,37 @@ func (n *node) unlink() {
 	}
 }
 
-// apply removes and returns the targets that a change affects, with hit set.
+// apply records a change in the targets that it affects, and returns those that were unaffected before. It
+// removes the targets that no further change can concern.
 func (x *index) apply(r log.Record) (found []*target) {
-	mark := func(t *target) {
-		if t.hit == 0 && r.Index > t.after {
-			t.hit, found = r.Index, append(found, t)
+	var ended []*target
+	copied, decoded := false, true
+	mark := func(t *target, part string) {
+		if t.whole != 0 || r.Index <= t.current.after {
+			return
+		}
+		if t.current.hit == 0 {
+			found = append(found, t)
+		}
+		if t.selected != nil && decoded {
+			if !copied {
+				r.Data, copied = bytes.Clone(r.Data), true
+			}
+			if t.current.hit = earlier(t.current.hit, r.Index); t.selected.keep(r) {
+				return
+			}
+		}
+		if t.mark(part, indexes{r.Index, r.Index}); t.whole != 0 {
+			ended = append(ended, t)
 		}
 	}
 	if len(x.targets) > 0 && !x.find(r, mark) {
+		decoded = false
 		for t := range x.targets {
-			mark(t)
+			mark(t, "")
 		}
 	}
-	for _, t := range found {
+	for _, t := range ended {
 		x.remove(t)
 	}
 	return found
@@ -146,7 +163,7 @@ func (x *index) apply(r log.Record) (found []*target) {
 
 // find calls mark for the targets that a change affects. It returns false if it cannot decode the change,
 // as after an alteration of the table.
-func (x *index) find(r log.Record, mark func(*target)) bool {
+func (x *index) find(r log.Record, mark func(t *target, part string)) bool {
 	c, err := row.DecodeChange(r)
 	if err != nil || max(c.Schema, c.OldSchema) > x.table.Schema().Version {
 		return false
@@ -162,11 +179,18 @@ func (x *index) find(r log.Record, mark func(*target)) bool {
 		}
 		rows = append(rows, decoded)
 	}
-	return !slices.ContainsFunc(x.spaces, func(s *space) bool { return s.find(c.Key, rows, mark) != nil })
+	hit := func(n *node) {
+		if n.read.Drives {
+			mark(n.target, readset.PartOf(r.Partition.ID, c.Key))
+		} else {
+			mark(n.target, n.span.Part)
+		}
+	}
+	return !slices.ContainsFunc(x.spaces, func(s *space) bool { return s.find(c.Key, rows, hit) != nil })
 }
 
 // find is given the old and the new row of an update, or the only row of another change.
-func (s *space) find(key []byte, rows []row.Row, mark func(*target)) (err error) {
+func (s *space) find(key []byte, rows []row.Row, hit func(*node)) (err error) {
 	entries := [2][]byte{key, key}
 	for i := 0; s.plan != nil && i < len(rows); i++ {
 		if entries[i], _, err = s.plan.EntryKey(&rows[i], key); err != nil {
@@ -179,8 +203,8 @@ func (s *space) find(key []byte, rows []row.Row, mark func(*target)) (err error)
 			continue
 		}
 		s.each(entry, func(n *node) {
-			if n.target.hit == 0 && (!inPlace || n.read.Distinguishes(&rows[0], &rows[1])) && n.read.Admits(&rows[i]) {
-				mark(n.target)
+			if n.target.whole == 0 && (!inPlace || n.read.Distinguishes(&rows[0], &rows[1])) && n.read.Admits(&rows[i]) {
+				hit(n)
 			}
 		})
 	}

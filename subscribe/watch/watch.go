@@ -21,55 +21,60 @@ type Hub struct {
 
 	mu        sync.Mutex
 	followers map[*catalog.Table]*follower
+	skims     map[passKey][]*Skim // that wait; a key is present while a goroutine serves it
 }
 
 // NewHub returns a Hub without watches.
-func NewHub(l *changelog.Log) *Hub { return &Hub{log: l, followers: map[*catalog.Table]*follower{}} }
+func NewHub(l *changelog.Log) *Hub {
+	return &Hub{log: l, followers: map[*catalog.Table]*follower{}, skims: map[passKey][]*Skim{}}
+}
 
 // Wait returns when all watches are closed and the Hub no longer reads the log.
 func (h *Hub) Wait() { h.running.Wait() }
 
-// Watch follows the reads of one execution. It is safe for concurrent use.
+// Watch follows the reads of one execution. Its methods other than Changed, Continue, Spans and Close are
+// safe for concurrent use.
 type Watch struct {
 	hub       *Hub
-	followers []*follower
-	targets   []*target // one for each follower
+	tables    []watched
+	wake      func()
+	most      int  // see WatchParts
+	continued bool // another Watch has taken its targets
+}
+
+// watched is one table of a Watch.
+type watched struct {
+	*follower
+	target   *target
+	validity *validity
 }
 
 // Watch starts to follow reads that were made at a position, which the log must have reached. wake is
 // called when IsAffected becomes true, unless it is true from the start. The Watch must be closed.
 func (h *Hub) Watch(ctx context.Context, reads []*readset.Read, at log.Position, wake func()) (*Watch, error) {
-	w := &Watch{hub: h}
-	for table, reads := range byTable(reads) {
-		f, err := h.acquire(table)
-		if err != nil {
-			w.Close()
-			return nil, err
-		}
-		t := &target{reads: reads, after: at.Part(f.group).Index, wake: wake}
-		f.add(ctx, t)
-		w.followers, w.targets = append(w.followers, f), append(w.targets, t)
-	}
-	return w, nil
+	return h.WatchParts(ctx, reads, at, 0, wake)
 }
 
-// Await waits until a change after from may affect r, or ctx ends. It returns a position up to which no
-// change does. That is from itself if the log cannot be read.
-func (h *Hub) Await(ctx context.Context, r *readset.Read, from log.Position) log.Position {
-	waiting, wake := context.WithCancel(ctx)
-	defer wake()
-	w, err := h.Watch(ctx, []*readset.Read{r}, from, wake)
-	if err != nil {
-		return from
+// WatchParts is like Watch, but also records which parts of the execution are affected, unless they are more
+// than most for one table.
+func (h *Hub) WatchParts(ctx context.Context, reads []*readset.Read, at log.Position, most int, wake func()) (*Watch, error) {
+	w := &Watch{hub: h, wake: wake, most: most}
+	return w, w.addTables(ctx, byTable(reads), at)
+}
+
+// addTables adds tables that w does not have. After an error, w is closed.
+func (w *Watch) addTables(ctx context.Context, all map[*catalog.Table][]*readset.Read, at log.Position) error {
+	for table, reads := range all {
+		f, err := w.hub.acquire(table)
+		if err != nil {
+			w.Close()
+			w.tables = nil
+			return err
+		}
+		t := &target{current: &validity{reads: reads, after: at.Part(f.group).Index}, wake: w.wake, most: w.most}
+		w.tables = append(w.tables, watched{f, t, f.add(ctx, t, nil)})
 	}
-	if !w.IsAffected() {
-		<-waiting.Done()
-	}
-	w.Close()
-	for i, f := range w.followers {
-		from = from.Max(log.PositionOf(log.Part{Group: f.group, Index: w.targets[i].hit - 1}))
-	}
-	return from
+	return nil
 }
 
 // Affects reports whether a change after from and up to last may affect one of reads.
@@ -136,8 +141,8 @@ func (h *Hub) release(f *follower) {
 
 // IsAffected reports whether a change is known to affect the reads.
 func (w *Watch) IsAffected() bool {
-	for i, f := range w.followers {
-		if affected, _ := f.state(w.targets[i], math.MaxInt64); affected {
+	for _, t := range w.tables {
+		if affected, _ := t.state(t.validity, math.MaxInt64); affected {
 			return true
 		}
 	}
@@ -147,27 +152,37 @@ func (w *Watch) IsAffected() bool {
 // HoldsAt reports whether the reads would have the same outcome at an earlier or later position, which the
 // log must have reached. It returns false if ctx ends before that is known.
 func (w *Watch) HoldsAt(ctx context.Context, p log.Position) bool {
-	for i, f := range w.followers {
-		t, last := w.targets[i], p.Part(f.group).Index
-		affected, wait := f.state(t, last)
-		for ; wait != nil; affected, wait = f.state(t, last) {
-			select {
-			case <-wait:
-			case <-ctx.Done():
+	for _, t := range w.tables {
+		v, last := t.validity, p.Part(t.group).Index
+		affected, wait := t.state(v, last)
+		for ; wait != nil; affected, wait = t.state(v, last) {
+			if !await(ctx, wait) {
 				return false
 			}
 		}
-		if affected || firstHit(ctx, w.hub.log, t.reads, last, t.after) != 0 {
+		if affected || last < v.floor || firstHit(ctx, w.hub.log, v.reads, last, v.after) != 0 {
 			return false
 		}
 	}
 	return true
 }
 
+func await(ctx context.Context, done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // Close must be called once. Afterwards, the reads count as affected by any further change.
 func (w *Watch) Close() {
-	for i, f := range w.followers {
-		f.remove(w.targets[i])
-		w.hub.release(f)
+	if w.continued {
+		return
+	}
+	for _, t := range w.tables {
+		t.remove(t.target)
+		w.hub.release(t.follower)
 	}
 }

@@ -79,6 +79,8 @@ func joinRules() grammar {
 			"WITH c AS (SELECT * FROM {docs} d WHERE {where}) SELECT median(a.n + b.n) AS m FROM c a JOIN c b USING (room)",
 			"SELECT d.n FROM {docs} d WHERE {where} {operation} SELECT doc FROM tags WHERE label = 'a'",
 			"SELECT * FROM placed d WHERE {where}",
+			"SELECT d.id, count(t.id) AS c FROM docs d LEFT JOIN tags t ON t.doc = d.id WHERE {where} GROUP BY d.id, d.n ORDER BY {order} LIMIT {2-5}",
+			"SELECT d.id, d.body FROM {docs} d WHERE {where} ORDER BY {order}",
 		},
 		"put": {
 			"INSERT OR REPLACE INTO docs VALUES ({own}, {values})", "INSERT OR REPLACE INTO tags VALUES ({own}, {1-8}, {label})",

@@ -192,10 +192,18 @@ func (p *pair) follow() (finish func()) {
 }
 
 // pollJoin returns a function that resumes a live join, and compares its events and the checksum in its
-// position. An open stream would skip results depending on timing.
+// position. An open stream would skip results depending on timing. Others poll the same query first, so that
+// ann is offered their executions: root, who sees the hidden rows, and herself with other claims. In the second
+// server, they sometimes do not.
 func (p *pair) pollJoin() func() {
 	sql, positions := p.expand("{live_join}"), map[*world]string{}
+	others := []string{"", token(claims[0] + `,"device":2`), token(`,"tenant":"b"`)}
 	return func() {
+		for i, w := range p.worlds {
+			for _, j := range p.Perm(len(others))[p.IntN(1+i*len(others)):] {
+				w.request(others[j], http.MethodPost, "/v1/subscribe", w.body(sql, map[string]any{"poll": 0}))
+			}
+		}
 		p.compare("resume "+sql, func(w *world) string {
 			status, body := w.request(w.token, http.MethodPost, "/v1/subscribe", w.body(sql, map[string]any{"poll": 0, "from": positions[w]}))
 			if status != http.StatusOK {

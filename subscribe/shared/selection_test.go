@@ -1,0 +1,50 @@
+package shared
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/materializer/mutation"
+)
+
+// A result reads none of the changes of other rows, and all of its own.
+func TestResultReadsItsSelection(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for i, where := range []string{"room = 'a'", "room IN ('a', 'c')", "room < 'b' AND id >= 0", "room LIKE 'a%'"} {
+		table := r.create(fmt.Sprint("t", i), 2, "id BIGINT", "room TEXT", "body TEXT")
+		reader := r.open(r.compile(table, "SELECT count(*) AS n FROM "+table.Name+" WHERE "+where), nil, false)
+		expectResult(t, reader)
+		s := reader.shared
+		for s.result.selection == nil {
+			r.must(s.work(t.Context(), nil))
+		}
+		for n, room := range []string{"a", "b"} { // a row enters and leaves
+			r.write(r.put(table, 1, "b", n), r.put(table, 0, room, ""), r.put(table, 2, "b", n))
+			if r.must(s.result.read(t.Context())); len(s.result.unapplied) != 1 {
+				t.Fatalf("%s: read %d changes", where, len(s.result.unapplied))
+			}
+			expectResult(t, reader, fmt.Sprintf(`update {"old":{"n":%d},"new":{"n":%d}}`, n, 1-n))
+		}
+
+		// These rows exceed a selection.
+		var large []mutation.Mutation
+		for id := range 30 {
+			large = append(large, r.put(table, 10+id, "a", strings.Repeat("x", 10_000)))
+		}
+		r.write(large...)
+		expectResult(t, reader, `update {"old":{"n":0},"new":{"n":30}}`)
+
+		// A new subscriber needs a later position, although no change matches.
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			expectResult(t, reader, `update {"old":{"n":30},"new":{"n":31}}`)
+		}()
+		r.write(r.remove(table, 1))
+		expectResult(t, r.open(reader.query, nil, true), `row {"row":{"n":30}}`)
+		r.write(r.put(table, 0, "a", ""))
+		<-done
+	}
+}
