@@ -83,7 +83,7 @@ type mixedLoad struct {
 // mixed finds the rate that the server sustains, and measures latencies at half of it. Further runs omit
 // the chores, which shows their part in the tail.
 func (b *bench) mixed(ctx context.Context) error {
-	s, err := b.fresh(ctx)
+	s, err := b.fresh(ctx, "KALAM_SERVER_PPROF="+b.oltp.pprof)
 	if err != nil {
 		return err
 	}

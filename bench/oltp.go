@@ -43,7 +43,7 @@ func oltpFlags() *oltpOptions {
 	flag.IntVar(&o.cacheMiB, "cache", 512, "`MiB` of storage.cache and of PostgreSQL's shared_buffers in oltp")
 	flag.BoolVar(&o.cold, "cold", false, "skip the warm-up of the caches in oltp-forum")
 	flag.StringVar(&o.keep, "keep", "", "`directory` in which oltp keeps its loaded data for later runs; empty: none")
-	flag.StringVar(&o.pprof, "pprof", "", "`address` of the server's profiler in oltp, large, dump and live-idle; empty: none")
+	flag.StringVar(&o.pprof, "pprof", "", "`address` of the server's profiler in oltp, large, dump, mixed and live-idle; empty: none")
 	flag.TextVar(&o.match, "match", regexp.MustCompile(""), "`regexp` that selects statements, live queries and sysbench scripts of oltp by name")
 	return o
 }

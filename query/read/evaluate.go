@@ -64,7 +64,7 @@ type Evaluation struct {
 	Verdicts *Verdicts // nil unless other callers can share the execution
 	Private  bool      // no execution of the query can be shared
 
-	Parts *exec.Parts     // nil unless the execution was divided
+	Parts *exec.Parts  // nil unless the execution was divided
 	Only  *exec.Subset // nil unless the rows and reads are only those of some parts
 
 	// A result that depends on the current time, Now, holds until Horizon, or until one of its parts is Due.

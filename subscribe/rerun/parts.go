@@ -73,14 +73,16 @@ type placedRows struct {
 func (p *parts) prepare(names []string, of *exec.Parts, rows []*result.ListRow) *patch {
 	x := &patch{byPart: groupByPart(of, rows), bytes: p.bytes}
 	for _, name := range names {
-		first, ok := len(x.removed), false
+		first := len(x.removed)
 		for _, r := range p.byPart[name] {
 			at, _ := slices.BinarySearchFunc(p.rows, r, p.compare)
 			x.removed, x.bytes = append(x.removed, at+slices.Index(p.rows[at:], r)), x.bytes-len(r.JSON)-limitedOverhead
 		}
-		if x.byPart[name], ok = p.place(x, x.byPart[name], x.removed[first:]); !ok {
+		kept, ok := p.place(x, x.byPart[name], x.removed[first:])
+		if !ok {
 			return nil
 		}
+		x.byPart[name] = kept
 	}
 	slices.Sort(x.removed)
 	slices.SortFunc(x.added, func(a, b placedRows) int { return cmp.Or(cmp.Compare(a.at, b.at), p.compare(a.rows[0], b.rows[0])) })

@@ -1,5 +1,7 @@
 package result
 
+import "slices"
+
 // edit is the difference between two lists that share most of their rows. Its matching has only the other rows.
 type edit struct {
 	*matching
@@ -34,9 +36,9 @@ func findEdit(before, after []*ListRow, serial uint64) (e edit, ok bool) {
 // ordered returns the changes in the order of diffLists. Between two shared rows, those that are already in
 // place precede those that have yet to move.
 func (e *edit) ordered() (out []Change) {
-	for i := len(e.before) - 1; i >= 0; i-- {
+	for i, r := range slices.Backward(e.before) {
 		if !e.kept[i] {
-			out = append(out, Change{Old: e.before[i].JSON, From: e.removedAt[i] + i, To: -1})
+			out = append(out, Change{Old: r.JSON, From: e.removedAt[i] + i, To: -1})
 		}
 	}
 	waiting := e.kept

@@ -15,8 +15,11 @@ import (
 	"kalamlog.dev/kalam/materializer/storage"
 )
 
-// storeBatch is the maximum number of rows in one write.
-const storeBatch = 500
+// Other writes wait while a batch of rows is applied, so batches grow only if there would be too many.
+const (
+	leastBatch, mostBatch = 25, 500
+	usualBatches          = 40
+)
 
 // run writes dirty rows every Interval. After ResumeWithin, it removes the rows that a
 // previous run of this node left and that have not been resumed.
@@ -74,7 +77,8 @@ func (s *Store) Orphans() (ids []string) {
 
 // writeDirty writes the dirty rows. Rows whose write fails stay dirty.
 func (s *Store) writeDirty(ctx context.Context) {
-	for ids := range slices.Chunk(s.takeDirty(), storeBatch) {
+	dirty := s.takeDirty()
+	for ids := range slices.Chunk(dirty, min(max(len(dirty)/usualBatches, leastBatch), mostBatch)) {
 		if err := s.writeRows(ctx, ids); err != nil {
 			s.options.Logger.Warn("store live queries", "error", err)
 			for _, id := range ids {
