@@ -14,6 +14,7 @@ var clockConditions = []string{
 	"ts >= current_date - INTERVAL '1 month'", "ts <= date_trunc('day', now()) + INTERVAL '1 month'",
 	"ts < time_bucket(INTERVAL '12 hours', now()) - INTERVAL '6 hours'", "ts IS NULL OR ts > now()",
 	"id % 5 = 0 OR ts BETWEEN now()::DATE - 3 AND now() AND id % 2 = 0", "ts < current_date OR NOT ts < now() + INTERVAL '2 days'",
+	"ts NOT BETWEEN now() - INTERVAL '2 days' AND now()",
 	"ts > now() - INTERVAL '1 month'", "ts BETWEEN now() - INTERVAL '1 month 6 hours' AND now() + INTERVAL '1 month'",
 	"NOT ts > now() - INTERVAL '1 month'", "ts::DATE = (now() AT TIME ZONE 'Europe/London')::DATE",
 	"extract(month FROM ts) = extract(month FROM now()) AND id > 9", "coalesce(ts, now()) >= now()",

@@ -2,6 +2,7 @@ package subscribe
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -81,5 +82,19 @@ func TestChangesOfUsersReachThoseWhoDependOnThem(t *testing.T) {
 				t.Errorf("got %v", events)
 			}
 		})
+	}
+}
+
+// DROP USER also deletes the rows of the user's live queries, which must not be reported as a KILL.
+func TestDroppedUserIsUnauthorized(t *testing.T) {
+	r := newSQLRig(t, Options{})
+	r.sql("GRANT SUBSCRIBE ON people TO PUBLIC")
+	for range 10 {
+		r.sql("CREATE USER joe")
+		s := r.subscribe(as(testContext(t), "joe"), Request{SQL: "SELECT id FROM people", Name: "mine"})
+		r.sql("DROP USER joe")
+		if events := until(t, s, func(e received) bool { return e.Type == "error" }); !strings.Contains(events[len(events)-1].Data, "unauthorized") {
+			t.Fatalf("got %v", events)
+		}
 	}
 }

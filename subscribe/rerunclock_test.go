@@ -40,24 +40,28 @@ func TestTimeOfNextChange(t *testing.T) {
 	r.addJob(1, 20*time.Second)
 	const never = time.Minute
 	for condition, want := range map[string]time.Duration{
-		"due < now()":                                          20 * time.Second,
-		"now() >= due":                                         20 * time.Second,
-		"due > now() + INTERVAL '5 seconds'":                   15 * time.Second,
-		"due > now() - INTERVAL '10 seconds'":                  30 * time.Second,
-		"due > now() - INTERVAL '1 hour'":                      never,
-		"due + ttl < now() + INTERVAL '5 minutes'":             20 * time.Second,
-		"due < now() + INTERVAL '5 minutes' - ttl":             20 * time.Second,
-		"now() - due > INTERVAL '7 seconds'":                   27 * time.Second,
-		"ms > extract(epoch FROM now()) * 1000":                20 * time.Second,
-		"ms < epoch_ms(now()) + 1000":                          19 * time.Second,
-		"due IS NULL OR due < current_timestamp":               20 * time.Second,
-		"NOT (due > now())":                                    20 * time.Second,
-		"due BETWEEN now() - INTERVAL '1 second' AND now()":    20 * time.Second,
-		"due >= date_trunc('minute', now() + INTERVAL '20 s')": 40 * time.Second,
-		"due::DATE = current_date":                             never,
-		"due::DATE = (now() + INTERVAL '11:59:50')::DATE":      10 * time.Second,
-		"id IN (SELECT id FROM jobs WHERE due < now())":        20 * time.Second,
-		"ms::DECIMAL(19,0) > pg_extract('epoch', now())::DECIMAL(22,6) * 1000::DECIMAL(4,0)":                            20 * time.Second,
+		"due < now()":                                                                        20 * time.Second,
+		"now() >= due":                                                                       20 * time.Second,
+		"due > now() + INTERVAL '5 seconds'":                                                 15 * time.Second,
+		"due > now() - INTERVAL '10 seconds'":                                                30 * time.Second,
+		"due > now() - INTERVAL '1 hour'":                                                    never,
+		"due + ttl < now() + INTERVAL '5 minutes'":                                           20 * time.Second,
+		"due < now() + INTERVAL '5 minutes' - ttl":                                           20 * time.Second,
+		"now() - due > INTERVAL '7 seconds'":                                                 27 * time.Second,
+		"ms > extract(epoch FROM now()) * 1000":                                              20 * time.Second,
+		"ms < epoch_ms(now()) + 1000":                                                        19 * time.Second,
+		"due IS NULL OR due < current_timestamp":                                             20 * time.Second,
+		"age(now(), due) > INTERVAL '7 seconds'":                                             27 * time.Second,
+		"date_trunc('minute', now() + INTERVAL '50 s') IN (due, due + ttl)":                  10 * time.Second,
+		"ms // 1000 = floor(extract(epoch FROM now() + INTERVAL '0.3 s'))":                   700 * time.Millisecond,
+		"due < (WITH c AS (SELECT now() AS t) SELECT t FROM c)":                              time.Second,
+		"NOT (due > now())":                                                                  20 * time.Second,
+		"due BETWEEN now() - INTERVAL '1 second' AND now()":                                  20 * time.Second,
+		"due >= date_trunc('minute', now() + INTERVAL '20 s')":                               40 * time.Second,
+		"due::DATE = current_date":                                                           never,
+		"due::DATE = (now() + INTERVAL '11:59:50')::DATE":                                    10 * time.Second,
+		"id IN (SELECT id FROM jobs WHERE due < now())":                                      20 * time.Second,
+		"ms::DECIMAL(19,0) > pg_extract('epoch', now())::DECIMAL(22,6) * 1000::DECIMAL(4,0)": 20 * time.Second,
 		"pg_numeric_div(pg_extract('epoch', pg_time_diff(now(), due))::DECIMAL(22,6), 60, 6, 20)::DECIMAL(38,20) > 0.5": 50 * time.Second,
 		"extract(second FROM now()) > id": time.Second,
 	} {
@@ -132,6 +136,16 @@ func TestDueRowCostsItsPart(t *testing.T) {
 	}
 	now.Move(time.Hour) // beyond the horizon
 	l.awaitChange(strings.TrimSpace(strings.Repeat("insert ", 9)))
+}
+
+// The server cannot tell when these rows change, so a write must not leave the others at an earlier time.
+func TestResultHasOneTime(t *testing.T) {
+	r, now := newClockRig(t, 100)
+	r.addJob(0, 0)
+	l := r.list("ann", "SELECT id FROM jobs WHERE id + 0 = extract(millisecond FROM now())")
+	now.Move(time.Millisecond)
+	r.addJob(1, 0)
+	l.equalsSelect("a write")
 }
 
 func TestTimeOutsideComparisonsIsRefused(t *testing.T) {

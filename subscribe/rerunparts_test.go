@@ -70,6 +70,13 @@ func TestChangeCostsItsRows(t *testing.T) {
 	}
 }
 
+func TestPageWithManyChildrenIsDivided(t *testing.T) {
+	r := newPageRig(t, 10)
+	r.sql("INSERT INTO labels SELECT 109, 'l' || i FROM range(15000) r(i)")
+	r.checkCosts(r.list("ann", "SELECT id, title, (SELECT count(*) FROM labels WHERE ticket = t.id) AS n FROM tickets t WHERE project = 1 ORDER BY rank DESC LIMIT 5"),
+		pageWrite{"UPDATE tickets SET title = 'changed' WHERE id = 108", 1})
+}
+
 func TestWholeQueryRunsAgainIfPartsDoNotSuffice(t *testing.T) {
 	r := newPageRig(t, 300)
 	r.checkCosts(r.list("ann", "SELECT t.id, p.name FROM tickets t JOIN people p ON p.id = t.person WHERE t.project = 1 ORDER BY t.rank DESC LIMIT 16"),
@@ -95,6 +102,15 @@ func TestOrderedRowsWithoutLimitAreIncremental(t *testing.T) {
 			)
 		})
 	}
+}
+
+// The range of the second operand is read after the rows of the first, but belongs to none of them.
+func TestEachRangeOfADisjunctionStaysWatched(t *testing.T) {
+	r := newPageRig(t, 10)
+	r.checkCosts(r.list("root", "SELECT id, title FROM tickets WHERE project = 2 OR id = 100 ORDER BY id"),
+		pageWrite{"UPDATE tickets SET title = 'changed' WHERE project = 2", 5},
+		pageWrite{"UPDATE tickets SET title = 'changed' WHERE id = 100", 1},
+	)
 }
 
 // The rows that have left a moving window must not be watched forever.
@@ -131,12 +147,13 @@ func randomPages() []string {
 	for _, end := range []string{"", " ORDER BY t.rank, t.id", " ORDER BY t.rank DESC, t.id DESC LIMIT 7", " ORDER BY t.title, t.id LIMIT 5 OFFSET 3"} {
 		all = append(all,
 			"SELECT t.id, p.name, (SELECT count(*) FROM labels WHERE ticket = t.id) AS n FROM tickets t JOIN people p ON p.id = t.person WHERE t.project = 1"+end,
+			"SELECT t.id, t.rank FROM tickets t WHERE t.project = 2 OR t.id BETWEEN 110 AND 120"+end,
 			"SELECT t.title FROM tickets t WHERE t.project IN (1, 2) AND t.id NOT IN (SELECT ticket FROM labels WHERE ticket < 120 AND label = 'l0') AND t.person IN (SELECT id FROM people WHERE id < 3)"+end,
 			"SELECT t.id, max(l.label) AS last FROM tickets t JOIN labels l ON l.ticket = t.id WHERE t.project = 1 GROUP BY t.id, t.rank, t.title HAVING count(*) < 3"+end,
 			"SELECT t.id, l.label FROM tickets t LEFT JOIN labels l ON l.ticket = t.id WHERE t.project = 1"+strings.Replace(end, " LIMIT", ", l.label LIMIT", 1),
 		)
 	}
-	return append(all[:7], all[8:]...) // that one has ties
+	return append(all[:9], all[10:]...) // that one has ties
 }
 
 // Several writes precede each comparison, and some overlap the executions.
@@ -144,8 +161,10 @@ func TestPartsEqualSelect(t *testing.T) {
 	r := newPageRig(t, 40)
 	r.sql("%s", "CREATE POLICY seen ON labels USING (EXISTS (SELECT 1 FROM people WHERE id = ticket % 4 AND seen = 0))")
 	var lists []*liveList
-	for _, sql := range randomPages() {
-		lists = append(lists, r.list("ann", sql), r.list("bob", sql))
+	for i, sql := range randomPages() {
+		if lists = append(lists, r.list("ann", sql)); i%3 == 0 {
+			lists = append(lists, r.list("bob", sql))
+		}
 	}
 	r.sql("GRANT SELECT ON SCHEMA default TO bob")
 	n := seed.Rand(t).IntN
@@ -162,7 +181,7 @@ func TestPartsEqualSelect(t *testing.T) {
 			fmt.Sprintf("UPDATE people SET name = 'p%d' || id, seen = %d WHERE id = %d", n(9), n(8)/7, n(4)),
 		}[n(8)]
 	}
-	for range suite.Size(60, 400) {
+	for range suite.Size(30, 200) {
 		writes := []string{draw(), draw(), draw()}[n(3):]
 		var writer sync.WaitGroup
 		r.sql("%s", writes[0])

@@ -61,13 +61,19 @@ func (r *Registry) newSubscription(q Request, owner string) *Subscription {
 	s := &Subscription{registry: r, request: q, out: event.Buffer{Pool: &r.batches}}
 	s.life = lifetime{release: s.release, done: make(chan struct{}), wakeup: make(chan struct{}, 1)}
 	s.entry = stored.NewEntry(r.store, stored.Query{
-		Key: cmp.Or(q.key, rand.Text()), Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life,
+		Key: cmp.Or(q.key, rand.Text()), Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life, SignedOut: s.signedOut,
 		Options: stored.QueryOptions{
 			Namespace: q.namespace(), Snapshot: q.Snapshot, LastRows: q.LastRows, Coalesce: q.Coalesce, Named: q.Name != "", Ack: q.Ack, Mark: q.mark,
 			Source: q.Source,
 		},
 	})
 	return s
+}
+
+// signedOut must be called only after the Registry has added s.
+func (s *Subscription) signedOut() *problem.Error {
+	_, err := s.producer.Caller().Latest()
+	return problem.As(err)
 }
 
 // ID returns the name or ID by which the subscriber identifies the subscription.

@@ -66,7 +66,7 @@ func (b *block) resolve(n expr.Node) expr.Node {
 	case expr.Call:
 		return b.call(x)
 	case expr.Binary:
-		if b.Stored && slices.Contains([]string{"<", "<=", ">", ">="}, x.Op) {
+		if b.comparesAge(x) {
 			return expr.MapChildren(x, b.comparedAge)
 		}
 	case expr.Cast:

@@ -10,8 +10,11 @@ import (
 // Tick is the time after which a live query runs again if it is unknown when its result changes.
 const Tick = time.Second
 
-// resolution is the precision of Result.Due in microseconds.
-const resolution = 1000
+// Times in microseconds.
+const (
+	resolution = 1000    // the precision of Result.Due
+	leastStep  = 200_000 // a value that changes more often counts as continuous
+)
 
 // clock finds the times at which the expressions of an execution would have other values. It evaluates
 // them at Env.Horizon, and bisects if they differ there.
@@ -75,21 +78,41 @@ func (c *clock) observe(s *plan.Scalar) {
 	if use == nil {
 		return
 	}
-	tick := c.x.Session.Now + Tick.Microseconds()
 	if use.opaque {
-		c.setDue(tick)
+		c.markUnsteady()
 	}
 	for _, part := range use.parts {
-		earliest := c.x.Session.Now
-		if part.Type().Kind != datum.Bool { // it may change all the time
-			earliest = tick
-		}
-		if t, err := c.nextChange(part, earliest); err != nil { // AND, OR or CASE may guard it
-			c.setDue(tick)
+		if part.Type().Kind != datum.Bool && (c.x.result.Unsteady || c.isContinuous(part)) {
+			c.markUnsteady()
+		} else if t, err := c.nextChange(part); err != nil { // AND, OR or CASE may guard it
+			c.markUnsteady()
 		} else {
 			c.setDue(t)
 		}
 	}
+}
+
+func (c *clock) markUnsteady() {
+	defer c.x.setPart(c.x.setPart(""))
+	c.x.result.Unsteady = true
+	c.setDue(c.x.Session.Now + Tick.Microseconds())
+}
+
+// isContinuous reports whether a monotonic expression changes all the time, rather than in steps.
+func (c *clock) isContinuous(s *plan.Scalar) bool {
+	last, _ := c.x.evalUnobserved(s)
+	for i := range int64(2) {
+		v, _ := c.valueAt(s, c.x.Session.Now+(i+1)*leastStep)
+		if isSame(v, last) {
+			return false
+		}
+		last = v
+	}
+	return true
+}
+
+func isSame(a, b datum.Value) bool {
+	return a == b || !a.IsNull() && !b.IsNull() && datum.Compare(a, b) == 0
 }
 
 // due returns the time by which the current part has to be computed again anyway.
@@ -113,20 +136,17 @@ func (c *clock) setDue(t int64) {
 	c.x.result.Due[c.x.part()] = t
 }
 
-// nextChange returns the first time from low on at which a monotonic expression has another value than now,
+// nextChange returns the first time at which a monotonic expression has another value than now,
 // or else c.due.
-func (c *clock) nextChange(s *plan.Scalar, low int64) (int64, error) {
-	high := c.due()
-	if high <= low {
-		return high, nil
-	}
+func (c *clock) nextChange(s *plan.Scalar) (int64, error) {
+	low, high := c.x.Session.Now, c.due()
 	now, err := c.x.evalUnobserved(s)
 	differs := func(t int64) bool {
 		var v datum.Value
 		if err == nil {
 			v, err = c.valueAt(s, t)
 		}
-		return err == nil && v != now
+		return err == nil && !isSame(v, now)
 	}
 	if !differs(high) {
 		return high, err

@@ -46,7 +46,7 @@ type division struct {
 }
 
 const (
-	dividedFactor  = 10 // multiplies the rows and steps without a limit, because they are needed only once
+	dividedFactor  = 10 // multiplies the rows and steps, because they are rarely needed again
 	spansPerOutput = 20 // that such an execution may leave to be watched, beyond maxRows
 )
 
@@ -205,7 +205,7 @@ func (x *run) checkSpans() error {
 			spans += len(s.Spans)
 		}
 	}
-	if x.steps > liveSteps && spans > maxRows+spansPerOutput*len(x.result.Parts.Origins) {
+	if (x.steps > liveSteps || x.result.Read > maxRows) && spans > maxRows+spansPerOutput*len(x.result.Parts.Origins) {
 		return errSteps
 	}
 	return nil

@@ -85,6 +85,8 @@ type Result struct {
 
 	Parts *Parts           // nil unless the execution was divided
 	Due   map[string]int64 // when the time alone can change a part, or with "" anything, before Env.Horizon
+	// Unsteady reports that any part may change before it is due, so none can be combined with later ones.
+	Unsteady bool
 
 	buffer *[]datum.Value
 }

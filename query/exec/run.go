@@ -192,7 +192,7 @@ func (x *run) scaled(most int) int {
 	if x.searches {
 		return searchFactor * most
 	}
-	if d := x.tree.division; d != nil && d.limit == nil {
+	if x.tree.division != nil {
 		return dividedFactor * most
 	}
 	if x.Serializable {

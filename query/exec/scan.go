@@ -69,6 +69,9 @@ func (s *scan) find(x *run, emit func() error) error {
 		seen = map[string]bool{}
 	}
 	for i := range s.routes {
+		if s.drives { // the route does not belong to the last row of the previous one
+			x.setPart("")
+		}
 		path, err := s.routes[i].path(x, s.Scan)
 		if path != nil {
 			err = s.read(x, path, seen, emit)

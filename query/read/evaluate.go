@@ -71,6 +71,7 @@ type Evaluation struct {
 	// Otherwise Horizon is 0.
 	Now, Horizon int64
 	Due          map[string]int64
+	Unsteady     bool // see exec.Result
 
 	Scanned bool          // DuckDB has run the query
 	Cost    time.Duration // the processor time; it is also set after an error
@@ -153,7 +154,7 @@ func (p *Plan) checkLive() error {
 	case p.volatile != "":
 		why, hint = "the result of "+p.volatile+" does not follow from the rows", "pass the value as a parameter"
 	case p.ticking != "":
-		why, hint = "the result of "+p.ticking+" changes all the time", "use it only in comparisons, such as seen > now() - INTERVAL '1 minute', or pass the value as a parameter"
+		why, hint = "the result of "+p.ticking+" changes all the time", "in the result and its order, use it only in comparisons, such as seen > now() - INTERVAL '1 minute', or pass the value as a parameter"
 	case len(p.past) > 0:
 		why = "it reads past rows"
 	case slices.ContainsFunc(p.readings, func(r reading) bool {
@@ -282,7 +283,7 @@ func (x *evaluator) execute(ctx context.Context, r *shortRead, earlier *Earlier)
 	if x.Only != nil && (r.rewound || (verdicts == nil) != (earlier.Verdicts == nil)) {
 		return fallback("its parts do not fit the earlier ones")
 	}
-	x.rewound, x.Parts, x.Due = r.rewound, r.Parts, r.Due
+	x.rewound, x.Parts, x.Due, x.Unsteady = r.rewound, r.Parts, r.Due, r.Unsteady
 	e := x.engine
 	columns, err := e.columnsOf(ctx, x.statement, x.plan, r.variant)
 	if err != nil {

@@ -32,7 +32,7 @@ type Shape struct {
 	Arrows    []int           // offsets of arrows that need a higher precedence
 	Clock     bool            // the query may read the current time
 	Timed     bool            // it certainly does
-	Ticking   string          // a call of it outside comparisons, other than of the date, or empty
+	Ticking   string          // a call of it in the result or its order, outside comparisons and other than of the date, or empty
 	Volatile  string          // a part whose result does not follow from the rows, the caller and the time, or empty
 	Ordered   bool            // the outermost query has ORDER BY
 

@@ -59,7 +59,7 @@ func (w *walker) scalarFunction(n map[string]any, in scope) {
 
 // readClock notes a call that returns the current time or date.
 func (w *walker) readClock(call string, in scope) {
-	if w.Timed = true; !in.compared && !strings.HasPrefix(call, "current_date") && call != "today()" {
+	if w.Timed = true; !in.unshown && !strings.HasPrefix(call, "current_date") && call != "today()" {
 		w.Ticking = call
 	}
 }

@@ -20,7 +20,7 @@ type scope struct {
 	from   any       // that FROM clause
 	listed bool      // inside a select list
 
-	compared bool // inside a comparison
+	unshown bool // inside a comparison, a condition, FROM or WITH, whose values the result need not show
 }
 
 func (s scope) with(name string) scope {
@@ -80,14 +80,14 @@ func (w *walker) object(n map[string]any, in scope) {
 		w.fail(problem.New(problem.Forbidden, "SHOW cannot be used inside a query").
 			WithHint("read information_schema or the tables of the schema system"))
 	case kind == "SUBQUERY" || class == "SUBQUERY" || kind == "SHOW_REF":
-		in.direct = nil
+		in.direct, in.unshown = nil, true
 	case kind == "JOIN":
 		w.Natural = w.Natural || n["ref_type"] == "NATURAL"
 		for _, name := range texts(n["using_columns"]) {
 			w.Columns = append(w.Columns, Column{Names: []string{name}, At: -1})
 		}
-	case class == "COMPARISON" || class == "BETWEEN":
-		in.compared = true
+	case class == "COMPARISON" || class == "BETWEEN" || strings.HasPrefix(kind, "COMPARE_"):
+		in.unshown = true
 	case class == "FUNCTION":
 		w.scalarFunction(n, in)
 		lambdas(n)
@@ -114,10 +114,10 @@ func readingNodes() []string {
 }
 
 // children visits an object's members in a fixed order.
-func (w *walker) children(n map[string]any, in scope, except ...string) {
+func (w *walker) children(n map[string]any, in scope) {
 	keys := make([]string, 0, len(n))
 	for k := range n {
-		if k != "cte_map" && !slices.Contains(except, k) {
+		if k != "cte_map" {
 			keys = append(keys, k)
 		}
 	}
@@ -131,9 +131,19 @@ func (w *walker) children(n map[string]any, in scope, except ...string) {
 func (w *walker) selectNode(n map[string]any, in scope) {
 	var direct []*Table
 	in.direct = &direct
-	w.walk(n["from_table"], in)
+	inner := in
+	inner.unshown = true
+	w.walk(n["from_table"], inner)
 	w.filter(n, direct)
-	w.children(n, in, "from_table", "select_list")
+	for _, k := range slices.Sorted(maps.Keys(n)) {
+		switch k {
+		case "cte_map", "from_table", "select_list":
+		case "modifiers":
+			w.walk(n[k], in)
+		default:
+			w.walk(n[k], inner)
+		}
+	}
 	in.listed, in.from = true, n["from_table"]
 	w.walk(n["select_list"], in)
 }
@@ -149,7 +159,7 @@ func (w *walker) commonTables(ctes map[string]any, in scope) scope {
 	for _, entry := range entries {
 		name, _ := entry["key"].(string)
 		value := member(entry, "value")
-		inner := scope{names: in.names, listed: in.listed}
+		inner := scope{names: in.names, listed: in.listed, unshown: true}
 		if member(value, "query_node")["type"] == "RECURSIVE_CTE_NODE" {
 			inner = inner.with(name)
 		}

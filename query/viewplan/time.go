@@ -103,6 +103,10 @@ func (rw rewriter) withoutClock(r *relation, n expr.Node) (*relation, expr.Node)
 		if !usesClock(n) {
 			return n
 		}
+		if b, ok := n.(expr.Between); ok && b.Not {
+			b.Not = false
+			return expr.Unary{Op: "NOT", X: replace(b)}
+		}
 		if comparison, ok := clockComparison(n); ok {
 			r, value = rw.versioned(rw.turningPoint(r, comparison))
 		} else if solve := rw.solutionOf(n); solve != nil {

@@ -8,10 +8,11 @@ import (
 
 // expiry tells when the time alone changes the result of a query that reads it. Its methods accept nil.
 type expiry struct {
-	horizon int64            // see read.Evaluation
-	due     map[string]int64 // likewise; it passes from each version to the next, like parts
-	at      time.Time
-	timer   *time.Timer
+	horizon  int64            // see read.Evaluation
+	due      map[string]int64 // likewise; it passes from each version to the next, like parts
+	unsteady bool             // likewise
+	at       time.Time
+	timer    *time.Timer
 }
 
 // leastLifetime lets rows that enter or leave at about the same time share an execution.
@@ -23,7 +24,7 @@ func newExpiry(ev *read.Evaluation, began time.Time, before *expiry, wake func()
 	if ev.Horizon == 0 {
 		return nil
 	}
-	e := &expiry{horizon: ev.Horizon, due: ev.Due}
+	e := &expiry{horizon: ev.Horizon, due: ev.Due, unsteady: ev.Unsteady}
 	if before != nil && len(before.due) > 0 {
 		e.due = before.due
 		for _, part := range ev.Only.Parts {
@@ -58,7 +59,7 @@ func (e *expiry) appendDue(parts []string, at int64) (_ []string, ok bool) {
 			parts = append(parts, part)
 		}
 	}
-	return parts, at < e.horizon
+	return parts, at < e.horizon && !e.unsteady
 }
 
 func (e *expiry) stop() {

@@ -34,6 +34,8 @@ type liveResult struct {
 	torn    bool      // `at` lies within a span, so output is not yet a result
 
 	selection *watch.Selection // takes the place of tail while the result keeps up; may be nil
+	skim      *watch.Skim      // likewise while it is far behind
+	dense     bool             // the last Skim was
 	readTo    log.Position     // the position of the one that is open
 
 	backlog   scan.Backlog
@@ -131,6 +133,9 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 func (r *liveResult) read(ctx context.Context) (err error) {
 	if r.selection != nil {
 		return r.readSelection(ctx)
+	}
+	if r.tail == nil && r.startSkim() {
+		return r.readSkim(ctx)
 	}
 	if r.tail == nil {
 		if r.tail, err = r.openTail(r.at); err != nil {
@@ -270,5 +275,5 @@ func (r *liveResult) close() {
 	if r.tail != nil {
 		r.tail.Close()
 	}
-	r.tail, r.unapplied = nil, nil
+	r.tail, r.skim, r.dense, r.unapplied = nil, nil, false, nil
 }

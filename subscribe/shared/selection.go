@@ -12,7 +12,7 @@ import (
 func (r *liveResult) startSelection(ctx context.Context) (err error) {
 	r.selection, err = r.options.Watches.Select(ctx, r.query.Candidates(), r.readTo)
 	r.tail.Close()
-	r.tail = nil
+	r.tail, r.dense = nil, false
 	return err
 }
 
@@ -40,4 +40,24 @@ func (r *liveResult) stopSelection() {
 		r.selection.Close()
 		r.selection = nil
 	}
+}
+
+// startSkim reports whether the next changes come from a pass over the log that others share.
+func (r *liveResult) startSkim() bool {
+	if r.skim == nil && !r.dense && len(r.query.Limits) > 0 {
+		r.skim = r.options.Watches.Skim(r.options.Materializer, r.query.Candidates(), r.at)
+	}
+	return r.skim != nil
+}
+
+// readSkim is read for a result that has a Skim.
+func (r *liveResult) readSkim(ctx context.Context) error {
+	if err := r.skim.Wait(ctx); err != nil {
+		return err
+	}
+	for _, c := range r.skim.Changes {
+		r.unapplied = append(r.unapplied, c.Record)
+	}
+	r.readTo, r.dense, r.skim = r.skim.Reached, r.skim.Dense, nil
+	return nil
 }

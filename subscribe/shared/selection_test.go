@@ -48,3 +48,28 @@ func TestResultReadsItsSelection(t *testing.T) {
 		<-done
 	}
 }
+
+// A cached result that nobody has followed reads only its own changes of the backlog.
+func TestCachedResultSkimsItsBacklog(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	table := r.create("t", 2, "id BIGINT", "room TEXT")
+	q := r.compile(table, "SELECT count(*) AS n FROM t WHERE room = 'a'")
+	first := r.open(q, nil, false)
+	expectResult(t, first)
+	s, from := first.shared, first.Position()
+	first.Close()
+	for batch := range 3 {
+		rows := []mutation.Mutation{r.put(table, -1-batch, "a")}
+		for id := range 1000 {
+			rows = append(rows, r.put(table, 1000*batch+id, "b"))
+		}
+		r.write(rows...)
+	}
+	resumed := r.open(q, &from, false)
+	if r.must(s.result.read(t.Context())); resumed.shared != s || len(s.result.unapplied) != 3 {
+		t.Fatalf("read %d changes", len(s.result.unapplied))
+	}
+	expectResult(t, resumed)
+	expectResult(t, resumed, `update {"old":{"n":0},"new":{"n":3}}`)
+}

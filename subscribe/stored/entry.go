@@ -29,6 +29,7 @@ type Query struct {
 	Options         QueryOptions // without Node and Params
 	Transient       bool         // it gets a row only if it is named
 	Subscriber      Subscriber
+	SignedOut       func() *problem.Error // returns why the owner's login has ended; may be nil
 }
 
 // Entry tracks what the subscriber of a query has received, and keeps the query's row up to date. It
@@ -143,8 +144,13 @@ func (e *Entry) Save() {
 	}
 }
 
-// Kill ends the subscription as KILL LIVE QUERY does.
+// Kill ends the subscription as KILL LIVE QUERY does. DROP USER also deletes its row, but is another reason.
 func (e *Entry) Kill() {
+	if e.SignedOut != nil {
+		if why := e.SignedOut(); why != nil {
+			e.Subscriber.Dismiss(why)
+		}
+	}
 	e.Subscriber.Dismiss(problem.New(problem.Cancelled, "live query %s was killed", livequery.Name(e.Key)))
 }
 
