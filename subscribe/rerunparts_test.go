@@ -147,7 +147,7 @@ func randomPages() []string {
 	for _, end := range []string{"", " ORDER BY t.rank, t.id", " ORDER BY t.rank DESC, t.id DESC LIMIT 7", " ORDER BY t.title, t.id LIMIT 5 OFFSET 3"} {
 		all = append(all,
 			"SELECT t.id, p.name, (SELECT count(*) FROM labels WHERE ticket = t.id) AS n FROM tickets t JOIN people p ON p.id = t.person WHERE t.project = 1"+end,
-			"SELECT t.id, t.rank FROM tickets t WHERE t.project = 2 OR t.id BETWEEN 110 AND 120"+end,
+			"SELECT t.id, t.rank, (SELECT name FROM people WHERE id = t.person) AS name FROM tickets t WHERE t.project = 2 OR t.id BETWEEN 110 AND 120"+end,
 			"SELECT t.title FROM tickets t WHERE t.project IN (1, 2) AND t.id NOT IN (SELECT ticket FROM labels WHERE ticket < 120 AND label = 'l0') AND t.person IN (SELECT id FROM people WHERE id < 3)"+end,
 			"SELECT t.id, max(l.label) AS last FROM tickets t JOIN labels l ON l.ticket = t.id WHERE t.project = 1 GROUP BY t.id, t.rank, t.title HAVING count(*) < 3"+end,
 			"SELECT t.id, l.label FROM tickets t LEFT JOIN labels l ON l.ticket = t.id WHERE t.project = 1"+strings.Replace(end, " LIMIT", ", l.label LIMIT", 1),
