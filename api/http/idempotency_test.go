@@ -70,3 +70,23 @@ func TestWriteOfNoRowsIsNotAppliedWhenRepeated(t *testing.T) {
 		}
 	}
 }
+
+// No trigger fires for the first request, so it reaches no table.
+func TestViewWriteOfNoRowsIsNotAppliedWhenRepeated(t *testing.T) {
+	t.Parallel()
+	s := newStackOfGroups(t, RequestLimits{}, 2)
+	s.sql(`CREATE TABLE first (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY); CREATE VIEW v AS SELECT id FROM t;
+		CREATE FUNCTION clear() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN DELETE FROM t; RETURN OLD; END $$;
+		CREATE TRIGGER clear INSTEAD OF INSERT OR UPDATE OR DELETE ON v FOR EACH ROW EXECUTE FUNCTION clear()`)
+	for i, sql := range []string{"DELETE FROM v", "UPDATE v SET id = 2", "INSERT INTO v SELECT id FROM t"} {
+		send := func() answer {
+			return s.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql": "`+sql+`"}`), "Idempotency-Key", fmt.Sprint(i))
+		}
+		first := send()
+		s.sql("INSERT INTO t VALUES (5)")
+		second := send()
+		if left := s.sql("DELETE FROM t RETURNING id").Results[0].Rows; first.status != http.StatusOK || len(left) != 1 {
+			t.Errorf("%s: %s, then %s; the table has %s", sql, first.body, second.body, left)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/trigger/instead"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // writeView runs a translation whose rows go to the triggers of a view. Only a step returns rows, which
@@ -25,6 +26,7 @@ func (p *processor) writeView(ctx context.Context, c *call.Call, st *translation
 		ViewWrite: st.View, Call: c, Catalog: p.view(c.Catalog(p.driver.Materializer)), Disk: p.driver.Writes.Disk,
 		Query: func(rows result.Sink) error { return p.runTranslated(ctx, c, st, rows) },
 	}
+	write.TransactionOf(c).NoteViewWrite()
 	returned, _ := out.(result.Rows)
 	count, err := w.Run(ctx, returned)
 	if err != nil {

@@ -25,6 +25,13 @@ const commitTimeout = 30 * time.Second
 
 var errOvertaken = workspace.ErrOvertaken
 
+// NoteViewWrite records a write to a view, whose triggers may not reach any table. x may be nil.
+func (x *Interactive) NoteViewWrite() {
+	if x != nil {
+		x.tx.writesView = true
+	}
+}
+
 // Commit writes the changes and releases the locks. The deciding log entry is not canceled with
 // ctx, because the locks must outlast it. Only the code Timeout leaves the outcome unknown.
 func (x *Interactive) Commit(ctx context.Context, c *call.Call, once Once) (receipt materializer.WriteReceipt, err error) {
@@ -44,7 +51,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	p, err := changes.Preview()
 	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
 	// A repetition of a write that has found no rows may find some, so its key must be remembered.
-	remembers := once.Key != "" && x.tx.target != 0
+	remembers := once.Key != "" && (x.tx.target != 0 || x.tx.writesView)
 	if err != nil || unchanged && !remembers && x.notifications.Size() == 0 && x.attached == nil {
 		return receipt, err
 	}

@@ -38,6 +38,7 @@ type Transaction struct {
 	interactive *Interactive  // nil for a Script
 	collected   *searchMemory // nil for an Interactive
 	target      log.TableID   // of its last write, even if that has changed nothing
+	writesView  bool          // see Interactive.NoteViewWrite
 
 	permits []*policy.Permit // of its statements
 	planned *catalog.Catalog // at BEGIN
