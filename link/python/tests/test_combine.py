@@ -114,9 +114,9 @@ def test_unordered_writes_cannot_be_combined() -> None:
 
 
 @sync_only
-@pytest.mark.parametrize(("options", "sizes"), [({}, [1, 3, 2]), ({"combine": False}, [1, 1, 1, 1])])
+@pytest.mark.parametrize(("options", "sizes"), [({"combine": True}, [1, 3, 2]), ({}, [1, 1, 1, 1])])
 @on_loop
-async def test_tasks_combine_by_default_and_outlast_a_cancelled_sender(
+async def test_tasks_combine_only_on_request_and_outlast_a_cancelled_sender(
     url: str, table: MakeTable, options: dict[str, Any], sizes: list[int]
 ) -> None:
     name, client, loop = table(LOG), AsyncClient(url, **options), asyncio.get_running_loop()

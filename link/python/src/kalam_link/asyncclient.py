@@ -115,18 +115,18 @@ class AsyncClient(_Wrapper[Client]):
         read_own_writes: bool = False,
         timeout: float = 10.0,
         ordered: bool = True,
-        combine: bool | None = None,
+        combine: bool = False,
     ) -> None:
         """Make a client of the server at http://host:port; nothing is sent yet.
 
         Callbacks run on the event loop if they are asynchronous, and otherwise in a thread.
-        With ordered, writes are applied in the order in which they start. Those that wait share the
-        next request, unless combine is false.
+        With ordered, writes are sent one at a time, in the order in which they start. With combine,
+        those that wait share the next request.
         """
         client = Client(
             address, user=user, password=password, token=_adapted(token), namespace=namespace, headers=headers, tls=tls,
             patience=patience, on_retry=_adapted(on_retry), read_own_writes=read_own_writes, timeout=timeout,
-            ordered=ordered, combine=ordered if combine is None else combine,
+            ordered=ordered, combine=combine,
         )  # fmt: skip
         client._transport.serial = False  # calls reserve their turns, and workers remain independent
         super().__init__(client, _Runner(client._transport))

@@ -58,7 +58,7 @@ class Client:
         read_own_writes: bool = False,
         timeout: float = 10.0,
         ordered: bool = True,
-        combine: bool | None = None,
+        combine: bool = False,
     ) -> None:
         """Make a client of the server at http://host:port; nothing is sent yet.
 
@@ -78,7 +78,7 @@ class Client:
         With ordered, writes wait for earlier ones that are being retried or are overdue, and are
         then sent one at a time in the order of the calls.
         With combine, one request of writes runs at a time, and the writes that wait meanwhile share
-        the next. It is the default only for AsyncClient.
+        the next. A write's reply and cancellation then depend on the others of its request.
         """
         if combine and not ordered:
             raise ValueError("combine needs ordered writes")
@@ -86,7 +86,7 @@ class Client:
             scheme, _, host = address.partition("://")
             address = f"{scheme}://{quote(user, safe='')}:{quote(password, safe='')}@{host.rpartition('@')[2]}"
         self._transport = Transport(
-            address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered, bool(combine)
+            address, dict(headers or {}), token, tls, patience, on_retry, timeout, ordered, combine
         )
         self._namespace = namespace
         self._seen = self._transport.seen if read_own_writes else None
