@@ -92,10 +92,12 @@ func (b *batcher) run() {
 		b.cancel = cancel
 		body, key := b.takeLocked(), b.key
 		b.mu.Unlock()
-		position, err := b.send(ctx, key, body)
+		var sent delivery
+		position, err := b.send(ctx, key, body, &sent)
+		expired := err != nil && ctx.Err() == nil && (mayPass(err) || b.settings.tokens.areLate(err))
 		cancel()
 		b.mu.Lock()
-		b.settleLocked(position, err)
+		b.settleLocked(position, err, sent.possible, expired)
 	}
 	b.running = false
 	b.scheduleLocked()
@@ -118,10 +120,10 @@ func (b *batcher) takeLocked() []byte {
 	return append(body, ']')
 }
 
-func (b *batcher) send(ctx context.Context, key string, body []byte) (position string, err error) {
+func (b *batcher) send(ctx context.Context, key string, body []byte, sent *delivery) (position string, err error) {
 	s := b.settings
 	s.key = key
-	r := &request{method: http.MethodPost, path: b.path, key: key, body: body}
+	r := &request{method: http.MethodPost, path: b.path, key: key, body: body, delivery: sent}
 	err = b.client.again(ctx, &s, r, func(ctx context.Context) error {
 		reply, err := b.client.ask(ctx, &s, *r)
 		// Decoding the whole reply would include the generated values of each row.
@@ -134,8 +136,9 @@ func (b *batcher) send(ctx context.Context, key string, body []byte) (position s
 	return position, err
 }
 
-// settleLocked passes the outcome of the batch to its writers.
-func (b *batcher) settleLocked(position string, err error) {
+// settleLocked passes the outcome of the batch to its writers. If patience has expired, it also stops
+// those of the queue, which have waited through the same outage.
+func (b *batcher) settleLocked(position string, err error, delivered, expired bool) {
 	batch := b.batch
 	b.batch = nil
 	refusal, _ := errors.AsType[*Error](err)
@@ -155,10 +158,18 @@ func (b *batcher) settleLocked(position string, err error) {
 		}
 		return
 	}
-	if refusal != nil && refusal.Code == "idempotency_mismatch" { // a refused batch was applied after all
+	if !delivered {
+		for _, row := range batch {
+			row.writer.sent--
+		}
+	}
+	mismatch := refusal != nil && refusal.Code == "idempotency_mismatch" // a refused batch was applied after all
+	if mismatch {
 		for _, row := range b.queue {
 			row.writer.sent++
 		}
+	}
+	if mismatch || expired {
 		batch = slices.Concat(batch, b.queue)
 	}
 	for _, row := range batch {

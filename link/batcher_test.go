@@ -1,9 +1,12 @@
 package link
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,7 +50,6 @@ func TestWriterInconclusiveReply(t *testing.T) {
 		body   string
 		cause  any
 	}{
-		{http.StatusUnauthorized, `{"error":{"code":"unauthorized"}}`, "unauthorized"},
 		{http.StatusInternalServerError, `{"error":{"code":"internal"}}`, "internal"},
 		{http.StatusTooManyRequests, `{"error":{"code":"rate_limited"}}`, "rate_limited"},
 		{http.StatusForbidden, "blocked by a proxy", "http_status"},
@@ -60,6 +62,55 @@ func TestWriterInconclusiveReply(t *testing.T) {
 		appendNumbers(t, w, 0, 1)
 		expectStop(t, w.Close(within(t)), 0, 2, test.cause)
 		in.expect(t, 2)
+	}
+}
+
+func TestWriterOutageStopsAllWaiting(t *testing.T) {
+	arrived, release := make(chan struct{}), make(chan struct{})
+	in := inserts{around: func(n int, _ *http.Request, _ func() (*http.Response, error)) (*http.Response, error) {
+		if n == 0 {
+			close(arrived)
+			<-release
+		}
+		return nil, io.ErrUnexpectedEOF
+	}}
+	c := in.client(t, Patience(0), Linger(0))
+	first, second := streamWriter(t, c, "t", "first"), streamWriter(t, c, "t", "second")
+	appendNumbers(t, first, 0)
+	<-arrived
+	appendNumbers(t, second, 0)
+	close(release)
+	expectStop(t, first.Close(within(t)), 0, 1, io.ErrUnexpectedEOF)
+	expectStop(t, second.Close(within(t)), 0, 0, io.ErrUnexpectedEOF)
+	in.expect(t, 1)
+}
+
+// TestWriterUndelivered checks that rows are uncertain only if a request may have stored them.
+func TestWriterUndelivered(t *testing.T) {
+	errDown := errors.New("down")
+	refused := &net.OpError{Op: "dial", Err: errDown}
+	for name, test := range map[string]struct {
+		uncertain int64
+		cause     any
+		options   []Option
+		reply     func(*http.Request) (*http.Response, error)
+	}{
+		"no token": {cause: errDown, options: []Option{TokenFrom(func(context.Context) (string, error) { return "", errDown })}},
+		"refused token": {cause: "unauthorized", reply: func(*http.Request) (*http.Response, error) {
+			return answer(http.StatusUnauthorized, strings.NewReader(`{"error":{"code":"unauthorized"}}`)), nil
+		}},
+		"refused connection": {cause: errDown, reply: func(*http.Request) (*http.Response, error) { return nil, refused }},
+		"refused after a lost connection": {uncertain: 2, cause: errDown, reply: func(r *http.Request) (*http.Response, error) {
+			httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{Reused: true})
+			return nil, refused
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := shared(t, append(test.options, Patience(0), HTTPClient(&http.Client{Transport: roundTrip(test.reply)}))...)
+			w := streamWriter(t, c, "t", "s", Linger(never))
+			appendNumbers(t, w, 0, 1)
+			expectStop(t, w.Close(within(t)), 0, test.uncertain, test.cause)
+		})
 	}
 }
 

@@ -128,6 +128,8 @@ type request struct {
 	tx      *Tx      // nil outside a transaction
 	turn    *turn    // its place among them; nil: none
 	attempt *attempt // the current one; nil: it has no deadline of its own
+
+	delivery *delivery // nil: it is not tracked
 }
 
 // do sends r once, or twice if its token has expired, and returns the response. The caller closes its
@@ -161,7 +163,7 @@ func (c *Client) doAs(ctx context.Context, s *settings, r request, token string)
 	if r.key != "" {
 		q.Header.Set("Idempotency-Key", r.key)
 	}
-	response, err := s.client.Do(q)
+	response, err := r.delivery.do(s.client, q)
 	if err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
@@ -222,7 +224,7 @@ func (c *Client) ask(ctx context.Context, s *settings, r request) ([]byte, error
 // which the server answers them soonest.
 func (c *Client) askShort(ctx context.Context, s *settings, r *request) (answer []byte, ok bool, err error) {
 	credentials := s.header[authorization]
-	if c.short == nil || !strings.HasPrefix(r.path, tablesPath) || r.accept != "" || len(s.header) > len(credentials) || len(credentials) > 1 {
+	if c.short == nil || r.delivery != nil || !strings.HasPrefix(r.path, tablesPath) || r.accept != "" || len(s.header) > len(credentials) || len(credentials) > 1 {
 		return nil, false, nil
 	}
 	short := http1.Request{Method: r.method, Target: c.path + r.path, IdempotencyKey: r.key, Body: r.body}

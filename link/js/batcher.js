@@ -104,16 +104,17 @@ export class Batcher {
     if (this.#batch || this.#queue.length === 0) return;
     clearTimeout(this.#timer);
     const { rows, request } = (this.#batch = { rows: this.#take(), request: new AbortController() });
+    const delivered = { count: 0 };
     try {
       const body = `[${rows.map((row) => row.text).join()}]`;
-      const reply = await this.#session.send({ path: this.#path, body, key: this.#key }, request.signal);
+      const reply = await this.#session.send({ path: this.#path, body, key: this.#key, delivered }, request.signal);
       if (typeof reply?.position !== 'string') throw new SyntaxError('the reply has no position');
       this.#seen.add(reply.position);
       this.#accept(rows, reply.position);
     } catch (error) {
       if (error instanceof KalamError && error.code === 'already_applied') this.#accept(rows, '');
       else if (!request.signal.aborted && isConclusive(error)) this.#refuse(rows, error);
-      else this.#giveUp(rows, error);
+      else this.#giveUp(rows, error, delivered.count > 0, !request.signal.aborted && mayPass(error));
     }
     this.#batch = undefined;
     this.#schedule();
@@ -165,17 +166,20 @@ export class Batcher {
   }
 
   /**
-   * Stops the writers of a batch whose outcome is unknown.
+   * Stops the writers of a batch without a conclusive answer.
    * @param {QueuedRow[]} rows
    * @param {unknown} error
+   * @param {boolean} delivered an attempt may have stored the rows
+   * @param {boolean} expired patience has ended, also for the queued rows
    */
-  #giveUp(rows, error) {
+  #giveUp(rows, error, delivered, expired) {
     this.#key = randomKey();
     this.#suspects = 0;
     // A mismatch means that a refused batch was applied after all.
     const later = error instanceof KalamError && error.code === 'idempotency_mismatch' ? this.#queue : [];
     for (const { writer } of later) writer.sent++;
-    this.#fail([...rows, ...later], error);
+    if (!delivered) for (const { writer } of rows) writer.sent--;
+    this.#fail([...rows, ...(expired ? this.#queue : later)], error);
   }
 
   /**

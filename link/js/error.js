@@ -94,6 +94,14 @@ export function checkRefusedHeader(error) {
 }
 
 /**
+ * Reports whether Node's fetch failed before it had a connection. Browsers do not tell.
+ * @param {any} error
+ */
+export function isUnconnected(error) {
+  return ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'].includes(error?.cause?.code);
+}
+
+/**
  * Marks an error as one that may pass, and returns it.
  * @param {unknown} error
  */

@@ -1,6 +1,6 @@
 import { Deadline } from './deadline.js';
 import { Deliveries } from './deliveries.js';
-import { checkHeader, checkRefusedHeader, KalamError, refusalOf } from './error.js';
+import { checkHeader, checkRefusedHeader, isUnconnected, KalamError, refusalOf } from './error.js';
 import { parse } from './json.js';
 import { Lines } from './lines.js';
 import { admitted } from './origin.js';
@@ -17,7 +17,12 @@ import { WriteQueue } from './writes.js';
  * A request with a JSON reply. It is a GET if it has no body. One with a body is repeated only if
  * it has an idempotency key.
  * @typedef {{ path: string, body?: string, key?: string, method?: string,
- *   observe?: (headers: Headers) => void }} Request
+ *   observe?: (headers: Headers) => void, delivered?: Delivered }} Request
+ */
+
+/**
+ * Counts the attempts that may have reached the server, except those with refused credentials.
+ * @typedef {{ count: number }} Delivered
  */
 
 /**
@@ -119,10 +124,10 @@ export class Session {
    * @param {AbortSignal} call
    * @returns {Promise<any>}
    */
-  #attempt({ path, body, key, observe, method = body === undefined ? 'GET' : 'POST' }, deadline, call) {
+  #attempt({ path, body, key, observe, delivered, method = body === undefined ? 'GET' : 'POST' }, deadline, call) {
     const headers = { ...(body && { 'Content-Type': 'application/json' }), ...(key && { 'Idempotency-Key': key }) };
     return deadline.watch(call, async (signal, heard) => {
-      const response = await this.fetch(path, { method, headers, body, signal }, observe);
+      const response = await this.fetch(path, { method, headers, body, signal }, observe, delivered);
       return parse(await textOf(response, heard));
     });
   }
@@ -132,13 +137,14 @@ export class Session {
    * @param {string} path
    * @param {RequestInit} init
    * @param {Request['observe']} [observe]
+   * @param {Delivered} [delivered] is updated
    * @returns {Promise<Response>}
    */
-  async fetch(path, init, observe) {
+  async fetch(path, init, observe, delivered = { count: 0 }) {
     /** @param {Record<string, string>} [authorization] */
     const attempt = async (authorization) => {
       if (this.ended) throw this.ended;
-      const response = await this.#fetch(path, { ...init, headers: { ...this.headers, ...authorization, ...init.headers } });
+      const response = await this.#fetch(path, { ...init, headers: { ...this.headers, ...authorization, ...init.headers } }, delivered);
       observe?.(response.headers);
       if (response.ok) {
         this.outage.end();
@@ -153,12 +159,17 @@ export class Session {
   /**
    * @param {string} path
    * @param {RequestInit} init
+   * @param {Delivered} delivered
    */
-  async #fetch(path, init) {
+  async #fetch(path, init, delivered) {
     const send = this.settings.fetch ?? fetch;
+    delivered.count++;
     try {
-      return await send(this.address + path, init);
+      const response = await send(this.address + path, init);
+      if (response.status === 401) delivered.count--;
+      return response;
     } catch (error) {
+      if (isUnconnected(error)) delivered.count--;
       checkRefusedHeader(error);
       if (!init.signal?.aborted && !this.outage.reached && !this.settings.fetch) await admitted(this.address);
       throw error;

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import test from 'node:test';
 import { promisify } from 'node:util';
 
@@ -25,4 +27,14 @@ test('Node stores the rows of an unclosed writer before it exits', { timeout }, 
   const { stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program]);
   assert.match(stderr, /rows stored: 2\): duplicate_key/);
   assert.equal((await client.query(`FROM ${name}`)).rowCount, 2);
+});
+
+test('rows whose connection is refused are not uncertain', { timeout }, async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = /** @type {import('node:net').AddressInfo} */ (server.address());
+  await once(server.close(), 'close');
+  const writer = new Client(`http://127.0.0.1:${port}`, { patience: 0 }).table('t').writer();
+  void writer.append({ id: 1 });
+  await assert.rejects(writer.close(), { name: 'WriterError', uncertain: 0 });
 });

@@ -194,6 +194,27 @@ export const tests = {
     equal((await stop(append(writer, [1, 2]).close())).slice(0, 2), [1, 2], 'the counts');
   },
 
+  async 'an outage stops all waiting writers'({ shared }) {
+    const { around, arrived, release } = hold();
+    let requests = 0;
+    const lost = () => around(requests++, () => Promise.reject(new TypeError('the response is lost')));
+    const events = new Client(shared, { ...quiet, patience: 0, fetch: lost }).eventTable('t');
+    const first = append(events.writer('s'), [0]);
+    await arrived;
+    const errors = Promise.all([first, append(events.writer('t'), [0])].map((writer) => stop(writer.close())));
+    release();
+    equal([(await errors).map((error) => error[1]), requests], [[1, 0], 1], 'the uncertain rows and the requests');
+  },
+
+  async 'rows without a token are not uncertain'({ shared }) {
+    const refuse = async () => new Response('', { status: 401 });
+    for (const left of [[], ['expired']]) {
+      const token = () => left.pop() ?? Promise.reject(new Error('no token'));
+      const writer = new Client(shared, { ...quiet, patience: 0, token, fetch: refuse }).eventTable('t').writer('s');
+      equal((await stop(append(writer, [0]).close())).join(), '0,0,Error: no token', 'the error');
+    }
+  },
+
   async 'a late attempt of a refused batch is not duplicated'({ shared }) {
     /** @type {(() => Promise<Response>)[]} */
     const attempts = [];
@@ -232,7 +253,7 @@ export const tests = {
     for (const [status, body, cause] of replies) {
       const { events, sizes } = await tapped(shared, async () => new Response(body, { status }));
       const error = await stop(append(events.writer('s'), [0, 1]).close());
-      equal([error.join(), sizes], [`0,2,${cause}`, [2]], 'the error and the inserts');
+      equal([error.join(), sizes], [`0,${status === 401 ? 0 : 2},${cause}`, [2]], 'the error and the inserts');
     }
   },
 

@@ -3,11 +3,13 @@
 import asyncio
 import contextlib
 import random
+import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection, HTTPMessage
 from typing import Any
 
 import pytest
@@ -144,7 +146,7 @@ def test_unsent_rows_are_discarded(client: Client, name: str, code: str) -> None
     append(writer, [1, 2])
     writer.abort() if code == "aborted" else client.set_token(None)
     tap.release.set()
-    assert stop(writer.close) == (0, 1, code)
+    assert stop(writer.close) == (0, 1 if code == "aborted" else 0, code)  # abort does not await the outcome
     append(client.event_table(name).writer("s"), [7]).close()
     assert stored(client, name) == [7]
 
@@ -186,6 +188,51 @@ def test_an_outage_leaves_the_last_batch_uncertain(name: str) -> None:
     writer.flush()
     gateway(name, "down")
     assert stop(append(writer, [1, 2]).close)[:2] == (1, 2)
+
+
+@pytest.fixture
+def refusing() -> Iterator[str]:
+    """Return an address that refuses connections."""
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{unused.getsockname()[1]}"
+
+
+def test_an_outage_stops_all_waiting_writers(refusing: str) -> None:
+    client = Client(refusing, patience=0)
+    (tap := Tap(client)).hold_first()
+    first = append(client.event_table("t").writer("first", linger=0), [0])
+    tap.arrived.wait()
+    second = append(client.event_table("t").writer("second", linger=0), [0])
+    tap.release.set()
+    assert stop(first.close) == stop(second.close) == (0, 0, "ConnectionRefusedError")
+    assert tap.sizes() == [1]
+
+
+def test_closing_the_client_sends_to_all_tables_at_once(client: Client, table: MakeTable) -> None:
+    both = threading.Barrier(2, timeout=180)
+
+    def around(_: int, send: Send) -> Reply:
+        both.wait()
+        return send()
+
+    writers = [append(client.event_table(table(TOKENS)).writer("s", linger=NEVER), [0]) for _ in range(2)]
+    Tap(client).around = around
+    client.close()
+    assert [writer.stored for writer in writers] == [1, 1]
+
+
+@pytest.mark.parametrize("tokens", [[], ["expired"]])
+def test_rows_without_a_token_are_not_uncertain(url: str, tokens: list[str]) -> None:
+    client = Client(url, token=tokens.copy().pop, patience=0)
+    writer = client.event_table("t").writer("s", linger=NEVER)
+
+    def refuse(connection: HTTPConnection, *_: object) -> Reply:
+        connection.close()
+        return Reply(401, HTTPMessage(), b"")
+
+    vars(client._transport._connections)["exchange"] = refuse
+    assert stop(append(writer, [0]).close) == (0, 0, "IndexError")
 
 
 def test_a_late_attempt_of_a_refused_batch_is_not_duplicated(client: Client, root: Client, table: MakeTable) -> None:
@@ -250,6 +297,38 @@ def test_each_process_stores_its_own_rows_at_exit(url: str, root: Client, name: 
     assert (stored(root, name), stored(root, name, "child")) == ([1], [3])
 
 
+_ASYNC_PROGRAM = """
+import asyncio, sys, kalam_link
+
+async def token():
+    await asyncio.sleep(0)
+    return sys.argv[3]
+
+async def main():
+    client = kalam_link.AsyncClient(sys.argv[1], token=token, patience=3600)
+    await client.event_table(sys.argv[2]).writer("s", linger=3600).append({"n": 1})
+
+loop = asyncio.new_event_loop()
+"""
+
+
+@sync_only
+@pytest.mark.parametrize(
+    ("run", "kept"),
+    [
+        ("asyncio.run(main())", [1]),
+        ("loop.run_until_complete(main())", []),
+        ("loop.run_until_complete(main()); loop.close()", []),
+    ],
+)
+def test_an_async_token_function_at_exit(url: str, root: Client, name: str, run: str, kept: list[int]) -> None:
+    root.exec(f"GRANT INSERT ON {name} TO authenticated")
+    command = [sys.executable, "-c", _ASYNC_PROGRAM + run, url, name, token_of(root, "ann")]
+    log = subprocess.run(command, check=True, timeout=180, capture_output=True, text=True).stderr
+    assert stored(root, name) == kept
+    assert (log == "") if kept else ("(rows stored: 0): an async token function" in log)
+
+
 @sync_only
 @on_loop
 async def test_cancellation_aborts_only_close(url: str, root: Client, name: str) -> None:
@@ -294,7 +373,8 @@ def test_only_the_first_refusal_for_a_missing_table_is_bisected(client: Client) 
     ("status", "code"), [(401, "unauthorized"), (500, "internal"), (429, "rate_limited"), (403, "http_status")]
 )
 def test_a_batch_that_may_be_stored_is_not_sent_in_parts(url: str, name: str, status: int, code: str) -> None:
-    def refuse(*_: object) -> Reply:
+    def refuse(_: int, send: Send) -> Reply:
+        send()
         raise KalamError({"code": code}, status)
 
     client = Client(url, patience=0)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
+import contextlib
 import contextvars
 import logging
 import math
@@ -11,12 +13,13 @@ import secrets
 import threading
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable, Iterable
 from dataclasses import dataclass, field
 
 from .error import KalamError, WriterError, may_pass
 from .scope import Scope, current_scope
 from .session import Session
+from .threads import Pool, exiting
 from .transport import Request, Transport
 from .values import decode
 
@@ -111,26 +114,29 @@ class Batcher:
         if self._batch and all(other.error for other, _ in self._batch):
             self._request.cancel()
 
-    def drain(self) -> None:
-        """Wait until the rows that were added before the call are stored or discarded."""
-        if self.pid != os.getpid():  # the parent process sends them
-            return
+    def send_now(self) -> dict[Progress, int]:
+        """End the lingering, and return the number of appended rows of each waiting writer."""
         with self.lock:
-            counts = {writer: writer.appended for writer, _ in self._batch + self._queue}
             self.hurry()
+            return {writer: writer.appended for writer, _ in self._batch + self._queue}
+
+    def wait_for(self, counts: dict[Progress, int]) -> None:
+        """Wait until each writer has stored so many rows, or has stopped."""
+        with self.lock:
             self._settled.wait_for(lambda: all(writer.error or writer.stored >= n for writer, n in counts.items()))
 
     def _run(self) -> None:
         while batch := self._take():
             position, error = "", None
+            request = Request(self._session, self._path, b"[%s]" % b",".join([row for _, row in batch]), self._key)
             try:
-                position = batch[0][0].context.copy().run(self._send, batch)
+                position = batch[0][0].context.copy().run(self._send, request)
                 self.wrote(position)
             except BaseException as caught:
                 error = caught
             with self.lock:
                 self._batch = []
-                self._settle(batch, position, error)
+                self._settle(batch, request, position, error)
                 self._settled.notify_all()
 
     def _take(self) -> _Rows:
@@ -152,13 +158,12 @@ class Batcher:
                 self._due = math.inf
             return self._batch
 
-    def _send(self, batch: _Rows) -> str:
+    def _send(self, request: Request) -> str:
         current_scope.set(self._request)
-        body = b"[%s]" % b",".join([row for _, row in batch])
-        reply = self._transport.send(Request(self._session, self._path, body, self._key))
+        reply = self._transport.send(request)
         return str(decode(reply.body)["position"])
 
-    def _settle(self, batch: _Rows, position: str, error: BaseException | None) -> None:
+    def _settle(self, batch: _Rows, request: Request, position: str, error: BaseException | None) -> None:
         """Pass the outcome of a batch to its writers."""
         code = error.code if isinstance(error, KalamError) else ""
         if error and _is_conclusive(error):
@@ -185,7 +190,11 @@ class Batcher:
                 writer.sent += 1
             self._fail(batch + self._queue, error)
         else:
-            self._fail(batch, error)
+            if not request.delivered:
+                for writer, _ in batch:
+                    writer.sent -= 1
+            # The queued rows have waited through the same outage.
+            self._fail(batch + self._queue if request.expired else batch, error)
 
     def _fail(self, rows: _Rows, error: BaseException) -> None:
         """Stop the writers of rows. The error is logged if no call is there to raise it."""
@@ -205,10 +214,43 @@ def _is_conclusive(error: BaseException) -> bool:
     return 400 <= error.status < 500 and error.code not in ("already_applied", "idempotency_mismatch", "unauthorized")
 
 
+def drain(batchers: Iterable[Batcher]) -> None:
+    """Wait until the rows that were added before the call are stored or discarded."""
+    own = [batcher for batcher in batchers if batcher.pid == os.getpid()]  # not those of a parent process
+    for batcher, counts in [(batcher, batcher.send_now()) for batcher in own]:
+        batcher.wait_for(counts)
+
+
 _batchers = weakref.WeakSet[Batcher]()
+_loops: dict[asyncio.AbstractEventLoop, tuple[weakref.WeakSet[Batcher], AsyncGenerator[None]]] = {}
+
+
+def drain_at_shutdown(loop: asyncio.AbstractEventLoop, batcher: Batcher) -> None:
+    """Drain a batcher before the running loop ends, while asynchronous callbacks can still run.
+
+    The only hook for that is shutdown_asyncgens, which closes the suspended generators.
+    """
+    if loop not in _loops:
+        for other in list(_loops):
+            if other.is_closed():
+                _loops.pop(other, None)
+        batchers = weakref.WeakSet[Batcher]()
+        _loops[loop] = batchers, (generator := _drain_on_close(loop, batchers))
+        with contextlib.suppress(StopIteration):
+            generator.asend(None).send(None)
+    _loops[loop][0].add(batcher)
+
+
+async def _drain_on_close(loop: asyncio.AbstractEventLoop, batchers: Iterable[Batcher]) -> AsyncGenerator[None]:
+    try:
+        yield
+    finally:
+        del _loops[loop]
+        waiting = list(batchers)
+        await asyncio.wrap_future(Pool(1).submit(lambda: drain(waiting)))
 
 
 @atexit.register
 def _drain_all() -> None:
-    for batcher in list(_batchers):
-        batcher.drain()
+    exiting.set()
+    drain(list(_batchers))

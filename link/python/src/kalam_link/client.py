@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from .arguments import collected, copied
 from .auth import Auth, Login
+from .batcher import drain
 from .error import KalamError
 from .events import Row
 from .eventtable import EventTable, quote_table
@@ -162,8 +163,7 @@ class Client:
 
         Live queries and writers continue, and the client may be used again.
         """
-        for batcher in list(self._transport.session.batchers.values()):
-            batcher.drain()
+        drain(list(self._transport.session.batchers.values()))
         self._transport.close()
 
     def __enter__(self) -> Client:

@@ -101,6 +101,14 @@ class TokenError(Exception):
         self.error = error
 
 
+class LoopEndedError(RuntimeError):
+    """An asynchronous callback cannot run any more."""
+
+    def __init__(self, *args: object) -> None:
+        message = "an async token function or on_retry cannot run, because its event loop has ended"
+        super().__init__(*(args or [f"{message}: await close() of the writer or client before the loop ends"]))
+
+
 _PASSING = {"shutting_down", "overloaded", "rate_limited", "timeout"}
 _PASSING_STATUS = {408, 429, 499, 502, 503, 504, 520, 521, 522, 523, 524}
 """499: the request was cut on its way. Cloudflare answers 520 to 524 in place of 502 and 504."""
@@ -111,7 +119,7 @@ def may_pass(error: Exception) -> bool:
     if isinstance(error, KalamError):
         return error.code in _PASSING or error.status in _PASSING_STATUS
     if isinstance(error, TokenError):
-        return not isinstance(error.error, KalamError) or may_pass(error.error)
+        return not isinstance(error.error, (KalamError, LoopEndedError)) or may_pass(error.error)
     if isinstance(error, ssl.SSLCertVerificationError):
         return False
     return isinstance(error, (OSError, http.client.HTTPException))

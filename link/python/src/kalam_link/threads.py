@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
+import contextlib
 import contextvars
 import inspect
 import os
@@ -13,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from typing import Any, ParamSpec, TypeVar
 
+from .error import LoopEndedError
 from .scope import Scope, check_cancelled, current_scope, on_cancel
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -21,6 +24,9 @@ T = TypeVar("T")
 
 _IDLE = 1.0
 """Seconds after which an idle thread ends."""
+
+exiting = threading.Event()
+"""Set when the interpreter exits, after which a stopped event loop does not run again."""
 
 
 class Pool:
@@ -127,15 +133,29 @@ def blocking(callback: Callable[P, T | Awaitable[T]]) -> Callable[P, T]:
         result = callback(*args, **kwargs)
         if not inspect.isawaitable(result):
             return result
-        future: Future[T] = asyncio.run_coroutine_threadsafe(_run_callback(result), _caller.get().loop)
+        loop = _caller.get().loop
+        if _has_ended(loop):
+            if inspect.iscoroutine(result):
+                result.close()
+            raise LoopEndedError
+        future: Future[T] = asyncio.run_coroutine_threadsafe(_run_callback(result), loop)
         try:
             with on_cancel(future.cancel):
+                while not future.done():
+                    if _has_ended(loop) and not future.done():
+                        raise LoopEndedError
+                    with contextlib.suppress(concurrent.futures.TimeoutError):
+                        future.exception(0.1)  # a loop does not announce its end
                 return future.result()
         finally:
             future.cancel()
             check_cancelled()
 
     return call
+
+
+def _has_ended(loop: asyncio.AbstractEventLoop) -> bool:
+    return loop.is_closed() or (exiting.is_set() and not loop.is_running())
 
 
 async def _run_callback(result: Awaitable[T]) -> T:

@@ -55,6 +55,10 @@ class Request:
     """Gets the headers of each response."""
     target: dict[str, Any] | None = None
     """Its type and table in a shared request; None if it needs its own."""
+    delivered: int = 0
+    """The attempts that may have reached the server, except those with refused credentials."""
+    expired: bool = False
+    """It has failed because patience has ended."""
 
 
 class Transport:
@@ -197,6 +201,7 @@ class Transport:
                 limited = request.interactive and isinstance(error, KalamError) and error.status == 429
                 final = request.once or limited or not passing or now + seconds > failed + self.patience
             if final:
+                request.expired = bool(passing) and not request.once and not limited
                 raise error
             if turn:
                 session.writes.failed(turn, error)
@@ -301,7 +306,8 @@ class Transport:
                 unused.callback(connection.close)
                 with request.session.using(connection.sock):
                     unused.pop_all()
-                    return self._connections.exchange(
+                    request.delivered += 1
+                    reply = self._connections.exchange(
                         connection,
                         request.path,
                         request.body,
@@ -309,6 +315,9 @@ class Transport:
                         lambda n: self._judge(request, n),
                         request.method,
                     )
+            if reply.status == http.client.UNAUTHORIZED:
+                request.delivered -= 1
+            return reply
 
         if not request.once and (kept := self._connections.kept()):
             try:

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any
 
-from .batcher import Batcher, Progress
+from .batcher import Batcher, Progress, drain_at_shutdown
 from .error import KalamError, WriterError
 from .scope import Cancelled, check_cancelled, on_cancel
 from .threads import Caller, coroutine_function
@@ -156,6 +156,7 @@ class AsyncWriter:
         """Add a row, and then wait while the buffer is full. Cancellation ends only the wait."""
         if self._loop is not (loop := asyncio.get_running_loop()):
             self._loop, self._sync._progress.context = loop, Caller().context
+            drain_at_shutdown(loop, self._sync._batcher)
         return _nothing() if self._sync._add(row) else self._wait(self._sync._has_room)
 
     async def flush(self) -> None:
