@@ -90,3 +90,21 @@ func TestViewWriteOfNoRowsIsNotAppliedWhenRepeated(t *testing.T) {
 		}
 	}
 }
+
+// The routine writes nothing at first. Its repetition must not see the row of the write after it.
+func TestRoutineWithoutEffectIsNotRepeatedAfterLaterWrites(t *testing.T) {
+	t.Parallel()
+	s := newStackOfGroups(t, RequestLimits{}, 2)
+	const body = `$$ BEGIN IF EXISTS (SELECT 1 FROM t) THEN DELETE FROM t; END IF; END $$`
+	s.sql(`CREATE TABLE first (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY);
+		CREATE FUNCTION f() RETURNS void LANGUAGE plpgsql AS ` + body + `; CREATE PROCEDURE p() LANGUAGE plpgsql AS ` + body)
+	for i, sql := range []string{"DO " + body, "CALL p()", "SELECT f()"} {
+		writes := fmt.Sprintf(`{"writes": [{"type": "sql", "idempotency_key": "a%d", "body": {"sql": %q}},
+			{"type": "rows", "idempotency_key": "b%[1]d", "table": "t", "body": [{"id": 1}]}]}`, i, sql)
+		first := s.do(http.MethodPost, "/v1/writes", strings.NewReader(writes))
+		second := s.do(http.MethodPost, "/v1/writes", strings.NewReader(writes))
+		if left := s.sql("DELETE FROM t RETURNING id").Results[0].Rows; len(left) != 1 {
+			t.Errorf("%s: %s, then %s; the table has %s", sql, first.body, second.body, left)
+		}
+	}
+}

@@ -25,6 +25,15 @@ const commitTimeout = 30 * time.Second
 
 var errOvertaken = workspace.ErrOvertaken
 
+type followedKey struct{}
+
+// WithFollowers returns the context for a request that later writes follow before the client has its reply.
+// Its routines store their idempotency key even if they write nothing, because a repetition would see those
+// writes.
+func WithFollowers(ctx context.Context) context.Context {
+	return context.WithValue(ctx, followedKey{}, true)
+}
+
 // NoteViewWrite records a write to a view, whose triggers may not reach any table. x may be nil.
 func (x *Interactive) NoteViewWrite() {
 	if x != nil {
@@ -51,7 +60,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	p, err := changes.Preview()
 	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
 	// A repetition of a write that has found no rows may find some, so its key must be remembered.
-	remembers := once.Key != "" && (x.tx.target != 0 || x.tx.writesView)
+	remembers := once.Key != "" && (x.tx.target != 0 || x.tx.writesView || ctx.Value(followedKey{}) != nil)
 	if err != nil || unchanged && !remembers && x.notifications.Size() == 0 && x.attached == nil {
 		return receipt, err
 	}

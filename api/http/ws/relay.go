@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // Limits of POST /v1/writes.
@@ -46,7 +47,11 @@ func (s *Handler) PostWrites(c echo.Context) error {
 	}
 	reply := []byte(`{"answers":[`)
 	for i := range body.Writes {
-		answer := s.answerWrite(c.Request().Context(), c.Request(), &body.Writes[i])
+		ctx := c.Request().Context()
+		if i+1 < len(body.Writes) {
+			ctx = write.WithFollowers(ctx)
+		}
+		answer := s.answerWrite(ctx, c.Request(), &body.Writes[i])
 		if i > 0 {
 			reply = append(reply, ',')
 		}
