@@ -260,6 +260,7 @@ func (s *rowSource) openLog() error {
 	}
 	changes.ReadWhole(s.options.Materializer)
 	s.changes, s.skims = changes, true
+	s.backlog.Expect(s.log.Backlog(s.query.Table, s.from))
 	s.behind.Inc()
 	return nil
 }

@@ -37,6 +37,15 @@ func (l *Log) CountAfter(id log.TableID, ends []log.Offset) (n int64) {
 	return n
 }
 
+// Backlog returns the number of changes of t after a position, or 0 if the log does not have them.
+func (l *Log) Backlog(t *catalog.Table, from log.Position) int64 {
+	ends, err := l.EndsAt(t.ID, t.Partitions, from)
+	if err != nil {
+		return 0
+	}
+	return l.CountAfter(t.ID, ends)
+}
+
 // SkipOtherTables returns the current position if t has no changes after p, and otherwise p. A reader
 // that is waiting for changes does not see the entries of other tables. Zero stays zero.
 func (l *Log) SkipOtherTables(t *catalog.Table, p log.Position) log.Position {

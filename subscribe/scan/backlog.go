@@ -37,6 +37,9 @@ func (b *Backlog) Begin(ctx context.Context, s *Scanner, limit int) (bytes int, 
 // Probe returns how many of limit bytes may be read without a slot.
 func (*Backlog) Probe(limit int) int { return min(limit, probeBytes) }
 
+// Expect notes the number of changes that are waiting. Even a probe would read all of a large entry.
+func (b *Backlog) Expect(changes int64) { b.behind = changes >= backlogRecords }
+
 // Record notes the outcome of a read.
 func (b *Backlog) Record(records []log.Record) {
 	bytes := 0

@@ -28,6 +28,9 @@ type Turns struct {
 	expired int // each such turn doubles the next one, because an interrupted read may have to be repeated
 }
 
+// Expect is like Backlog.Expect for a scan that begins by reading the log.
+func (t *Turns) Expect(changes int64) { t.begun = t.begun || changes >= backlogRecords }
+
 type clientKey struct{}
 
 // WithClient returns a context whose scans take the turns of the user and the connection in client.

@@ -116,7 +116,9 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	if err := r.apply(records); err != nil {
 		return nil, err
 	}
-	r.at = r.at.Max(to)
+	if r.at = r.at.Max(to); len(records) >= largeStep && len(r.unapplied) == 0 {
+		r.closeTail() // which would keep its buffers
+	}
 	severalEntries := len(records) > 0 && records[0].Index != records[len(records)-1].Index
 	r.skipped = (severalEntries || r.torn) && r.output.Touched()
 	r.torn = !whole.Covers(to)
@@ -129,7 +131,7 @@ func (r *liveResult) readChanges(ctx context.Context) ([]result.Change, error) {
 	return nil, nil
 }
 
-// read fills r.unapplied. It waits for changes only if the position has not moved.
+// read fills r.unapplied. It waits for changes only with a selection, and if the position has not moved.
 func (r *liveResult) read(ctx context.Context) (err error) {
 	if r.selection != nil {
 		return r.readSelection(ctx)
@@ -141,27 +143,19 @@ func (r *liveResult) read(ctx context.Context) (err error) {
 		if r.tail, err = r.openTail(r.at); err != nil {
 			return err
 		}
+		r.backlog.Expect(r.options.Log.Backlog(r.query.Table, r.at))
 	}
 	bytes, err := r.backlog.Begin(ctx, r.options.Scanner, r.budget())
 	if err != nil {
 		return err
 	}
-	defer func() { r.backlog.Record(r.unapplied) }()
 	r.unapplied, err = r.tail.Poll(bytes)
-	r.readTo = r.tail.Position()
-	switch idle := err == nil && len(r.unapplied) == 0; {
-	case idle && len(r.query.Limits) > 0 && !r.torn:
-		return r.startSelection(ctx)
-	case idle && r.at.Covers(r.readTo):
-		r.backlog.End()
-		if r.torn { // the entry that ends the span may have no changes
-			return r.awaitSpan(ctx)
-		}
-		r.unapplied, err = r.tail.Next(ctx, r.backlog.Probe(r.budget()))
-		r.readTo = r.tail.Position()
-	}
-	if err != nil {
+	r.backlog.Record(r.unapplied)
+	switch r.readTo = r.tail.Position(); {
+	case err != nil:
 		r.at, r.unapplied = r.readTo, nil
+	case len(r.unapplied) == 0:
+		return r.startSelection(ctx)
 	}
 	return err
 }
@@ -272,8 +266,16 @@ func (r *liveResult) close() {
 	r.started, r.torn = r.complete(), false
 	r.stopBuild()
 	r.stopSelection()
+	r.closeTail()
+	r.skim, r.dense, r.unapplied = nil, false, nil
+}
+
+// largeStep is the number of changes in a step that probably exceeds the budget, because one entry does.
+const largeStep = 10_000
+
+func (r *liveResult) closeTail() {
 	if r.tail != nil {
 		r.tail.Close()
+		r.tail = nil
 	}
-	r.tail, r.skim, r.dense, r.unapplied = nil, nil, false, nil
 }

@@ -19,6 +19,7 @@ func (r *liveResult) collectOldRows(ctx context.Context) error {
 	if err := r.skimOldRows(ctx, last); err != nil {
 		return err
 	}
+	b.turns.Expect(r.options.Log.Backlog(r.query.Table, b.changed.Position()))
 	for bytes := r.backlog.Probe(r.budget()); ; bytes = r.budget() { // the first step may have no slot
 		if admission.Yield(ctx) != nil {
 			return context.Cause(ctx)

@@ -8,11 +8,12 @@ import (
 )
 
 // startSelection replaces the tail, which is at the end of the log, by the changes that satisfy the simple
-// conditions of the query. The changes of other rows then cost the result nothing.
+// conditions of the query. The changes of other rows then cost the result nothing, and it reads a large
+// entry only in its turn.
 func (r *liveResult) startSelection(ctx context.Context) (err error) {
 	r.selection, err = r.options.Watches.Select(ctx, r.query.Candidates(), r.readTo)
-	r.tail.Close()
-	r.tail, r.dense = nil, false
+	r.closeTail()
+	r.dense = false
 	return err
 }
 

@@ -1,11 +1,14 @@
 package shared
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/subscribe/scan"
 )
 
 // A result reads none of the changes of other rows, and all of its own.
@@ -72,4 +75,40 @@ func TestCachedResultSkimsItsBacklog(t *testing.T) {
 	}
 	expectResult(t, resumed)
 	expectResult(t, resumed, `update {"old":{"n":0},"new":{"n":3}}`)
+}
+
+// Many results would otherwise hold a large entry at once, and keep it afterwards.
+func TestResultReadsALargeEntryInItsTurn(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	slots := scan.NewSlots(nil)
+	r.results.options.Scanner.Slots = slots
+	table := r.create("t", 1, "id BIGINT")
+	reader := r.open(r.compile(table, "SELECT count(*) AS n FROM t WHERE id % 2 = 0"), nil, false)
+	expectResult(t, reader)
+	result := reader.shared.result
+	for result.selection == nil {
+		r.must(reader.shared.work(t.Context(), nil))
+	}
+	rows := make([]mutation.Mutation, largeStep)
+	for id := range rows {
+		rows[id] = r.put(table, id)
+	}
+	r.write(rows...)
+	taken := int64(0)
+	for slots.TryAcquire(1) {
+		taken++
+	}
+	brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	for result.read(brief) == nil && len(result.unapplied) == 0 {
+		result.at = result.readTo
+	}
+	if len(result.unapplied) > 0 {
+		t.Errorf("it has read %d changes without a slot", len(result.unapplied))
+	}
+	slots.Release(taken)
+	if expectResult(t, reader, `update {"old":{"n":0},"new":{"n":5000}}`); result.tail != nil {
+		t.Error("it keeps the tail")
+	}
 }

@@ -47,7 +47,7 @@ const (
 // Skim starts a Skim of the changes after a position. It returns nil if these are few, or not in the log.
 func (h *Hub) Skim(m *materializer.Materializer, r *readset.Read, from log.Position) *Skim {
 	from = h.log.TablePart(r.Table.ID, from)
-	s := &Skim{Reached: from, from: from, backlog: h.backlogOf(r.Table, from)}
+	s := &Skim{Reached: from, from: from, backlog: h.log.Backlog(r.Table, from)}
 	if s.backlog < leastSkimmed {
 		return nil
 	}
@@ -68,14 +68,6 @@ func (h *Hub) Skim(m *materializer.Materializer, r *readset.Read, from log.Posit
 		})
 	}
 	return s
-}
-
-func (h *Hub) backlogOf(t *catalog.Table, from log.Position) int64 {
-	ends, err := h.log.EndsAt(t.ID, t.Partitions, from)
-	if err != nil {
-		return 0
-	}
-	return h.log.CountAfter(t.ID, ends)
 }
 
 // takeSkims returns the waiting requests. If there are none, the caller must stop serving them.
