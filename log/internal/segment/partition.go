@@ -34,6 +34,8 @@ type Partition struct {
 	refers    atomic.Bool // a reader has found a reference to a batch, so the frames are small
 	remainder atomic.Pointer[weak.Pointer[remainder]]
 
+	searches [recentSearches]atomic.Pointer[search] // see firstAfter
+
 	// mu guards loaded, segments, newest and the index of the last segment. It is held across reads
 	// of the disk only while the partition is loaded.
 	mu sync.RWMutex

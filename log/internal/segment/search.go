@@ -26,6 +26,43 @@ func (p *Partition) first(end types.Offset, before func(types.Index, int64) bool
 	}
 }
 
+// search is the outcome of firstAfter for the entries from low up to but excluding high.
+type search struct {
+	generation uint64
+	low, high  types.Index
+	offset     types.Offset
+}
+
+const recentSearches = 4
+
+// firstAfter returns the offset of the first kept change of the entries that a position does not cover
+// completely. It remembers recent searches, because a crowd resumes at the same positions, and the frames
+// there may be large.
+func (p *Partition) firstAfter(part types.Part) (types.Offset, error) {
+	covered, generation := part.Index, p.generation.Load()
+	if part.Seen > 0 && covered > 0 {
+		covered--
+	}
+	for i := range p.searches {
+		if s := p.searches[i].Load(); s != nil && s.generation == generation && s.low <= covered && covered < s.high {
+			return max(s.offset, p.start.Load().Offset), nil
+		}
+	}
+	s, end := search{generation: generation}, p.End()
+	offset, _, err := p.first(end, func(i types.Index, _ int64) bool {
+		if i <= covered {
+			s.low = max(s.low, i)
+		} else if s.high == 0 || i < s.high {
+			s.high = i
+		}
+		return i <= covered
+	})
+	if s.offset = offset; err == nil && offset < end && s.low > 0 {
+		p.searches[s.high%recentSearches].Store(new(s))
+	}
+	return offset, err
+}
+
 func (p *Partition) firstFrom(start, end types.Offset, before func(types.Index, int64) bool) (types.Offset, int64, error) {
 	p.mu.RLock()
 	newest := p.newest
@@ -37,7 +74,7 @@ func (p *Partition) firstFrom(start, end types.Offset, before func(types.Index, 
 	if err != nil {
 		return 0, 0, err
 	}
-	r := newReader(p, max(at, start), ScanChunk)
+	r := newReader(p, max(at, start), min(2*indexInterval, ScanChunk))
 	for {
 		f, ok, err := r.next(end)
 		if err != nil || !ok {

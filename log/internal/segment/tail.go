@@ -41,9 +41,7 @@ func (s *Store) Tail(group types.GroupID, id types.TableID, partitions int, from
 		if err != nil {
 			return nil, err
 		}
-		first, _, err := p.first(p.End(), func(i types.Index, _ int64) bool {
-			return i < part.Index || i == part.Index && part.Seen == 0
-		})
+		first, err := p.firstAfter(part)
 		// The start that counts is the one after the search: it may have moved meanwhile.
 		if start := p.start.Load(); start.Index > part.Index || start.Index == part.Index && part.Seen > 0 {
 			return nil, problem.New(problem.Trimmed, "the changes after %s are no longer kept", from)
