@@ -38,7 +38,7 @@ func (s *Reader) Reserve(ctx context.Context, bytes int64) (release func(), err 
 const (
 	largestUnspooled = 512 << 10 // length up to which a body goes to memory as it arrives
 	spoolBlock       = 60 << 10
-	mostSpooled      = 64 << 20  // bytes of a body, so that one that is too large is still refused soon
+	mostSpooled      = 64 << 20 // bytes of a body, so that one that is too large is still refused soon
 )
 
 // Receive returns a reader of the same bytes as body, which is that of r. It first copies a long body to
