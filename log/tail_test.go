@@ -319,3 +319,25 @@ func TestTailAtTheEndReadsNoFrame(t *testing.T) {
 		t.Error("a search that reads the frame does not notice its damage")
 	}
 }
+
+// Partitions remember where tails have started. Most entries have no change in the partition.
+func TestRepeatedTailsStartAtTheSameChanges(t *testing.T) {
+	t.Parallel()
+	l, n := openTestLog(t, smallSegments(t.TempDir())), seed.Rand(t).IntN
+	var positions []Position
+	var ends []Offset
+	for i := range 60 {
+		p := Partition{Table: 5, ID: PartitionID(min(i%3, 1))}
+		r, err := l.Propose(testContext(t), batchOf(write{p, "a"}, write{p, "b"}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		positions, ends = append(positions, r.Position), append(ends, l.End(Partition{Table: 5}))
+	}
+	for at := 0; at < len(positions); at += n(2) {
+		i := max(at-n(5), 0)
+		if got, err := l.EndsAt(5, 2, positions[i]); err != nil || got[0] != ends[i] {
+			t.Fatalf("entry %d: got %v, %v; want %d", i, got, err, ends[i])
+		}
+	}
+}

@@ -43,10 +43,8 @@ func (p *Partition) firstAfter(part types.Part) (types.Offset, error) {
 	if part.Seen > 0 && covered > 0 {
 		covered--
 	}
-	for i := range p.searches {
-		if s := p.searches[i].Load(); s != nil && s.generation == generation && s.low <= covered && covered < s.high {
-			return max(s.offset, p.start.Load().Offset), nil
-		}
+	if offset, ok := p.recall(covered); ok {
+		return offset, nil
 	}
 	s, end := search{generation: generation}, p.End()
 	offset, _, err := p.first(end, func(i types.Index, _ int64) bool {
@@ -61,6 +59,20 @@ func (p *Partition) firstAfter(part types.Part) (types.Offset, error) {
 		p.searches[s.high%recentSearches].Store(new(s))
 	}
 	return offset, err
+}
+
+// recall returns the outcome of a recent search that also holds for the entries up to covered.
+func (p *Partition) recall(covered types.Index) (_ types.Offset, ok bool) {
+	defer p.store.replacing.leave()
+	if !p.store.replacing.enter() {
+		return 0, false
+	}
+	for i := range p.searches {
+		if s := p.searches[i].Load(); s != nil && s.generation == p.generation.Load() && s.low <= covered && covered < s.high {
+			return max(s.offset, p.start.Load().Offset), true
+		}
+	}
+	return 0, false
 }
 
 func (p *Partition) firstFrom(start, end types.Offset, before func(types.Index, int64) bool) (types.Offset, int64, error) {
