@@ -114,7 +114,7 @@ func TestLagMakesALiveJoinRunAgain(t *testing.T) {
 	s := openStalled(t)
 	var out collect
 	ctx, st, p := s.outrunReader(bothRates, raiseRate)
-	ev, err := s.reads.Evaluate(ctx, st, p, read.Moment{}, read.Unshared, &out)
+	ev, err := s.reads.Evaluate(ctx, st, p, read.Moment{}, new(read.LiveQuery), &out)
 	s.must(err)
 	if got := out.results[0].lines(); got != "1 | 1\n" || !ev.Basis.IsStale() {
 		t.Errorf("got %q, stale: %v", got, ev.Basis.IsStale())
