@@ -89,8 +89,8 @@ func (s *solvedViews) follow() {
 	for _, text := range solvedTimes {
 		at, err := time.Parse("2006-01-02 15:04", text)
 		s.must(err)
-		for _, micros := range []time.Duration{-500_000, -500, -1, 0, 1} {
-			s.pass(at.Add(micros * time.Microsecond).Sub(s.manual.Now()))
+		for _, micros := range []int{-500_000, -500, -1, 0, 1} {
+			s.pass(at.Add(time.Duration(micros) * time.Microsecond).Sub(s.manual.Now()))
 			for number := range strings.FieldsSeq(s.result(compare)) {
 				i, _ := strconv.Atoi(number)
 				s.Errorf("at %s, the view differs from %s", s.manual.Now(), s.queries[i])

@@ -3,6 +3,7 @@ package http
 import (
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -80,7 +81,7 @@ func TestViewWriteOfNoRowsIsNotAppliedWhenRepeated(t *testing.T) {
 		CREATE TRIGGER clear INSTEAD OF INSERT OR UPDATE OR DELETE ON v FOR EACH ROW EXECUTE FUNCTION clear()`)
 	for i, sql := range []string{"DELETE FROM v", "UPDATE v SET id = 2", "INSERT INTO v SELECT id FROM t"} {
 		send := func() answer {
-			return s.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql": "`+sql+`"}`), "Idempotency-Key", fmt.Sprint(i))
+			return s.do(http.MethodPost, "/v1/sql", strings.NewReader(`{"sql": "`+sql+`"}`), "Idempotency-Key", strconv.Itoa(i))
 		}
 		first := send()
 		s.sql("INSERT INTO t VALUES (5)")
