@@ -291,7 +291,8 @@ func (s *rowSource) catchUp(ctx context.Context) error {
 			s.closeReplay()
 			return nil
 		}
-		if s.backlog.End(); s.startSkim() {
+		s.backlog.End()
+		if s.startSkim() {
 			return nil
 		}
 		if admission.Yield(ctx) != nil {

@@ -184,7 +184,8 @@ func (b *binding) parsedOf(p *rights.Policy) (*parsed, error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.begin(b.catalog.GeneralVersion()); b.version == b.catalog.GeneralVersion() {
+	b.begin(b.catalog.GeneralVersion())
+	if b.version == b.catalog.GeneralVersion() {
 		b.parsed[p] = read
 	}
 	return read, nil

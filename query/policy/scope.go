@@ -141,7 +141,8 @@ func (e *Engine) claimsOf(c *catalog.Catalog) claimPaths {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.begin(c.GeneralVersion()); e.version == c.GeneralVersion() {
+	e.begin(c.GeneralVersion())
+	if e.version == c.GeneralVersion() {
 		e.claims = &read
 	}
 	return read

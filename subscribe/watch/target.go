@@ -76,7 +76,8 @@ func (t *target) attach(n *node) {
 // detach removes the spans of a part, or the general ones if that is empty.
 func (t *target) detach(part string) {
 	n := t.parts[part]
-	if delete(t.parts, part); part == "" {
+	delete(t.parts, part)
+	if part == "" {
 		n, t.general = t.general, nil
 	}
 	for ; n != nil; n = n.sibling {

@@ -32,7 +32,8 @@ func (c *socketConn) idleTime() time.Duration {
 // Write implements io.Writer. It sets the deadline, because the library also writes pings and pongs.
 func (c *socketConn) Write(p []byte) (int, error) {
 	now := clock.System{}.Now()
-	if c.lastWrite.Store(int64(now.Sub(c.opened))); !c.closing.Load() {
+	c.lastWrite.Store(int64(now.Sub(c.opened)))
+	if !c.closing.Load() {
 		_ = c.SetWriteDeadline(request.Deadline(c.timeout))
 	}
 	return c.Conn.Write(p)
