@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
@@ -88,6 +89,31 @@ func (e *Engine) recall(ctx context.Context, c *call.Call, sql string, pieces []
 		}
 	}
 	return failed
+}
+
+// wasAppliedInFull reports whether an earlier request has committed all of the last statement, which
+// proves that the others have succeeded too. If so, this node has applied that commit.
+func (e *Engine) wasAppliedInFull(ctx context.Context, c *call.Call, pieces []parse.Piece, once write.Once, inSession bool) bool {
+	if len(pieces) == 0 {
+		return false
+	}
+	last := len(pieces) - 1
+	if !inSession && endsTransaction(pieces[last]) { // the transaction has the key of its BEGIN
+		for last > 0 && parse.TransactionWord(pieces[last]) != parse.BeginWord {
+			last--
+		}
+	}
+	outer := ""
+	for _, statement := range slices.Backward(keysOf(pieces[last], once.Statement(last+1), maxRecallDepth)) {
+		if !strings.HasPrefix(statement.Place, outer) { // it is not the last one of its EXECUTE AS
+			break
+		}
+		if r, found, err := e.writes.RecallWhole(statement, c.Now); found && err == nil {
+			return e.Log.Reach(ctx, r.Position) == nil
+		}
+		outer = statement.Place + "."
+	}
+	return false
 }
 
 // maxRecallDepth bounds how many nested EXECUTE AS statements are parsed again.

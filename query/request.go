@@ -56,6 +56,9 @@ type Request struct {
 	SessionName string
 	// is called before the result of each write that an earlier request has made; may be nil
 	OnReplay func()
+	// OnApplied is called if the request fails with AlreadyApplied and the earlier request is known to
+	// have applied all of it. It may be nil.
+	OnApplied func()
 	// OnNotice takes the messages of routines. If it is nil, they become warnings.
 	OnNotice func(Notice)
 	// signs the caller in again after this node has caught up with its cluster; nil: the caller stays

@@ -98,9 +98,14 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	}
 	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, tracked, out)
 	if once.Result != nil && err != nil {
-		return e.answerCallAgain(ctx, c, once.Statement(1), out, err)
+		err = e.answerCallAgain(ctx, c, once.Statement(1), out, err)
+	} else {
+		err = e.recall(ctx, c, r.SQL, pieces, once, err)
 	}
-	return e.recall(ctx, c, r.SQL, pieces, once, err)
+	if r.OnApplied != nil && problem.Is(err, problem.AlreadyApplied) && e.wasAppliedInFull(ctx, c, pieces, once, b != nil) {
+		r.OnApplied()
+	}
+	return err
 }
 
 func (e *Engine) newCall(ctx context.Context, caller identity.Caller, r *Request, b *session.Block, now time.Time) *call.Call {

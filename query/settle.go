@@ -22,7 +22,7 @@ import (
 // Settle answers a request of a session that cannot run it, and runs none of its statements. A COMMIT
 // that an earlier request with the same idempotency key has applied, on any node, succeeds again.
 // Settle returns refusal only if no COMMIT of that request has written anything or ever will.
-func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error) error {
+func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error) (err error) {
 	caller, _ := identity.FromContext(ctx)
 	pieces, err := parse.Split(r.SQL)
 	if err != nil || r.IdempotencyKey == "" || r.Describe {
@@ -30,6 +30,11 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 	}
 	r.Namespace = cmp.Or(r.Namespace, catalog.DefaultNamespace)
 	c, once := &call.Call{Caller: caller, Now: clock.Micros(e.Clock), CatchUp: e.Log.NewCatchUp()}, e.once(&r, &caller)
+	defer func() {
+		if r.OnApplied != nil && problem.Is(err, problem.AlreadyApplied) && e.wasAppliedInFull(ctx, c, pieces, once, true) {
+			r.OnApplied()
+		}
+	}()
 	for i, p := range slices.Backward(pieces) {
 		if parse.TransactionWord(p) != parse.CommitWord {
 			continue

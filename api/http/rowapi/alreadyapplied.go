@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/labstack/echo/v4"
+	"github.com/tidwall/gjson"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
@@ -91,6 +92,17 @@ func (s *Handler) checkAlreadyApplied(ctx context.Context, w failedWrite, failed
 	p := materializer.ErrAlreadyApplied(fmt.Sprintf("was applied (rows stored: %d)", rows), refusal)
 	p.Kept = &rows
 	return p
+}
+
+// WasAppliedInFull reports whether the earlier request has stored all rows of m, whose answer is
+// already_applied with the rows_kept kept. The body of m must be less than 1 MiB, so that only the
+// number of its rows can split it into chunks.
+func WasAppliedInFull(m *wire.SocketRequest, kept int64) bool {
+	rows := int64(1)
+	if body := gjson.ParseBytes(m.Body); body.IsArray() {
+		rows = body.Get("#").Int()
+	}
+	return m.Atomic || rows <= ingest.ChunkRows || kept == rows
 }
 
 // explainsRefusal reports whether the request that wrote r to table may be the same one that is now

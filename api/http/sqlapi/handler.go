@@ -45,6 +45,7 @@ const FailureKey = "failure"
 type (
 	sessionKey    struct{} // of the engine session of a request's connection
 	connectionKey struct{} // of a context that ends with the WebSocket of a request
+	onAppliedKey  struct{} // of the OnApplied function of a request
 )
 
 // WithSession returns the context for the requests of a connection that has an engine session.
@@ -55,6 +56,11 @@ func WithSession(ctx context.Context, session *query.ClientSession) context.Cont
 // WithSocket returns the context for the requests of a WebSocket. Their sessions end with ctx.
 func WithSocket(ctx context.Context) context.Context {
 	return context.WithValue(ctx, connectionKey{}, ctx)
+}
+
+// WithOnApplied returns the context for a request that has f as its query.Request.OnApplied.
+func WithOnApplied(ctx context.Context, f func()) context.Context {
+	return context.WithValue(ctx, onAppliedKey{}, f)
 }
 
 // Run runs one or more statements. Small results are sent in one piece with their length. Larger
@@ -142,6 +148,7 @@ func (s *Handler) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request
 	q.IdempotencyKey = c.Request().Header.Get("Idempotency-Key")
 	if q.IdempotencyKey != "" {
 		q.OnReplay = func() { c.Response().Header().Set("Idempotency-Replayed", "true") }
+		q.OnApplied, _ = c.Request().Context().Value(onAppliedKey{}).(func())
 	}
 	q.Renew = func(caller identity.Caller) (identity.Caller, error) {
 		if _, _, basic := c.Request().BasicAuth(); basic { // the password may have changed

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/api/http/rowapi"
+	"kalamlog.dev/kalam/api/http/sqlapi"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/spool"
@@ -31,7 +32,8 @@ const writesShape = `{"writes": [{"type": "rows", "table": "t", "body": [...]}, 
 // changes of one commit reach subscribers by partition.
 //
 // It stops at the first failure. Rejections are not stored under idempotency keys, so a retry could
-// otherwise apply a rejected write after those that followed it.
+// otherwise apply a rejected write after those that followed it. An already_applied is no
+// failure if the earlier request has applied all of the write.
 func (s *Handler) PostWrites(c echo.Context) error {
 	raw, release, err := s.Reader.Buffer(c, s.Reader.BodyLimit(c.Request().Context(), maxWritesBody))
 	if err != nil {
@@ -51,12 +53,12 @@ func (s *Handler) PostWrites(c echo.Context) error {
 		if i+1 < len(body.Writes) {
 			ctx = write.WithFollowers(ctx)
 		}
-		answer := s.answerWrite(ctx, c.Request(), &body.Writes[i])
+		answer, applied := s.applyWrite(ctx, c.Request(), &body.Writes[i])
 		if i > 0 {
 			reply = append(reply, ',')
 		}
 		reply = append(reply, answer...)
-		if gjson.GetBytes(answer, "body.error").Exists() || len(reply) > maxWritesBody {
+		if !applied || len(reply) > maxWritesBody {
 			break
 		}
 	}
@@ -73,6 +75,23 @@ func checkWrites(writes []wire.SocketRequest) error {
 		}
 	}
 	return nil
+}
+
+// applyWrite is like answerWrite, and reports whether all of the write is known to have taken effect,
+// in this request or an earlier one.
+func (s *Handler) applyWrite(ctx context.Context, r *http.Request, m *wire.SocketRequest) (answer []byte, applied bool) {
+	inFull := false
+	answer = s.answerWrite(sqlapi.WithOnApplied(ctx, func() { inFull = true }), r, m)
+	failure := gjson.GetBytes(answer, "body.error")
+	switch {
+	case !failure.Exists():
+		return answer, true
+	case failure.Get("code").Str != string(problem.AlreadyApplied):
+		return answer, false
+	case m.Type == "rows":
+		return answer, rowapi.WasAppliedInFull(m, failure.Get("rows_kept").Int())
+	}
+	return answer, inFull
 }
 
 // answerWrite executes one write of the request r and returns its wire.SocketAnswer.
