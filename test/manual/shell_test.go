@@ -127,8 +127,9 @@ func (r *reader) endStream() {
 // progress matches the event that a live query sends when it is idle.
 var progress = regexp.MustCompile(`event: progress\nid: .*\ndata: .*\n\n|\{"event":"progress".*\n`)
 
-// began matches the first event of a live query, in any format.
-var began = regexp.MustCompile(`event("?: ?|,)`)
+// began matches an event that follows the choice of a live query's first position, in any format. "subscribed"
+// can precede that choice, so that a write after it may still be among the initial rows.
+var began = regexp.MustCompile(`(?m)(event"?: ?"?|^)(row|reset|ready|insert|update|delete|progress|error)\b|^event,`)
 
 // prints reads until the program's output matches the output shown on a page.
 func (s *stream) prints(shown string) bool {

@@ -3,7 +3,9 @@ package chat
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,15 +24,22 @@ func (c *consumer) run(ctx context.Context, brokers []string) error {
 		return err
 	}
 	defer client.Close()
-	last := map[string]int64{}
+	last, next := map[string]int64{}, map[int32]int64{}
 	for {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
 			return nil
-		} else if err := fetches.Err(); err != nil {
-			return fmt.Errorf("consume: %w", err)
+		}
+		for _, failed := range fetches.Errors() {
+			if !isLostSession(failed.Err) {
+				return fmt.Errorf("consume: %w", failed.Err)
+			}
 		}
 		for record := range fetches.RecordsAll() {
+			if record.Offset < next[record.Partition] { // a new session starts at the committed offset
+				continue
+			}
+			next[record.Partition] = record.Offset + 1
 			var m struct {
 				Room, Body string
 				Number     int64
@@ -47,6 +56,14 @@ func (c *consumer) run(ctx context.Context, brokers []string) error {
 			c.count.Add(1)
 		}
 	}
+}
+
+// isLostSession reports whether the client could not reach the coordinator of its group, as during a restart.
+// It then joins again by itself.
+func isLostSession(err error) bool {
+	_, ofSession := errors.AsType[*kgo.ErrGroupSession](err)
+	_, unreachable := errors.AsType[*net.OpError](err)
+	return ofSession && unreachable
 }
 
 // await waits for exactly total messages, as long as the consumer advances.
