@@ -38,6 +38,8 @@ type Options struct {
 	// Standing is set for a query whose result Kalam maintains itself. DuckDB never runs it, so the
 	// binder also decides the cases that it otherwise leaves to DuckDB.
 	Standing bool
+	// Streams allows a query that is not standing to read streams.
+	Streams bool
 	// Stored restricts a standing query to the functions of apply, and to the types of columns.
 	Stored bool
 	// Live is set for a standing query that has subscribers.

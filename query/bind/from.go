@@ -79,7 +79,7 @@ func (b *binder) named(name parse.TableName, s *scope) (r relation) {
 }
 
 func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation) {
-	if t.Kind == catalog.Stream && !b.Standing {
+	if t.Kind == catalog.Stream && !b.Standing && !b.Streams {
 		refuse("%s is a stream", t.QualifiedName())
 	}
 	add := func(name string, t datum.Type, hidden bool) {

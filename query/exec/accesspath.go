@@ -50,6 +50,9 @@ func (n need) below(op *plan.Project) need {
 
 // scan chooses how to read a table. The bounds of want are available, and are on its columns.
 func (p *planner) scan(op *plan.Scan, want need) estimate {
+	if op.Table.Kind == catalog.Stream {
+		return p.stream(op, want)
+	}
 	if slices.Contains(p.env.byGuard, op) {
 		s := p.newScan(op)
 		s.whole = errRows

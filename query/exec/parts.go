@@ -85,6 +85,9 @@ func (p *planner) divide(root *estimate) *division {
 		}
 	}
 	d.order, d.driver.drives, d.driver.alone = p.ordering(order), true, false
+	if d.driver.stream != nil { // its rows arrive in the order of their parts, which sorts keep among ties
+		d.order = append(d.order, sortKey{plan.Order{Column: part}, datum.Compare})
+	}
 	return d
 }
 
@@ -143,7 +146,7 @@ func (p *planner) keepsApart(op operator, s *scan) bool {
 	if s.Table.Kind == catalog.User && p.env.User != "" {
 		key = key[1:]
 	}
-	return !groups || len(g.keys) > 0 && !slices.ContainsFunc(key, func(place int) bool { return !slices.Contains(g.keys, s.Columns[place]) })
+	return !groups || s.stream == nil && len(g.keys) > 0 && !slices.ContainsFunc(key, func(place int) bool { return !slices.Contains(g.keys, s.Columns[place]) })
 }
 
 // part returns the current part, which is empty for work that all of them need.
@@ -214,6 +217,9 @@ func (x *run) checkSpans() error {
 // drive is run for the driver.
 func (s *scan) drive(x *run, emit func() error) error {
 	defer x.setPart("")
+	if s.stream != nil {
+		return s.driveStream(x, emit)
+	}
 	if x.Only == nil {
 		return s.find(x, emit)
 	}

@@ -54,12 +54,15 @@ type Env struct {
 	Divides bool    // the Result has Parts if the plan allows it
 	Only    *Subset // nil: all parts
 	Horizon int64   // the time up to which Result.Due is determined; 0: it is not
+	Streams Streams // is needed with Divides
 
 	refuted  []int        // the indexes of the premises that do not hold
 	byGuard  []*plan.Scan // these take the paths of a guard
 	bySearch []*plan.Scan // these have no orderTrial
 	hidden   int          // the rows that guards have rejected in wide scans
 	trial    joinTrial
+
+	streamFactor int // see streamGrowth; 0 in the first attempt
 }
 
 // showsAll reports whether a scan has no hidden rows.
@@ -221,6 +224,8 @@ func (p *Program) Attempt(ctx context.Context, e Env) (Result, error) {
 		r.Read += read
 		switch replan, ok := errors.AsType[replanError](err); {
 		case e.trial.repeats(err):
+		case errors.Is(err, errMoreOfStream):
+			e.streamFactor = max(e.streamFactor, 1) * streamGrowth
 		case !ok:
 			return r, err
 		case replan.bySearch:

@@ -24,6 +24,7 @@ type scan struct {
 	whole    *Fallback     // if not nil, there are no routes, and this is the error for a large table
 	limit    *plan.Limit   // tells how far to read ahead; may be nil
 	constant []*plan.Bound // with whole, the bounds on stored columns that read no other column
+	stream   *streamScan   // nil unless the table is one; whole is then the error for any scan but the driver
 	covering bool
 	wide     bool // the paths of a guard may be shorter than its route
 	alone    bool // it is the only read of the execution, and reads one key
@@ -269,6 +270,9 @@ func (s *scan) load(x *run) ([]access.Row, error) {
 
 // source returns the rows that load reads, and the number at which it gives up.
 func (s *scan) source(x *run) (_ access.Rows, most int, _ error) {
+	if s.stream != nil {
+		return nil, 0, s.whole
+	}
 	paths, err := s.guardPaths(x, maxRows)
 	small := x.smallTable(s)
 	if paths == nil && (small == 0 || s.Table.ID < catalog.FirstUserTable) {

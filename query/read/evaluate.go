@@ -95,7 +95,7 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 			return ev, err
 		}
 	}
-	x := evaluator{engine: e, statement: st, plan: p, request: q, sharing: q.Sharing, out: out}
+	x := evaluator{engine: e, statement: st, plan: p, request: q, sharing: q.Sharing, out: out, streams: streams{engine: e, call: st.Call}}
 	removals, purges := e.removals(p), e.changesOf(catalog.SystemPurges)
 	if err = explainLag(x.run(ctx, at)); err == nil {
 		x.Ordered, x.Basis = p.planner.Ordered, x.basis(removals, purges)
@@ -176,6 +176,7 @@ type evaluator struct {
 	request   *LiveQuery
 	sharing   Sharing
 	out       result.Sink
+	streams   streams
 	catalog   *catalog.Catalog // with which the query was planned and authorized
 	rewound   bool             // see Basis
 }
@@ -195,6 +196,7 @@ func (x *evaluator) run(ctx context.Context, at Moment) error {
 		})
 		return err
 	})
+	x.Cost += x.streams.cost
 	if x.Scanned = isFallback(err); !x.Scanned {
 		return err
 	}
@@ -273,7 +275,7 @@ func (x *evaluator) execute(ctx context.Context, r *shortRead, earlier *Earlier)
 		verdicts = r.recordVerdicts(x.plan, x.sharing)
 	}
 	r.tentative = x.sharing == SameRows || x.Only != nil
-	r.env.Divides, r.env.Only, r.env.Horizon = !x.request.Undivided, x.Only, x.Horizon
+	r.env.Divides, r.env.Only, r.env.Horizon, r.env.Streams = !x.request.Undivided, x.Only, x.Horizon, &x.streams
 	if err := r.runOnView(ctx, x.plan); err != nil {
 		return x.statement.Locate(err)
 	}

@@ -83,6 +83,7 @@ type variant struct {
 	err        error
 	signature  string
 	translated bool
+	live       bool
 	inlined    []datum.Value // the values of Inlined
 	program    *exec.Program
 	columns    []result.Column // as the binder has found them
@@ -104,7 +105,7 @@ func (p *Plan) variantFor(c *call.Call) (*variant, []datum.Value, error) {
 	params = append(params[:text.Params:text.Params], text.Literals...)
 	signature := bind.AppendSignature(make([]byte, 0, 64), params)
 	for i := range t.variants {
-		if v := t.variants[i].Load(); v != nil && v.signature == string(signature) && v.translated == c.Translated && v.hasInlined(params) {
+		if v := t.variants[i].Load(); v != nil && v.signature == string(signature) && v.translated == c.Translated && v.live == c.Caller.Subscribes && v.hasInlined(params) {
 			return v, params, v.err
 		}
 	}
@@ -182,11 +183,11 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 	for i, value := range params { // the plan outlives the request
 		params[i] = value.Clone()
 	}
-	v := &variant{signature: string(bind.AppendSignature(nil, params)), translated: c.Translated}
+	v := &variant{signature: string(bind.AppendSignature(nil, params)), translated: c.Translated, live: c.Caller.Subscribes}
 	var err error
 	v.Result, err = bind.Query(q, bind.Options{
 		Catalog: p.planner.catalog, Namespace: p.planner.namespace, View: p.parseView,
-		Params: params, Literals: len(p.short.Literals), Translated: c.Translated,
+		Params: params, Literals: len(p.short.Literals), Translated: c.Translated, Streams: v.live,
 	})
 	for _, i := range v.Inlined {
 		v.inlined = append(v.inlined, params[i])

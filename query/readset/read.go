@@ -48,6 +48,12 @@ func RowOf(part string) (log.PartitionID, []byte) {
 	return log.PartitionID(binary.BigEndian.Uint32(raw)), raw[4:]
 }
 
+// KeyOfOffset returns what stands for the key of a stream's row in PartOf. It sorts like the offsets.
+func KeyOfOffset(at log.Offset) []byte { return binary.BigEndian.AppendUint64(nil, uint64(at)) }
+
+// OffsetOf is the inverse of KeyOfOffset.
+func OffsetOf(key []byte) log.Offset { return log.Offset(binary.BigEndian.Uint64(key)) }
+
 // For attributes the spans that are added next to a part, or to the whole execution if that is empty. It
 // returns r.
 func (r *Read) For(part string) *Read {

@@ -180,10 +180,13 @@ func (x *index) find(r log.Record, mark func(t *target, part string)) bool {
 		rows = append(rows, decoded)
 	}
 	hit := func(n *node) {
-		if n.read.Drives {
-			mark(n.target, readset.PartOf(r.Partition.ID, c.Key))
-		} else {
+		switch {
+		case !n.read.Drives:
 			mark(n.target, n.span.Part)
+		case x.table.Kind == catalog.Stream:
+			mark(n.target, readset.PartOf(r.Partition.ID, readset.KeyOfOffset(r.Offset)))
+		default:
+			mark(n.target, readset.PartOf(r.Partition.ID, c.Key))
 		}
 	}
 	return !slices.ContainsFunc(x.spaces, func(s *space) bool { return s.find(c.Key, rows, hit) != nil })

@@ -2,8 +2,12 @@ package integration
 
 import (
 	"encoding/json"
+	"errors"
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/link"
@@ -54,4 +58,49 @@ func TestLiveQueryHasStreamRowsThatLeftTheLog(t *testing.T) {
 			t.Errorf("the last %d rows are %v", n, got)
 		}
 	}
+}
+
+// The first execution of an ordered query searches the data files, and later ones take their rows from the log.
+func TestOrderedLiveQueriesOfStreams(t *testing.T) {
+	t.Parallel()
+	s := start(t, testConfig(t.TempDir()))
+	client, err := link.New(s.url)
+	must(t, err)
+	const values = `repeat('x', i), '{"a": 1.50}', '{"a": 1.50}', i / 4.0, 1.5, ['a', NULL], '2026-01-31 12:00:00+00', 'raw', 0.1, 'sad', INTERVAL '1 day'`
+	s.sql(`CREATE TYPE mood AS ENUM ('sad', 'happy');
+		CREATE TABLE "my events" (n INT, "Body" TEXT, doc JSON, b JSONB, price DECIMAL(8,2), plain NUMERIC, tags TEXT[], at TIMESTAMPTZ, raw BYTEA, r REAL, m mood, d INTERVAL)
+			WITH (type = 'stream', partitions = 2, retention = '1 second');
+		INSERT INTO "my events" SELECT i, ` + values + ` FROM range(5) r(i);
+		ALTER TABLE "my events" ADD COLUMN more INT; FLUSH TABLE "my events"`)
+	s.await(`SELECT sum(start_offset) FROM system.log_starts WHERE table_id >= 1000`, "5")
+	producer := s.kafkaClient(kgo.AllowAutoTopicCreation())
+	produce := func() {
+		must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("1")}, &kgo.Record{Topic: "t", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+	}
+	produce()
+	for sql, write := range map[string]func(){
+		`SELECT *, _timestamp FROM "my events" WHERE n >= 1 AND m = 'sad' AND at > '2026-01-01' ORDER BY price DESC LIMIT 4`: func() {
+			s.sql(`INSERT INTO "my events" SELECT i, ` + values + `, 1 FROM range(5, 7) r(i)`)
+		},
+		`SELECT *, _partition, _offset, _timestamp FROM kafka.t ORDER BY _offset, _partition`: produce,
+	} {
+		var added []string
+		for e, err := range client.Subscribe(t.Context(), sql).Messages() {
+			var data struct{ Row json.RawMessage }
+			must(t, errors.Join(err, json.Unmarshal(e.Data, &data)))
+			if e.Event == "ready" {
+				write()
+			} else if e.Event == "insert" {
+				added = append(added, string(data.Row))
+			}
+			if len(added) == 2 {
+				break
+			}
+		}
+		fresh := initialRows(t, client, sql+" OFFSET 0") // another text has an execution of its own
+		if len(fresh) != 4 || !slices.Contains(fresh, added[0]) || !slices.Contains(fresh, added[1]) {
+			t.Errorf("%s: the rows\n%v\nare not among\n%v", sql, added, fresh)
+		}
+	}
+	s.awaitMetric(`kalam_subscribe_reruns_total{path="index"} 4`)
 }
