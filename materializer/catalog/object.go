@@ -68,13 +68,18 @@ type Use struct {
 	Column uint32      `json:"column,omitempty"` // see row.Column.Number
 	View   string      `json:"view,omitempty"`   // qualified
 	Enum   string      `json:"enum,omitempty"`   // qualified
+
+	// Outdated is set by a connector that feeds Table. It is not part of the dependency's identity, and
+	// needs feature.Conversions.
+	Outdated Outdated `json:"outdated,omitempty"`
 }
 
 // EnumUse returns the dependency on an enum.
 func EnumUse(e *datum.Enum) Use { return Use{Enum: e.Namespace + "." + e.Name} }
 
-// Includes reports whether part is u or one of its columns.
+// Includes reports whether part is u or one of its columns. It ignores Outdated.
 func (u Use) Includes(part Use) bool {
+	u.Outdated, part.Outdated = "", ""
 	return u == part || part.Column != 0 && u == Use{Table: part.Table}
 }
 
@@ -91,10 +96,11 @@ func (o *Object) String() string { return string(o.Kind) + " " + o.QualifiedName
 
 // AddUse adds a dependency to an object that is being built, and returns its position.
 func (o *Object) AddUse(u Use) int {
-	if !slices.Contains(o.Uses, u) {
+	same := func(known Use) bool { return known.Includes(u) && u.Includes(known) }
+	if !slices.ContainsFunc(o.Uses, same) {
 		o.Uses = append(slices.Clip(o.Uses), u)
 	}
-	return slices.Index(o.Uses, u)
+	return slices.IndexFunc(o.Uses, same)
 }
 
 // IsAttached reports whether o belongs to a table or a view.

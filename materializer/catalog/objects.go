@@ -16,10 +16,12 @@ type ObjectSet struct {
 	byName  cow.Map[string, *Object]           // by Object.key
 	byTable cow.IntMap[log.TableID, []*Object] // sorted by name
 	feeders cow.IntMap[log.TableID, *Object]
+
+	outdated cow.IntMap[log.TableID, Outdated] // only the tables that have a mark
 }
 
 func (all *ObjectSet) clone() ObjectSet {
-	return ObjectSet{all.byID.Clone(), all.byName.Clone(), all.byTable.Clone(), all.feeders.Clone()}
+	return ObjectSet{all.byID.Clone(), all.byName.Clone(), all.byTable.Clone(), all.feeders.Clone(), all.outdated.Clone()}
 }
 
 // key is unique in a catalog.
@@ -46,6 +48,9 @@ func (b Builder) PutObject(o *Object) {
 	b.c.objects.byName.Set(o.key(), o)
 	for i := 0; o.Feeds() && i < len(o.Uses); i++ {
 		b.c.objects.feeders.Set(o.Uses[i].Table, o)
+		if mark := o.Uses[i].Outdated; mark != "" {
+			b.c.objects.outdated.Set(o.Uses[i].Table, mark)
+		}
 	}
 	if o.Table != 0 {
 		attached := append(slices.Clone(b.c.Objects().On(o.Table)), o)
@@ -64,6 +69,7 @@ func (b Builder) RemoveObject(id uint32) {
 	all.byName.Delete(o.key())
 	for i := 0; o.Feeds() && i < len(o.Uses); i++ {
 		all.feeders.Delete(o.Uses[i].Table)
+		all.outdated.Delete(o.Uses[i].Table)
 	}
 	if attached, _ := all.byTable.Delete(o.Table); len(attached) > 1 {
 		all.byTable.Set(o.Table, slices.DeleteFunc(slices.Clone(attached), func(other *Object) bool { return other == o }))

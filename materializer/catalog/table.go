@@ -67,6 +67,10 @@ type Table struct {
 	// views and live results may still have them.
 	Losses uint32 `json:"losses,omitempty"`
 
+	// Abandoned is set while the source of the subscription that has filled the table has no such table.
+	// The table keeps its rows, but policies and views cannot use them. It needs feature.Conversions.
+	Abandoned bool `json:"abandoned,omitempty"`
+
 	RowSecurity RowSecurity `json:"row_security,omitempty"`
 	// ForceRowSecurity subjects the owners of the table to its policies.
 	ForceRowSecurity bool `json:"force_row_security,omitempty"`

@@ -21,6 +21,7 @@ type tables struct {
 
 	byIndex    cow.Map[string, *Table] // by the nameKey of each of their indexes
 	unfinished cow.IntMap[log.TableID, *Table]
+	abandoned  cow.IntMap[log.TableID, *Table]
 	derived    cow.IntMap[log.TableID, *Table]
 	readers    cow.IntMap[uint64, *Table] // derived tables, by the readerKey of each source
 	children   cow.IntMap[uint64, *Table] // by the readerKey of each table that they reference
@@ -40,6 +41,7 @@ func (s *tables) clone() tables {
 	return tables{
 		byID: s.byID.Clone(), byName: s.byName.Clone(), byIndex: s.byIndex.Clone(), unfinished: s.unfinished.Clone(),
 		derived: s.derived.Clone(), readers: s.readers.Clone(), children: s.children.Clone(), restorable: s.restorable.Clone(),
+		abandoned: s.abandoned.Clone(),
 	}
 }
 
@@ -67,6 +69,9 @@ func (s *tables) put(t *Table) {
 	if t.isUnfinished() {
 		s.unfinished.Set(t.ID, t)
 	}
+	if t.Abandoned {
+		s.abandoned.Set(t.ID, t)
+	}
 }
 
 // forget removes a table, even if it is restorable.
@@ -83,6 +88,7 @@ func (s *tables) remove(id log.TableID) {
 	}
 	s.byName.Delete(t.nameKey())
 	s.unfinished.Delete(id)
+	s.abandoned.Delete(id)
 	s.derived.Delete(id)
 	for _, source := range t.sourceIDs() {
 		s.readers.Delete(readerKey(source, id))

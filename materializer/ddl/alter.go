@@ -56,6 +56,9 @@ func (a *Alteration) Tuning() *catalog.Tuning { return &a.table.Tuning }
 // AllowEviction sets catalog.Table.Evicts.
 func (a *Alteration) AllowEviction() { a.table.Evicts = true }
 
+// ClearAbandoned clears catalog.Table.Abandoned.
+func (a *Alteration) ClearAbandoned() { a.table.Abandoned = false }
+
 // CountLoss increments catalog.Table.Losses.
 func (a *Alteration) CountLoss() { a.table.Losses++ }
 

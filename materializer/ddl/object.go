@@ -133,7 +133,7 @@ func (e *Editor) redirectObjects(before *catalog.Catalog, old, next catalog.Use)
 		for i, u := range o.Uses {
 			if old.Includes(u) {
 				o.Uses[i] = next
-				o.Uses[i].Column = u.Column
+				o.Uses[i].Column, o.Uses[i].Outdated = u.Column, u.Outdated
 			}
 		}
 		e.check(e.PutObject(o, nil, 0).Apply())

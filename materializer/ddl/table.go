@@ -163,6 +163,25 @@ func (e *Editor) ReplaceTable(t *catalog.Table, now int64) *Editor {
 	return e
 }
 
+// SetAbandoned sets or clears catalog.Table.Abandoned, unless the table already has that value. It calls
+// Apply before and after the change, so t may be an earlier definition. Setting the mark requires
+// feature.Conversions.
+func (e *Editor) SetAbandoned(t *catalog.Table, abandoned bool) *Editor {
+	if e.Apply() != nil {
+		return e
+	}
+	current := e.Catalog.TableByID(t.ID)
+	switch {
+	case current == nil:
+		return e.check(validate.ConcurrentChange("%s was dropped at the same time", t.QualifiedName()))
+	case current.Abandoned == abandoned:
+		return e
+	}
+	next := current.Copy()
+	next.Abandoned = abandoned
+	return e.check(e.ReplaceTable(next, 0).Apply()) // only schema versions have a time
+}
+
 func checkAlterable(old, next *catalog.Table) error {
 	if old.ID < catalog.FirstUserTable {
 		return problem.New(problem.Forbidden, "%s belongs to the server and cannot be altered", old.QualifiedName())
