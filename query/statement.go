@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/connectordef"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/define/security"
@@ -184,7 +185,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.DropStorage:
 		sum, err = e.definitions.DropStorage(ctx, st, once, x)
 	case parse.Connector:
-		sum, err = e.defineConnector(ctx, st, x)
+		t, sum, err = e.defineConnector(ctx, st, x)
 	case parse.CheckStorage:
 		t, err = e.admin.CheckStorage(ctx, st, x)
 	case parse.CreateTopic:
@@ -258,6 +259,10 @@ func (e *Engine) columns(ctx context.Context, st call.Statement, statement parse
 		return security.TokenColumns, nil
 	case parse.RepairTable:
 		return admin.RepairColumns, nil
+	case parse.Connector:
+		if x.Action == parse.VerifyConnector {
+			return connectordef.VerifyColumns, nil
+		}
 	case parse.CheckStorage:
 		return admin.StorageCheckColumns, nil
 	case parse.ResetOffsets:

@@ -58,7 +58,7 @@ func (p Program) Command() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.AddCommand(p.serveCommand(), sqlCommand(), subscribeCommand(), verifyCommand(), backupCommand(), restoreCommand(), clusterCommand(), certCommand(),
-		healthCommand(), configCommand(), versionCommand(), userCommand(), tokenCommand(), loadCommand(p.Journals), exportCommand(), readFileCommand(),
+		healthCommand(), triggerCommand(), configCommand(), versionCommand(), userCommand(), tokenCommand(), loadCommand(p.Journals), exportCommand(), readFileCommand(),
 		dumpCommand(), typesCommand())
 	return root
 }

@@ -20,8 +20,11 @@ type Definition struct {
 	Epoch uint64 `json:"epoch"`
 	// Restarts has the Epoch of the last COPY of each table. The key 0 stands for all tables, and for SKIP.
 	Restarts map[log.TableID]uint64 `json:"restarts,omitempty"`
-	Slot     string                 `json:"slot,omitempty"`   // of a subscription
-	Starts   []int64                `json:"starts,omitempty"` // the first offsets of a mirror that omits earlier records
+	// Verifications is like Restarts for VERIFY.
+	Verifications map[log.TableID]uint64 `json:"verifications,omitempty"`
+
+	Slot   string  `json:"slot,omitempty"`   // of a subscription
+	Starts []int64 `json:"starts,omitempty"` // the first offsets of a mirror that omits earlier records
 }
 
 // Connector is an object with its decoded definition.

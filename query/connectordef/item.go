@@ -38,6 +38,17 @@ func (c *Connector) PositionItem() Item {
 	return i
 }
 
+// FenceItem returns the row whose turn excludes the writes of a subscription's earlier runs that have no position.
+func (c *Connector) FenceItem() Item { return Item{Connector: c.ID, Name: "fence"} }
+
+// TurnItems returns the rows whose turns a new run or a statement takes.
+func (c *Connector) TurnItems() []Item {
+	if c.Kind == catalog.SubscriptionObject {
+		return []Item{c.PositionItem(), c.FenceItem()}
+	}
+	return []Item{c.PositionItem()}
+}
+
 func (i Item) key() []datum.Value {
 	return []datum.Value{datum.IntOf(datum.BigInt, int64(i.Table)), datum.IntOf(datum.BigInt, int64(i.Connector)), datum.TextOf(i.Name)}
 }
@@ -93,8 +104,19 @@ func (i Item) Advance(c *catalog.Catalog, turn int64, value any) (mutation.Mutat
 	}
 	m, err := i.patch(c, turn+1)
 	m.Set = append(m.Set, mutation.Assignment{Column: valueColumn, Expr: expr.Literal{Value: datum.TextOf(string(encoded))}})
-	m.Where = expr.Binary{Op: "=", L: expr.Column{Name: "turn"}, R: expr.Literal{Value: datum.IntOf(datum.BigInt, turn)}}
+	m.Where = hasTurn(turn)
 	return m, err
+}
+
+// Check returns the mutation that rejects its batch unless the row has a turn.
+func (i Item) Check(c *catalog.Catalog, turn int64) (mutation.Mutation, error) {
+	m, err := i.patch(c, turn)
+	m.Where = hasTurn(turn)
+	return m, err
+}
+
+func hasTurn(turn int64) expr.Node {
+	return expr.Binary{Op: "=", L: expr.Column{Name: "turn"}, R: expr.Literal{Value: datum.IntOf(datum.BigInt, turn)}}
 }
 
 func (i Item) patch(c *catalog.Catalog, turn int64) (mutation.Mutation, error) {

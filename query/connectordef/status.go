@@ -10,6 +10,7 @@ const (
 	Starting State = "starting"
 	Copying  State = "copying"
 	Running  State = "running"
+	Degraded State = "degraded" // some tables have an error, and the others go on
 	Retrying State = "retrying"
 	Stopped  State = "stopped" // by an error, until it is altered
 	Paused   State = "paused"  // it is not active
@@ -30,8 +31,11 @@ type Status struct {
 	Changes    int64   `json:"changes"` // rows, records or jobs so far
 }
 
+// StatusName is the name of StatusItem.
+const StatusName = "status"
+
 // StatusItem returns the row that has the Status.
-func (c *Connector) StatusItem() Item { return Item{Connector: c.ID, Name: "status"} }
+func (c *Connector) StatusItem() Item { return Item{Connector: c.ID, Name: StatusName} }
 
 // Status returns the status for the current definition.
 func (c *Connector) Status(v *materializer.View) (s Status, _ error) {

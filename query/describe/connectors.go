@@ -19,7 +19,7 @@ func (s *System) connectorTables() []*duck.Computed {
 			"kind", text, "name", text, "address", text, "state", text, "detail", text, "error", text, "hint", text,
 			"lag", number, "lag_seconds", datum.Double, "changes", number, "node", number, "slot", text, "options", datum.JSON)},
 		{Namespace: "system", Name: "connector_tables", Live: true, Private: true, RowsFor: s.fromState(connectedTables), Columns: fields(
-			"kind", text, "connector", text, "namespace", text, "name", text)},
+			"kind", text, "connector", text, "namespace", text, "name", text, "source", text, "state", text, "detail", text, "error", text, "hint", text)},
 	}
 }
 
@@ -52,11 +52,38 @@ func connectedTables(_ *catalog.Catalog, v *materializer.View, caller identity.C
 	if err != nil || !caller.Admin {
 		return nil, err
 	}
+	followed, err := connectordef.FollowedTables(v)
+	if err != nil {
+		return nil, err
+	}
 	for _, c := range all {
+		s, err := c.Status(v)
+		if err != nil {
+			return nil, err
+		}
 		for _, u := range c.Uses {
 			namespace, name, _ := v.Catalog().Used(u)
-			rows = append(rows, textsOf(string(c.Kind), c.Name, namespace, name))
+			row := textsOf(string(c.Kind), c.Name, namespace, name)
+			if t := followed[u.Table]; t != nil && c.Kind == catalog.SubscriptionObject {
+				rows = append(rows, append(row, standingOf(t, s.State)...))
+			} else {
+				rows = append(rows, append(row, datum.Value{}, datum.TextOf(string(s.State)), datum.Value{}, datum.Value{}, datum.Value{}))
+			}
 		}
 	}
 	return rows, nil
+}
+
+// standingOf returns the source, the state, the detail, the error and the hint of a table of a subscription.
+func standingOf(t *connectordef.FollowedTable, state connectordef.State) []datum.Value {
+	var fault connectordef.Fault
+	switch works := state == connectordef.Copying || state == connectordef.Degraded || state == connectordef.Running; {
+	case t.Fault != nil:
+		state, fault = connectordef.Stopped, *t.Fault
+	case works && t.Copied == 0:
+		state = connectordef.Copying
+	case works:
+		state = connectordef.Running
+	}
+	return append(textsOf(t.Schema+"."+t.Name, string(state)), nonEmpty(t.Stale), nonEmpty(fault.Message), nonEmpty(fault.Hint))
 }

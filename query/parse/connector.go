@@ -15,7 +15,7 @@ type Connector struct {
 	Name   string
 	If     bool // IF NOT EXISTS or IF EXISTS
 	Force  bool // of DROP
-	// Table is the queue of CREATE WEBHOOK, or the table of COPY TABLE.
+	// Table is the queue of CREATE WEBHOOK, or the table of COPY TABLE or VERIFY TABLE.
 	Table TableName
 	// Options also represents ENABLE, DISABLE, CONNECTION and PUBLICATION. RESET gives empty values.
 	Options []SecretOption
@@ -31,6 +31,7 @@ const (
 	CreateConnector  ConnectorAction = iota
 	AlterConnector                   // it changes options, or only restarts the connector
 	RestartConnector                 // COPY of a subscription, or SKIP of a mirror
+	VerifyConnector                  // of a subscription
 	DropConnector
 )
 
@@ -40,7 +41,7 @@ var ConnectorNouns = []string{"subscription", "mirror", "webhook"}
 func isConnectorNoun(t Token) bool { return slices.ContainsFunc(ConnectorNouns, t.Is) }
 
 var connectorHints = map[string]string{
-	"subscription": "write CREATE SUBSCRIPTION name CONNECTION '...' PUBLICATION name, or ALTER SUBSCRIPTION name ENABLE, DISABLE, COPY or SET (...)",
+	"subscription": "write CREATE SUBSCRIPTION name CONNECTION '...' PUBLICATION name, or ALTER SUBSCRIPTION name ENABLE, DISABLE, COPY, VERIFY or SET (...)",
 	"mirror":       "write CREATE MIRROR topic WITH (brokers = '...'), or ALTER MIRROR topic ENABLE, DISABLE, SKIP or SET (...)",
 	"webhook":      "write CREATE WEBHOOK name ON queue WITH (url = '...', secret = '...'), or ALTER WEBHOOK name ENABLE, DISABLE or SET (...)",
 }
@@ -94,6 +95,10 @@ func (n *native) alterConnector(c *Connector) {
 		n.expect("publication")
 	case subscribes && n.accept("copy"):
 		if c.Action = RestartConnector; n.accept("table") {
+			c.Table = n.tableName()
+		}
+	case subscribes && n.accept("verify"):
+		if c.Action = VerifyConnector; n.accept("table") {
 			c.Table = n.tableName()
 		}
 	case c.Kind == "mirror" && n.accept("skip"):

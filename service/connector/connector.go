@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/result"
 )
 
 // MaxRowBytes limits a row or a record, which must fit into one write to the log.
@@ -29,6 +30,7 @@ type Node struct {
 	Engine       *query.Engine
 	Clock        clock.Clock
 	Logger       *slog.Logger
+	FilesDir     string // see Worker.Dir
 }
 
 // Kind implements one kind of connectors. Its errors must not contain secrets.
@@ -41,6 +43,12 @@ type Kind interface {
 	Drop(context.Context, *Change) error
 	// Run works until the context ends or an error occurs. It is called again unless IsFinal holds.
 	Run(context.Context, *Worker) error
+}
+
+// Awaiter is a Kind with statements that wait for a run of their new definition.
+type Awaiter interface {
+	// Await returns the rows of a statement other than DROP, or none.
+	Await(context.Context, *Change) (result.Table, error)
 }
 
 // Option describes an option of a Kind.

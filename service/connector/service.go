@@ -57,13 +57,14 @@ func (s *Service) Start() (stop func()) {
 // await keeps a node without connectors idle.
 func (s *Service) await(ctx context.Context) {
 	exists := func(kind catalog.ObjectKind) bool { return s.Materializer.Catalog().Objects().OfKind(kind) != nil }
-	for len(s.workers) == 0 && s.known == nil && !slices.ContainsFunc(catalog.ConnectorKinds, exists) && ctx.Err() == nil {
+	for len(s.workers) == 0 && s.known == nil && !slices.ContainsFunc(catalog.ConnectorKinds, exists) && !s.tidy() && ctx.Err() == nil {
 		leader.Receive(s.changed)(ctx)
 	}
 }
 
 func (s *Service) step(ctx context.Context) bool {
 	maps.DeleteFunc(s.workers, func(_ uint32, w *Worker) bool { return w.ended.Load() })
+	s.tidy()
 	if !s.Log.Leads() {
 		for _, w := range s.workers {
 			w.cancel()

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/feed"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/schedule"
 )
 
@@ -40,19 +41,19 @@ type Change struct {
 }
 
 // Execute implements query.Connectors.
-func (s *Service) Execute(ctx context.Context, st call.Statement, x parse.Connector) ([]string, error) {
+func (s *Service) Execute(ctx context.Context, st call.Statement, x parse.Connector) (rows result.Table, warnings []string, _ error) {
 	kind := catalog.ObjectKind(x.Kind)
 	if err := s.Writer.Require(ctx, feature.Connectors, parse.CommandOf(st.Text).Tag); err != nil {
-		return nil, err
+		return rows, nil, err
 	}
 	old, err := s.find(ctx, kind, x.Name)
 	switch creates := x.Action == parse.CreateConnector; {
 	case err != nil, x.If && creates == (old != nil):
-		return nil, err
+		return rows, nil, err
 	case creates && old != nil:
-		return nil, problem.New(problem.DuplicateObject, "%s %q already exists", kind, x.Name)
+		return rows, nil, problem.New(problem.DuplicateObject, "%s %q already exists", kind, x.Name)
 	case !creates && old == nil:
-		return nil, problem.New(problem.UnknownTable, "%s %q does not exist", kind, x.Name).WithState("42704")
+		return rows, nil, problem.New(problem.UnknownTable, "%s %q does not exist", kind, x.Name).WithState("42704")
 	}
 	c := s.newChange(st, x, old)
 	defer func() { c.tx.Close(ctx) }()
@@ -61,11 +62,14 @@ func (s *Service) Execute(ctx context.Context, st call.Statement, x parse.Connec
 	} else {
 		err = c.define(ctx, s.kinds[kind])
 	}
+	if a, awaits := s.kinds[kind].(Awaiter); awaits && err == nil && x.Action != parse.DropConnector {
+		rows, err = a.Await(ctx, c)
+	}
 	if err != nil && ctx.Err() == nil && problem.As(err) == nil { // it comes from the other system
 		message, hint := Describe(err)
 		err = problem.New(problem.WrongState, "%s", message).WithHint("%s", hint).WithState("08006")
 	}
-	return c.warnings, err
+	return rows, c.warnings, err
 }
 
 func (s *Service) newChange(st call.Statement, x parse.Connector, old *Connector) *Change {
@@ -77,10 +81,11 @@ func (s *Service) newChange(st call.Statement, x parse.Connector, old *Connector
 		o, next.Connector = *old.Object, old.Connector
 		maps.Copy(next.secrets, old.secrets)
 	}
-	options, restarts := map[string]string{}, map[log.TableID]uint64{}
+	options, restarts, verifications := map[string]string{}, map[log.TableID]uint64{}, map[log.TableID]uint64{}
+	maps.Copy(verifications, next.Verifications)
 	maps.Copy(options, next.Options)
 	maps.Copy(restarts, next.Restarts)
-	next.Object, next.Options, next.Restarts, next.Epoch = &o, options, restarts, next.Epoch+1
+	next.Object, next.Options, next.Restarts, next.Verifications, next.Epoch = &o, options, restarts, verifications, next.Epoch+1
 	return &Change{Node: s.Node, Connector: next, Old: old, Statement: x, Call: st}
 }
 
@@ -182,12 +187,15 @@ func (c *Change) adopt() error {
 func (c *Change) store(ctx context.Context, audited bool) error {
 	secrets, _ := json.Marshal(c.secrets) // a map of texts
 	err := c.commit(ctx, audited, func(d *ddl.Editor, o catalog.Object) {
+		if !c.Enabled && audited { // and is not being dropped
+			o, _ = c.stopped(o)
+		}
 		d.PutObject(o, c.Definition, c.Call.Now).PutCredential(catalog.ConnectorSecrets, c.SecretsName(), string(secrets))
 	})
 	if err != nil || c.Old == nil {
 		return err
 	}
-	_, err = c.claim(ctx, c.PositionItem())
+	_, err = c.claim(ctx, c.TurnItems())
 	return err
 }
 
@@ -232,6 +240,26 @@ func (c *Change) auditEntry(in *catalog.Catalog) ([]mutation.Mutation, error) {
 	e.At, e.Detail, e.Node = c.Call.Now, command.Text+" -- "+c.Address, uint64(c.Log.Node())
 	m, err := e.Mutation(in)
 	return []mutation.Mutation{m}, err
+}
+
+// CheckRunning returns an error if the connector no longer makes progress with the definition of the statement or a
+// later one.
+func (c *Change) CheckRunning() error {
+	v, err := c.Materializer.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	all, err := connectordef.All(v)
+	i := slices.IndexFunc(all, func(other *connectordef.Connector) bool { return other.ID == c.ID })
+	if err != nil || i < 0 {
+		return cmp.Or(err, error(Stopf("%s was dropped", c.Object)))
+	}
+	s, err := all[i].Status(v)
+	if err == nil && (s.State == connectordef.Stopped || s.State == connectordef.Paused) {
+		return Stopf("%s is %s", c.Object, strings.TrimSuffix(string(s.State)+": "+s.Error, ": ")).WithHint("%s", s.Hint)
+	}
+	return err
 }
 
 // Pause disables a connector that is being dropped.

@@ -6,12 +6,16 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/connectordef"
 )
@@ -33,6 +37,7 @@ type Worker struct {
 	cancel  context.CancelFunc
 	ended   atomic.Bool
 	turn    int64 // that the position has after the writes so far
+	fence   int64 // the turn of FenceItem
 
 	mu     sync.Mutex
 	status connectordef.Status
@@ -48,6 +53,22 @@ func (w *Worker) Report(f func(*connectordef.Status)) {
 // Enter reports a state in which the connector works, and clears the last error.
 func (w *Worker) Enter(state connectordef.State) {
 	w.Report(func(s *connectordef.Status) { s.State, s.Detail, s.Error, s.Hint = state, "", "", "" })
+}
+
+// Continue reports the state of a connector that works at least in part. cause may be nil.
+func (w *Worker) Continue(state connectordef.State, detail string, cause error) {
+	message, known := "", false
+	if cause != nil {
+		message, _ = Describe(cause)
+	}
+	w.Report(func(s *connectordef.Status) {
+		if s.State, s.Detail, known = state, detail, s.Error == fmt.Sprintf("%.2000s", message); cause == nil {
+			s.Error, s.Hint = "", ""
+		}
+	})
+	if cause != nil && !known {
+		w.NoteError(cause)
+	}
 }
 
 // Count adds to the rows, records or jobs that the connector has transferred.
@@ -71,20 +92,37 @@ func (w *Worker) NoteError(err error) {
 
 // Advance returns the mutation that stores a new position. It must be in the same batch as the changes
 // before that position. It rejects the batch unless that of the previous call was applied, and no other
-// run has begun. After any failed write, Run must therefore return.
+// run has begun. After any failed write, Run must therefore return, or call Resume.
 func (w *Worker) Advance(position any) (mutation.Mutation, error) {
 	w.turn++
 	return w.PositionItem().Advance(w.Materializer.Catalog(), w.turn-1, position)
 }
 
-// claim ends the turn of all earlier runs, and returns the new one. This node has then applied their writes.
-func (n *Node) claim(ctx context.Context, position connectordef.Item) (int64, error) {
+// Fence returns the mutation that rejects a batch of a subscription without a position once another run has begun.
+func (w *Worker) Fence() (mutation.Mutation, error) {
+	return w.FenceItem().Check(w.Materializer.Catalog(), w.fence)
+}
+
+// Resume lets a run continue from the stored position after a failed write.
+func (w *Worker) Resume(ctx context.Context) (err error) {
+	fence, err := w.Fence()
+	if err == nil {
+		w.turn, err = w.claim(ctx, []connectordef.Item{w.PositionItem()}, fence)
+	}
+	return err
+}
+
+// claim ends the turn of all earlier runs in some rows, and returns the new one. This node has then applied their writes.
+func (n *Node) claim(ctx context.Context, items []connectordef.Item, all ...mutation.Mutation) (int64, error) {
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // it never fails
 	turn := int64(binary.LittleEndian.Uint64(random[:]) >> 2)
-	all, err := position.Claim(n.Materializer.Catalog(), turn)
-	if err != nil {
-		return 0, err
+	for _, item := range items {
+		more, err := item.Claim(n.Materializer.Catalog(), turn)
+		if err != nil {
+			return 0, err
+		}
+		all = append(all, more...)
 	}
 	receipt, err := n.Writer.Write(ctx, &mutation.Batch{Mutations: all})
 	if err != nil {
@@ -117,7 +155,7 @@ func (w *Worker) run(ctx context.Context, kind Kind) {
 		w.NoteError(err)
 		stopped = IsFinal(err)
 		w.Report(func(s *connectordef.Status) {
-			if s.State == connectordef.Running && clock.Elapsed(began, w.Clock.Now(), time.Second) {
+			if s.State != connectordef.Starting && s.State != connectordef.Retrying && clock.Elapsed(began, w.Clock.Now(), time.Second) {
 				pause = firstPause
 			}
 			if s.State, s.Detail, s.Measured = connectordef.Retrying, "", false; stopped {
@@ -145,9 +183,10 @@ func (w *Worker) restoreStatus(ctx context.Context) (ok bool) {
 // so either this run finds the new definition, or it loses its turn.
 func (w *Worker) attempt(ctx context.Context, kind Kind) (err error) {
 	defer Recover(&err)
-	if w.turn, err = w.claim(ctx, w.PositionItem()); err != nil {
+	if w.turn, err = w.claim(ctx, w.TurnItems()); err != nil {
 		return err
 	}
+	w.fence = w.turn
 	c, err := w.find(ctx, w.Kind, w.Name)
 	if err != nil || c == nil || c.ID != w.ID || c.Epoch != w.Epoch {
 		return err
@@ -175,4 +214,42 @@ func (w *Worker) publish(ctx context.Context) {
 	if m, err := w.StatusItem().Put(w.Materializer.Catalog(), now); err == nil {
 		_, _ = w.Writer.Write(ctx, &mutation.Batch{Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}}) // the next call repeats it
 	}
+}
+
+// MarkStopped tells the readers of the tables of a subscription that it does not run.
+func (w *Worker) MarkStopped(ctx context.Context) error {
+	current := func(c *catalog.Catalog) (o catalog.Object, changed bool) {
+		if stored := c.Objects().ByID(w.ID); stored != nil && epochOf(stored) == w.Epoch {
+			return w.stopped(*stored)
+		}
+		return o, false
+	}
+	if _, changed := current(w.Materializer.Catalog()); !changed {
+		return nil
+	}
+	x, err := w.Engine.BeginFeed(ctx)
+	if err != nil {
+		return err
+	}
+	defer x.Close(ctx)
+	err = x.Edit(ctx, func(d *ddl.Editor) error {
+		if o, changed := current(d.Catalog); changed {
+			d.PutObject(o, nil, 0)
+		}
+		return d.Err()
+	})
+	if err != nil {
+		return err
+	}
+	return x.Commit(ctx)
+}
+
+// stopped returns a subscription with all of its tables marked as stopped, and any other connector unchanged.
+func (n *Node) stopped(o catalog.Object) (_ catalog.Object, changed bool) {
+	o.Uses = slices.Clone(o.Uses)
+	for i := 0; i < len(o.Uses) && o.Kind == catalog.SubscriptionObject && n.Writer.Has(feature.Conversions); i++ {
+		changed = changed || o.Uses[i].Outdated != catalog.Stopped
+		o.Uses[i].Outdated = catalog.Stopped
+	}
+	return o, changed
 }

@@ -9,14 +9,12 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/feed"
 	"kalamlog.dev/kalam/query/write"
-	"kalamlog.dev/kalam/service/connector"
 )
 
 // A transaction beyond one of these limits needs a feed.Transaction. They also bound a series of batches.
@@ -26,50 +24,51 @@ const (
 )
 
 // idleInterval is the least time between two writes of a position without changes.
-const idleInterval = 500 * time.Millisecond
+const idleInterval = 250 * time.Millisecond
 
 // applier applies the transactions of a stream. Each becomes one commit, so that queues and consumers see
 // every state. An ordinary one is a batch, and many of them share an entry of the log.
 type applier struct {
 	*follower
-	stream   *stream
-	surveyed func(context.Context) (tables, error)
-	senders  map[uint32]*sender
-	known    atomic.Pointer[tables] // follower.tables, for the monitor
+	stream    *stream
+	senders   map[uint32]*sender
+	announced tables // the definitions of the current transaction that have yet to be applied
+
+	reconciled reconciled
+	checked    atomic.Pointer[look] // the last one whose differences have been followed
 
 	reached       pglogrepl.LSN // all commits before it have been read
 	applied       atomic.Uint64 // the same for those that are applied; it passes the stored position while the tables are idle
 	inTransaction bool
 	begun         *pglogrepl.BeginMessage
 	described     uint32    // the relation of the last message, if that has described one
-	stored        time.Time // when the position was last written
+	stored        time.Time // when a position without changes was last written
 
-	x       *feed.Transaction // nil while the transaction fits into a batch
-	until   pglogrepl.LSN     // if not 0, x belongs to a copy, and gets all commits before this position
-	pending []mutation.Mutation
-	bytes   int // of pending
-	changes int // of the transaction
+	x        *feed.Transaction // nil while the transaction fits into a batch
+	pending  []mutation.Mutation
+	bytes    int             // of pending
+	changes  int             // that the transaction has applied
+	received uint64          // of the transaction, whether or not it has applied them
+	touched  map[uint32]bool // the tables whose rows it has changed
 
 	series                  []*mutation.Batch // whole transactions that have yet to be written
 	seriesEnd               pglogrepl.LSN
 	seriesRows, seriesBytes int
 }
 
-func (f *follower) newApplier(ctx context.Context, surveyed func(context.Context) (tables, error)) (_ *applier, err error) {
+func (f *follower) newApplier(ctx context.Context) (_ *applier, err error) {
 	if err := f.checkSlot(ctx); err != nil {
 		return nil, err
 	}
-	a := &applier{follower: f, surveyed: surveyed, senders: map[uint32]*sender{}, reached: pglogrepl.LSN(f.position.Load())}
+	a := &applier{follower: f, senders: map[uint32]*sender{}, announced: tables{}, touched: map[uint32]bool{}, reached: pglogrepl.LSN(f.position.Load())}
 	a.applied.Store(f.position.Load())
-	a.known.Store(new(f.tables))
 	a.stream, err = f.openStream(ctx, f.Slot, &f.position)
 	return a, err
 }
 
 func (a *applier) close(ctx context.Context) {
-	if a.stream.close(); a.until == 0 {
-		a.x.Close(ctx)
-	}
+	a.stream.close()
+	a.x.Close(ctx)
 }
 
 // finish writes the whole transactions before an error, so that a copy or a stop begins after them.
@@ -96,20 +95,25 @@ func (a *applier) step(ctx context.Context) error {
 	case nil:
 		return a.keepalive(received.sent)
 	case *pglogrepl.BeginMessage:
-		if a.inTransaction, a.begun = true, m; a.until != 0 && m.FinalLSN >= a.until {
-			a.inTransaction, a.reached = false, a.until
-		}
+		a.inTransaction, a.begun, a.received = true, m, 0
+	case *pglogrepl.LogicalDecodingMessage:
+		return a.announce(ctx, m)
 	case *pglogrepl.RelationMessage:
 		a.senders[m.RelationID], a.described = &sender{RelationMessage: m}, m.RelationID
 	case *pglogrepl.InsertMessage:
-		return a.change(ctx, m.RelationID, rowChange{after: m.Tuple})
+		return a.change(ctx, m.RelationID, newChange(nil, m.Tuple, false, 0))
 	case *pglogrepl.UpdateMessage:
-		return a.change(ctx, m.RelationID, rowChange{before: m.OldTuple, after: m.NewTuple, updates: true, whole: m.OldTupleType == 'O'})
+		return a.change(ctx, m.RelationID, newChange(m.OldTuple, m.NewTuple, true, m.OldTupleType))
 	case *pglogrepl.DeleteMessage:
-		return a.change(ctx, m.RelationID, rowChange{before: m.OldTuple, whole: m.OldTupleType == 'O'})
+		return a.change(ctx, m.RelationID, newChange(m.OldTuple, nil, false, m.OldTupleType))
 	case *pglogrepl.TruncateMessage:
 		return a.truncate(ctx, m.RelationIDs)
 	case *pglogrepl.CommitMessage:
+		for _, t := range a.announced.sorted() {
+			if err := a.applyAnnounced(ctx, t.OID); err != nil {
+				return err
+			}
+		}
 		a.inTransaction, a.reached, a.described = false, m.TransactionEndLSN, 0
 		return a.commit(ctx)
 	}
@@ -122,13 +126,14 @@ func (a *applier) keepalive(sent pglogrepl.LSN) error {
 	if a.inTransaction {
 		return nil
 	}
-	if a.reached = max(a.reached, sent); a.until != 0 || len(a.series) > 0 { // a busy source sends one after most commits
+	if a.reached = max(a.reached, sent); len(a.series) > 0 { // a busy source sends one after most commits
 		return nil
 	}
 	a.applied.Store(uint64(a.reached))
 	if uint64(a.reached) == a.position.Load() || !clock.Elapsed(a.stored, a.Clock.Now(), idleInterval) {
 		return nil
 	}
+	a.stored = a.Clock.Now()
 	return a.addBatch()
 }
 
@@ -158,7 +163,7 @@ func (a *applier) evaluate(ctx context.Context) (err error) {
 		return err
 	})
 	a.pending, a.bytes = nil, 0
-	return explainRefusal(err)
+	return a.attributeTouched(err)
 }
 
 // catalog returns the definitions as the transaction has left them.
@@ -171,13 +176,14 @@ func (a *applier) catalog() *catalog.Catalog {
 
 func (a *applier) commit(ctx context.Context) error {
 	switch {
-	case a.until != 0:
-		return nil
 	case a.x == nil && len(a.pending) == 0: // a keepalive will follow
+		clear(a.touched)
 		return nil
 	case a.x == nil:
+		clear(a.touched)
 		return a.addBatch()
 	}
+	changed := a.marked != a.generation
 	err := a.evaluate(ctx)
 	if err == nil {
 		err = a.commitAt(ctx, a.x, a.reached)
@@ -185,24 +191,13 @@ func (a *applier) commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.Count(a.changes)
+	if a.Count(a.changes); changed {
+		a.reportState()
+	}
+	clear(a.touched)
 	a.applied.Store(uint64(a.reached))
 	a.x.Close(ctx)
 	a.x, a.changes = nil, 0
-	return nil
-}
-
-// commitAt commits a transaction together with a position.
-func (f *follower) commitAt(ctx context.Context, x *feed.Transaction, at pglogrepl.LSN) error {
-	m, err := f.advance(at)
-	if err != nil {
-		return err
-	}
-	x.Attach(m)
-	if err := x.Commit(ctx); err != nil {
-		return explainRefusal(err)
-	}
-	f.position.Store(uint64(at))
 	return nil
 }
 
@@ -233,24 +228,23 @@ func (a *applier) writeSeries(ctx context.Context) error {
 	}
 	series, rows := a.series, a.seriesRows
 	a.series, a.seriesRows, a.seriesBytes = nil, 0, 0
+	if err := a.copies.sync(); err != nil {
+		return err
+	}
 	if err := a.Writer.WriteSeries(ctx, series); err != nil {
-		return explainRefusal(err)
+		return a.attributeTouched(err)
 	}
 	a.position.Store(uint64(a.seriesEnd))
 	a.applied.Store(uint64(a.seriesEnd))
-	a.stored = a.Clock.Now()
 	a.Count(rows)
 	return nil
 }
 
-// explainRefusal adds the remedy to the error of changes that the tables have refused.
-func explainRefusal(err error) error {
-	if _, explained := errors.AsType[*rowError](err); explained {
-		return err
+// attributeTouched is attribute for an error that has ended the current transaction, which absorb must not continue.
+func (a *applier) attributeTouched(err error) error {
+	err = a.attribute(err)
+	if e, ok := errors.AsType[*tableError](err); ok {
+		a.touched[e.oid] = true
 	}
-	remedy := "remove the constraint and run ALTER SUBSCRIPTION ... ENABLE, or correct the source and run ALTER SUBSCRIPTION ... COPY"
-	if problem.Is(err, problem.KeyNotFound) {
-		remedy = copyHint
-	}
-	return connector.Explain(err, "cannot apply the changes of the source", remedy)
+	return err
 }

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -18,66 +16,80 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/service/connector"
+	"kalamlog.dev/kalam/service/connector/pgsource/spool"
 )
 
-// rowChange is an insertion, an update or a deletion.
-type rowChange struct {
-	before  *pglogrepl.TupleData // nil if an update has kept the key
-	after   *pglogrepl.TupleData // nil for a deletion
-	updates bool
-	whole   bool // before has all columns, and not only the key
-}
-
-func tupleOf(data *pglogrepl.TupleData) tuple {
-	if data == nil {
-		return nil
-	}
-	t := make(tuple, len(data.Columns))
-	for i, c := range data.Columns {
-		t[i] = field{text: c.Data, unchanged: c.DataType == pglogrepl.TupleDataTypeToast}
-	}
-	return t
-}
-
+// change applies a change to its table and adds it to its copy, as far as these exist.
 func (a *applier) change(ctx context.Context, oid uint32, c rowChange) error {
 	s := a.senders[oid]
 	if a.described != 0 && a.described != oid { // a partition is described after the table that stands for it
-		s.partition, s.resolved = a.described, false
+		s.partition, s.generation = a.described, 0
 	}
-	a.last, a.described = commitOf(a.begun), 0
-	for surveyed := false; ; {
-		v, err := a.converterOf(ctx, oid)
-		if v == nil || err != nil {
-			return err
-		}
-		if v.lacksLabel(c.after) {
-			if surveyed {
-				return a.needsCopy(v.table, "a new label of an enum was renamed")
-			}
-			s.resolved, s.doubted, surveyed = false, true, true
-			continue
-		}
-		all, err := a.convert(ctx, v, c)
-		if p := problem.As(err); p != nil && p.Code == problem.NotNull && p.Column != "" { // the source has dropped the constraint
-			if err = a.allowNull(ctx, v, p); err == nil {
-				continue
-			}
-		}
-		for i := 0; err == nil && i < len(all); i++ {
-			err = a.add(ctx, all[i])
-		}
-		a.changes++
+	a.last, a.described, c.xid = commitOf(a.begun), 0, a.begun.Xid
+	a.received++
+	if err := a.route(ctx, s); err != nil {
 		return err
 	}
+	if s.converter != nil && s.converter.labels.lackOneOf(c.after) {
+		s.generation, s.doubted = 0, true
+		if err := a.route(ctx, s); err != nil {
+			return err
+		}
+	}
+	if s.copy != nil && a.begun.FinalLSN >= s.copy.From {
+		if err := a.absorb(ctx, a.collect(s, c)); err != nil {
+			return err
+		}
+	}
+	v := s.converter
+	if v == nil || !a.tables[v.table.OID].isFollowed() {
+		return nil
+	}
+	if v.labels.lackOneOf(c.after) {
+		return a.absorb(ctx, needsCopy(v.table, "a new label of an enum was renamed"))
+	}
+	return a.absorb(ctx, blame(v.table, a.apply(ctx, v, c)))
+}
+
+func (a *applier) collect(s *sender, c rowChange) error {
+	if c.before, c.after = c.before.pick(s.places), c.after.pick(s.places); s.labels.lackOneOf(c.after) {
+		return a.copies.discard(s.copy)
+	}
+	return a.copies.add(s.copy, spool.Place{Commit: uint64(a.begun.FinalLSN), Number: a.received}, c)
+}
+
+// apply adds a change to the transaction. It updates v if it has to alter the table.
+func (a *applier) apply(ctx context.Context, v *converter, c rowChange) error {
+	all, err := a.convert(ctx, v, c)
+	if p := problem.As(err); p != nil && p.Code == problem.NotNull && p.Column != "" { // the source has dropped the constraint
+		if err := a.allowNull(ctx, v, p); err != nil {
+			return err
+		}
+		return a.apply(ctx, v, c)
+	} else if err != nil {
+		return err
+	}
+	a.touched[v.table.OID] = true
+	for i := 0; err == nil && i < len(all); i++ {
+		err = a.add(ctx, all[i])
+	}
+	a.changes++
+	return err
 }
 
 func (a *applier) allowNull(ctx context.Context, v *converter, cause *problem.Error) error {
 	if err := a.evaluate(ctx); err != nil {
 		return err
 	}
-	err := a.x.Exec(ctx, "ALTER TABLE "+nameOf(v.local)+" ALTER COLUMN "+sqlquote.Ident(cause.Column)+" DROP NOT NULL")
+	err := a.x.Try(ctx, "ALTER TABLE "+nameOf(v.local)+" ALTER COLUMN "+sqlquote.Ident(cause.Column)+" DROP NOT NULL")
 	if connector.IsFinal(err) || err == nil && a.catalog().TableByID(v.local.ID).Revision == v.local.Revision {
 		return cause
+	} else if err != nil {
+		return err
+	}
+	renewed, err := a.newConverter(a.catalog(), v.table, v.names)
+	if err == nil {
+		*v = *renewed
 	}
 	return err
 }
@@ -86,20 +98,13 @@ func nameOf(t *catalog.Table) string { return sqlquote.Qualified(t.Namespace, t.
 
 // convert returns the mutations of a change.
 func (a *applier) convert(ctx context.Context, v *converter, c rowChange) (all []mutation.Mutation, err error) {
-	before, after := tupleOf(c.before), tupleOf(c.after)
-	complete := true
-	for i := range after {
-		if after[i].unchanged && before != nil && before[i].text != nil {
-			after[i] = before[i]
-		}
-		complete = complete && !after[i].unchanged
-	}
+	before, after, complete := c.before, c.after, c.after.isComplete()
 	var removal, m mutation.Mutation
 	switch keyless := v.table.Key == nil; {
-	case keyless && (c.updates || after == nil) && !c.whole:
-		return nil, a.needsCopy(v.table, "it has received a key")
+	case c.lacksIdentity(v.table):
+		return nil, needsCopy(v.table, "the source has not said which row has changed")
 	case !complete && !c.updates:
-		return nil, a.needsCopy(v.table, "a row has entered its row filter without its large values")
+		return nil, needsCopy(v.table, "a row has entered its row filter without its large values")
 	case keyless && before != nil:
 		removal, err = a.removeEqual(ctx, v, before)
 	case before != nil:
@@ -146,7 +151,7 @@ func (a *applier) updatePartly(ctx context.Context, v *converter, before, after 
 	}
 	old, err := a.x.QueryRow(ctx, "SELECT "+joined(s.ColumnNames(), sqlquote.Ident)+" FROM "+nameOf(v.local)+" WHERE "+strings.Join(conditions, " AND "), key...)
 	if err == nil && old == nil {
-		err = a.needsCopy(v.table, "an updated row is missing")
+		err = needsCopy(v.table, "an updated row is missing")
 	}
 	if err = cmp.Or(err, v.load(after, false)); err != nil {
 		return m, err
@@ -169,42 +174,55 @@ func (a *applier) removeEqual(ctx context.Context, v *converter, values tuple) (
 	if err != nil {
 		return m, err
 	} else if found == nil { // its columns have changed since the row was stored
-		return m, a.needsCopy(v.table, "a changed row cannot be found by its values")
+		return m, needsCopy(v.table, "a changed row cannot be found by its values")
 	}
 	v.setHiddenKey(found[0])
 	return v.remove()
 }
 
-// truncate empties the tables all of whose relations are listed. The others are copied.
+// truncate empties the listed tables and partitions.
 func (a *applier) truncate(ctx context.Context, oids []uint32) error {
 	a.last, a.described = commitOf(a.begun), 0
-	var emptied []uint32
+	listed := map[uint32][]uint32{} // by table
 	for _, oid := range oids {
-		v, err := a.converterOf(ctx, oid)
-		switch {
-		case err != nil:
-			return err
-		case v == nil || slices.Contains(emptied, v.table.OID):
-		case slices.ContainsFunc(v.table.Senders, func(other uint32) bool { return !slices.Contains(oids, other) }):
-			return a.needsCopy(v.table, "a partition was truncated")
-		default:
-			emptied = append(emptied, v.table.OID)
-		}
-	}
-	if emptied == nil {
-		return nil
-	}
-	for _, oid := range emptied {
-		next := *a.tables[oid]
-		next.Truncated = strconv.FormatUint(uint64(a.begun.Xid), 10)
-		if err := a.replace(ctx, a.tables[oid], &next); err != nil {
+		s := a.senders[oid]
+		if err := a.route(ctx, s); err != nil {
 			return err
 		}
-	}
-	return explainRefusal(a.x.Replicate(ctx, func(emit func(mutation.Mutation) error) (err error) {
-		for i := 0; err == nil && i < len(emptied); i++ {
-			err = a.x.Removals(ctx, a.x.Catalog().TableByID(a.tables[emptied[i]].Local), emit)
+		if s.copy != nil && a.begun.FinalLSN >= s.copy.From {
+			if err := a.copies.discard(s.copy); err != nil {
+				return err
+			}
 		}
+		if v := s.converter; v != nil {
+			listed[v.table.OID] = append(listed[v.table.OID], oid)
+		}
+	}
+	for _, oid := range slices.Sorted(maps.Keys(listed)) {
+		if t := a.tables[oid]; t.isFollowed() {
+			if err := a.absorb(ctx, a.truncateTable(ctx, t, listed[oid])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (a *applier) truncateTable(ctx context.Context, t *table, listed []uint32) (err error) {
+	if err := a.evaluate(ctx); err != nil {
 		return err
-	}))
+	}
+	isKept := func(oid uint32) bool { return !slices.Contains(listed, oid) }
+	if slices.ContainsFunc(t.Senders, isKept) {
+		err = a.emptyPartitions(ctx, t, listed, nil)
+	} else {
+		a.touched[t.OID] = true
+		err = explainRefusal(t, a.x.Replicate(ctx, func(emit emitter) error { return a.x.Removals(ctx, a.x.Catalog().TableByID(t.Local), emit) }))
+	}
+	if err != nil {
+		return err
+	}
+	s := t.state
+	s.Truncated = formatOID(a.begun.Xid)
+	return a.put(a.x, t.with(s))
 }

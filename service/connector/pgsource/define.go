@@ -7,10 +7,15 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/service/connector"
 )
@@ -20,11 +25,14 @@ type Kind struct{}
 
 // Options implements connector.Kind.
 func (Kind) Options() []connector.Option {
-	return []connector.Option{{Name: "connection", Required: true, Secret: true}, {Name: "publication", Required: true}, {Name: "schema"}, {Name: "text_columns"}}
+	return []connector.Option{{Name: "connection", Required: true, Secret: true}, {Name: "publication", Required: true}, {Name: "schema"}, {Name: "text_columns"}, {Name: "enums"}}
 }
 
 // Define implements connector.Kind. The first run creates the slot, so that a failed statement leaves none.
 func (Kind) Define(ctx context.Context, c *connector.Change) error {
+	if err := checkEnums(ctx, c); err != nil {
+		return err
+	}
 	s, err := parseSettings(c.Connector)
 	if err != nil {
 		return err
@@ -38,9 +46,14 @@ func (Kind) Define(ctx context.Context, c *connector.Change) error {
 		return problem.New(problem.Unsupported, "the option schema cannot be changed").WithHint("move single tables with ALTER TABLE ... SET SCHEMA")
 	case c.Old.Copied && !c.Copied: // the slot belongs to the original
 		c.Slot, c.Restarts[0] = newSlotName(c.Name), c.Epoch
-	case c.Statement.Table.Name != "":
-		return requestCopy(c)
-	case c.Statement.Action == parse.RestartConnector, c.Changes("publication"):
+	case c.Statement.Action == parse.VerifyConnector:
+		if !c.Enabled {
+			return problem.New(problem.WrongState, "%s is paused", c.Object).WithHint("run ALTER SUBSCRIPTION ... ENABLE")
+		}
+		return cmp.Or(c.Writer.Require(ctx, feature.Conversions, "VERIFY"), request(c, c.Verifications))
+	case c.Statement.Action == parse.RestartConnector:
+		return request(c, c.Restarts)
+	case c.Changes("publication"):
 		c.Restarts[0] = c.Epoch
 	}
 	if !c.Changes("publication", "text_columns") {
@@ -50,7 +63,26 @@ func (Kind) Define(ctx context.Context, c *connector.Change) error {
 	return err
 }
 
-func requestCopy(c *connector.Change) error {
+// checkEnums gives the option enums its normal form. A new subscription has it unless it says otherwise.
+func checkEnums(ctx context.Context, c *connector.Change) error {
+	text, given := c.Options["enums"]
+	if !given && (c.Old != nil || !c.Writer.Has(feature.Conversions)) {
+		return nil
+	}
+	keeps, err := option.Boolean(parse.Option{Value: cmp.Or(text, "true")})
+	if err != nil {
+		return connector.InvalidOption("enums", "true or false")
+	}
+	c.Options["enums"] = strconv.FormatBool(keeps)
+	return c.Writer.Require(ctx, feature.Conversions, "the option enums")
+}
+
+// request records the epoch of the statement for its table, or under 0 for all tables.
+func request(c *connector.Change, epochs map[log.TableID]uint64) error {
+	if c.Statement.Table.Name == "" {
+		epochs[0] = c.Epoch
+		return nil
+	}
 	all := c.Materializer.Catalog()
 	t, err := c.Call.Table(all, c.Statement.Table, identity.Select)
 	if err != nil {
@@ -59,7 +91,7 @@ func requestCopy(c *connector.Change) error {
 	if o := all.Objects().Feeder(t.ID); o == nil || o.ID != c.ID {
 		return problem.New(problem.WrongState, "%s does not follow %s", t.QualifiedName(), c.Object)
 	}
-	c.Restarts[t.ID] = c.Epoch
+	epochs[t.ID] = c.Epoch
 	return nil
 }
 
@@ -75,14 +107,16 @@ func (s *settings) inspect(ctx context.Context, isNew bool) (tables, error) {
 			return nil, err
 		}
 	}
-	all, err := source.survey(ctx, nil)
+	found, err := (&surveyor{source: source}).survey(ctx)
 	if err != nil {
 		return nil, err
 	}
+	all := found.tables
 	for _, t := range all.sorted() {
-		if _, err := source.query(ctx, "%s LIMIT 0", t.selection()); hasState(err, insufficientPrivilege) {
+		_, err := source.try(ctx, "SELECT "+joined(t.sentNames(), sqlquote.Ident)+" FROM ONLY "+t.sourceName()+" LIMIT 0")
+		if hasState(err, insufficientPrivilege) {
 			return nil, connector.Stopf("cannot read table %s: %v", t, errors.Unwrap(err)).WithHint(readHint)
-		} else if err != nil {
+		} else if err != nil && !isPassing(err) {
 			return nil, err
 		}
 	}
@@ -115,7 +149,14 @@ func create(ctx context.Context, c *connector.Change, s *settings) error {
 			return err
 		}
 	}
-	if c.Uses = usesOf(all); len(all) == 0 {
+	hasText := func(t *table) bool {
+		return t.column(func(c column) bool { return c.hasTextType() || c.typeName == "varchar" }) != nil
+	}
+	if i := slices.IndexFunc(all.sorted(), hasText); i >= 0 && !all.sorted()[i].locale.ordersAlike() {
+		l := all.sorted()[i].locale
+		c.Warnf("all text columns sort by code point in Kalam, and by the locale %s in the source", cmp.Or(l.Name, l.Collate))
+	}
+	if c.Uses = usesOf(all, c.Writer.Has(feature.Conversions)); len(all) == 0 {
 		c.Warnf("the publications have no tables yet")
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -47,17 +48,20 @@ func (Kind) Drop(ctx context.Context, c *connector.Change) error {
 }
 
 // awaitSource waits until the subscription has all that the source has committed, which ends a move. That
-// includes the copies that its next survey will cause.
+// includes the copies that its next look will cause.
 func awaitSource(ctx context.Context, c *connector.Change, from *source) error {
-	var goal survey
+	end, err := from.settledEnd(ctx)
+	if err != nil {
+		return err
+	}
+	asked := slices.Max(slices.AppendSeq([]uint64{0}, maps.Values(c.Restarts)))
+	if c.Enabled {
+		asked = c.Old.Epoch
+	}
 	for began := c.Clock.Now(); clock.Sleep(ctx, 50*time.Millisecond); {
 		var at stored
 		var status connectordef.Status
-		if err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status)); err != nil {
-			return err
-		}
-		caughtUp, err := goal.pursue(ctx, c, from, &at)
-		if caughtUp || err != nil {
+		if err := cmp.Or(c.Read(c.PositionItem(), &at), c.Read(c.StatusItem(), &status)); err != nil || at.Complete >= end && at.Epoch >= asked {
 			return err
 		}
 		stopped := status.Epoch == c.Old.Epoch && status.State == connectordef.Stopped
@@ -67,37 +71,11 @@ func awaitSource(ctx context.Context, c *connector.Change, from *source) error {
 			return nil
 		case !c.Enabled || stopped:
 			return fmt.Errorf("%s does not run, so its tables may lack the latest changes of the source", c.Object)
+		case status.Epoch == c.Old.Epoch && status.State == connectordef.Degraded:
+			return fmt.Errorf("%s does not follow all tables: %s", c.Object, status.Error)
 		case clock.Elapsed(began, c.Clock.Now(), catchUpPatience):
 			return fmt.Errorf("%s has not caught up with its source within a minute: %s", c.Object, cmp.Or(status.Error, status.Detail, "see system.connectors"))
 		}
 	}
 	return ctx.Err()
-}
-
-// pursue reports whether a subscription at a position has reached the survey. It surveys the source in its
-// first call, and again if the subscription has passed the survey with other tables.
-func (s *survey) pursue(ctx context.Context, c *connector.Change, from *source, at *stored) (reached bool, _ error) {
-	all, left, err := loadTables(c.Materializer, c.Connector)
-	if err != nil {
-		return false, err
-	}
-	if s.tables == nil || at.LSN >= s.before && !s.isMet(c, all, left) {
-		if s.tables, err = from.survey(ctx, all); err == nil {
-			s.before, err = from.settledEnd(ctx)
-		}
-		clock.Sleep(ctx, lagInterval/2)
-		if err != nil {
-			return false, err
-		}
-	}
-	return at.LSN >= s.before && at.Epoch >= c.Restarts[0] && s.isMet(c, all, left), nil
-}
-
-// isMet reports whether the stored tables are those of the survey, and need no copy.
-func (s *survey) isMet(c *connector.Change, all tables, left []*table) bool {
-	return !all.regroups(s.tables, left) && !slices.ContainsFunc(all.sorted(), func(t *table) bool {
-		next := s.tables[t.OID]
-		next.state = t.state
-		return t.whyCopy(next) != "" || !t.equals(next) || t.Copied < c.Restarts[t.Local]
-	})
 }

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/connectordef"
 	"kalamlog.dev/kalam/query/feed"
@@ -19,51 +19,98 @@ import (
 
 const copyHint = "run ALTER SUBSCRIPTION ... COPY to copy all tables again"
 
-// errCopy ends the application of changes, because the tables have changed or follower.stale has grown.
-var errCopy = errors.New("pgsource: a table must be copied")
-
-// follower is one run of a subscription.
+// follower is one run of a subscription. It outlasts its streams, which start again at the stored position if a
+// table fails in the middle of a transaction.
 type follower struct {
 	*connector.Worker
 	*settings
-	source *source // for queries
+	surveyor *surveyor
+	copies   *copier
+	job      *job          // may be nil
+	poked    chan struct{} // asks the monitor for a look
 
-	position       atomic.Uint64 // the stored one: Kalam has exactly the commits before it
+	position       atomic.Uint64 // the stored one: the followed tables have exactly the commits before it
 	last           commit        // before the position that will be stored next
+	complete       pglogrepl.LSN // see stored
 	historyChecked bool          // once is enough for a run
-	tables         tables
-	left           []*table          // the released ones, which a table of their name can take again
-	stale          map[uint32]string // the tables that need a copy, with the reasons
-	serial         uint64            // see converter.hiddenKey
+	streamed       bool          // a stream has been open
+	serial         atomic.Uint64 // see converter.hiddenKey
+
+	tables     tables   // it is replaced as a whole
+	left       []*table // the released ones, which a table of their name can take again
+	generation uint64   // changes with tables and with the copies
+	marked     uint64   // the generation for which the Uses are stored
+
+	newer       map[uint32]recency // the tables that a look may show in an earlier state
+	refused     map[uint32]error   // the published tables that have none in Kalam
+	faultShapes map[uint32]string  // the shape of each stopped table since then
 }
 
 // Run implements connector.Kind.
 func (Kind) Run(ctx context.Context, w *connector.Worker) (err error) {
-	f := &follower{Worker: w, stale: map[uint32]string{}, serial: uint64(clock.Micros(w.Clock))}
-	if f.settings, err = parseSettings(w.Connector); err != nil {
+	f := &follower{Worker: w, poked: make(chan struct{}, 1), newer: map[uint32]recency{}, faultShapes: map[uint32]string{}}
+	f.serial.Store(uint64(clock.Micros(w.Clock)))
+	if f.settings, err = parseSettings(w.Connector); err == nil {
+		err = f.run(ctx)
+	}
+	if ctx.Err() == nil && (connector.IsFinal(err) || !f.streamed) {
+		f.markStopped(ctx)
+	}
+	return err
+}
+
+func (f *follower) run(ctx context.Context) error {
+	from, err := f.connect(ctx, false)
+	if err != nil {
 		return err
 	}
-	if f.source, err = f.connect(ctx, false); err != nil {
+	defer from.close(ctx)
+	f.surveyor = &surveyor{source: from, clock: f.Clock}
+	at, err := f.load()
+	if err != nil {
 		return err
 	}
-	defer f.source.close(ctx)
-	for copies := false; ; {
-		err := f.load()
-		if err == nil && (copies || len(f.stale) > 0 || f.position.Load() == 0) {
-			err = f.synchronize(ctx)
-			copies = err != nil
-		} else if err == nil {
-			err = f.follow(ctx)
-		}
-		if growth, ok := errors.AsType[*growthError](err); ok {
-			err = f.grow(ctx, growth)
-		}
-		if errors.Is(err, errCopy) {
-			copies = true
-		} else if err != nil {
+	if f.copies, err = f.openCopier(at); err != nil {
+		return err
+	}
+	defer f.copies.close()
+	defer func() { f.job.stop() }()
+	if err := f.heedStatements(ctx); err != nil {
+		return err
+	}
+	if at.LSN == 0 {
+		if err := f.createOwnSlot(ctx); err != nil {
 			return err
 		}
 	}
+	for {
+		if err := f.recover(ctx, f.follow(ctx)); err != nil {
+			return err
+		}
+	}
+}
+
+// recover prepares a new stream after one has ended, unless the cause concerns the whole subscription.
+func (f *follower) recover(ctx context.Context, cause error) error {
+	growth, grows := errors.AsType[*growthError](cause)
+	failure, ofTable := errors.AsType[*tableError](cause)
+	if !grows && !ofTable {
+		return cause
+	}
+	if err := f.Resume(ctx); err != nil {
+		return err
+	}
+	if _, err := f.load(); err != nil {
+		return err
+	}
+	if grows {
+		grown, err := f.Engine.Grow(ctx, growth.local, growth.cause) // no transaction may be open, because it would hold the table
+		if !connector.IsFinal(err) && (err != nil || grown.Schema().Version != growth.local.Schema().Version) {
+			return err
+		}
+		failure = &tableError{oid: growth.oid, fault: growth.final}
+	}
+	return f.transact(ctx, func(x *feed.Transaction) error { return f.setAside(x, failure) })
 }
 
 // stored is the stored position.
@@ -71,72 +118,148 @@ type stored struct {
 	LSN   pglogrepl.LSN `json:"lsn"`
 	Epoch uint64        `json:"epoch"` // of the definition that has stored it
 	Last  commit        `json:"last"`
+	// Complete is a position before which Kalam has all that the publications have, whether or not it was sent.
+	Complete pglogrepl.LSN `json:"complete,omitempty"`
+	Pending  bool          `json:"pending,omitempty"` // tables are being copied, and none is followed
+	Spool    string        `json:"spool,omitempty"`   // the ID of the one that has the changes before LSN of the copied tables
 }
 
-// load reads the stored state, and finds the tables that a statement has asked to copy.
-func (f *follower) load() (err error) {
-	var at stored
+// load reads the stored state.
+func (f *follower) load() (at stored, err error) {
 	if err := f.Read(f.PositionItem(), &at); err != nil {
-		return err
+		return at, err
 	}
 	if at.Epoch < f.Restarts[0] {
-		at.LSN = 0
+		at = stored{}
+	} else if at.Epoch < f.Epoch {
+		at.Complete = 0
 	}
 	f.position.Store(uint64(at.LSN))
-	f.last = at.Last
-	f.tables, f.left, err = loadTables(f.Materializer, f.Connector)
-	for oid, t := range f.tables {
-		differs := func(c column) bool { return c.AsText != f.wantsText(t, c.Name) }
-		if at.LSN == 0 || t.Copied < f.Restarts[t.Local] || t.column(differs) != nil {
-			f.stale[oid] = "a statement has requested it"
-		}
-	}
-	return err
+	f.last, f.complete = at.Last, at.Complete
+	all, left, err := loadTables(f.Materializer, f.Connector)
+	f.setTables(all)
+	f.left = left
+	return at, err
+}
+
+func (f *follower) setTables(all tables) {
+	f.tables = all
+	f.generation++
+	f.surveyor.known.Store(&all)
+}
+
+// put stores a table with the commit of x.
+func (f *follower) put(x *feed.Transaction, t *table) error {
+	f.adopt(t)
+	return f.definer(x).save(t)
+}
+
+func (f *follower) adopt(t *table) {
+	all := maps.Clone(f.tables)
+	all[t.OID] = t
+	f.setTables(all)
 }
 
 func (f *follower) advance(to pglogrepl.LSN) (mutation.Mutation, error) {
-	return f.Advance(stored{to, f.Epoch, f.last})
+	return f.Advance(stored{LSN: to, Epoch: f.Epoch, Last: f.last, Complete: f.complete, Pending: f.tables.arePending(), Spool: f.copies.spoolID()})
 }
 
-// grow gives a column more decimal places. No transaction may be open, because it would hold the table.
-func (f *follower) grow(ctx context.Context, e *growthError) error {
-	grown, err := f.Engine.Grow(ctx, e.table, e.cause)
-	if connector.IsFinal(err) || err == nil && grown.Schema().Version == e.table.Schema().Version {
-		return e.final
+// transact commits what change does, without moving the position.
+func (f *follower) transact(ctx context.Context, change func(*feed.Transaction) error) error {
+	x, err := f.Engine.BeginFeed(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	defer x.Close(ctx)
+	if err := change(x); err != nil {
+		return err
+	}
+	return f.commitAt(ctx, x, pglogrepl.LSN(f.position.Load()))
+}
+
+// commitAt commits a transaction together with a position.
+func (f *follower) commitAt(ctx context.Context, x *feed.Transaction, at pglogrepl.LSN) error {
+	if f.marked != f.generation {
+		if err := f.storeUses(ctx, x); err != nil {
+			return err
+		}
+	}
+	m, err := f.advance(at)
+	if err = cmp.Or(err, f.copies.sync()); err != nil {
+		return err
+	}
+	x.Attach(m)
+	if err := x.Commit(ctx); err != nil {
+		return f.attribute(err)
+	}
+	f.position.Store(uint64(at))
+	f.marked = f.generation
+	return nil
+}
+
+// createOwnSlot replaces the slot of the subscription, and stores its position.
+func (f *follower) createOwnSlot(ctx context.Context) error {
+	f.Enter(connectordef.Copying)
+	f.reportf("waiting for the open transactions of the source")
+	if err := f.surveyor.dropSlot(ctx, f.Slot); err != nil {
+		return err
+	}
+	sender, err := f.connect(ctx, true)
+	if err != nil {
+		return err
+	}
+	defer sender.close(ctx)
+	at, err := sender.createSlot(ctx, f.Slot, pglogrepl.CreateReplicationSlotOptions{SnapshotAction: "NOEXPORT_SNAPSHOT"})
+	if err != nil {
+		return err
+	}
+	f.last = commit{LSN: at}
+	f.position.Store(uint64(at))
+	return f.transact(ctx, func(*feed.Transaction) error { return nil })
 }
 
 // follow applies changes until an error occurs.
 func (f *follower) follow(ctx context.Context) error {
-	a, err := f.newApplier(ctx, func(ctx context.Context) (tables, error) { return f.source.survey(ctx, f.tables) })
+	if _, err := f.surveyor.look(ctx); err != nil {
+		return err
+	}
+	a, err := f.newApplier(ctx)
 	if err != nil {
 		return err
 	}
 	defer a.close(ctx)
-	f.Enter(connectordef.Running)
+	f.streamed = true
+	f.reportState()
 	m := f.startMonitor(ctx, a)
 	defer m.stop()
 	for {
 		if err := a.step(ctx); err != nil {
 			return cmp.Or(m.failure(), a.finish(ctx, err))
 		}
-		if err := a.reconcile(ctx, &m.survey); err != nil {
+		l := m.pending.Load()
+		if l == nil || a.inTransaction || a.reached < l.before {
+			continue
+		}
+		m.pending.Store(nil)
+		if err := a.reconcile(ctx, l); err != nil {
 			return a.finish(ctx, err)
 		}
 	}
+}
+
+func (f *follower) poke() {
+	select {
+	case f.poked <- struct{}{}:
+	default:
+	}
+}
+
+func (f *follower) reportf(format string, args ...any) {
+	f.Report(func(s *connectordef.Status) { s.Detail = fmt.Sprintf(format, args...) })
 }
 
 func (f *follower) definer(x *feed.Transaction) *definer {
 	return &definer{settings: f.settings, x: x, owner: f.Connector, warnf: func(format string, args ...any) {
 		f.Logger.Warn("a table differs from its source", "difference", fmt.Sprintf(format, args...))
 	}}
-}
-
-// usesOf returns the Uses of a subscription with some tables.
-func usesOf(all tables) (uses []catalog.Use) {
-	for _, t := range all.sorted() {
-		uses = append(uses, catalog.Use{Table: t.Local})
-	}
-	return uses
 }

@@ -19,11 +19,11 @@ func commitOf(m *pglogrepl.BeginMessage) commit { return commit{m.FinalLSN, m.Co
 
 // checkSlot takes over the slot, and checks that it has all commits after the position.
 func (f *follower) checkSlot(ctx context.Context) error {
-	slot, err := f.source.takeSlot(ctx, f.Slot)
+	slot, err := f.surveyor.takeSlot(ctx, f.Slot)
 	if err != nil {
 		return err
 	}
-	end, err := f.source.end(ctx)
+	end, err := f.surveyor.end(ctx)
 	switch at := pglogrepl.LSN(f.position.Load()); {
 	case err != nil:
 		return err
@@ -44,7 +44,7 @@ func (f *follower) checkSlot(ctx context.Context) error {
 		return err
 	}
 	f.historyChecked = true
-	_, err = f.source.takeSlot(ctx, f.Slot)
+	_, err = f.surveyor.takeSlot(ctx, f.Slot)
 	return err
 }
 

@@ -3,19 +3,22 @@ package pgsource
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/service/connector"
 )
 
 const definitionHint = "drop what prevents it, run ALTER SUBSCRIPTION ... ENABLE and create that again; or omit the table or column from the publication"
 
-// definer gives the tables in Kalam the definitions that they have in the source.
+// definer gives the tables in Kalam the definitions that they have in the source. It combines actions into few
+// statements, because each one stores the table with all of its versions.
 type definer struct {
 	*settings
 	x        *feed.Transaction
@@ -31,13 +34,28 @@ func (d *definer) save(t *table) error {
 	return err
 }
 
+// atomically undoes the statements of f if that fails with a final error.
+func (d *definer) atomically(ctx context.Context, f func() error) error {
+	before := d.x.Savepoint()
+	err := f()
+	if connector.IsFinal(err) {
+		if err := d.x.RollbackTo(ctx, before); err != nil {
+			return fmt.Errorf("undo a definition: %v", err) //nolint:errorlint // it must not count as final
+		}
+	}
+	return err
+}
+
 // hasKey reports whether a table stores its rows by the key of t.
 func hasKey(local *catalog.Table, t *table) bool {
 	if local.HasHiddenKey() {
 		return t.Key == nil
 	}
 	s, names := local.Schema(), t.keyNames()
-	return len(s.Key) == len(names) && !slices.ContainsFunc(s.Key, func(i int) bool { return !slices.Contains(names, s.Columns[i].Name) })
+	return len(s.Key) == len(names) && !slices.ContainsFunc(names, func(name string) bool {
+		place, ok := s.Column(localName(name))
+		return !ok || !s.IsKey(place)
+	})
 }
 
 // local returns the table in Kalam that follows t.
@@ -49,193 +67,244 @@ func local(c *catalog.Catalog, t *table) (*catalog.Table, error) {
 		WithHint("restore the key, and run ALTER SUBSCRIPTION ... COPY")
 }
 
-func (d *definer) nameOf(t *table) (string, error) {
-	found, err := local(d.x.Catalog(), t)
-	if err != nil {
-		return "", err
-	}
-	return sqlquote.Qualified(found.Namespace, found.Name), nil
-}
-
-// has reports whether the table that follows t has a column.
+// has reports whether the table that follows t has a column of the source.
 func (d *definer) has(t *table, name string) bool {
-	return slices.Contains(d.x.Catalog().TableByID(t.Local).Schema().ColumnNames(), name)
+	return slices.Contains(d.x.Catalog().TableByID(t.Local).Schema().ColumnNames(), localName(name))
 }
 
-// alter changes the table of old to the columns of next, which takes its place. If emptied is set, the
-// table has no rows, and can get any types and another key.
-func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) error {
-	next.Local = old.Local
-	name, err := d.nameOf(next)
-	if err != nil {
-		return err
+// typeOf returns the type in Kalam of a column, or the zero type if the table lacks it.
+func (d *definer) typeOf(t *table, c *column) datum.Type {
+	s := d.x.Catalog().TableByID(t.Local).Schema()
+	if place, ok := s.Column(localName(c.Name)); ok {
+		return s.Columns[place].Type
 	}
-	rekeys := !slices.Equal(old.Key, next.Key)
-	if rekeys && old.Key != nil {
-		err = d.rekey(ctx, next, name, "DROP CONSTRAINT "+sqlquote.Ident(d.x.Catalog().TableByID(next.Local).PrimaryKeyName()))
-	}
-	for _, action := range d.columnActions(old, next) {
-		if err == nil {
-			err = d.x.Exec(ctx, "ALTER TABLE "+name+" "+action)
-		}
-	}
-	for i := 0; err == nil && i < len(next.Columns); i++ {
-		err = d.alterColumn(ctx, name, next, old.columnNumbered(next.Columns[i].Number), &next.Columns[i], emptied)
-	}
-	if err == nil {
-		err = d.addColumns(ctx, old, next)
-	}
-	if err == nil && rekeys && next.Key != nil {
-		err = d.rekey(ctx, next, name, "ADD PRIMARY KEY ("+joined(next.keyNames(), sqlquote.Ident)+")")
-	}
-	if err == nil && !hasKey(d.x.Catalog().TableByID(next.Local), next) {
-		err = connector.Stopf("its rows cannot be stored by the new key")
-	}
-	if err != nil {
-		return connector.Explain(err, "cannot follow a change of the definition of "+next.String(), definitionHint)
-	}
-	return d.save(next)
+	return datum.Type{}
 }
 
-// rekey runs an action that can replace the table with one of another ID.
-func (d *definer) rekey(ctx context.Context, t *table, name, action string) error {
+// alterSQL returns the statement with some actions for the table that follows t.
+func (d *definer) alterSQL(t *table, actions ...string) string {
+	return "ALTER TABLE " + nameOf(d.x.Catalog().TableByID(t.Local)) + " " + strings.Join(actions, ", ")
+}
+
+// run runs some actions as one statement, which can replace the table with one of another ID.
+func (d *definer) run(ctx context.Context, t *table, actions ...string) error {
+	if len(actions) == 0 {
+		return nil
+	}
 	before := d.x.Catalog().TableByID(t.Local)
-	err := d.x.Exec(ctx, "ALTER TABLE "+name+" "+action)
+	err := d.x.Exec(ctx, d.alterSQL(t, actions...))
 	if err == nil {
 		t.Local = d.x.Catalog().TableNamed(before.Namespace, before.Name).ID
 	}
 	return err
 }
 
-// columnActions returns the actions of ALTER TABLE that drop and rename columns.
-func (d *definer) columnActions(old, next *table) []string {
-	var drops, parked, actions []string
+// alter changes the table of old to the columns of next, and can change next.Local. If emptied is set, the
+// table has no rows, and can get any types and another key.
+func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) error {
+	next.Local = old.Local
+	before, err := local(d.x.Catalog(), next)
+	if err != nil {
+		return err
+	}
+	readers := readersOf(d.x.Catalog(), before, old, next)
+	rekeys := !slices.Equal(old.Key, next.Key)
+	if rekeys && old.Key != nil {
+		err = d.run(ctx, next, "DROP CONSTRAINT "+sqlquote.Ident(before.PrimaryKeyName()))
+	}
+	if err == nil {
+		err = d.dropAndRename(ctx, old, next)
+	}
+	if err == nil {
+		err = d.alterColumns(ctx, old, next, emptied)
+	}
+	if err == nil {
+		err = d.addColumns(ctx, old, next)
+	}
+	if err == nil && rekeys && next.Key != nil {
+		err = d.run(ctx, next, "ADD PRIMARY KEY ("+joined(next.keyNames(), localIdent)+")")
+	}
+	if err == nil && !hasKey(d.x.Catalog().TableByID(next.Local), next) {
+		err = connector.Stopf("its rows cannot be stored by the new key")
+	}
+	hint := definitionHint
+	if readers != nil {
+		hint += "; the changed columns are read by " + strings.Join(readers, ", ")
+	}
+	return connector.Explain(err, "cannot follow a change of the definition of "+next.String(), hint)
+}
+
+// readersOf names the views, queues and policies that read a column which next has dropped or converted.
+func readersOf(c *catalog.Catalog, t *catalog.Table, old, next *table) (names []string) {
 	for _, was := range old.Columns {
-		c, name := next.columnNumbered(was.Number), sqlquote.Ident(was.Name)
+		if now := next.columnNumbered(was.Number); now != nil && now.Local == was.Local {
+			continue
+		}
+		for _, v := range c.Dependents() {
+			if use, ok := v.UseOf(t.QualifiedName()); ok && slices.Contains(use.Columns, localName(was.Name)) {
+				names = append(names, v.Noun()+" "+v.QualifiedName())
+			}
+		}
+		for _, p := range policy.Reading(c, t, localName(was.Name)) {
+			names = append(names, "policy "+p.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// dropAndRename follows the columns that next has lost or renamed.
+func (d *definer) dropAndRename(ctx context.Context, old, next *table) error {
+	var drops, parked, direct, late []string
+	for _, was := range old.Columns {
+		c, name := next.columnNumbered(was.Number), localIdent(was.Name)
 		switch {
 		case !d.has(next, was.Name):
-			continue
-		case c == nil || was.Generated != c.Generated || c.Generated && was.Formula != c.Formula:
+		case c == nil || was.Generated != c.Generated || c.Generated && (was.Formula != c.Formula || retypesInput(old, next, c)):
 			drops = slices.Insert(drops, 0, "DROP COLUMN "+name) // generated columns usually follow their inputs
-			continue
-		case c.Name != was.Name && old.columnNamed(c.Name) != nil: // columns may exchange their names
+		case c.Name == was.Name:
+		case old.columnNamed(c.Name) != nil: // its new name is not free yet
 			temporary := fmt.Sprint("kalam_renamed_", c.Number)
-			parked, name = append(parked, "RENAME COLUMN "+name+" TO "+temporary), temporary
-		}
-		if c.Name != was.Name {
-			actions = append(actions, "RENAME COLUMN "+name+" TO "+sqlquote.Ident(c.Name))
-		}
-	}
-	return slices.Concat(drops, parked, actions)
-}
-
-// alterColumn follows the type and the NOT NULL of a column of t. was may be nil.
-func (d *definer) alterColumn(ctx context.Context, name string, t *table, was, c *column, emptied bool) error {
-	if was == nil || c.Generated || was.Generated || !d.has(t, c.Name) {
-		return nil
-	}
-	alter := func(action string) error {
-		return d.x.Exec(ctx, "ALTER TABLE "+name+" ALTER COLUMN "+sqlquote.Ident(c.Name)+" "+action)
-	}
-	if was.NotNull && !c.NotNull {
-		if err := alter("DROP NOT NULL"); err != nil {
-			return err
-		}
-	}
-	retype := func() error {
-		if !emptied {
-			return alter("TYPE " + c.Local)
-		}
-		if err := alter("DROP DEFAULT"); err != nil {
-			return err
-		}
-		return alter("TYPE " + c.Local + " USING " + sqlquote.Ident(c.Name) + "::text::" + c.Local)
-	}
-	switch {
-	case was.Local == c.Local:
-		return nil
-	case isNumber(was.Local) && isNumber(c.Local): // among other types, a policy could get another meaning
-		return d.x.Retype(ctx, t.Local, c.Name, retype)
-	}
-	return retype()
-}
-
-// addColumns adds the columns that the table lacks, and follows the defaults that differ from those of
-// old, which may be nil.
-func (d *definer) addColumns(ctx context.Context, old, t *table) error {
-	name, err := d.nameOf(t)
-	for i := 0; err == nil && i < len(t.Columns); i++ {
-		c, was := &t.Columns[i], old.columnNumbered(t.Columns[i].Number)
-		add := "ALTER TABLE " + name + " ADD COLUMN " + sqlquote.Ident(c.Name) + " " + c.Local
-		switch {
-		case d.has(t, c.Name):
-			if was != nil && (was.Default != c.Default || was.Local != c.Local) {
-				d.copyDefault(ctx, name, t, c)
-			}
-		case c.Generated && was != nil && was.Formula == c.Formula && was.Generated: // it was omitted
-		case c.Collated:
-			d.warnf("the generated column %s of %s is omitted: it depends on a collation", c.Name, t)
-		case c.Generated:
-			if err := d.x.Try(ctx, add+" GENERATED ALWAYS AS ("+c.Default+") STORED"); err != nil {
-				d.warnf("the generated column %s of %s is omitted: %s", c.Name, t, messageOf(err))
-			}
-		case c.Missing != nil:
-			if err = d.x.Exec(ctx, add+" DEFAULT "+sqlquote.String(*c.Missing)); err == nil {
-				err = d.x.Exec(ctx, "ALTER TABLE "+name+" ALTER COLUMN "+sqlquote.Ident(c.Name)+" DROP DEFAULT")
-			}
-			d.copyDefault(ctx, name, t, c)
+			parked, late = append(parked, "RENAME COLUMN "+name+" TO "+temporary), append(late, "RENAME COLUMN "+temporary+" TO "+localIdent(c.Name))
 		default:
-			err = d.x.Exec(ctx, add)
-			d.copyDefault(ctx, name, t, c)
+			direct = append(direct, "RENAME COLUMN "+name+" TO "+localIdent(c.Name))
+		}
+	}
+	err := d.run(ctx, next, drops...)
+	for _, action := range slices.Concat(parked, direct, late) {
+		if err == nil {
+			err = d.run(ctx, next, action)
 		}
 	}
 	return err
 }
 
-// copyDefault gives a column the default that it has in the source, if Kalam can evaluate that. It
-// matters only after the subscription is dropped.
-func (d *definer) copyDefault(ctx context.Context, name string, t *table, c *column) {
-	if c.Generated || c.Default == "" && c.Sequence == nil && !d.hasDefault(t, c) {
-		return
-	}
-	var err error
-	column, action := sqlquote.Ident(c.Name), "DROP DEFAULT"
-	if c.Default != "" {
-		action = "SET DEFAULT " + c.Default
-	}
-	if q := c.Sequence; q != nil {
-		namespace := d.namespace(q.Schema)
-		create := fmt.Sprintf("CREATE SEQUENCE IF NOT EXISTS %s INCREMENT %d", sqlquote.Qualified(namespace, q.Name), q.Increment)
-		if q.Owned {
-			create += " OWNED BY " + name + "." + column
-		}
-		if err = d.provideSchema(ctx, namespace); err == nil {
-			err = d.x.Try(ctx, create)
-		}
-		if c.Default == "" || strings.HasPrefix(c.Default, "nextval(") {
-			action = "SET DEFAULT nextval(" + sqlquote.String(sqlquote.Qualified(namespace, q.Name)) + ")"
-		}
-	}
-	if strings.HasPrefix(c.Local, "text") && castLiteral.MatchString(c.Default) { // to a type that Kalam lacks
-		action = "SET DEFAULT " + castLiteral.FindStringSubmatch(c.Default)[1]
-	}
-	if err == nil {
-		err = d.x.Try(ctx, "ALTER TABLE "+name+" ALTER COLUMN "+column+" "+action)
-	}
-	if err != nil {
-		d.warnf("the default of column %s of %s is omitted: %s", c.Name, t, messageOf(err))
-	}
+// retypesInput reports whether an input of a generated column gets another type in Kalam.
+func retypesInput(old, next *table, c *column) bool {
+	return c.attribute != nil && slices.ContainsFunc(c.attribute.Inputs, func(number int) bool {
+		was, now := old.columnNumbered(number), next.columnNumbered(number)
+		return was != nil && (now == nil || was.Local != now.Local)
+	})
 }
 
-var castLiteral = regexp.MustCompile(`^('(?:[^']|'')*')::[\w." \[\]]+$`)
-
-func (d *definer) hasDefault(t *table, c *column) bool {
-	local := d.x.Catalog().TableByID(t.Local)
-	if local == nil { // it is being created
-		return false
+// alterColumns follows the types and the NOT NULL of the columns that t has kept.
+func (d *definer) alterColumns(ctx context.Context, old, t *table, emptied bool) error {
+	var nullable []string
+	for i := range t.Columns {
+		c, was := &t.Columns[i], old.columnNumbered(t.Columns[i].Number)
+		if was == nil || c.Generated || was.Generated || !d.has(t, c.Name) {
+			continue
+		}
+		if was.NotNull && !c.NotNull {
+			nullable = append(nullable, "ALTER COLUMN "+localIdent(c.Name)+" DROP NOT NULL")
+		}
+		if err := d.retype(ctx, t, was, c, emptied); err != nil {
+			return err
+		}
 	}
-	i, ok := local.Schema().Column(c.Name)
-	return ok && local.Schema().Columns[i].Default != nil
+	return d.run(ctx, t, nullable...)
+}
+
+// retype follows the type of a column. In an emptied table, it replaces a column that cannot be converted.
+func (d *definer) retype(ctx context.Context, t *table, was, c *column, emptied bool) error {
+	current := d.typeOf(t, c)
+	if d.keepsType(was, c, current) {
+		return nil
+	}
+	to, err := d.localTypeOf(ctx, c, current.BaseEnum())
+	if err != nil {
+		return err
+	}
+	name := localIdent(c.Name)
+	convert := func() error {
+		if !emptied {
+			return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to)
+		}
+		if err := d.run(ctx, t, "ALTER COLUMN "+name+" DROP DEFAULT"); err != nil {
+			return err
+		}
+		return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to+" USING "+name+"::text::"+to)
+	}
+	if isNumber(was.Local) && isNumber(c.Local) { // among other types, a policy could get another meaning
+		return d.x.Retype(ctx, t.Local, localName(c.Name), convert)
+	}
+	err = d.atomically(ctx, convert)
+	if emptied && connector.IsFinal(err) && !problem.Is(err, problem.DependentObjects) && d.run(ctx, t, "DROP COLUMN "+name) == nil {
+		return nil
+	}
+	return err
+}
+
+// keepsType reports whether a column can keep the type that it has in Kalam.
+func (d *definer) keepsType(was, c *column, current datum.Type) bool {
+	if own := current.BaseEnum(); own != nil && strings.HasPrefix(c.Local, enumPrefix) {
+		return c.Enum.fits(own) && strings.HasSuffix(was.Local, "[]") == strings.HasSuffix(c.Local, "[]")
+	}
+	return was.Local == c.Local
+}
+
+// addColumns adds the columns that the table lacks, and follows the labels and the defaults that differ from those
+// of old, which may be nil.
+func (d *definer) addColumns(ctx context.Context, old, t *table) error {
+	if err := d.followLabels(ctx, t); err != nil {
+		return err
+	}
+	var adds []string
+	var generated, defaulted []*column
+	for i := range t.Columns {
+		c, was := &t.Columns[i], old.columnNumbered(t.Columns[i].Number)
+		switch has := d.has(t, c.Name); {
+		case c.Generated && !has && (was == nil || !was.Generated || was.Formula != c.Formula || retypesInput(old, t, c)):
+			generated = append(generated, c)
+		case c.Generated:
+		case !has:
+			add, err := d.definitionOf(ctx, c)
+			if err != nil {
+				return err
+			} else if c.Missing != nil {
+				add += " DEFAULT " + sqlquote.String(*c.Missing)
+			}
+			adds, defaulted = append(adds, "ADD COLUMN "+add), append(defaulted, c)
+		case was != nil && (was.Default != c.Default || was.Local != c.Local):
+			defaulted = append(defaulted, c)
+		}
+	}
+	if err := d.run(ctx, t, adds...); err != nil {
+		return err
+	}
+	for _, c := range generated {
+		if err := d.addGenerated(ctx, t, c); err != nil {
+			return err
+		}
+	}
+	d.warnOfDifferences(old, t)
+	return d.copyDefaults(ctx, t, defaulted)
+}
+
+// definitionOf returns the name and the type of a new column.
+func (d *definer) definitionOf(ctx context.Context, c *column) (string, error) {
+	to, err := d.localTypeOf(ctx, c, nil)
+	return localIdent(c.Name) + " " + to, err
+}
+
+// addGenerated adds a generated column, or warns that its values could differ.
+func (d *definer) addGenerated(ctx context.Context, t *table, c *column) error {
+	why := t.whyUnlikeValues(c, func(input *column) datum.Type { return d.typeOf(t, input) })
+	if why == "" {
+		err := d.atomically(ctx, func() error {
+			add, err := d.definitionOf(ctx, c)
+			if err != nil {
+				return err
+			}
+			return d.run(ctx, t, "ADD COLUMN "+add+" GENERATED ALWAYS AS ("+d.localExpression(t, c.Default)+") STORED")
+		})
+		if !connector.IsFinal(err) {
+			return err
+		}
+		why = messageOf(err)
+	}
+	d.warnf("the generated column %s of %s is omitted: %s", c.Name, t, why)
+	return nil
 }
 
 func messageOf(err error) string {

@@ -1,7 +1,6 @@
 package pgsource
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -15,24 +14,17 @@ import (
 	"kalamlog.dev/kalam/service/connector"
 )
 
+// The pause between two looks is lookShare times their cost, within these limits. A poke shortens it to pokeInterval.
 const (
-	lagInterval    = 500 * time.Millisecond
-	surveyInterval = 2 * time.Second
-	surveyShare    = 50 // surveys take at most the inverse of this of the time
+	lookInterval     = 500 * time.Millisecond
+	longestLookPause = 3 * time.Second
+	lookShare        = 20
+	pokeInterval     = 50 * time.Millisecond
 )
-
-// survey is what the publications had at some time before a position.
-type survey struct {
-	tables   tables
-	before   pglogrepl.LSN
-	basedOn  tables // the followed tables when it began
-	regroups bool   // tables must be provided or released, and a snapshot can be had at once
-}
 
 // monitor measures the lag, and looks for the changes of the source that its WAL does not announce.
 type monitor struct {
-	survey  atomic.Pointer[survey] // the applier clears it when it has reached the position
-	awaited uint64                 // a regrouping waits for the transactions of the source before this one
+	pending atomic.Pointer[look] // the applier clears it when it has passed its position
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -76,67 +68,45 @@ func (m *monitor) run(ctx context.Context, a *applier) (err error) {
 	// The other goroutine needs the connection afterwards, and a canceled query would close it.
 	lasting, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, end) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, end) })()
 	var ahead []sample
-	var surveyed time.Time
-	for pause := time.Duration(0); ; {
-		var s *survey
-		if began := a.Clock.Now(); m.survey.Load() == nil && clock.Elapsed(surveyed, began, pause) {
-			if s, err = m.look(lasting, a); err != nil {
-				return err
-			}
-			surveyed = a.Clock.Now()
-			pause = max(surveyInterval, surveyShare*clock.Between(began, surveyed))
-		}
-		end, err := a.source.end(lasting)
+	for {
+		l, err := a.surveyor.look(lasting)
 		if err != nil {
 			return err
 		}
-		if s != nil {
-			s.before = end
-			m.survey.Store(s)
+		if m.pending.CompareAndSwap(nil, l) {
+			_ = a.stream.reply(true) // its keepalive wakes the applier, and the stream reports a failure
 		}
-		if len(ahead) == 0 || ahead[len(ahead)-1].end < end {
-			ahead = append(ahead, sample{end, a.Clock.Now()})
+		if len(ahead) == 0 || ahead[len(ahead)-1].end < l.after {
+			ahead = append(ahead, sample{l.after, a.Clock.Now()})
 		}
-		if !clock.Sleep(ctx, lagInterval) {
+		pause, cancel := context.WithTimeout(ctx, min(max(lookInterval, lookShare*l.cost), longestLookPause))
+		clock.Sleep(pause, pokeInterval)
+		select {
+		case <-a.poked:
+		case <-pause.Done():
+		}
+		if cancel(); ctx.Err() != nil {
 			return nil
 		}
-		ahead = a.reportLag(ahead)
+		ahead = a.reportLag(ahead, l)
 	}
 }
 
-// look surveys the source. The followed tables continue while a new one cannot be copied yet.
-func (m *monitor) look(ctx context.Context, a *applier) (s *survey, err error) {
-	s = &survey{basedOn: *a.known.Load()}
-	if s.tables, err = a.source.survey(ctx, s.basedOn); err != nil {
-		return nil, err
-	}
-	if unreadable := s.tables.omitUnreadable(s.basedOn); unreadable != nil {
-		a.NoteError(unreadable)
-	} else {
-		a.Enter(connectordef.Running)
-	}
-	if !s.basedOn.regroups(s.tables, a.left) {
-		m.awaited = 0
-		return s, nil
-	}
-	oldest, next, err := a.source.transactions(ctx)
-	m.awaited = cmp.Or(m.awaited, next)
-	if s.regroups = oldest >= m.awaited; !s.regroups {
-		a.reportf("the publications have other tables, which wait for the open transactions of the source")
-	}
-	return s, err
-}
-
-// reportLag compares the applied position with earlier ends of the source, and returns those that it has
-// not reached. It needs no agreement of the clocks.
-func (a *applier) reportLag(ahead []sample) []sample {
+// reportLag compares the applied position with earlier ends of the source, and returns those that it has not
+// reached. It needs no agreement of the clocks. A change of the catalog is lag until it has been compared.
+func (a *applier) reportLag(ahead []sample, latest *look) []sample {
 	applied := pglogrepl.LSN(a.applied.Load())
+	if checked := a.checked.Load(); checked == nil {
+		return ahead
+	} else if checked.survey != latest.survey && checked.serial < latest.serial {
+		applied = min(applied, checked.after)
+	}
 	ahead = slices.DeleteFunc(ahead, func(s sample) bool { return s.end <= applied })
 	a.Report(func(s *connectordef.Status) {
 		if s.Measured, s.Lag, s.LagSeconds = true, 0, 0; len(ahead) > 0 {
-			s.Lag, s.LagSeconds = int64(ahead[len(ahead)-1].end-applied), clock.Between(ahead[0].at, a.Clock.Now()).Round(lagInterval/5).Seconds()
+			s.Lag, s.LagSeconds = int64(ahead[len(ahead)-1].end-applied), clock.Between(ahead[0].at, a.Clock.Now()).Round(lookInterval/5).Seconds()
 		}
 	})
 	return ahead

@@ -22,11 +22,13 @@ const existingHint = "drop or rename it, or choose another schema with the optio
 // provide creates the table for t, or takes over an empty one of its name. It sets t.state.
 func (d *definer) provide(ctx context.Context, t *table) (err error) {
 	namespace := d.namespace(t.Schema)
-	t.Origin = t.sourceName()
-	if existing := d.x.Catalog().TableNamed(namespace, t.Name); existing != nil {
+	t.Origin, t.Provided = t.sourceName(), d.owner.Epoch
+	if slices.ContainsFunc(t.published, func(r *relation) bool { return r.conflicts }) {
+		err = connector.Stopf("the publications have different column lists for it").WithHint("give all of them the same list")
+	} else if existing := d.x.Catalog().TableNamed(namespace, t.Name); existing != nil {
 		t.Local, err = existing.ID, d.checkExisting(ctx, existing, t)
-	} else if err = d.create(ctx, namespace, t); err == nil {
-		t.Local = d.x.Catalog().TableNamed(namespace, t.Name).ID
+	} else {
+		err = d.create(ctx, namespace, t)
 	}
 	if err == nil {
 		err = d.addColumns(ctx, nil, t)
@@ -36,43 +38,48 @@ func (d *definer) provide(ctx context.Context, t *table) (err error) {
 		if hint == "" && d.attended {
 			hint = "omit the table or column from the publication"
 		} else if hint == existingHint && !d.attended {
-			hint = "drop or rename it, and run ALTER SUBSCRIPTION ... ENABLE"
+			hint = "drop or rename it"
 		}
 		return connector.Explain(err, "cannot follow table "+t.String(), cmp.Or(hint, definitionHint))
 	}
-	if t.Key == nil && t.root.Identity != "f" && t.root.Key == nil {
+	if t.Unidentified != "" {
+		d.warnf("the source does not say which row of %s it has changed, so each update or deletion copies the table; %s", t, t.Unidentified)
+	} else if t.Key == nil && slices.ContainsFunc(t.leaves, func(r *relation) bool { return r.Identity != "f" }) {
 		d.warnf("%s has no replica identity, so the source rejects its updates and deletions; give it a primary key or REPLICA IDENTITY FULL", t)
 	}
-	if slices.ContainsFunc(t.published, func(r *relation) bool { return !r.Complete }) {
+	if slices.ContainsFunc(t.published, func(r *relation) bool { return !r.complete }) {
 		d.warnf("%s will differ from its source, because the option publish omits some of its changes", t)
 	}
 	return nil
 }
 
 func (d *definer) create(ctx context.Context, namespace string, t *table) error {
-	var parts []string
-	for _, c := range t.Columns {
-		if c.Generated {
-			continue
-		}
-		if parts = append(parts, sqlquote.Ident(c.Name)+" "+c.Local); c.NotNull {
-			parts[len(parts)-1] += " NOT NULL"
-		}
-	}
-	if t.Key != nil {
-		parts = append(parts, "PRIMARY KEY ("+joined(t.keyNames(), sqlquote.Ident)+")")
-	}
 	if err := d.provideSchema(ctx, namespace); err != nil {
 		return err
 	}
-	name := sqlquote.Qualified(namespace, t.Name)
-	if err := d.x.Exec(ctx, "CREATE TABLE "+name+" ("+strings.Join(parts, ", ")+")"); err != nil {
+	var parts []string
+	var columns []*column
+	for i := range t.Columns {
+		c := &t.Columns[i]
+		if c.Generated {
+			continue
+		}
+		part, err := d.definitionOf(ctx, c)
+		if err != nil {
+			return err
+		} else if c.NotNull {
+			part += " NOT NULL"
+		}
+		parts, columns = append(parts, part), append(columns, c)
+	}
+	if t.Key != nil {
+		parts = append(parts, "PRIMARY KEY ("+joined(t.keyNames(), localIdent)+")")
+	}
+	if err := d.x.Exec(ctx, "CREATE TABLE "+sqlquote.Qualified(namespace, t.Name)+" ("+strings.Join(parts, ", ")+")"); err != nil {
 		return err
 	}
-	for i := range t.Columns {
-		d.copyDefault(ctx, name, t, &t.Columns[i])
-	}
-	return nil
+	t.Local = d.x.Catalog().TableNamed(namespace, t.Name).ID
+	return d.copyDefaults(ctx, t, columns)
 }
 
 func (d *definer) provideSchema(ctx context.Context, namespace string) error {
@@ -99,7 +106,7 @@ func (d *definer) checkExisting(ctx context.Context, local *catalog.Table, t *ta
 	}
 	if owner := c.OwnerOf(local.Object()); !isAdministrator(c, owner) {
 		if !d.attended { // anybody who can create a table could get the rows of a future one
-			return refuse("belongs to " + owner).WithHint("drop it, or make an administrator its owner and check its privileges; then run ALTER SUBSCRIPTION ... ENABLE")
+			return refuse("belongs to " + owner).WithHint("drop it, or make an administrator its owner and check its privileges")
 		}
 		d.warnf("the existing table %s belongs to %s, who can read its rows", local.QualifiedName(), owner)
 	}
@@ -112,7 +119,7 @@ func (d *definer) checkExisting(ctx context.Context, local *catalog.Table, t *ta
 // checkTypes warns of the columns of an existing table that may round values. Those of its key must not.
 func (d *definer) checkTypes(local *catalog.Table, t *table) error {
 	for _, c := range t.Columns {
-		place, ok := local.Schema().Column(c.Name)
+		place, ok := local.Schema().Column(localName(c.Name))
 		if !ok || !mayRound(local.Schema().Columns[place].Type, c) {
 			continue
 		}
@@ -132,7 +139,7 @@ func mayRound(own datum.Type, c column) bool {
 		t = t.Element()
 		name = t.Spell(t.Modifier()) + "[]"
 	}
-	if t.Held.Kind.IsInteger() || strings.HasPrefix(c.Local, "text") { // the input of an integer has no fraction
+	if t.Held.Kind.IsInteger() || strings.HasPrefix(c.Local, "text") || c.Enum != nil { // the input of an integer has no fraction
 		return false
 	}
 	return name != c.Local && !strings.HasPrefix(name, "numeric[") && name != "numeric" && t.Held.Kind != datum.Text

@@ -1,51 +1,39 @@
 package pgsource
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
-	"github.com/jackc/pglogrepl"
-
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/service/connector"
 )
 
-// regroup provides the tables that the publications have gained, and releases those that they have lost.
-// It has a transaction of its own, so that other definitions need not wait for the copy.
-func (f *follower) regroup(ctx context.Context, next tables) error {
-	x, err := f.Engine.BeginFeed(ctx)
+// regroup provides the tables that the publications have gained, and releases those that they have lost. surveyed has nil
+// for those that the look does not show yet. It reports false if it has to wait for a job.
+func (a *applier) regroup(ctx context.Context, surveyed tables) (done bool, _ error) {
+	next := a.regroupable(surveyed)
+	c := a.Materializer.Catalog()
+	if !a.tables.regroups(next, a.left) && !slices.ContainsFunc(a.tables.sorted(), func(t *table) bool { return c.TableByID(t.Local) == nil }) {
+		return true, nil
+	}
+	prints, err := a.fingerprints(ctx, c)
 	if err != nil {
-		return err
+		return false, err
 	}
-	defer x.Close(ctx)
-	prints, err := f.fingerprints(ctx, x.Catalog())
-	if err != nil {
-		return err
-	}
-	followed, left := tables{}, slices.DeleteFunc(slices.Clone(f.left), func(t *table) bool { return prints[t] != t.Left })
-	for oid, t := range f.tables {
-		if prints[t] != "" {
-			followed[oid] = t
-		}
-	}
-	if len(followed) == len(f.tables) && len(left) == len(f.left) && !followed.regroups(next, left) {
-		return nil
-	}
+	followed, left := maps.Clone(a.tables), slices.DeleteFunc(slices.Clone(a.left), func(t *table) bool { return prints[t] != t.Left })
+	maps.DeleteFunc(followed, func(_ uint32, t *table) bool { return prints[t] == "" })
 	all := followed.inherit(next, left)
-	for _, t := range next.sorted() {
-		if all[t.OID] != nil {
-			continue
-		}
-		added := *t
-		if err := f.definer(x).provide(ctx, &added); err != nil {
-			return err
-		}
-		if err := all.add(&added); err != nil {
-			return err
-		}
+	if slices.ContainsFunc(a.tables.sorted(), func(t *table) bool { return a.job.uses(t.OID) && all[t.OID] != t }) {
+		return false, nil
+	}
+	if err := cmp.Or(a.evaluate(ctx), a.provideMissing(ctx, all, next)); err != nil {
+		return false, err
 	}
 	var released []*table
 	for _, t := range slices.Concat(followed.sorted(), left) {
@@ -54,10 +42,69 @@ func (f *follower) regroup(ctx context.Context, next tables) error {
 			gone.Left, released = prints[t], append(released, &gone)
 		}
 	}
-	if err := f.storeTables(ctx, x, all, released); err != nil {
-		return err
+	if err := cmp.Or(a.abandonDropped(ctx, released), a.storeTables(all, released)); err != nil {
+		return false, err
 	}
-	f.tables, f.left = all, released
+	return true, a.commit(ctx)
+}
+
+// regroupable returns the tables that regroup is to have. It keeps those of which a look is too old as they are, and omits
+// the new ones that cannot be copied.
+func (a *applier) regroupable(surveyed tables) tables {
+	next := tables{}
+	a.refused = map[uint32]error{}
+	for oid, t := range surveyed {
+		switch own := a.tables[oid]; {
+		case t == nil && own != nil:
+			next[oid] = own.with(own.state)
+			next[oid].unseen = true
+		case t == nil:
+		case own == nil && !t.root.Readable:
+			a.refused[oid] = connector.WithHint(fmt.Errorf("cannot read the new table %s", t), readHint)
+		default:
+			next[oid] = t
+		}
+	}
+	return next
+}
+
+// provideMissing adds the tables of next that all lacks, as far as Kalam can have them.
+func (a *applier) provideMissing(ctx context.Context, all, next tables) error {
+	d := a.definer(a.x)
+	for _, t := range next.sorted() {
+		if all[t.OID] != nil || t.unseen {
+			continue
+		}
+		added := t.with(state{})
+		err := d.atomically(ctx, func() error {
+			if err := d.provide(ctx, added); err != nil {
+				return err
+			}
+			return all.add(added)
+		})
+		if connector.IsFinal(err) {
+			a.refused[t.OID] = err
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// abandonDropped marks those of the newly released tables that no longer exist in the source.
+func (a *applier) abandonDropped(ctx context.Context, released []*table) error {
+	for _, t := range released {
+		if own := a.tables[t.OID]; own == nil || own.Local != t.Local {
+			continue
+		}
+		rows, err := a.surveyor.query(ctx, "SELECT FROM pg_class WHERE oid = %d", t.OID)
+		if err == nil && len(rows) == 0 {
+			err = a.setAbandoned(ctx, a.x, t.Local, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -70,6 +117,10 @@ func (f *follower) fingerprints(ctx context.Context, c *catalog.Catalog) (map[*t
 		if local == nil || feeder != nil && feeder.ID != f.ID {
 			continue
 		}
+		if t.Left == "" && f.job.uses(t.OID) { // it cannot be released now
+			prints[t] = "busy"
+			continue
+		}
 		v, err := f.Materializer.WholeView(ctx, t.Local)
 		if err != nil {
 			return nil, err
@@ -78,9 +129,18 @@ func (f *follower) fingerprints(ctx context.Context, c *catalog.Catalog) (map[*t
 		if v.Close(); err != nil {
 			return nil, err
 		}
-		prints[t] = fmt.Sprint(local.Schema().Version, ends)
+		prints[t] = fingerprintOf(uint64(local.Schema().Version), ends)
 	}
 	return prints, nil
+}
+
+// fingerprintOf returns a text that is stored, so its form must not change.
+func fingerprintOf(version uint64, ends []log.Offset) string {
+	texts := make([]string, len(ends))
+	for i, end := range ends {
+		texts[i] = strconv.FormatInt(int64(end), 10)
+	}
+	return strconv.FormatUint(version, 10) + " [" + strings.Join(texts, " ") + "]"
 }
 
 // inherit returns those of next that continue with a table of all or of left.
@@ -101,7 +161,8 @@ func (all tables) inherit(next tables, left []*table) tables {
 
 // renumbered returns t as an uncopied, earlier definition of next, in which columns correspond by name.
 func (t *table) renumbered(next *table) *table {
-	old := &table{OID: next.OID, Schema: next.Schema, Name: next.Name, state: state{Local: t.Local, Origin: next.sourceName()}}
+	old := &table{OID: next.OID, Schema: next.Schema, Name: next.Name, state: state{Origin: next.sourceName(), Provided: t.Provided}}
+	old.Local, old.Stale = t.Local, "another table of the source has taken its name"
 	for i, c := range t.Columns {
 		c.Number = -1 - i
 		if same := next.columnNamed(c.Name); same != nil {
@@ -117,36 +178,33 @@ func (t *table) renumbered(next *table) *table {
 	return old
 }
 
-// storeTables commits x with other followed and released tables.
-func (f *follower) storeTables(ctx context.Context, x *feed.Transaction, all tables, left []*table) error {
+// storeTables gives the current transaction other followed and released tables.
+func (a *applier) storeTables(all tables, left []*table) error {
 	stored := slices.Concat(all.sorted(), left)
-	for _, t := range slices.Concat(f.tables.sorted(), f.left) {
-		item := itemOf(f.Connector, t)
-		if !slices.ContainsFunc(stored, func(other *table) bool { return itemOf(f.Connector, other) == item }) {
-			m, _ := item.Remove(x.Catalog()) // the key was stored
-			x.Attach(m)
+	for _, t := range slices.Concat(a.tables.sorted(), a.left) {
+		item := itemOf(a.Connector, t)
+		if !slices.ContainsFunc(stored, func(other *table) bool { return itemOf(a.Connector, other) == item }) {
+			m, _ := item.Remove(a.x.Catalog()) // the key was stored
+			a.x.Attach(m)
 		}
 	}
+	changed := len(all) != len(a.tables) || len(left) != len(a.left)
 	for _, t := range stored {
-		if t == f.tables[t.OID] {
+		if t == a.tables[t.OID] || slices.ContainsFunc(a.left, t.equals) {
 			continue
 		}
-		if err := f.definer(x).save(t); err != nil {
+		if changed = true; a.copies.byOID[t.OID] != nil && t.Left == "" { // it may have been stored in another table
+			if err := a.copies.discard(a.copies.byOID[t.OID]); err != nil {
+				return err
+			}
+		}
+		if err := a.definer(a.x).save(t); err != nil {
 			return err
 		}
 	}
-	if err := x.Edit(ctx, func(d *ddl.Editor) error { return f.setUses(d, usesOf(all)) }); err != nil {
-		return err
+	if changed {
+		a.left = left
+		a.setTables(all)
 	}
-	return f.commitAt(ctx, x, pglogrepl.LSN(f.position.Load()))
-}
-
-func (f *follower) setUses(d *ddl.Editor, uses []catalog.Use) error {
-	stored := d.Catalog.Objects().ByID(f.ID)
-	if stored == nil {
-		return errors.New("the subscription was dropped")
-	}
-	o := *stored
-	o.Uses = slices.Clone(uses)
-	return d.PutObject(o, nil, 0).Err()
+	return nil
 }

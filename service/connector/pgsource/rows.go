@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
-
-	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -24,15 +24,6 @@ import (
 	"kalamlog.dev/kalam/service/connector"
 )
 
-// tuple has a field for each column of a converter.
-type tuple []field
-
-// field is a value in the source's text format.
-type field struct {
-	text      []byte // nil for NULL
-	unchanged bool   // the source has omitted a large value, because an update has kept it
-}
-
 // converter makes the mutations for the rows of one table.
 type converter struct {
 	table   *table
@@ -40,11 +31,12 @@ type converter struct {
 	columns []*column // of the tuples; nil for one that Kalam computes
 	places  []int     // of the same in the schema of local
 	types   []pgvalue.Type
-	labels  map[int]map[string]bool // by the index of a column with an enum
+	names   []string // of the same in the source
+	labels  labels
 	drafter *drafting.Drafter
 	values  []datum.Value
 	set     []bool
-	serial  *uint64 // see hiddenKey
+	serial  *atomic.Uint64 // see hiddenKey
 }
 
 // newConverter returns a converter for tuples with some of the columns of t.
@@ -55,18 +47,12 @@ func (f *follower) newConverter(c *catalog.Catalog, t *table, names []string) (*
 	}
 	s := local.Schema()
 	v := &converter{table: t, local: local, values: make([]datum.Value, len(s.Columns)), set: make([]bool, len(s.Columns)), serial: &f.serial}
-	v.labels = map[int]map[string]bool{}
+	v.names, v.labels = names, labelsOf(t, names)
 	v.drafter = drafting.NewDrafter(local, identity.Root, clock.Micros(f.Clock), f.Engine.IDs)
 	v.drafter.Tentative = 0
-	for i, name := range names {
+	for _, name := range names {
 		column := t.columnNamed(name)
-		for _, label := range column.Labels {
-			if v.labels[i] == nil {
-				v.labels[i] = map[string]bool{}
-			}
-			v.labels[i][label] = true
-		}
-		place, ok := s.Column(name)
+		place, ok := s.Column(localName(name))
 		if !ok && !column.Generated {
 			return nil, connector.Stopf("%s no longer has the column %q", local.QualifiedName(), name).
 				WithHint("rename it back, or run ALTER SUBSCRIPTION ... COPY TABLE %s", local.QualifiedName())
@@ -80,13 +66,29 @@ func (f *follower) newConverter(c *catalog.Catalog, t *table, names []string) (*
 	return v, nil
 }
 
-// lacksLabel reports whether a row has a label of an enum that the description of its table lacks.
-func (v *converter) lacksLabel(row *pglogrepl.TupleData) bool {
-	for i, known := range v.labels {
-		if row == nil || row.Columns[i].Data == nil || known[string(row.Columns[i].Data)] {
+// labels has the labels of each column of a tuple that has an enum, by its index.
+type labels map[int]map[string]bool
+
+func labelsOf(t *table, names []string) labels {
+	all := labels{}
+	for i, name := range names {
+		for _, label := range t.columnNamed(name).Labels {
+			if all[i] == nil {
+				all[i] = map[string]bool{}
+			}
+			all[i][label] = true
+		}
+	}
+	return all
+}
+
+// lackOneOf reports whether a row, which may be nil, has another label.
+func (all labels) lackOneOf(row tuple) bool {
+	for i, known := range all {
+		if row == nil || row[i].text == nil || known[string(row[i].text)] {
 			continue
 		}
-		text := string(row.Columns[i].Data)
+		text := string(row[i].text)
 		list, err := pgvalue.ParseText(text, pgvalue.Builtin(pgvalue.Text).Array(), time.UTC)
 		if err != nil && !strings.Contains(text, "{") { // otherwise an array with other bounds or dimensions
 			return true
@@ -137,8 +139,7 @@ func (v *converter) insert(t tuple) (mutation.Mutation, error) {
 	if v.table.Key != nil {
 		return v.put()
 	}
-	*v.serial++
-	v.setHiddenKey(v.hiddenKey(t, *v.serial))
+	v.setHiddenKey(v.hiddenKey(t, v.serial.Add(1)))
 	m, err := v.put()
 	m.Op = mutation.Insert
 	return m, err
@@ -213,12 +214,20 @@ func (e *rowError) Unwrap() error { return e.error }
 
 // growthError reports a value for which a plain numeric column must first get more decimal places.
 type growthError struct {
-	table *catalog.Table
+	oid   uint32
+	local *catalog.Table
 	cause *problem.Error
 	final error // if that fails
 }
 
 func (e *growthError) Error() string { return e.cause.Error() }
+
+// isRowError reports whether the table of a converter cannot store a row as it is.
+func isRowError(err error) bool {
+	_, refused := errors.AsType[*rowError](err)
+	_, grows := errors.AsType[*growthError](err)
+	return refused || grows
+}
 
 // explain adds the table and the remedy to the error of a value.
 func (v *converter) explain(err error) error {
@@ -235,7 +244,7 @@ func (v *converter) explain(err error) error {
 	}
 	final := problem.As(connector.Explain(err, "cannot store a row of "+v.table.String(), remedy)).On(problem.Object{Column: p.Column})
 	if _, grows := rescale.TypeFor(err); grows {
-		return &growthError{v.local, p, final}
+		return &growthError{v.table.OID, v.local, p, final}
 	}
 	return &rowError{final}
 }

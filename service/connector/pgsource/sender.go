@@ -2,9 +2,7 @@ package pgsource
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sync/atomic"
 
 	"github.com/jackc/pglogrepl"
 )
@@ -15,62 +13,133 @@ type sender struct {
 	*pglogrepl.RelationMessage
 	partition uint32 // that has had the next change, if it is sent under its root
 	doubted   bool   // the next resolution needs a survey
-	resolved  bool
-	converter *converter // nil if its changes are ignored
+	checked   bool   // a look has shown no earlier change that the message hides
+
+	generation uint64     // of the follower, for which the following fields are valid
+	converter  *converter // nil unless its table is followed
+	copy       *tableCopy // that collects its changes; may be nil
+	places     []int      // of the columns of that copy in the message
+	labels     labels     // of these
 }
 
-// needsCopy notes that a table has changed in a way that no message describes.
-func (f *follower) needsCopy(t *table, why string) error {
-	f.stale[t.OID] = why
-	return errCopy
-}
-
-// converterOf returns the converter for the changes of a relation. It returns nil if a copy will bring
-// them, or if the table is no longer published.
-func (a *applier) converterOf(ctx context.Context, oid uint32) (*converter, error) {
-	s := a.senders[oid]
-	if v := s.converter; s.resolved && (v == nil || a.tables[v.table.OID] == v.table && a.catalog().TableByID(v.local.ID) == v.local) {
-		return v, nil
+// route determines where the changes of a sender go.
+func (a *applier) route(ctx context.Context, s *sender) error {
+	if v := s.converter; s.generation == a.generation && (v == nil || a.catalog().TableByID(v.local.ID) == v.local) {
+		return nil
 	}
 	t, err := a.resolve(ctx, s)
-	if s.resolved, s.doubted, s.converter = true, false, nil; t == nil || err != nil {
-		return nil, err
-	}
 	var names []string
 	for _, c := range s.Columns {
 		names = append(names, c.Name)
 	}
-	s.converter, err = a.newConverter(a.catalog(), t, names)
-	return s.converter, err
+	if s.doubted, s.converter = false, nil; t != nil && err == nil {
+		s.converter, err = a.newConverter(a.catalog(), t, names)
+		err = blame(t, err)
+	}
+	if err := a.absorb(ctx, err); err != nil {
+		return err
+	}
+	if s.copy = a.copies.receiving(s.RelationID); s.copy != nil && !s.fits(s.copy.Table) && a.begun.FinalLSN >= s.copy.From {
+		err, s.copy = a.copies.discard(s.copy), nil
+	} else if err = nil; s.copy != nil {
+		s.places, s.labels = nil, labelsOf(s.copy.Table, s.copy.Table.sentNames())
+		for _, name := range s.copy.Table.sentNames() {
+			s.places = append(s.places, slices.Index(names, name))
+		}
+	}
+	s.generation = a.generation
+	return err
 }
 
-// resolve returns the table of a sender, after it has given that the sender's columns.
+// resolve returns the followed table of a sender, after it has given that the sender's columns. It may return nil.
 func (a *applier) resolve(ctx context.Context, s *sender) (*table, error) {
-	ignored := func(t *table) bool { return t != nil && (t.Copied == 0 || a.stale[t.OID] != "") }
+	if t := a.announced.receiving(s.RelationID); t != nil {
+		if err := a.applyAnnounced(ctx, t.OID); err != nil {
+			return nil, err
+		}
+	}
 	t := a.tables.receiving(s.RelationID)
-	if ignored(t) {
+	if t != nil && !t.isFollowed() && t.OID == s.RelationID && !a.mayHaveMoved(s) {
 		return nil, nil
-	} else if t != nil && !s.doubted && s.fits(t) {
+	}
+	fits := t != nil && t.isFollowed() && !s.doubted && s.fits(t)
+	if fits && !a.mayHaveMoved(s) {
 		return t, nil
 	}
-	all, err := a.surveyed(ctx)
-	now := all.receiving(s.RelationID)
-	if err != nil || now == nil {
+	l, err := a.surveyor.lookAfter(ctx, a.begun)
+	if err != nil {
 		return nil, err
 	}
-	if t = a.tables[now.OID]; t == nil || ignored(t) {
+	s.checked = true
+	now := l.tables.receiving(s.RelationID)
+	switch stays := now != nil && t != nil && now.OID == t.OID; {
+	case t != nil && t.isFollowed() && !stays && t.OID != s.RelationID: // it may have got rows beyond its bounds since
+		return nil, needsCopy(t, "a partition has left it")
+	case fits && stays && t.mayHaveChangedBy(a.begun.Xid, now) && t.whyCopy(now) != "":
+		return nil, needsCopy(t, t.whyCopy(now))
+	case fits && (stays || now == nil):
+		return t, nil
+	case now == nil && t == nil && !l.snapshot.shows(a.begun.Xid):
+		return nil, a.doubtPartitions(ctx)
+	case now == nil && t != nil && t.isFollowed():
+		return nil, needsCopy(t, "it has changed, and has left its publication")
+	case now == nil:
+		return nil, nil
+	}
+	return a.derive(ctx, s, now, l)
+}
+
+// mayHaveMoved reports whether a message that fits its table may yet follow a change of its definition.
+func (a *applier) mayHaveMoved(s *sender) bool {
+	return !s.checked && a.surveyor.latest.Load().prefix == ""
+}
+
+// derive gives a table the definition that it has had at the changes of a sender. now is its description in a look.
+func (a *applier) derive(ctx context.Context, s *sender, now *table, l *look) (*table, error) {
+	if c := a.copies.byOID[now.OID]; c != nil && !slices.Contains(c.Table.Senders, s.RelationID) {
+		if err := a.copies.discard(c); err != nil {
+			return nil, err
+		}
+	}
+	if err := a.applyAnnounced(ctx, now.OID); err != nil {
+		return nil, err
+	}
+	t := a.tables[now.OID]
+	if t == nil || !t.isFollowed() {
 		return nil, nil
 	}
 	then := s.describe(t, now)
 	if then == nil {
-		return nil, a.needsCopy(t, "its columns, key or partitions have changed")
+		return nil, needsCopy(t, "its columns, key or partitions have changed")
 	} else if why := t.whyCopy(then); why != "" {
-		return nil, a.needsCopy(t, why)
+		return nil, needsCopy(t, why)
 	}
-	// A file may have been replaced for a later change of a column, which must still be noticed.
-	then.Files = maps.Clone(now.Files)
-	maps.Copy(then.Files, t.Files)
+	// A partition may leave later, and a file may be replaced for a later change. Both must still be noticed.
+	then.partitions = t.merged(now.partitions)
+	r := a.newer[t.OID]
+	r.serial = l.serial
+	a.newer[t.OID] = r
 	return then, a.replace(ctx, t, then)
+}
+
+// doubtPartitions copies the partitioned tables, because a change may belong to a partition that no look shows yet.
+func (a *applier) doubtPartitions(ctx context.Context) error {
+	for _, t := range a.tables.sorted() {
+		if t.Files[t.OID] != 0 {
+			continue
+		}
+		if c := a.copies.byOID[t.OID]; c != nil {
+			if err := a.copies.discard(c); err != nil {
+				return err
+			}
+		}
+		if t.isFollowed() {
+			if err := a.absorb(ctx, needsCopy(t, "a partition may be new")); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // fits reports whether s has exactly the columns of t, identifies its rows by at least its key, and stands
@@ -130,45 +199,4 @@ func (s *sender) describe(old, now *table) *table {
 		return nil
 	}
 	return &then
-}
-
-// replace alters the table of old within the current transaction.
-func (a *applier) replace(ctx context.Context, old, next *table) error {
-	if err := a.evaluate(ctx); err != nil {
-		return err
-	}
-	if err := a.definer(a.x).alter(ctx, old, next, false); err != nil {
-		return err
-	}
-	a.tables = maps.Clone(a.tables) // the monitor may be reading it
-	a.tables[old.OID] = next
-	a.known.Store(new(a.tables))
-	return nil
-}
-
-// reconcile follows the differences that a survey has found, once the changes before it are applied.
-func (a *applier) reconcile(ctx context.Context, latest *atomic.Pointer[survey]) error {
-	s := latest.Load()
-	if s == nil || a.inTransaction || a.reached < s.before {
-		return nil
-	}
-	if latest.Store(nil); s.regroups {
-		return errCopy
-	}
-	for _, next := range s.tables.sorted() {
-		old := a.tables[next.OID]
-		if old == nil || old != s.basedOn[next.OID] { // it may be newer than the survey
-			continue
-		}
-		if why := old.whyCopy(next); why != "" {
-			return a.needsCopy(old, why)
-		}
-		if next.state = old.state; next.equals(old) {
-			continue
-		}
-		if err := a.replace(ctx, old, next); err != nil {
-			return err
-		}
-	}
-	return a.commit(ctx)
 }

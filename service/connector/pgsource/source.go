@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -13,12 +15,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/service/connector"
 )
 
 const (
 	connectTimeout = 15 * time.Second
-	queryTimeout   = time.Minute
+	// lockTimeout ends a wait for a lock at once, so that the locks which a query holds never wait with it.
+	lockTimeout  = "1ms"
+	queryTimeout = time.Minute
 )
 
 // source is a connection to the publisher. Its queries are safe for concurrent use.
@@ -26,13 +31,20 @@ type source struct {
 	*settings
 	mu   sync.Mutex
 	conn *pgconn.PgConn
+
+	isStandby bool
+	flushTime time.Duration // within which it flushes an asynchronous commit
+	roundTrip time.Duration
 }
 
 // connect opens a connection. One for replication can also run queries, but takes a WAL sender.
 func (s *settings) connect(ctx context.Context, replication bool) (*source, error) {
 	config := s.config.Copy()
-	if replication {
+	config.RuntimeParams["default_transaction_isolation"] = "read committed"
+	if replication { // it waits for transactions, but locks no table
 		config.RuntimeParams["replication"] = "database"
+	} else {
+		config.RuntimeParams["lock_timeout"] = lockTimeout
 	}
 	var watched *watchedConn
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -48,7 +60,28 @@ func (s *settings) connect(ctx context.Context, replication bool) (*source, erro
 		return nil, err
 	}
 	watched.start(conn.PID())
-	return &source{settings: s, conn: conn}, nil
+	opened := &source{settings: s, conn: conn}
+	if err := opened.prepare(ctx); err != nil {
+		opened.close(ctx)
+		return nil, err
+	}
+	return opened, nil
+}
+
+// prepare clears the timeouts that only some releases have, and learns the settings of the source.
+func (s *source) prepare(ctx context.Context) error {
+	rows, err := s.query(ctx, `SELECT set_config(name, '0', false) FROM unnest('{transaction_timeout, idle_session_timeout}'::text[]) name
+		WHERE current_setting(name, true) IS NOT NULL;
+		SELECT pg_is_in_recovery(), (extract(epoch FROM current_setting('wal_writer_delay')::interval) * 3000)::int`)
+	if err != nil {
+		return err
+	}
+	milliseconds, _ := strconv.Atoi(rows[0][1]) // the source has printed it
+	s.isStandby, s.flushTime = rows[0][0] == "t", time.Duration(milliseconds)*time.Millisecond
+	began := clock.System{}.Now()
+	_, err = s.try(ctx, "SELECT")
+	s.roundTrip = clock.Between(began, clock.System{}.Now())
+	return err
 }
 
 // release returns the major version of the source.
@@ -63,33 +96,55 @@ func (s *source) close(ctx context.Context) {
 	_ = s.conn.Close(ctx) // the socket is closed in any case
 }
 
-// query returns the rows of the last of some statements. NULL is the empty text.
-func (s *source) query(ctx context.Context, format string, args ...any) (rows [][]string, _ error) {
+// query returns the rows of the last of some statements, which it repeats while they meet a lock or a change of the
+// catalog. NULL is the empty text.
+func (s *source) query(ctx context.Context, format string, args ...any) ([][]string, error) {
+	const attempts = 5 // after an error other than for a lock
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	for n := 1; ; n++ {
+		rows, err := s.try(ctx, fmt.Sprintf(format, args...))
+		if !hasState(err, lockNotAvailable) && (!hasState(err, internalError) || n >= attempts) || !clock.Sleep(ctx, min(time.Duration(n)*10*time.Millisecond, readPause)) {
+			return rows, err
+		}
+	}
+}
+
+// try is query with one attempt.
+func (s *source) try(ctx context.Context, sql string) (rows [][]string, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	results, err := s.conn.Exec(ctx, fmt.Sprintf(format, args...)).ReadAll()
+	results, err := s.conn.Exec(ctx, sql).ReadAll()
 	if err != nil {
 		return nil, fmt.Errorf("query the source: %w", err)
 	}
 	for _, raw := range results[len(results)-1].Rows {
-		row := make([]string, len(raw))
-		for i := range raw {
-			row[i] = string(raw[i])
-		}
-		rows = append(rows, row)
+		rows = append(rows, textsOf(raw))
 	}
 	return rows, nil
 }
 
+func textsOf(values [][]byte) []string {
+	texts := make([]string, len(values))
+	for i, v := range values {
+		texts[i] = string(v)
+	}
+	return texts
+}
+
+// positionsSQL selects the position up to which a snapshot can show commits, and that up to which the source can send them.
+const positionsSQL = `CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END,
+	CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END`
+
 // end returns the position up to which the source can send changes.
 func (s *source) end(ctx context.Context) (pglogrepl.LSN, error) {
-	rows, err := s.query(ctx, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END")
+	rows, err := s.query(ctx, "SELECT "+positionsSQL)
 	if err != nil {
 		return 0, err
 	}
-	return pglogrepl.ParseLSN(rows[0][0])
+	return pglogrepl.ParseLSN(rows[0][1])
 }
 
 // settledEnd is like end, but first lets the source flush its asynchronous commits.
@@ -100,15 +155,6 @@ func (s *source) settledEnd(ctx context.Context) (pglogrepl.LSN, error) {
 		return 0, err
 	}
 	return s.end(ctx)
-}
-
-// transactions returns the ID of the oldest open transaction, and the first one after those that have ended.
-func (s *source) transactions(ctx context.Context) (oldest, next uint64, _ error) {
-	rows, err := s.query(ctx, "SELECT pg_current_snapshot()")
-	if err == nil {
-		_, err = fmt.Sscanf(rows[0][0], "%d:%d", &oldest, &next)
-	}
-	return oldest, next, err
 }
 
 // check returns an error unless the source is set up for a new subscription.
@@ -139,11 +185,29 @@ const (
 	insufficientPrivilege = "42501"
 	undefinedObject       = "42704"
 	objectInUse           = "55006"
+	lockNotAvailable      = "55P03"
+	internalError         = "XX000" // as when a function prints an object that has just been dropped
+	undefinedTable        = "42P01"
+	undefinedColumn       = "42703"
+	undefinedSchema       = "3F000"
+	notSupported          = "0A000"
 )
 
 func hasState(err error, state string) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Code == state
+}
+
+// isPassing reports whether a statement has met a migration.
+func isPassing(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.Contains([]string{lockNotAvailable, internalError, undefinedTable, undefinedColumn, undefinedSchema}, e.Code)
+}
+
+// isRefusal reports whether a statement has failed, while its connection remains.
+func isRefusal(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.SeverityUnlocalized == "ERROR"
 }
 
 // joined applies quote to some texts, and separates them with commas.

@@ -1,6 +1,7 @@
 package pgsource
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -52,9 +53,11 @@ func (s *settings) openStream(ctx context.Context, slot string, confirmed *atomi
 	if err != nil {
 		return nil, err
 	}
-	err = pglogrepl.StartReplication(ctx, sender.conn, slot, pglogrepl.LSN(confirmed.Load()), pglogrepl.StartReplicationOptions{
-		PluginArgs: []string{"proto_version '1'", "publication_names " + sqlquote.String(joined(s.publications, sqlquote.Ident))},
-	})
+	options := []string{"proto_version '1'", "publication_names " + sqlquote.String(joined(s.publications, sqlquote.Ident))}
+	if sender.release() >= 15 {
+		options = append(options, "messages 'true'")
+	}
+	err = pglogrepl.StartReplication(ctx, sender.conn, slot, pglogrepl.LSN(confirmed.Load()), pglogrepl.StartReplicationOptions{PluginArgs: options})
 	if err != nil {
 		sender.close(ctx)
 		return nil, fmt.Errorf("start replication: %w", err)
@@ -100,11 +103,19 @@ func (r *stream) read(ctx context.Context) (err error) {
 	}
 }
 
-// explainDecoding recognizes that a publication did not exist when a change was made. A retry would meet
-// the same change.
+// explainDecoding recognizes the errors that a change causes, because a retry would meet the same change.
 func explainDecoding(err *pgconn.PgError) error {
-	if err.Code == undefinedObject {
-		return connector.Stopf("the source cannot send its changes: %s", err.Message).WithHint("create the publication if necessary, and " + copyHint)
+	remedy := ""
+	switch {
+	case err.Code == undefinedObject:
+		remedy = "create the publication if necessary"
+	case err.Code == notSupported:
+		remedy = "give each table the same column list in all publications"
+	case isBadData(err):
+		remedy = "correct the row or the row filter in the source"
+	}
+	if remedy != "" {
+		return connector.Stopf("the source cannot send its changes: %s", err.Message).WithHint("%s, and %s", remedy, copyHint)
 	}
 	return fmt.Errorf("read changes: %w", err)
 }
@@ -127,6 +138,9 @@ func (r *stream) receive(ctx context.Context, data []byte) error {
 		}
 		if err != nil {
 			return fmt.Errorf("decode a change: %w", err)
+		}
+		if said, ok := m.Message.(*pglogrepl.LogicalDecodingMessage); ok { // except these
+			said.Content = bytes.Clone(said.Content)
 		}
 	}
 	if err := r.room.Acquire(ctx, m.size); err != nil {

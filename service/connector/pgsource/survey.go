@@ -9,205 +9,200 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/service/connector"
 )
 
-//go:embed survey.sql
-var surveySQL string
+//go:embed fingerprint.sql
+var fingerprintSQL string
 
-// relation is a row of surveySQL.
-type relation struct {
-	OID, Root    uint32
-	Schema, Name string
-	Partitioned  bool
-	Ancestors    []uint32
-	Bound        string // the condition of a partition
-	Attached     string // the transaction that has made it a partition
-	Membership   string // changes when it or an ancestor is attached, or enters a published schema
-	Version      string // the transaction that has last altered it
-	Readable     bool
+// surveyLifetime bounds the reuse of a survey, because the fingerprint omits roles.
+const surveyLifetime = 30 * time.Second
 
-	Basis    []string // nil unless it is published
-	Complete bool     // a publication has all kinds of its changes
-	Names    []string // of the published columns; nil: all
-	Filter   string
-
-	Identity   string
-	File       uint32
-	LastNumber int `json:"last_number"`
-	Estimate   float64
-	Key        []string
-	Columns    []struct {
-		column
-		Base         uint32
-		BaseModifier int32 `json:"base_modifier"`
-		IsArray      bool  `json:"is_array"`
-		Dimensions   int
-	}
+// survey is what the publications have had in one snapshot of the catalog. It is immutable.
+type survey struct {
+	tables  tables
+	prefix  string // of the messages of the event trigger; empty: there is none
+	partial bool   // a lock has hidden the expression of a generated column
 }
 
-// survey describes the tables that the publications have now. old has the tables that are being followed.
-func (s *source) survey(ctx context.Context, old tables) (tables, error) {
-	names := joined(s.publications, sqlquote.String)
-	missing, err := s.query(ctx, "SELECT unnest(ARRAY[%s]) EXCEPT SELECT pubname FROM pg_publication", names)
+// look is the catalog at one moment. Later looks share their survey while the catalog is the same.
+type look struct {
+	*survey
+	serial        uint64
+	after, before pglogrepl.LSN // enclose that moment
+	snapshot      snapshot
+	cost          time.Duration // without that of a new survey
+}
+
+// surveyor looks at the catalog of the source. It is safe for concurrent use.
+type surveyor struct {
+	*source
+	clock  clock.Clock
+	known  atomic.Pointer[tables] // the tables that are followed; may be nil
+	begun  atomic.Uint64          // the serial of the last look that has begun
+	latest atomic.Pointer[look]
+
+	mu          sync.Mutex
+	fingerprint string // of the latest look
+	surveyed    time.Time
+	formulas    map[string]string // see readFormulas
+}
+
+// look surveys the source if its catalog has changed.
+func (s *surveyor) look(ctx context.Context) (l *look, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l, began := &look{serial: s.begun.Add(1)}, s.clock.Now()
+	if l.after, err = s.end(ctx); err != nil {
+		return nil, err
+	}
+	asked := s.clock.Now()
+	rows, err := s.query(ctx, "%s", strings.ReplaceAll(fingerprintSQL, "{schemas}", publishedSchemas(s.release())))
 	if err != nil {
 		return nil, err
-	} else if len(missing) > 0 {
-		return nil, connector.Stopf("publication %q does not exist in the source database", missing[0][0]).
-			WithHint("run CREATE PUBLICATION %s FOR ALL TABLES there", sqlquote.IfNeeded(missing[0][0]))
 	}
-	schemas := "pg_publication_namespace"
-	if s.release() < 15 {
-		schemas = "(SELECT 0::oid AS oid, 0::oid AS pnpubid, 0::oid AS pnnspid)"
+	// The first query has measured the round trip, which is no work for the source.
+	l.snapshot, l.cost = parseSnapshot(rows[0][0]), clock.Between(asked, s.clock.Now())-clock.Between(began, asked)
+	if last := s.latest.Load(); last != nil && !last.partial && s.fingerprint == rows[0][1] && !clock.Elapsed(s.surveyed, began, surveyLifetime) {
+		l.survey = last.survey
+	} else if l.survey, err = s.survey(ctx); err != nil {
+		return nil, err
+	} else {
+		s.fingerprint, s.surveyed = rows[0][1], began
 	}
-	rows, err := s.query(ctx, surveySQL, names, schemas)
+	if l.before, err = s.end(ctx); err != nil {
+		return nil, err
+	}
+	s.latest.Store(l)
+	return l, nil
+}
+
+// lookAfter returns a look that shows a transaction that the source has sent. A commit is sent before it becomes
+// visible, which a synchronous standby can delay at will. The look may therefore lack it after some time.
+func (s *surveyor) lookAfter(ctx context.Context, sent *pglogrepl.BeginMessage) (l *look, err error) {
+	const patience, pause = 2 * time.Second, 20 * time.Millisecond
+	l = s.latest.Load()
+	shows := func() bool { return l.after > sent.FinalLSN && l.snapshot.shows(sent.Xid) }
+	for began, n := s.clock.Now(), 0; err == nil && !shows() && !clock.Elapsed(began, s.clock.Now(), patience); n++ {
+		clock.Sleep(ctx, time.Duration(n)*pause)
+		l, err = s.look(ctx)
+	}
+	return l, err
+}
+
+// survey describes the tables that the publications have now.
+func (s *surveyor) survey(ctx context.Context) (*survey, error) {
+	rows, err := s.query(ctx, "%s", catalogQuery(s.release(), "{publication}", "p.pubname IN ("+joined(s.publications, sqlquote.String)+")",
+		"{subjects}", "TABLE published", "{empty}", "false", "{formula}", "NULL"))
 	if err != nil {
 		return nil, err
 	}
-	relations := make([]*relation, len(rows))
-	for i, row := range rows {
-		if err := json.Unmarshal([]byte(row[0]), &relations[i]); err != nil {
-			return nil, fmt.Errorf("read the catalog of the source: %w", err)
+	c, found := new(sourceCatalog), new(survey)
+	if err := json.Unmarshal([]byte(rows[0][0]), c); err != nil {
+		return nil, fmt.Errorf("read the catalog of the source: %w", err)
+	}
+	for _, name := range s.publications {
+		if !slices.ContainsFunc(c.Publications, func(p *publication) bool { return p.Name == name }) {
+			return nil, connector.Stopf("publication %q does not exist in the source database", name).
+				WithHint("run CREATE PUBLICATION %s FOR ALL TABLES there", sqlquote.IfNeeded(name))
 		}
 	}
-	all := s.group(relations)
+	if found.partial, err = s.readFormulas(ctx, c); err != nil {
+		return nil, err
+	}
+	found.tables = s.tablesOf(c, s.release())
+	if found.prefix, err = s.triggerPrefix(ctx); err != nil || found.prefix != "" { // its messages say which partitions are empty
+		return found, err
+	}
+	return found, s.findEmptyPartitions(ctx, found.tables)
+}
+
+// readFormulas adds the expressions of the generated columns, and reports whether any is missing. Printing one locks
+// its table, and uses the present names of the columns. It is therefore remembered together with these.
+func (s *surveyor) readFormulas(ctx context.Context, c *sourceCatalog) (missing bool, _ error) {
+	earlier := s.formulas
+	s.formulas = map[string]string{}
+	for _, r := range c.Relations {
+		for i, a := range r.Columns {
+			if !a.Generated {
+				continue
+			}
+			var names []string
+			for _, input := range r.Columns {
+				if slices.Contains(a.Inputs, input.Number) {
+					names = append(names, fmt.Sprintf("(%d, %s)", input.Number, sqlquote.String(input.Name)))
+				}
+			}
+			sql := fmt.Sprintf(`SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE oid = %d AND %d = (
+				SELECT count(*) FROM pg_attribute WHERE attrelid = adrelid AND (attnum, attname) IN (%s))`,
+				a.Formula, len(names), cmp.Or(strings.Join(names, ", "), "(0, '')"))
+			text := earlier[sql]
+			if text == "" {
+				rows, err := s.try(ctx, sql)
+				if err != nil && !isPassing(err) {
+					return false, err
+				} else if len(rows) > 0 {
+					text = rows[0][0]
+				}
+			}
+			r.Columns[i].Default, s.formulas[sql], missing = text, text, missing || text == ""
+		}
+	}
+	return missing, nil
+}
+
+// findEmptyPartitions sets relation.Empty for the partitions that followed tables have gained.
+func (s *surveyor) findEmptyPartitions(ctx context.Context, all tables) error {
+	known := s.known.Load()
 	for oid, t := range all {
-		if err := s.findAttachedRows(ctx, old[oid], t); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
-}
-
-// group makes one table of each partition tree, unless its partitions have different keys.
-func (s *source) group(relations []*relation) tables {
-	all, trees := tables{}, map[uint32][]*relation{}
-	for _, r := range relations {
-		trees[cmp.Or(r.Root, r.OID)] = append(trees[cmp.Or(r.Root, r.OID)], r)
-	}
-	for oid, tree := range trees {
-		root := tree[slices.IndexFunc(tree, func(r *relation) bool { return r.OID == oid })]
-		published := slices.DeleteFunc(slices.Clone(tree), func(r *relation) bool { return r.Basis == nil })
-		differs := func(r *relation) bool {
-			return !slices.Equal(r.Key, root.Key) || len(r.Names) != len(published[0].Names)
-		}
-		if !slices.ContainsFunc(published, differs) {
-			all[oid] = s.newTable(root, published, tree)
+		if known == nil || (*known)[oid] == nil || !(*known)[oid].isFollowed() {
 			continue
 		}
-		for _, r := range published {
-			all[r.OID] = s.newTable(r, []*relation{r}, tree)
-		}
-	}
-	return all
-}
-
-// newTable describes the table that has the definition of root, and the rows of some published relations.
-func (s *source) newTable(root *relation, published, tree []*relation) *table {
-	t := &table{OID: root.OID, Schema: root.Schema, Name: root.Name, LastNumber: root.LastNumber, root: root, published: published}
-	t.Files, t.Memberships = map[uint32]uint32{}, map[uint32]string{}
-	for _, p := range published {
-		t.Basis, t.Senders = append(t.Basis, p.Basis...), append(t.Senders, p.OID)
-		for _, r := range tree {
-			if !r.Partitioned && (r == p || slices.Contains(r.Ancestors, p.OID)) {
-				t.Files[r.OID], t.Memberships[r.OID], t.leaves = r.File, r.Membership, append(t.leaves, r)
+		for _, leaf := range t.leaves {
+			if (*known)[oid].Files[leaf.OID] != 0 || leaf.Born && leaf.Parent == t.OID {
+				continue
 			}
-		}
-	}
-	slices.Sort(t.Basis)
-	t.Basis = slices.Compact(t.Basis)
-	names := published[0].Names
-	for _, c := range root.Columns {
-		if names != nil && !slices.Contains(names, c.Name) && !c.Generated {
-			continue
-		}
-		if c.Generated && slices.Contains(names, c.Name) && s.release() >= 18 { // the source sends its values
-			c.Generated, c.Default, c.Collated = false, "", false
-		}
-		c.AsText = s.wantsText(t, c.Name)
-		c.Local = localType(c.Base, c.BaseModifier, c.IsArray, c.AsText || c.Dimensions > 1, slices.Contains(root.Key, c.Name))
-		c.Missing = t.missingValue(c.Name)
-		t.Columns = append(t.Columns, c.column)
-	}
-	for _, name := range root.Key {
-		c := t.columnNamed(name)
-		if c == nil || c.Generated {
-			t.Key = nil
-			break
-		}
-		t.Key = append(t.Key, c.Number)
-	}
-	return t
-}
-
-// wantsText reports whether the option text_columns names a column.
-func (s *settings) wantsText(t *table, column string) bool {
-	return slices.ContainsFunc(s.textColumns, func(name []string) bool {
-		return slices.Equal(name, []string{t.Schema, t.Name, column}[3-len(name):])
-	})
-}
-
-// missingValue returns what a column has in the rows that are older than it. Only leaves record that.
-func (t *table) missingValue(name string) *string {
-	for _, leaf := range t.leaves {
-		for _, c := range leaf.Columns {
-			if c.Name == name && c.Missing != nil {
-				return c.Missing
+			rows, err := s.try(ctx, fmt.Sprintf("SELECT pg_relation_size(%d) = 0", leaf.OID))
+			if err != nil && !isPassing(err) {
+				return err
 			}
+			leaf.Empty = err == nil && rows[0][0] == "t"
 		}
 	}
 	return nil
 }
 
-// findAttachedRows notes whether a new partition has brought rows with it, which no change announces.
-func (s *source) findAttachedRows(ctx context.Context, old, t *table) error {
-	for _, leaf := range t.leaves {
-		if old == nil || old.Files[leaf.OID] != 0 || t.gainedRows {
-			continue
-		}
-		rows, err := s.query(ctx, "SELECT 1 FROM %s WHERE tableoid = %d AND (%s) AND age(xmin) >= age(%s::xid) LIMIT 1",
-			t.sourceName(), leaf.OID, cmp.Or(leaf.Bound, "true"), sqlquote.String(cmp.Or(leaf.Attached, "0")))
-		if err != nil {
-			return err
-		}
-		t.gainedRows = len(rows) > 0
-	}
-	return nil
+// snapshot tells which transactions a snapshot of the source shows.
+type snapshot struct {
+	Next uint32   `json:"next"` // the first one after those that have ended
+	Open []uint32 `json:"open"`
 }
 
-const readHint = "the role needs USAGE on its schema, SELECT on it, and BYPASSRLS if it has row security"
-
-// omitUnreadable removes the new tables that cannot be copied, so that the others continue. It returns an
-// error about one of them.
-func (all tables) omitUnreadable(old tables) (err error) {
-	for _, t := range all.sorted() {
-		if old[t.OID] == nil && !t.root.Readable {
-			delete(all, t.OID)
-			err = connector.WithHint(fmt.Errorf("cannot read the new table %s", t), readHint)
+// parseSnapshot reads the text of pg_current_snapshot, without the epochs of the IDs.
+func parseSnapshot(text string) (s snapshot) {
+	for i, field := range strings.FieldsFunc(text, func(r rune) bool { return r == ':' || r == ',' }) {
+		switch id, _ := strconv.ParseUint(field, 10, 64); { // the source has printed it
+		case i == 1:
+			s.Next = uint32(id)
+		case i > 1:
+			s.Open = append(s.Open, uint32(id))
 		}
 	}
-	return err
+	return s
 }
 
-// selection returns the query for the published rows of t.
-func (t *table) selection() string {
-	var conditions []string
-	byFilter := map[string][]string{}
-	for _, p := range t.published {
-		for _, r := range t.leaves {
-			if r == p || slices.Contains(r.Ancestors, p.OID) {
-				byFilter[cmp.Or(p.Filter, "true")] = append(byFilter[cmp.Or(p.Filter, "true")], strconv.FormatUint(uint64(r.OID), 10))
-			}
-		}
-	}
-	from := "ONLY " + t.sourceName()
-	for filter, leaves := range byFilter {
-		if filter = "(" + filter + ")"; t.root.Partitioned {
-			from, filter = t.sourceName(), filter+" AND tableoid IN ("+strings.Join(leaves, ", ")+")"
-		}
-		conditions = append(conditions, filter)
-	}
-	return "SELECT " + joined(t.sentNames(), sqlquote.Ident) + " FROM " + from + " WHERE (" + cmp.Or(strings.Join(conditions, " OR "), "false") + ")"
+// shows reports whether s shows a recent transaction that has committed.
+func (s *snapshot) shows(xid uint32) bool {
+	return precedes(xid, s.Next) && !slices.Contains(s.Open, xid)
 }
+
+// precedes compares two IDs of transactions, which wrap around.
+func precedes(a, b uint32) bool { return int32(a-b) < 0 }

@@ -1,15 +1,20 @@
 package pgsource
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
-	"maps"
 	"slices"
+	"strings"
+	"unicode"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
-	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/validate"
+	"kalamlog.dev/kalam/query/connectordef"
 )
 
-// table describes a table of the source. A stored one is its state at the position of the subscription.
+// table describes a table of the source. A stored one has the columns of its table in Kalam and, while it is
+// followed, is the source's table at the position of the subscription. It is immutable once it is shared.
 type table struct {
 	OID        uint32   `json:"oid"`
 	Schema     string   `json:"schema"`
@@ -18,26 +23,42 @@ type table struct {
 	LastNumber int      `json:"last_number"` // of all columns that it has had
 	Key        []int    `json:"key"`         // numbers of columns; nil if the table in Kalam has a hidden key
 	// Basis changes when the publications may have omitted or added changes.
-	Basis       []string          `json:"basis"`
-	Senders     []uint32          `json:"senders"`     // the relations under which changes arrive
-	Files       map[uint32]uint32 `json:"files"`       // the file of each partition, which a rewrite replaces
-	Memberships map[uint32]string `json:"memberships"` // of each partition; see relation
+	Basis   []string `json:"basis"`
+	Senders []uint32 `json:"senders"` // the relations under which changes arrive
 
+	Whole        bool   `json:"whole,omitempty"`        // an old row has all columns, whatever its message says
+	Unidentified string `json:"unidentified,omitempty"` // the remedy if an old row may lack the key
+
+	partitions
 	state
 
-	// Only a survey has these.
+	// Only a description from the catalog has these.
 	root              *relation
 	published, leaves []*relation
-	gainedRows        bool
+	locale            locale
+
+	unseen bool // it stands for itself in a look that is older, and takes the place of no other table
 }
 
-// state is the part of a table that no survey provides.
+// partitions describes the relations that have the rows of a table, by their OIDs. That may be the table itself.
+type partitions struct {
+	Files       map[uint32]uint32 `json:"files"`                 // which a rewrite replaces
+	Memberships map[uint32]string `json:"memberships"`           // see relation
+	KeyObjects  map[uint32]uint32 `json:"key_objects,omitempty"` // the key may have been absent if this changes
+
+	// Bounds has the text that follows the name in ATTACH PARTITION, if that concerns only PartitionColumn.
+	Bounds          map[uint32]string `json:"bounds,omitempty"`
+	PartitionColumn int               `json:"partition_column,omitempty"`
+}
+
+// state is the part of a table that the source does not provide.
 type state struct {
-	Local     log.TableID `json:"local"`
-	Origin    string      `json:"origin"`              // the name in the source for which Local was provided
-	Copied    uint64      `json:"copied"`              // the epoch of the subscription at the last copy, or 0 before the first
-	Truncated string      `json:"truncated,omitempty"` // the transaction of the last TRUNCATE
-	Left      string      `json:"left,omitempty"`      // see fingerprint; only for a table that is no longer followed
+	connectordef.Standing
+	Origin    string        `json:"origin"`              // the name in the source for which Local was provided
+	Truncated string        `json:"truncated,omitempty"` // the transaction of the last TRUNCATE
+	Left      string        `json:"left,omitempty"`      // see fingerprints; only for a table that is no longer followed
+	Provided  uint64        `json:"provided,omitempty"`  // the epoch in which it got Local
+	Verified  *verification `json:"verified,omitempty"`
 }
 
 // column describes a column of a table.
@@ -47,18 +68,26 @@ type column struct {
 	Version  string `json:"version"` // changes with any ALTER COLUMN
 	Type     uint32 `json:"type"`
 	Modifier int32  `json:"modifier"`
-	Local    string `json:"local"` // see localType
+	Local    string `json:"local"` // see localType and enumPrefix
 	AsText   bool   `json:"as_text,omitempty"`
 
-	Labels    map[string]string `json:"labels,omitempty"`   // of an enum, by OID
-	Fields    string            `json:"fields,omitempty"`   // the numbers of those of a composite type
-	Formula   uint32            `json:"formula,omitempty"`  // changes with the expression of a generated column
-	Collated  bool              `json:"collated,omitempty"` // that expression uses a collation
-	NotNull   bool              `json:"not_null,omitempty"`
-	Generated bool              `json:"generated,omitempty"` // by Default; the source does not send it
-	Default   string            `json:"default,omitempty"`
-	Missing   *string           `json:"missing,omitempty"`
-	Sequence  *sequence         `json:"sequence,omitempty"`
+	Enum   *enum             `json:"enum,omitempty"`   // of its values or their elements
+	Labels map[string]string `json:"labels,omitempty"` // of that enum, by OID
+	Fields string            `json:"fields,omitempty"` // the numbers of those of a composite type
+	Inner  map[string]string `json:"inner,omitempty"`  // the Labels and Fields of more deeply nested types, by OID
+
+	Formula   uint32    `json:"formula,omitempty"`  // changes with the expression of a generated column
+	Collated  bool      `json:"collated,omitempty"` // that expression uses a collation
+	NotNull   bool      `json:"not_null,omitempty"`
+	Generated bool      `json:"generated,omitempty"` // by Default; the source does not send it
+	Default   string    `json:"default,omitempty"`
+	Missing   *string   `json:"missing,omitempty"`
+	Sequence  *sequence `json:"sequence,omitempty"`
+
+	// Only a description from the catalog has these.
+	attribute  *attribute
+	typeName   string // of its values or their elements, without domains
+	comparable bool   // pg_catalog has the operators of its order, and they accept a literal
 }
 
 // sequence is the sequence that the default of a column uses.
@@ -69,8 +98,33 @@ type sequence struct {
 	Owned     bool   `json:"owned"`
 }
 
+// localName returns the name in Kalam of a column of the source.
+func localName(name string) string {
+	if validate.Name("column", name) == nil {
+		return name
+	}
+	return "source_" + strings.TrimPrefix(strings.Map(func(r rune) rune {
+		if r == '.' || unicode.IsControl(r) {
+			return '_'
+		}
+		return r
+	}, name), "_")
+}
+
+func localIdent(name string) string { return sqlquote.Ident(localName(name)) }
+
 func (t *table) String() string     { return t.Schema + "." + t.Name }
 func (t *table) sourceName() string { return sqlquote.Qualified(t.Schema, t.Name) }
+
+// isFollowed reports whether the table in Kalam has the rows of t, and gets its changes.
+func (t *table) isFollowed() bool { return t.Copied != 0 }
+
+// with returns t with another state.
+func (t *table) with(s state) *table {
+	next := *t
+	next.state = s
+	return &next
+}
 
 func (t *table) column(matches func(column) bool) *column {
 	if t != nil {
@@ -113,51 +167,21 @@ func (t *table) equals(other *table) bool {
 	return slices.Equal(a, b)
 }
 
-// whyCopy returns why a table that has the rows of t needs a copy to get those of next, or "" if the
-// changes that the source sends and ALTER TABLE suffice.
-func (t *table) whyCopy(next *table) string {
-	kept, rewritten, explained := 0, false, true
-	for _, leaf := range next.leaves {
-		if t.Files[leaf.OID] != 0 && t.Memberships[leaf.OID] == leaf.Membership {
-			kept++
-		}
-		if file := t.Files[leaf.OID]; file != 0 && file != leaf.File {
-			rewritten, explained = true, explained && leaf.Version == t.Truncated
-		}
+// shape returns a hash of all that determines the rows of t, as the source prints them.
+func (t *table) shape() string {
+	bare := *t
+	bare.state, bare.Columns = state{}, slices.DeleteFunc(slices.Clone(t.Columns), func(c column) bool { return c.Generated })
+	for i := range bare.Columns {
+		bare.Columns[i].Default, bare.Columns[i].Sequence = "", nil
 	}
-	switch {
-	case t.Copied == 0:
-		return "it is new"
-	case kept < len(t.Files):
-		return "it or a partition has left its publication"
-	case !explained: // it may have been unlogged in between
-		return "it was rewritten"
-	case next.gainedRows:
-		return "a partition with rows was attached"
-	case !slices.Equal(t.Basis, next.Basis):
-		return "its publication has changed"
-	case !slices.Equal(t.Key, next.Key):
-		return "its key has changed"
-	}
-	for i := range next.Columns {
-		if c := &next.Columns[i]; t.lacksValuesOf(c, rewritten) {
-			return "the values of column " + c.Name + " may have changed"
-		}
-	}
-	return ""
+	text, _ := json.Marshal(&bare) // it has only plain values
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:16])
 }
 
-func (t *table) lacksValuesOf(c *column, rewritten bool) bool {
-	old := t.columnNumbered(c.Number)
-	switch {
-	case c.Generated:
-		return false
-	case old == nil: // a column that replaces one of the same name may have received the values of that
-		return rewritten || c.Number <= t.LastNumber || t.columnNamed(c.Name) != nil
-	case old.Generated, old.AsText != c.AsText, old.Fields != c.Fields, rewritten && old.Version != c.Version:
-		return true
-	case old.Local != c.Local && old.Type == c.Type && old.Modifier == c.Modifier:
-		return true
+func (t *table) estimate() (rows int) {
+	for _, leaf := range t.leaves {
+		rows += int(leaf.Estimate)
 	}
-	return slices.ContainsFunc(slices.Collect(maps.Keys(old.Labels)), func(oid string) bool { return old.Labels[oid] != c.Labels[oid] })
+	return rows
 }

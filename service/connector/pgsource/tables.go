@@ -46,22 +46,40 @@ func (all tables) following(local log.TableID) *table {
 
 // receiving returns the table that gets the changes of a relation, or nil.
 func (all tables) receiving(oid uint32) *table {
-	if t := all[oid]; t != nil {
-		return t
-	}
 	for _, t := range all {
-		if slices.Contains(t.Senders, oid) {
+		if t.OID != oid && slices.Contains(t.Senders, oid) { // it may have been a table of its own until now
 			return t
 		}
 	}
-	return nil
+	return all[oid]
+}
+
+// areFollowed reports whether no table is set aside.
+func (all tables) areFollowed() bool {
+	for _, t := range all {
+		if !t.isFollowed() {
+			return false
+		}
+	}
+	return true
+}
+
+// arePending reports whether tables are being copied, and none is followed.
+func (all tables) arePending() (pending bool) {
+	for _, t := range all {
+		if t.isFollowed() {
+			return false
+		}
+		pending = pending || t.Fault == nil
+	}
+	return pending
 }
 
 // predecessor returns the table whose place t takes, because t is new or renamed and has its name. That is one
 // of all or of left, or nil.
 func (all tables) predecessor(t *table, left []*table) *table {
 	own := all[t.OID]
-	if own != nil && own.Origin == t.sourceName() {
+	if t.unseen || own != nil && own.Origin == t.sourceName() {
 		return nil
 	}
 	for _, other := range slices.Concat(all.sorted(), left) {
@@ -78,7 +96,7 @@ func (all tables) regroups(next tables, left []*table) bool {
 }
 
 const (
-	tablePrefix = "table/"
+	tablePrefix = connectordef.TablePrefix
 	leftPrefix  = "left/"
 )
 

@@ -2,8 +2,10 @@ package pgsource
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 )
 
@@ -13,6 +15,91 @@ var (
 		uuid json jsonb inet cidr macaddr bit varbit int4range int8range numrange daterange tsrange tstzrange tsvector tsquery`)
 	notInKeys = []string{"interval", "json", "jsonb"}
 )
+
+// sourceType is a type of the source.
+type sourceType struct {
+	Schema, Name, Kind     string
+	Base, Element, Subtype uint32
+	Modifier               int32 // of the base of a domain
+	IsArray                bool  `json:"is_array"`
+	Labels                 []struct{ OID, Text string }
+	Fields                 []struct {
+		Number int
+		Type   uint32
+	}
+}
+
+// The values of sourceType.Kind that matter here.
+const (
+	domainKind    = "d"
+	enumKind      = "e"
+	compositeKind = "c"
+)
+
+// firstUserOID is the first OID that initdb does not assign.
+const firstUserOID = 16384
+
+// baseOf returns the type and the modifier that the domains of a column have.
+func (c *sourceCatalog) baseOf(oid uint32, modifier int32) (uint32, int32) {
+	for t := c.Types[oid]; t.Kind == domainKind; t = c.Types[oid] {
+		oid, modifier = t.Base, t.Modifier
+	}
+	return oid, modifier
+}
+
+// describeType sets the fields of a column that follow from its type.
+func (c *sourceCatalog) describeType(col *column, a *attribute, inKey, keepsEnums bool) {
+	oid, modifier := c.baseOf(a.Type, a.Modifier)
+	t, asText := c.Types[oid], col.AsText || a.Dimensions > 1
+	col.Local = localType(oid, modifier, t.IsArray, asText, inKey)
+	col.comparable = oid < firstUserOID && t.Kind != compositeKind || t.Kind == enumKind && oid == a.Type
+	if t.Element != 0 {
+		oid = t.Element
+	}
+	element := c.Types[oid]
+	col.typeName, col.Fields = element.Name, element.fieldNumbers()
+	col.Inner = map[string]string{}
+	c.collectInner(col.Inner, element)
+	if element.Kind != enumKind {
+		return
+	}
+	col.Enum, col.Labels = &enum{Schema: element.Schema, Name: element.Name}, map[string]string{}
+	for _, l := range element.Labels {
+		col.Enum.Labels, col.Labels[l.OID] = append(col.Enum.Labels, l.Text), l.Text
+	}
+	if _, err := datum.NewEnum("", "", col.Enum.Labels); err == nil && len(element.Labels) > 0 && keepsEnums && !asText && (!t.IsArray || !inKey) {
+		col.Local = strings.Replace(col.Local, "text", enumPrefix+formatOID(oid), 1)
+	}
+}
+
+func (t *sourceType) fieldNumbers() string {
+	numbers := make([]string, len(t.Fields))
+	for i, f := range t.Fields {
+		numbers[i] = strconv.Itoa(f.Number)
+	}
+	return strings.Join(numbers, " ")
+}
+
+// collectInner adds what determines the text of the types within t. See column.Inner.
+func (c *sourceCatalog) collectInner(into map[string]string, t *sourceType) {
+	parts := []uint32{t.Base, t.Element, t.Subtype}
+	for _, f := range t.Fields {
+		parts = append(parts, f.Type)
+	}
+	for _, oid := range parts {
+		if oid < firstUserOID {
+			continue
+		}
+		part := c.Types[oid]
+		for _, l := range part.Labels {
+			into[l.OID] = l.Text
+		}
+		if part.Kind == compositeKind {
+			into[formatOID(oid)] = part.fieldNumbers()
+		}
+		c.collectInner(into, part)
+	}
+}
 
 // localType returns the type of a column in Kalam, in PostgreSQL's dialect. oid is not that of a domain.
 // Any type that Kalam lacks is kept as the text that the source prints.
