@@ -33,6 +33,7 @@ const startTimeout = 3 * time.Minute
 // Server is a PostgreSQL server in a temporary directory. It listens on a Unix socket, uses
 // UTF-8, the collation C and the time zone UTC, and stops when the test ends.
 type Server struct {
+	bin  string // the directory of the programs; empty for the default installation
 	dir  string
 	port string // on the loopback interface, for a durable server
 	stop func()
@@ -50,7 +51,20 @@ func Start(t testing.TB) *Server {
 // StartPublisher starts a server for logical replication.
 func StartPublisher(t testing.TB) *Server {
 	t.Helper()
-	return start(t, false, "wal_level=logical")
+	return StartPublisherFrom(t, "")
+}
+
+// StartPublisherFrom is like StartPublisher for the installation whose programs are in the directory
+// bin, or for the default one if bin is empty. Settings have the form name=value.
+func StartPublisherFrom(t testing.TB, bin string, settings ...string) *Server {
+	t.Helper()
+	suite.Needs(t, "PostgreSQL")
+	s := &Server{bin: bin, stop: func() {}, settings: append([]string{"wal_level=logical"}, settings...)}
+	if err := s.launch(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Stop)
+	return s
 }
 
 // Crash ends all processes of the server at once, and starts it again.
@@ -96,10 +110,10 @@ func StartDurable(t testing.TB) *Server {
 	return start(t, true)
 }
 
-func start(t testing.TB, durable bool, settings ...string) *Server {
+func start(t testing.TB, durable bool) *Server {
 	t.Helper()
 	suite.Needs(t, "PostgreSQL")
-	s, err := Launch(t.Context(), durable, settings...)
+	s, err := Launch(t.Context(), durable)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,14 +129,22 @@ func Launch(ctx context.Context, durable bool, settings ...string) (s *Server, e
 			return nil, err
 		}
 	}
-	if s.dir, err = os.MkdirTemp("", "pg"); err != nil { // the path of a socket must be short
+	if err := s.launch(ctx); err != nil {
 		return nil, err
+	}
+	return s, nil
+}
+
+// launch starts the server in a new temporary directory.
+func (s *Server) launch(ctx context.Context) (err error) {
+	if s.dir, err = os.MkdirTemp("", "pg"); err != nil { // the path of a socket must be short
+		return err
 	}
 	if err := s.start(ctx); err != nil {
 		s.Stop()
-		return nil, fmt.Errorf("start PostgreSQL: %w", err)
+		return fmt.Errorf("start PostgreSQL: %w", err)
 	}
-	return s, nil
+	return nil
 }
 
 // LaunchIn starts a durable server in an existing directory with an absolute path, and with settings
@@ -158,7 +180,7 @@ func (s *Server) Stop() {
 }
 
 func (s *Server) start(ctx context.Context) error {
-	bin, err := programs()
+	bin, err := s.programs()
 	if err != nil {
 		return err
 	}
@@ -244,7 +266,15 @@ func (s *Server) account() (*syscall.Credential, error) {
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, os.Chown(s.dir, uid, gid)
 }
 
-// programs returns the directory of the server's programs. Debian keeps them off the PATH.
+func (s *Server) programs() (string, error) {
+	if s.bin != "" {
+		return s.bin, nil
+	}
+	return programs()
+}
+
+// programs returns the directory of the default installation's programs. Debian keeps them off
+// the PATH.
 func programs() (string, error) {
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(found) > 0 {
 		return filepath.Dir(found[len(found)-1]), nil
