@@ -87,7 +87,8 @@ test-rest: test-tools test # for CI: the tests that make test skips, except the 
 test-rest: export EXHAUSTIVE = no
 test-all test-rest:
 	@npm ping --fetch-retries=0 >/dev/null 2>&1 || echo "npm's registry cannot be reached: unless TypeScript is cached the types of link/js are NOT checked" >&2
-	NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
+	NEWER_POSTGRES=$$(ls -d $(NEWER_POSTGRES) 2>/dev/null || true) \
+	  NEWER_REDIS=$$(ls $(NEWER_REDIS) 2>/dev/null || true) DEPLOYMENT_TOOLS=$$(ls -d $(DEPLOYMENT_TOOLS) 2>/dev/null || true) \
 	  $(SUITE) $(@:test-%=%) $(TEST_FLAGS) -p 3 ./test/system ./test/linktest $(SLOWEST) ./test/console ./test/install
 	@[ "$$(id -u)" = 0 ] || echo "NOT RUN: the tests of full disks, network faults and the installation with systemd need root" >&2
 	@[ "$$(id -u)" = 0 ] && [ -e /dev/fuse ] || echo "NOT RUN: the tests of test/chaos/faultfs need root and /dev/fuse" >&2

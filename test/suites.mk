@@ -20,6 +20,16 @@ simulate: compiler ## search simulated clusters for lost writes and wrong events
 	KALAM_SEED=$(or $(filter-out 0,$(SEED)),random) $(GO) test ./test/simulation -vet=off -run '^TestSearch$$' -count 1 -v -timeout 0 \
 	  -duration $(DURATION) $(if $(REPEAT),-repeat)
 
+# SEED= repeats a run. ONLY=trigger selects combinations, and FLAGS='-migrations enum' kinds of
+# migrations. Each of the RUNS has its own servers, and a new seed unless SEED is set.
+.PHONY: follow
+follow: RUNS = 5
+follow: ROUNDS = 25
+follow: build postgres newer-postgres ## follow random migrations of PostgreSQL 15 and 18 while either side is killed; takes 20 minutes
+	for run in $$(seq $(RUNS)); do \
+	  KALAM_BINARY=$(abspath $(BIN)) NEWER_POSTGRES=$$(ls -d $(NEWER_POSTGRES) 2>/dev/null || true) KALAM_COUNT=$(ROUNDS) \
+	    KALAM_SEED=$(or $(filter-out 0,$(SEED)),random) $(GO) test ./test/follow -run '/$(ONLY)' -count 1 -v -timeout 2h $(FLAGS); done
+
 COVERED ?= log materializer subscribe flusher
 
 .PHONY: coverage

@@ -41,6 +41,15 @@ postgres: export PATH := $(PATH):$(lastword $(wildcard /usr/lib/postgresql/*/bin
 postgres:
 	$(call need,initdb,postgresql)
 
+# test/follow also runs on PostgreSQL 18 if micromamba can install it. As root, the tests run it as
+# the user nobody, who must be able to reach this directory.
+NEWER_POSTGRES ?= $(CURDIR)/.tools/postgres18/bin
+.PHONY: newer-postgres
+newer-postgres: ## install PostgreSQL 18 for the tests
+	@[ -x $(NEWER_POSTGRES)/initdb ] || ! command -v micromamba >/dev/null || \
+	  micromamba create -y -q -p $(CURDIR)/.tools/postgres18 -c conda-forge postgresql=18 >/dev/null || true
+	@[ -x $(NEWER_POSTGRES)/initdb ] || echo "NOT RUN: test/follow on PostgreSQL 18, which needs micromamba to be installed" >&2
+
 # Debian's Redis lacks WAITAOF. The tests also use a newer version if micromamba can install it.
 NEWER_REDIS := $(CURDIR)/.tools/redis/bin/redis-server
 .PHONY: newer-redis
@@ -237,4 +246,4 @@ $(PREVIOUS):
 
 .PHONY: test-tools
 test-tools: ## install everything that make test-all needs
-test-tools: compiler linker kcat curl redis postgres s3 newer-redis deployment-tools strace network-tools node python lake-readers postgres-clients $(SBOM) chromium
+test-tools: compiler linker kcat curl redis postgres newer-postgres s3 newer-redis deployment-tools strace network-tools node python lake-readers postgres-clients $(SBOM) chromium
