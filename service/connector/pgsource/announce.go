@@ -113,7 +113,7 @@ func (a *applier) followDefinition(ctx context.Context, next *table, created boo
 		}
 	}
 	switch old := a.current(next.OID); {
-	case old == nil && created && !a.newer[next.OID].unannounced:
+	case old == nil && created && !a.newer[next.OID].unannounced && a.senders[next.OID] == nil: // another trigger may have added rows
 		a.announced[next.OID] = next
 	case old == nil, old.Local != 0 && !old.isFollowed():
 	case old.Local == 0:

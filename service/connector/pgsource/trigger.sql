@@ -54,6 +54,8 @@ BEGIN
   IF dropped IS NOT NULL OR described->>'has_published' = 'true' THEN
     PERFORM pg_logical_emit_message(true, 'kalam 1 ' || (SELECT last_value FROM kalam_subscription.secret),
       json_strip_nulls(json_build_object('creates', tg_tag = 'CREATE TABLE', 'changed', changed::int8[], 'dropped', dropped, 'catalog', described))::text);
+    -- Decoding orders a message of a subtransaction by its end, where the next change can overtake it.
+    PERFORM pg_logical_emit_message(true, 'kalam', '');
   END IF;
 EXCEPTION WHEN OTHERS THEN -- a migration must not fail; Kalam finds the change in the catalog instead
   RAISE LOG 'kalam_subscription.announce: %', sqlerrm;

@@ -26,5 +26,5 @@ SELECT json_build_object(
 ) AS definition
 FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace
 WHERE t.relkind IN ('r', 'p') AND t.relpersistence <> 't'
-  AND n.nspname NOT IN ('pg_catalog', 'information_schema', 'histories', 'kalam')
+  AND n.nspname NOT IN ('pg_catalog', 'information_schema', 'histories', 'kalam_subscription')
 ORDER BY n.nspname, t.relname

@@ -6,7 +6,7 @@ BEGIN
   LOOP
     SELECT oid INTO keyless FROM pg_class t
     WHERE relkind = 'r' AND relpersistence = 'p' AND relreplident <> 'f'
-      AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'information_schema', 'kalam')
+      AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'information_schema', 'kalam_subscription')
       AND NOT EXISTS (
         SELECT FROM pg_index WHERE indrelid = t.oid AND indimmediate
           AND CASE relreplident WHEN 'd' THEN indisprimary ELSE indisreplident END);
