@@ -209,7 +209,8 @@ func Namespace(name string) Option {
 }
 
 // AtLeast makes a statement, a read by key or a live query include everything up to position, which
-// is the Position of a write's reply or of a Subscription.
+// is the Position of a write's reply or of a Subscription. It can also be a WAL position of a
+// PostgreSQL server that Kalam follows, such as "0/16B3748" or "shop@0/16B3748".
 func AtLeast(position string) Option {
 	return option("AtLeast", forSubscribe|forStatement|forRead, func(s *settings) { s.atLeast = position })
 }

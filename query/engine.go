@@ -34,6 +34,7 @@ import (
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/admin"
+	"kalamlog.dev/kalam/query/atleast"
 	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/define/undo"
@@ -218,6 +219,7 @@ type Engine struct {
 	stopViews     func()
 	sequences     *sequence.Service
 	connectors    Connectors
+	positions     *atleast.Waiter
 	draining      atomic.Bool
 	closing       sync.Once
 	closed        error
@@ -235,6 +237,7 @@ func New(o Options) (*Engine, error) {
 	}
 	e := &Engine{Options: o, sessions: cache.NewSessions(o.MaxRegistrations, o.RegistrationTTL), policies: policy.New(o.Materializer, o.Log, o.Clock)}
 	e.activity = &activity.Tracker{Clock: o.Clock, Logger: o.Logger, Slow: o.SlowStatement}
+	e.positions = atleast.New(o.Log, o.Materializer)
 	e.budget = txbudget.New(o.TransactionMemory)
 	f := metric.New(o.Registerer, "kalam_query_")
 	e.statements = f.Counters("statements_total", "Statements run, by the way they took.", "way")

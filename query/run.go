@@ -163,8 +163,10 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pie
 		tracked.Next(i)
 		terms.Once = batch.Statement(i + 1)
 		x := transaction{call: c, once: terms.Once, pieces: pieces, first: i, last: i, out: out, tracked: tracked}
-		var err error
+		err := e.reachSetting(ctx, c, b, pieces[i])
 		switch word := parse.TransactionWord(pieces[i]); {
+		case err != nil:
+			err = x.blame(ctx, i, err)
 		case c.Describe && (word != "" || b == nil || b.Status() == Idle):
 			err = x.blame(ctx, i, e.run(ctx, c, pieces[i], terms, out))
 		case b != nil && (word != "" || b.Status() != Idle):

@@ -208,7 +208,9 @@ func New(o Options) (*Server, error) {
 
 func (s *Server) createHandlers() {
 	o, timeout := &s.options, s.options.Limits.ClientTimeout
-	s.reader = &request.Reader{Log: o.Log, Auth: o.Auth, Quotas: s.quotas, Memory: o.Memory, Disk: o.Disk, Clock: o.Clock, ClientTimeout: timeout}
+	s.reader = &request.Reader{
+		Log: o.Log, Positions: o.Engine.Positions(), Auth: o.Auth, Quotas: s.quotas, Memory: o.Memory, Disk: o.Disk, Clock: o.Clock, ClientTimeout: timeout,
+	}
 	s.rows = &rowapi.Handler{
 		Engine: o.Engine, Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
 		Files: &fileprogram.Runner{Program: o.Files, MaxRow: o.Limits.Row}, Reader: s.reader, Metrics: s.metrics,

@@ -29,6 +29,8 @@ type Local struct {
 	ProcessID uint32
 	// TriggerDepth is the number of trigger functions that are running.
 	TriggerDepth int
+	// Reached is the last value of kalam.at_least whose wait has succeeded.
+	Reached string
 	// Feeds marks the transaction of a connector, which may write the tables that follow it.
 	Feeds bool
 

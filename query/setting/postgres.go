@@ -24,6 +24,7 @@ var postgresDefinitions = slices.Concat([]definition{
 	},
 	{name: "is_superuser", kind: "bool", show: func(_ *State, c *Context) string { return onOff(c.Admin) }},
 	choice("client_min_messages", "notice", "debug5 debug4 debug3 debug2 debug1 debug log info notice warning error"),
+	stored("kalam.at_least", "", "string", func(token string) (string, error) { return token, nil }),
 	boolean("kalam.table_options", "on"),
 	boolean("row_security", "on"),
 	boolean("default_transaction_deferrable", "off"),
@@ -137,6 +138,9 @@ func (v *Values) RowSecurity() bool { return v.texts.get("row_security", "on") =
 
 // ShowsTableOptions reports whether pg_class has the options that PostgreSQL lacks.
 func (v *Values) ShowsTableOptions() bool { return v.texts.get("kalam.table_options", "on") == "on" }
+
+// AtLeast returns the position that statements must include, as the client has written it, or "".
+func (v *Values) AtLeast() string { return v.texts.get("kalam.at_least", "") }
 
 // UsesIndexes reports whether queries may run on keys and indexes.
 func (v *Values) UsesIndexes() bool { return v.texts.get("enable_indexscan", "on") == "on" }

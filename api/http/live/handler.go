@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/atleast"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/event"
@@ -161,7 +162,7 @@ func (s *Handler) follow(ctx, lifetime context.Context, r *liveRequest, lastEven
 	if err != nil {
 		return nil, err
 	}
-	if q.AtLeast, err = s.Reader.Position(ctx, r.AtLeast); isFromOtherLog(&q, err) {
+	if q.AtLeast, err = s.Reader.Position(ctx, r.AtLeast); isFromOtherLog(&q, r.AtLeast, err) {
 		q.AtLeast = log.Position{}
 	} else if err != nil {
 		return nil, err
@@ -185,9 +186,11 @@ func (s *Handler) follow(ctx, lifetime context.Context, r *liveRequest, lastEven
 }
 
 // isFromOtherLog reports whether err means that the at_least of a resumed live query is not in this
-// log. Clients repeat the at_least of their first request even after the cluster was replaced.
-func isFromOtherLog(q *subscribe.Request, err error) bool {
-	return q.From != nil && q.From.Tag() != 0 && !q.AtLeast.IsZero() && (problem.Is(err, problem.PositionInvalid) || problem.Is(err, problem.Trimmed))
+// log. Clients repeat the at_least of their first request even after the cluster was replaced, or
+// after the subscription of a WAL position was dropped.
+func isFromOtherLog(q *subscribe.Request, token string, err error) bool {
+	wellFormed := !q.AtLeast.IsZero() || atleast.IsWALPosition(token)
+	return q.From != nil && q.From.Tag() != 0 && wellFormed && (problem.Is(err, problem.PositionInvalid) || problem.Is(err, problem.Trimmed))
 }
 
 // maxSetQueries is the maximum number of queries in a set.

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query/atleast"
 	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
@@ -23,6 +24,7 @@ import (
 // required. It is safe for concurrent use.
 type Reader struct {
 	Log           *log.Log
+	Positions     *atleast.Waiter
 	Auth          *auth.Service
 	Quotas        *quota.Quotas
 	Memory        *admission.MemoryBudget
@@ -45,9 +47,6 @@ func Stricter[L ~int64](a, b L) L {
 	return a
 }
 
-// latest is the position token for all writes acknowledged so far by any node.
-const latest = "latest"
-
 // Position parses a client's position token and waits until this node can read at that position. An
 // empty token is the zero position. The caller is then checked again, because entries applied
 // during the wait may have revoked its credentials.
@@ -55,22 +54,12 @@ func (s *Reader) Position(ctx context.Context, token string) (log.Position, erro
 	if token == "" {
 		return log.Position{}, nil
 	}
-	p, err := s.reach(ctx, token)
+	caller, _ := identity.FromContext(ctx)
+	p, err := s.Positions.Reach(ctx, caller, token)
 	if err != nil {
 		return p, err
 	}
 	return p, s.CheckCallerAgain(ctx)
-}
-
-func (s *Reader) reach(ctx context.Context, token string) (log.Position, error) {
-	if token == latest {
-		return s.Log.Latest(ctx)
-	}
-	p, err := log.ParsePosition(token)
-	if err != nil {
-		return p, err
-	}
-	return p, s.Log.Reach(ctx, p)
 }
 
 // maxIdempotencyKey is the maximum length of an Idempotency-Key in bytes.
