@@ -32,9 +32,9 @@ func (Kind) Drop(ctx context.Context, c *connector.Change) error {
 	if err := c.Pause(ctx); err != nil {
 		return err
 	}
-	var last map[[2]string]int64
+	var last sequenceValues
 	if from != nil {
-		if last, err = from.sequences(ctx); err == nil {
+		if last, err = from.sequences(ctx, c); err == nil {
 			err = from.dropSlot(ctx, c.Slot)
 		}
 	}
