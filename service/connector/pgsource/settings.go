@@ -25,6 +25,7 @@ var sessionSettings = map[string]string{
 // settings are the parsed options of a subscription.
 type settings struct {
 	config       *pgconn.Config
+	unsupported  map[string]string // the options of the connection string that config lacks
 	publications []string
 	schema       string     // that stands for public
 	textColumns  [][]string // the names have two or three parts
@@ -37,7 +38,7 @@ func parseSettings(c *connector.Connector) (s *settings, err error) {
 			WithHint("write 'postgresql://user:password@host/database', with %%-escapes in the password, or 'host=... user=... password=...'")
 	}
 	s.config.ConnectTimeout = cmp.Or(s.config.ConnectTimeout, connectTimeout)
-	maps.DeleteFunc(s.config.RuntimeParams, func(name, _ string) bool { return name != "options" && name != "application_name" })
+	s.unsupported = takeUnsupported(s.config)
 	maps.Copy(s.config.RuntimeParams, sessionSettings)
 	s.config.RuntimeParams["application_name"] = cmp.Or(s.config.RuntimeParams["application_name"], "kalam "+c.Name)
 	names, ok := parse.SplitNames(c.Option("publication"))
