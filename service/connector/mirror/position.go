@@ -92,6 +92,9 @@ func (c *copier) align(ctx context.Context, e *extent) error {
 // and notes whether the source is another topic.
 func (c *copier) restart(e *extent) {
 	lastSkip := c.Restarts[0]
+	if c.at.Topic == noTopicID && e.id != noTopicID { // an earlier release may have stopped for this
+		c.at.Topic, c.at.Replaced = e.id, false
+	}
 	if c.at.Topic == "" {
 		c.at = position{Topic: e.id, Offsets: slices.Clone(c.Starts), Current: c.Clock.Now().UnixMilli()}
 	} else if lastSkip > c.at.Skipped {
@@ -99,7 +102,7 @@ func (c *copier) restart(e *extent) {
 	}
 	c.at.Skipped = lastSkip
 	c.at.Resume, c.at.Holed = nil, false
-	c.at.Replaced = c.at.Topic != e.id
+	c.at.Replaced = !e.mayBe(c.at.Topic)
 }
 
 // extend adds the new partitions of the source, and lowers TombstoneLife to life, which may be nil. A mirror
@@ -155,7 +158,7 @@ func (c *copier) checkStarts(ctx context.Context, e *extent) error {
 // stopOutOfRange returns the error for a partition whose offset the source has refused.
 func (c *copier) stopOutOfRange(ctx context.Context, partition int32) error {
 	e, err := c.source.describe(ctx)
-	if err == nil && e.id == c.at.Topic && int(partition) < len(e.marks) && e.marks[partition] < c.at.Offsets[partition] {
+	if err == nil && e.mayBe(c.at.Topic) && int(partition) < len(e.marks) && e.marks[partition] < c.at.Offsets[partition] {
 		return c.stopAtLoss(ctx, partition, e.marks[partition])
 	}
 	return cmp.Or(err, fmt.Errorf("the source has refused offset %d of partition %d", c.at.Offsets[partition], partition)) // the next run finds a gap

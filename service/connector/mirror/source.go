@@ -30,10 +30,17 @@ type source struct {
 
 // extent is what a source has now. The slices have an element for each partition.
 type extent struct {
-	id           string  // of the topic; zeros if the cluster has none
+	id           string  // of the topic, or noTopicID
 	starts, ends []int64 // an end is the last stable offset
 	marks        []int64 // the high watermarks, which follow the records of open transactions
 }
+
+// noTopicID is what brokers before Kafka 2.8 report. During an upgrade, only some brokers report the ID.
+const noTopicID = "00000000000000000000000000000000"
+
+// mayBe reports whether e can describe the topic with an ID. If either has none, only the last copied
+// records show whether the topic was replaced.
+func (e *extent) mayBe(id string) bool { return e.id == id || e.id == noTopicID || id == noTopicID }
 
 func (s *source) describe(ctx context.Context) (e extent, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
