@@ -44,6 +44,9 @@ func (s *Server) openArchiver(context.Context) error {
 	if err != nil {
 		return err
 	}
+	if warning := backup.EndpointWarning(settings.URL); warning != "" {
+		s.logger.Warn("the archive may not be where it is expected", "reason", warning)
+	}
 	a, err := archiving.Open(settings.URL, bucket.Options{Timeout: s.config.S3.Timeout, MetadataLookup: s.config.S3.MetadataLookup})
 	if err != nil {
 		return fmt.Errorf("archive.url: %w", err)

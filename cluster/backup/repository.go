@@ -56,7 +56,7 @@ func OpenBucket(url string, o bucket.Options) (_ *bucket.Bucket, name string, _ 
 		return nil, "", errors.New("the URL of a backup must have the form s3://bucket/name or s3://bucket/prefix/name, with letters, digits and _ . : = -")
 	}
 	o.Name, o.Prefix = parts[1], strings.TrimPrefix(parts[2], "/")
-	o.Endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	o.Endpoint = endpoint()
 	o.Region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
 	b, err := bucket.New(o)
 	return b, parts[3], err

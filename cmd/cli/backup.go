@@ -60,6 +60,12 @@ func progress(cmd *cobra.Command) *backup.Progress {
 	return backup.NewProgress(cmd.ErrOrStderr(), clock.System{})
 }
 
+func warnOfEndpoint(cmd *cobra.Command, location string) {
+	if warning := backup.EndpointWarning(location); warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "WARNING", warning)
+	}
+}
+
 func runBackup(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
@@ -67,6 +73,7 @@ func runBackup(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	warnOfEndpoint(cmd, args[0])
 	client := &backup.Client{URL: server.URL, HTTP: server.HTTP, Out: cmd.ErrOrStderr(), Progress: progress(cmd), Stale: boolFlag(cmd, "stale")}
 	b, err := client.Fetch(ctx, args[0])
 	if err != nil {
@@ -81,6 +88,7 @@ func runBackup(cmd *cobra.Command, args []string) error {
 func runBackupVerify(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
+	warnOfEndpoint(cmd, args[0])
 	a, err := findArchive(ctx, cmd, args[0])
 	if err != nil {
 		return err
@@ -101,6 +109,7 @@ func runBackupVerify(cmd *cobra.Command, args []string) error {
 func runBackupRemove(cmd *cobra.Command, args []string) error {
 	ctx, stop := interruptible(cmd)
 	defer stop()
+	warnOfEndpoint(cmd, args[0])
 	a, err := findArchive(ctx, cmd, args[0])
 	if err != nil {
 		return err
@@ -147,6 +156,7 @@ func runBackupList(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	warnOfEndpoint(cmd, location)
 	all, err := backup.List(ctx, location, progress(cmd))
 	if err != nil {
 		return err
@@ -230,6 +240,7 @@ func runRestore(cmd *cobra.Command, args []string) error {
 	if location == "" {
 		return errors.New("name the backup or archive to restore, or set archive.url")
 	}
+	warnOfEndpoint(cmd, location)
 	asCopy := boolFlag(cmd, "copy")
 	node, err := server.RestoreTarget(c, asCopy, c.Log.Logger(cmd.ErrOrStderr()), progress(cmd))
 	if err != nil {
