@@ -2,6 +2,7 @@ package connectordef
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	"kalamlog.dev/kalam/log"
@@ -61,6 +62,18 @@ func FollowedTables(v *materializer.View) (map[log.TableID]*FollowedTable, error
 		all[t.Local] = t
 	}
 	return all, nil
+}
+
+// CompletePosition returns the WAL position before which a subscription has all that its publications have, or "".
+func (c *Connector) CompletePosition(v *materializer.View) (string, error) {
+	var at struct{ Complete uint64 }
+	if c.Kind != catalog.SubscriptionObject {
+		return "", nil
+	}
+	if err := c.PositionItem().Read(v, &at); err != nil || at.Complete == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("%X/%X", at.Complete>>32, uint32(at.Complete)), nil
 }
 
 // VerifyColumns are those of ALTER SUBSCRIPTION ... VERIFY.

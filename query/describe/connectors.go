@@ -17,7 +17,7 @@ func (s *System) connectorTables() []*duck.Computed {
 	return []*duck.Computed{
 		{Namespace: "system", Name: "connectors", Live: true, Private: true, RowsFor: s.fromState(connectors), Columns: fields(
 			"kind", text, "name", text, "address", text, "state", text, "detail", text, "error", text, "hint", text,
-			"lag", number, "lag_seconds", datum.Double, "changes", number, "node", number, "slot", text, "options", datum.JSON)},
+			"lag", number, "lag_seconds", datum.Double, "changes", number, "node", number, "slot", text, "options", datum.JSON, "source_position", text)},
 		{Namespace: "system", Name: "connector_tables", Live: true, Private: true, RowsFor: s.fromState(connectedTables), Columns: fields(
 			"kind", text, "connector", text, "namespace", text, "name", text, "source", text, "state", text, "detail", text, "error", text, "hint", text)},
 	}
@@ -40,9 +40,13 @@ func connectors(_ *catalog.Catalog, v *materializer.View, caller identity.Caller
 		if s.Node != 0 {
 			node = bigint(int64(s.Node))
 		}
+		complete, err := c.CompletePosition(v)
+		if err != nil {
+			return nil, err
+		}
 		options, _ := json.Marshal(c.Options) // a map of texts
 		rows = append(rows, append(textsOf(string(c.Kind), c.Name, c.Address, string(s.State)),
-			nonEmpty(s.Detail), nonEmpty(s.Error), nonEmpty(s.Hint), lag, seconds, bigint(s.Changes), node, nonEmpty(c.Slot), datum.JSONOf(string(options))))
+			nonEmpty(s.Detail), nonEmpty(s.Error), nonEmpty(s.Hint), lag, seconds, bigint(s.Changes), node, nonEmpty(c.Slot), datum.JSONOf(string(options)), nonEmpty(complete)))
 	}
 	return rows, nil
 }

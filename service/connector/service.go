@@ -113,6 +113,7 @@ func (s *Service) lead(ctx context.Context) error {
 func (s *Service) start(ctx context.Context, c *connectordef.Connector) {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &Worker{Node: s.Node, Connector: &Connector{Connector: *c}, Logger: s.Logger.With(string(c.Kind), c.Name), metrics: s.metrics, cancel: cancel}
+	w.entered = make(chan struct{}, 1)
 	s.workers[c.ID] = w
 	s.started.Go(func() {
 		defer w.ended.Store(true)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kalamlog.dev/kalam/internal/concurrent/leader"
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -35,6 +36,7 @@ type Worker struct {
 
 	metrics *metrics
 	cancel  context.CancelFunc
+	entered chan struct{} // signals a new state, which is published at once
 	ended   atomic.Bool
 	turn    int64 // that the position has after the writes so far
 	fence   int64 // the turn of FenceItem
@@ -47,7 +49,13 @@ type Worker struct {
 func (w *Worker) Report(f func(*connectordef.Status)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	f(&w.status)
+	before := w.status.State
+	if f(&w.status); w.status.State != before {
+		select {
+		case w.entered <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Enter reports a state in which the connector works, and clears the last error.
@@ -142,8 +150,11 @@ func (w *Worker) run(ctx context.Context, kind Kind) {
 	defer w.cancel()
 	stopped := w.status.State == connectordef.Stopped
 	reporting.Go(func() {
-		for w.publish(ctx); clock.Sleep(ctx, reportInterval); {
+		for ctx.Err() == nil {
 			w.publish(ctx)
+			pause, cancel := context.WithTimeout(ctx, reportInterval)
+			leader.Receive(w.entered)(pause)
+			cancel()
 		}
 	})
 	for pause := firstPause; !stopped; pause = min(2*pause, longestPause) {

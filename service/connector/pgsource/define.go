@@ -37,6 +37,9 @@ func (Kind) Define(ctx context.Context, c *connector.Change) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkConnection(c); err != nil {
+		return err
+	}
 	c.Address = s.address()
 	switch {
 	case c.Old == nil:

@@ -124,6 +124,9 @@ func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) err
 	if err == nil && rekeys && next.Key != nil {
 		err = d.run(ctx, next, "ADD PRIMARY KEY ("+joined(next.keyNames(), localIdent)+")")
 	}
+	if err == nil && next.Key != nil && d.x.Catalog().TableByID(next.Local).HasHiddenKey() { // ADD keeps it for the sake of the history
+		err = d.run(ctx, next, "DROP COLUMN "+catalog.KeyColumn)
+	}
 	if err == nil && !hasKey(d.x.Catalog().TableByID(next.Local), next) {
 		err = connector.Stopf("its rows cannot be stored by the new key")
 	}

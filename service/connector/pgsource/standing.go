@@ -218,7 +218,13 @@ func (f *follower) reportState() {
 	for _, oid := range slices.Sorted(maps.Keys(f.refused)) {
 		faults = append(faults, f.refused[oid])
 	}
-	state, detail := connectordef.Running, summarize(copied, len(faults))
+	var dropped []string
+	for _, t := range f.left {
+		if own := f.Materializer.Catalog().TableByID(t.Local); own != nil && own.Abandoned {
+			dropped = append(dropped, t.String())
+		}
+	}
+	state, detail := connectordef.Running, summarize(copied, dropped, len(faults))
 	if faults != nil {
 		state = connectordef.Degraded
 	} else if copied != nil {
@@ -227,14 +233,23 @@ func (f *follower) reportState() {
 	f.Continue(state, detail, cmp.Or(faults...))
 }
 
-func summarize(copied []string, faults int) string {
+func summarize(copied, dropped []string, faults int) string {
 	const shown = 3
-	parts := copied[:min(len(copied), shown)]
-	if len(copied) > shown {
-		parts = append(slices.Clip(parts), fmt.Sprintf("%d more tables are being copied", len(copied)-shown))
+	first := func(all []string, separator string) string {
+		if len(all) <= shown {
+			return strings.Join(all, separator)
+		}
+		return fmt.Sprintf("%s and %d more tables", strings.Join(all[:shown], separator), len(all)-shown)
+	}
+	var parts []string
+	if copied != nil {
+		parts = append(parts, first(copied, "; "))
 	}
 	if faults > 1 {
-		parts = append(slices.Clip(parts), fmt.Sprintf("%d tables have an error; see system.connector_tables", faults))
+		parts = append(parts, fmt.Sprintf("%d tables have an error", faults))
+	}
+	if dropped != nil {
+		parts = append(parts, "the source has dropped "+first(dropped, ", "))
 	}
 	return strings.Join(parts, "; ")
 }

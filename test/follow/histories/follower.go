@@ -59,7 +59,7 @@ var errStopped = errors.New("the subscription has stopped")
 
 // status returns the subscription's row of system.connectors, or errStopped.
 func (f *follower) status(ctx context.Context) (row, error) {
-	r, err := f.target.query(ctx, "SELECT state, lag, detail, error FROM system.connectors")
+	r, err := f.target.query(ctx, "SELECT state, lag, detail, error, source_position FROM system.connectors")
 	if err != nil {
 		return nil, fmt.Errorf("read system.connectors: %w", err)
 	}
@@ -71,11 +71,15 @@ func (f *follower) status(ctx context.Context) (row, error) {
 }
 
 // catchUp waits until the subscription claims to have all that the source has committed. The lag is
-// measured periodically, so a lag of 0 counts only after a new marker has arrived.
+// measured periodically, so a lag of 0 counts only together with a source_position after a new marker.
 func (f *follower) catchUp(ctx context.Context, timeout time.Duration) error {
 	f.marker++
 	marker := strconv.Itoa(f.marker)
 	if err := f.source.exec(ctx, "UPDATE histories.marker SET n = "+marker); err != nil {
+		return err
+	}
+	end, err := f.source.query(ctx, "SELECT pg_current_wal_flush_lsn() AS lsn")
+	if err != nil {
 		return err
 	}
 	for start := time.Now(); pause(ctx); {
@@ -84,8 +88,8 @@ func (f *follower) catchUp(ctx context.Context, timeout time.Duration) error {
 		if err != nil {
 			return err
 		}
-		state, lag := status["state"], status["lag"]
-		if len(arrived.rows) == 1 && (state == "running" && lag == "0" || state == "degraded" && (lag == "0" || lag == "")) {
+		complete := status["state"] == "running" && status["lag"] == "0" && walPosition(status["source_position"]) >= walPosition(end.rows[0]["lsn"])
+		if len(arrived.rows) == 1 && (complete || status["state"] == "degraded" && !strings.Contains(status["detail"], ": ")) {
 			return nil
 		}
 		if time.Since(start) > timeout {
@@ -93,6 +97,13 @@ func (f *follower) catchUp(ctx context.Context, timeout time.Duration) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// walPosition returns 0 for a text that is none.
+func walPosition(text string) uint64 {
+	var high, low uint64
+	_, _ = fmt.Sscanf(text, "%X/%X", &high, &low)
+	return high<<32 | low
 }
 
 // followed is a table of the subscription.
