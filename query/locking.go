@@ -23,12 +23,12 @@ func (e *Engine) runLocking(ctx context.Context, c *call.Call, piece parse.Piece
 	if err != nil {
 		return err
 	}
-	rows, err := e.writes.LockRows(ctx, call.Statement{Call: c, Text: piece.Text()}, terms, q)
+	rows, warnings, err := e.writes.LockRows(ctx, call.Statement{Call: c, Text: piece.Text()}, terms, q)
 	if err != nil {
 		return err
 	}
 	if !q.Nested {
-		return rows.Send(out, Summary{Position: e.Log.Position(), PlanCache: "miss"})
+		return rows.Send(out, Summary{Position: e.Log.Position(), PlanCache: "miss", Warnings: warnings})
 	}
 	if piece, err = piece.Replace(q.Whole, constantQuery(rows)); err == nil {
 		err = e.runOnce(ctx, c, piece, terms, out)

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -131,6 +132,10 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 	if key, err = completeKey(caller, t, key); err != nil {
 		return Row{}, err
 	}
+	report := freshness.Inspect(e.Materializer.Catalog(), e.policies, caller, freshness.NameOf(t))
+	if err := report.Err(); err != nil {
+		return Row{}, err
+	}
 	if err := e.Materializer.Readiness().AwaitView(ctx, t); err != nil {
 		return Row{}, err
 	}
@@ -145,6 +150,7 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 			return err
 		})
 		if err != nil && !problem.Is(err, problem.KeyNotFound) || e.policies.Current(&seen) || ctx.Err() != nil {
+			row.Warnings = report.Warnings()
 			return row, err
 		}
 	}

@@ -94,6 +94,7 @@ type Row struct {
 	Values   []datum.Value
 	Version  log.Offset
 	Position log.Position // that the row includes
+	Warnings []string
 }
 
 // ReadsOnly reports whether none of the statements changes anything. A text that does not parse

@@ -200,7 +200,10 @@ func (o *copyOut) Row(values []datum.Value) error {
 
 func (o *copyOut) Flush() error { return o.conn.flush() }
 
-func (o *copyOut) End(query.Summary) error {
+func (o *copyOut) End(s query.Summary) error {
+	for _, text := range s.Warnings {
+		o.conn.notice(text)
+	}
 	if trailer := o.writer.Trailer(); trailer != nil {
 		o.conn.send(&pgproto3.CopyData{Data: trailer})
 	}

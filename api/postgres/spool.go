@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/query"
 )
 
 const (
@@ -148,4 +149,12 @@ func (s *spool) close() {
 		_ = os.Remove(s.path) // the next start removes what is left
 		s.blocks = nil
 	}
+}
+
+// End sends the warnings of a cursor's query at once.
+func (s *spool) End(sum query.Summary) error {
+	for _, text := range sum.Warnings {
+		s.conn.notice(text)
+	}
+	return s.description.End(sum)
 }

@@ -94,6 +94,7 @@ type RowReply struct {
 	Row      map[string]json.RawMessage `json:"row"`
 	Version  uint64                     `json:"version"` // what If-Match expects
 	Position string                     `json:"position"`
+	Warnings []string                   `json:"warnings,omitempty"`
 }
 
 // ErrorReply is the body of every refusal.

@@ -349,6 +349,10 @@ func (a *alteration) setOptions(action parse.Alteration) error {
 		if o.Name == "type" || o.Name == "partitions" || o.Name == "partition_by" {
 			return problem.New(problem.Unsupported, "option %s is fixed when a table is created", o.Name)
 		}
+		if action.Kind == parse.ResetOptions && o.Name == "abandoned" { // only a subscription sets it
+			a.ClearAbandoned()
+			continue
+		}
 		if action.Kind == parse.ResetOptions {
 			o.Value = option.ResetValue(o.Name)
 		}

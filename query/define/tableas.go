@@ -47,7 +47,7 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	} else {
 		sum, err = s.fill(ctx, def, st)
 	}
-	sum.Warnings = warningsOf(def)
+	sum.Warnings = append(sum.Warnings, warningsOf(def)...)
 	return sum, err
 }
 

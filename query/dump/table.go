@@ -69,6 +69,9 @@ func (s *Script) baseTable(t *catalog.Table) {
 }
 
 func (s *Script) createTable(t *catalog.Table) {
+	if t.Abandoned {
+		s.warnf("%s was dropped in its source, but the script creates an ordinary table, which policies and views will read", t.QualifiedName())
+	}
 	var lines []string
 	for i, c := range t.Schema().Columns {
 		if c.Hidden {

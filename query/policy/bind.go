@@ -31,6 +31,7 @@ type binding struct {
 	values  int   // in sets
 	queries int   // subqueries that were begun
 	depth   int   // subqueries that were begun and are not finished
+	voided  int   // policies that were void
 
 	looksUp  bool  // subqueries may become lookups
 	previous []Set // of an earlier binding of the same policies
@@ -91,7 +92,7 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 		}
 		using, check = append(using, b.withOwner(t, u)), append(check, c)
 	}
-	out.Limited, out.Sets, out.values = true, b.sets, b.values
+	out.Limited, out.Sets, out.values, out.Voided = true, b.sets, b.values, b.voided > 0
 	out.Using, out.Check = all(using), all(check)
 	out.paths = &boundPaths{catalog: b.catalog, user: caller.RowOwner()}
 	if out.using, err = expr.CompileWhere(out.Using, t.Fields()); err != nil {
@@ -124,7 +125,7 @@ func (b *binding) command(t *catalog.Table, a identity.Access) (using, check exp
 	var anyUsing, anyCheck, allUsing, allCheck []expr.Node
 	for _, p := range policies {
 		b.policy = p
-		u, c, err := b.one(t, p)
+		u, c, err := b.unlessVoid(t, p)
 		if err != nil {
 			return nil, nil, explain(err, t, p)
 		}
@@ -152,7 +153,7 @@ func explain(err error, t *catalog.Table, p *rights.Policy) error {
 // one binds one policy. A missing condition has no effect: a permissive policy then adds no row, and
 // a restrictive one removes none.
 func (b *binding) one(t *catalog.Table, p *rights.Policy) (using, check expr.Node, err error) {
-	read, err := b.parsedOf(p)
+	read, err := b.parsedIn(b.catalog, p)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -168,25 +169,26 @@ func (b *binding) one(t *catalog.Table, p *rights.Policy) (using, check expr.Nod
 	return using, check, err
 }
 
-func (b *binding) parsedOf(p *rights.Policy) (*parsed, error) {
-	if b.catalog.IsPrivate() {
-		return read(b.catalog, p)
+// parsedIn returns the conditions of a policy of c.
+func (e *Engine) parsedIn(c *catalog.Catalog, p *rights.Policy) (*parsed, error) {
+	if c.IsPrivate() {
+		return read(c, p)
 	}
-	b.mu.RLock()
-	known := b.parsed[p]
-	b.mu.RUnlock()
-	if known != nil {
+	e.mu.RLock()
+	known, current := e.parsed[p], e.version == c.GeneralVersion()
+	e.mu.RUnlock()
+	if known != nil && current {
 		return known, nil
 	}
-	read, err := read(b.catalog, p)
+	read, err := read(c, p)
 	if err != nil {
 		return nil, err
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.begin(b.catalog.GeneralVersion())
-	if b.version == b.catalog.GeneralVersion() {
-		b.parsed[p] = read
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.begin(c.GeneralVersion())
+	if e.version == c.GeneralVersion() {
+		e.parsed[p] = read
 	}
 	return read, nil
 }

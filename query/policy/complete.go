@@ -42,9 +42,9 @@ func (e *Engine) isCompared(t *catalog.Table, place int) bool {
 		call, _ := n.(expr.Call)
 		return call.Name == memberCall && slices.ContainsFunc(call.Args, func(x expr.Node) bool { return placeOf(t, x) == place })
 	}
-	b := binding{Engine: e, catalog: e.newestCatalog()}
-	for _, p := range b.catalog.Rights().Policies(t.ID) {
-		if read, err := b.parsedOf(p); err == nil && p.Using != "" && contains(read.using.Node, compares) {
+	c := e.newestCatalog()
+	for _, p := range c.Rights().Policies(t.ID) {
+		if read, err := e.parsedIn(c, p); err == nil && p.Using != "" && contains(read.using.Node, compares) {
 			return true
 		}
 	}

@@ -32,9 +32,13 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 	}
 	b.depth++
 	defer func() { b.depth-- }()
+	voided := b.voided
 	visible, err := b.visibleIn(of, m.definer)
 	if err != nil {
 		return nil, err
+	}
+	if strict && b.voided > voided {
+		return nil, errVoid
 	}
 	where, err := b.condition(of, m.Where, strict)
 	if err != nil {

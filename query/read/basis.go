@@ -21,6 +21,8 @@ type Basis struct {
 	version  uint64             // the general version of the catalog
 	rights   rights.Revision    // of the caller
 
+	abandoned []log.TableID // the abandoned tables that the query or its policies read
+
 	removals, purges log.Offset
 	rewound          bool // the result omits changes that a lagging view lacked
 }
@@ -35,6 +37,7 @@ func (x *evaluator) basis(removals, purges log.Offset) *Basis {
 		b.tables = append(b.tables, x.catalog.TableByID(r.Table.ID))
 	}
 	b.policies = b.policiesIn(x.catalog, x.statement.Caller)
+	b.abandoned = x.engine.Freshness(x.catalog, x.statement.Caller, x.plan).Abandoned()
 	return b
 }
 
@@ -76,7 +79,8 @@ func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
 		!slices.ContainsFunc(p.Views, func(v *catalog.StoredView) bool { return c.StoredView(v.Namespace, v.Name) != v }) &&
 		!slices.ContainsFunc(p.enums, func(e *datum.Enum) bool { return authorize.For(c, caller).ResolveEnum("", e) != e }) &&
 		!slices.ContainsFunc(p.readings, func(r reading) bool { return r.checkReader(c, caller) != nil }) &&
-		slices.EqualFunc(b.policies, b.policiesIn(c, caller), samePolicies)
+		slices.EqualFunc(b.policies, b.policiesIn(c, caller), samePolicies) &&
+		slices.Equal(b.abandoned, b.engine.Freshness(c, caller, p).Abandoned())
 }
 
 // IsStale reports whether the result may have changed although no table has: rows of a stream may have
@@ -94,7 +98,7 @@ func (b *Basis) CanContinue() bool {
 // Equal reports whether two executions of one caller have had the same definitions and policies.
 func (b *Basis) Equal(other *Basis) bool {
 	return slices.Equal(b.tables, other.tables) && slices.Equal(b.plan.Views, other.plan.Views) && slices.Equal(b.plan.enums, other.plan.enums) &&
-		slices.EqualFunc(b.policies, other.policies, samePolicies)
+		slices.EqualFunc(b.policies, other.policies, samePolicies) && slices.Equal(b.abandoned, other.abandoned)
 }
 
 // Following returns b for the rows of another caller's execution, whose basis is other.
@@ -142,17 +146,4 @@ func (e *Engine) changesOf(tables ...log.TableID) (sum log.Offset) {
 }
 
 // Names returns the schema and the name of each table and view that the text of the query names.
-func (b *Basis) Names() (all [][2]string) {
-	for _, r := range b.plan.readings {
-		var name [2]string
-		if r.table != nil {
-			name = [2]string{r.table.Namespace, r.table.Name}
-		} else {
-			name = [2]string{r.view.Namespace, r.view.Name}
-		}
-		if r.within == nil && !slices.Contains(all, name) {
-			all = append(all, name)
-		}
-	}
-	return all
-}
+func (b *Basis) Names() [][2]string { return b.plan.names() }

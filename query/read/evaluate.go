@@ -85,7 +85,7 @@ type Moment struct {
 
 // Evaluate is like Run for a live query. out.Begin may be called again, and then discards the rows.
 func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Moment, q *LiveQuery, out result.Sink) (ev Evaluation, err error) {
-	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
+	if err := cmp.Or(e.checkRequest(st, p), p.checkLive(), e.Freshness(e.Materializer.Catalog(), st.Caller, p).Err()); err != nil {
 		return ev, err
 	}
 	p = e.aligned(p)
@@ -107,7 +107,7 @@ func (e *Engine) Evaluate(ctx context.Context, st call.Statement, p *Plan, at Mo
 // Basis and the reads of its policies, and the caller may see that execution's rows while these hold.
 // Otherwise Basis is nil.
 func (e *Engine) Agree(ctx context.Context, st call.Statement, p *Plan, v *Verdicts) (ev Evaluation, err error) {
-	if err := cmp.Or(e.checkRequest(st, p), p.checkLive()); err != nil {
+	if err := cmp.Or(e.checkRequest(st, p), p.checkLive(), e.Freshness(e.Materializer.Catalog(), st.Caller, p).Err()); err != nil {
 		return ev, err
 	}
 	x := evaluator{engine: e, statement: st, plan: p}

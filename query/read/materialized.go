@@ -119,7 +119,7 @@ func (e *Engine) RunAsOwner(ctx context.Context, c call.Call, cat *catalog.Catal
 	if !bytes.Equal(p.DigestViews(), g.Views) { // whoever changed it may have fewer privileges
 		return problem.New(problem.InvalidDefinition, "a view that it reads has changed; CREATE OR REPLACE MATERIALIZED VIEW accepts the change")
 	}
-	return e.Run(ctx, call.Statement{Call: &c, Text: v.Query}, p, changes, out)
+	return e.Run(ctx, call.Statement{Call: &c, Text: v.Query}, p.ForMaintenance(), changes, out)
 }
 
 // checkDelegation returns an error if the owner of a view could make p store rows that are private to

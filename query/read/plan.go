@@ -50,6 +50,7 @@ type Plan struct {
 	align     *align.Reader          // nil except in the copy for one execution; see Engine.aligned
 	isolation *isolation.Transaction // likewise; see Engine.asOfSnapshot
 	isOutline bool                   // likewise; see Engine.outlineOf
+	maintains bool                   // likewise; see ForMaintenance
 }
 
 // edit replaces Text[at:end] by with.

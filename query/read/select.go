@@ -148,6 +148,10 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err := e.checkRequest(st, p); err != nil {
 		return err
 	}
+	out, err := e.checkFreshness(st, p, out)
+	if err != nil {
+		return err
+	}
 	if p.calls && st.Calls == nil && !st.Describe {
 		return callback.ErrNoHandler
 	}
@@ -157,7 +161,7 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 			return err
 		}
 	}
-	p, err := e.awaitAligned(ctx, st.Call, p, changes)
+	p, err = e.awaitAligned(ctx, st.Call, p, changes)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
@@ -169,4 +170,14 @@ func (s *statement) plainQuery(ctx context.Context, q *composed, out result.Sink
 		err = s.Reads.Run(ctx, s.Statement, plan.From(q.tree), s.Changes(), out)
 	}
 	return q.located(err)
+}
+
+// sourceWarnings returns a warning for each table that the queries of s have read and that does not follow
+// its source.
+func sourceWarnings(s *statement) []string {
+	var report freshness.Report
+	for _, source := range s.sources {
+		report = append(report, s.Reads.Freshness(s.Catalog(s.Materializer), s.Caller, source)...)
+	}
+	return report.Warnings()
 }

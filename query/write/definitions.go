@@ -127,7 +127,7 @@ func (x *Interactive) fill(ctx context.Context, st call.Statement, t *catalog.Ta
 	if err == nil {
 		err = s.propose(ctx, in.table, in.batch, nil)
 	}
-	return result.Summary{RowCount: out.RowCount()}, err
+	return result.Summary{RowCount: out.RowCount(), Warnings: sourceWarnings(s)}, err
 }
 
 // Attempt calls run. If that must be planned again, it undoes its changes but keeps its locks.

@@ -127,6 +127,7 @@ func (e *Engine) Fill(ctx context.Context, st call.Statement, t *catalog.Table, 
 	if err == nil {
 		err = in.inSteps(ctx, w)
 	}
+	w.sum.Warnings = append(w.sum.Warnings, sourceWarnings(s)...)
 	return w.sum, err
 }
 

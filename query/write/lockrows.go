@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/sqltree"
 )
@@ -56,7 +57,7 @@ type lockedRow struct {
 }
 
 // LockRows runs a locking query in an interactive transaction.
-func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q parse.Locking) (out result.Table, _ error) {
+func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q parse.Locking) (out result.Table, warnings []string, _ error) {
 	l := &rowLocker{statement: e.start(st, terms, nil), Locking: q, x: terms.Interactive()}
 	offset, err := l.prepare(ctx)
 	for spare, done := 8, false; err == nil && !done; spare = min(2*spare, noLimit) {
@@ -77,7 +78,7 @@ func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q
 			out.Rows = append(out.Rows, c.values)
 		}
 	}
-	return out, err
+	return out, sourceWarnings(l.statement), err
 }
 
 // prepare resolves and locks the tables, and evaluates LIMIT and OFFSET.
@@ -222,6 +223,7 @@ func (l *rowLocker) run(ctx context.Context, q *composed, out result.Sink) error
 	case p.Params > len(l.Params):
 		err = problem.New(problem.BadRequest, "parameter $%d has no value", p.Params)
 	default:
+		l.sources = []*read.Plan{p.Query}
 		err = l.Reads.Run(ctx, call.Statement{Call: l.Call, Text: p.Text}, p.Query.From(q.tree), l.Changes(), out)
 	}
 	return q.located(err)

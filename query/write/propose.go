@@ -208,6 +208,9 @@ func (w *writing) end(ctx context.Context) error {
 	if w.sum.Position.IsZero() {
 		w.sum.Position = w.Log.Position()
 	}
+	for _, text := range sourceWarnings(w.statement) {
+		w.warn(text)
+	}
 	w.sum.PlanCache = w.PlanCache
 	return w.out.End(w.sum)
 }

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write/privilege"
@@ -34,6 +35,11 @@ func (e *Engine) Take(ctx context.Context, st call.Statement, terms Terms, take 
 		if err != nil {
 			return err
 		}
+		report := freshness.Inspect(w.Catalog(w.Materializer), nil, w.Caller, freshness.NameOf(w.table))
+		if err := report.Err(); err != nil {
+			return err
+		}
+		w.sum.Warnings = report.Warnings()
 		b, again := w.batch(), false
 		b.Mutations = []mutation.Mutation{queue.Take(w.table, n)}
 		if err = w.write(ctx, b); problem.Is(err, problem.KeyNotFound) {

@@ -135,7 +135,7 @@ func (x *Transaction) add(ctx context.Context, s *statement, t *catalog.Table, b
 	x.changes.Batch.Table = t.ID
 	x.results = append(x.results, heldResult{
 		write: true, table: t, returning: ret, from: from, to: from + len(b.Mutations), silent: b.silent,
-		moves: b.moves, found: b.found, summary: result.Summary{PlanCache: s.PlanCache},
+		moves: b.moves, found: b.found, summary: result.Summary{PlanCache: s.PlanCache, Warnings: sourceWarnings(s)},
 	})
 	return nil
 }
@@ -236,7 +236,7 @@ func (x *Transaction) answer(ctx context.Context, e *Engine, out result.Sink) er
 	for _, r := range append(x.results, heldResult{}) { // the last is for COMMIT or ROLLBACK
 		if r.write {
 			s := &statement{Engine: e, Statement: call.Statement{PlanCache: r.summary.PlanCache, Call: &call.Call{Caller: x.caller}}, out: out}
-			w := &writing{statement: s, table: r.table, returning: r.returning, sum: result.Summary{Batches: 1, Position: at}}
+			w := &writing{statement: s, table: r.table, returning: r.returning, sum: result.Summary{Batches: 1, Position: at, Warnings: r.summary.Warnings}}
 			if x.receipt.Replayed {
 				w.replayed, w.beside = true, x.results
 			}

@@ -94,6 +94,9 @@ func appendRowReply(dst []byte, row *query.Row) []byte {
 	dst = response.AppendObject(dst, row.Columns, row.Values)
 	dst = append(dst, `,"version":`...)
 	dst = strconv.AppendUint(dst, uint64(row.Version), 10)
+	if len(row.Warnings) > 0 {
+		dst = append(append(dst, `,"warnings":`...), response.Encode(row.Warnings)...)
+	}
 	dst = append(dst, `,"position":`...)
 	return append(jsonscan.AppendString(dst, row.Position.String()), '}')
 }

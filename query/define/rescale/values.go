@@ -147,7 +147,7 @@ func (g Grower) checkQuery(ctx context.Context, x *write.Interactive, b bounded,
 		return err
 	}
 	check := result.Rows(func(values []datum.Value) error { return b.check(values[0]) })
-	return g.Reads.Run(ctx, call.Statement{Call: &c, Text: text}, plan, x.Changes(), check)
+	return g.Reads.Run(ctx, call.Statement{Call: &c, Text: text}, plan.ForMaintenance(), x.Changes(), check)
 }
 
 // checkLog checks the changes that follow g.Checked, at least up to some ends.
