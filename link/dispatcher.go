@@ -67,6 +67,11 @@ func (d *dispatcher) control(f frame) error {
 			return nil // no row has come since the last one
 		}
 		return d.reset(gjson.GetBytes(f.data, "reason").Str)
+	case "warnings":
+		s.setWarnings(f.data)
+		if s.plain {
+			return d.passWarnings(f.data)
+		}
 	case wire.Expiring:
 		d.expiring()
 	case "error":
@@ -87,6 +92,7 @@ func (d *dispatcher) begin(data []byte) error {
 		return errors.Join(errForeign, fmt.Errorf("link: read the columns: %w", err))
 	}
 	d.subscription.id = subscribed.ID
+	d.subscription.setWarnings(data)
 	var err error
 	if d.subscription.plain {
 		err = d.announce(data)
@@ -163,4 +169,15 @@ func (s *Subscription) advance(cursor string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.cursor = cursor
+}
+
+// setWarnings replaces the warnings with those in the payload of an event.
+func (s *Subscription) setWarnings(data []byte) {
+	var texts []string
+	for _, text := range gjson.GetBytes(data, "warnings").Array() {
+		texts = append(texts, text.String())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.warnings = texts
 }

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 )
 
-// passed is an event of Messages: one about a row, or the columns.
+// passed is an event of Messages: one about a row, the columns or the warnings.
 type passed struct{ wire.LiveEvent }
 
 func (*passed) event() {}
@@ -18,7 +18,8 @@ var errMixed = errors.New("link: Events has not told all that belongs together: 
 
 // Messages returns an iterator over the same events as Events, but as the server sends them: one for
 // each row, as JSON, which can be passed on. The columns come first, as the event subscribed, and
-// again with each new connection. All else is as with Events.
+// again with each new connection. The event warnings reports a change of Warnings. All else is as
+// with Events.
 func (s *Subscription) Messages() iter.Seq2[wire.LiveEvent, error] {
 	return func(yield func(wire.LiveEvent, error) bool) {
 		err := s.read(true, func(e Event, _ error) bool { return yield(messageOf(e), nil) })
@@ -65,4 +66,11 @@ func (d *dispatcher) announce(data []byte) error {
 	err := d.dispatch(&passed{wire.LiveEvent{Event: "subscribed", Data: bytes.Clone(data)}}, d.subscription.Position())
 	d.delivered = delivered
 	return err
+}
+
+// passWarnings delivers new warnings, without the changes that still wait for their position.
+func (d *dispatcher) passWarnings(data []byte) error {
+	s := d.subscription
+	s.due, s.dueCursor = []Event{&passed{wire.LiveEvent{Event: "warnings", Data: bytes.Clone(data)}}}, s.Position()
+	return s.deliver(d.yield)
 }

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,6 +42,8 @@ type Subscription struct {
 		void   bool                    // between a Reset and its Ready
 		closed bool                    // Close was called
 		stop   context.CancelCauseFunc // ends the loop that reads; nil: there is none
+
+		warnings []string
 	}
 }
 
@@ -77,6 +80,15 @@ func (s *Subscription) Position() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.cursor
+}
+
+// Warnings returns the server's current warnings about the query, such as that one of its tables has
+// stopped following its source. They are updated while a loop reads the subscription. Warnings may be
+// called from any goroutine.
+func (s *Subscription) Warnings() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.mu.warnings)
 }
 
 // Acknowledge says that everything up to position has been dealt with: the next subscription with

@@ -37,6 +37,10 @@ func (c *Commits) Next(ctx context.Context) (*event.Delivery, error) {
 	}
 	events := make([]event.Event, 0, len(d.Events)) // other subscribers share d
 	for _, e := range d.Events {
+		if e.Type == event.Warnings { // it does not end the open commit
+			events = append(events, e)
+			continue
+		}
 		change := e.IsRow() && e.MovesCursor()
 		if change && !c.withheld.IsZero() && !c.end.Covers(e.Cursor) && !c.sub.request.Coalesce { // which merges commits
 			events = append(events, c.progress())

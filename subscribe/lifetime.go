@@ -64,7 +64,7 @@ func (l *lifetime) setCancel(cancel context.CancelCauseFunc) error {
 
 var errStale = errors.New("subscribe: the caller may see other rows than before")
 
-// Interrupt interrupts a waiting Next, so that it notices that the guard is stale.
+// Interrupt interrupts a waiting Next, so that it notices that the guard is stale or warnings are due.
 func (l *lifetime) Interrupt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/subscribe/changelog"
@@ -185,6 +186,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	}
 	s.producer.CatchUp()
 	s.followFunctions(r.options.Materializer.Catalog())
+	s.followMarks()
 	return s, nil
 }
 
@@ -202,7 +204,11 @@ func (r *Registry) prepare(ctx context.Context, q *Request, caller identity.Call
 		return nil, err
 	}
 	find := finder(caller, statement, q.Namespace)
-	if t, err := find(r.options.Materializer.Catalog()); err == nil {
+	c := r.options.Materializer.Catalog()
+	if t, err := find(c); err == nil {
+		if err := freshness.Inspect(c, nil, caller, freshness.NameOf(t)).Err(); err != nil {
+			return nil, err
+		}
 		if err := r.options.Materializer.Readiness().AwaitView(ctx, t); err != nil {
 			return nil, err
 		}
@@ -276,6 +282,7 @@ func (r *Registry) followCatalog(c *catalog.Catalog) {
 	for _, s := range r.all() {
 		s.producer.FollowCatalog(c)
 		s.followFunctions(c)
+		s.followMarks()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/subscribe/compiled"
@@ -22,6 +23,7 @@ import (
 type rerunQuery struct {
 	*rerun.Reader
 	life        *lifetime
+	names       []freshness.Name
 	caller      *callers.Caller
 	callerIsOwn bool // caller is not shared with other subscriptions
 }
@@ -59,7 +61,8 @@ func (s *Subscription) openRerun(ctx context.Context, caller identity.Caller) er
 		p.Close()
 		return err
 	}
-	s.producer, s.entry.SQL, s.entry.Options.Reads = p, q.SQL, p.Names()
+	p.names = p.Names()
+	s.producer, s.entry.SQL, s.entry.Options.Reads = p, q.SQL, p.names
 	s.entry.Options.Rerun, s.entry.Options.Translated = true, q.Translated
 	if sub.From != nil {
 		s.entry.StartAt(*sub.From)
@@ -81,6 +84,16 @@ func (q *Request) checkRerun() error {
 	}
 	return nil
 }
+
+// Advance returns without events if it is interrupted.
+func (p *rerunQuery) Advance(ctx context.Context) error {
+	if err := p.Reader.Advance(ctx); !errors.Is(err, errStale) {
+		return err
+	}
+	return nil
+}
+
+func (p *rerunQuery) Relations(*catalog.Catalog) []freshness.Name { return p.names }
 
 func (p *rerunQuery) Caller() *callers.Caller        { return p.caller }
 func (p *rerunQuery) FollowCaller(context.Context)   { p.caller.Follow(p) }

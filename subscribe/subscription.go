@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"sync"
 
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
@@ -11,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/tag"
@@ -31,6 +33,8 @@ type Subscription struct {
 
 	// out and the state of producer belong to the running Next. While none is running, life.mu guards them.
 	out event.Buffer
+
+	warningsMu sync.Mutex // keeps the warnings of an older catalog from replacing those of a newer one
 }
 
 // producer computes the events of a subscription.
@@ -40,6 +44,8 @@ type producer interface {
 	// ResumePosition and Covers are those of Subscription. sent is the last cursor.
 	ResumePosition(sent log.Position) log.Position
 	Covers(p log.Position) bool
+	// Relations returns the tables and views that the query names. It is safe for concurrent use.
+	Relations(c *catalog.Catalog) []freshness.Name
 	Close()
 
 	// These methods are those of visibility.Guard.
@@ -120,10 +126,14 @@ func (s *Subscription) Next(ctx context.Context) (*event.Delivery, error) {
 
 // nextDelivery returns events from a feed, or collects other events in s.out.
 func (s *Subscription) nextDelivery(ctx context.Context) (*event.Delivery, error) {
-	if s.table == nil {
-		return nil, s.work(ctx)
+	if s.table != nil {
+		return s.table.next(ctx, s.work)
 	}
-	return s.table.next(ctx, s.work)
+	for {
+		if err := s.work(ctx); err != nil || s.out.HasEvents() {
+			return nil, err
+		}
+	}
 }
 
 // work calls Advance with a context that is done when ctx is, or when the subscription ends.
@@ -132,6 +142,10 @@ func (s *Subscription) work(ctx context.Context) error {
 	defer cancel(nil)
 	if ended := s.life.setCancel(cancel); ended != nil {
 		return ended
+	}
+	if s.out.WarningsDue() { // after setCancel, so that a later change interrupts Advance
+		s.out.AddWarnings()
+		return nil
 	}
 	err := s.producer.Advance(s.registry.options.Scheduler.BeginFor(ctx, s.client))
 	if s.request.Name != "" {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/scan"
@@ -181,7 +182,7 @@ func (s *tableQuery) advance(ctx context.Context) (err error) {
 	for refreshed := false; err == nil; {
 		if s.subscribedDue {
 			q := s.source.Query()
-			s.out.Batch().AddSubscribed(livequery.Name(s.entry.Key), q.SQL, q.Table.QualifiedName(), q.Columns)
+			s.out.AddSubscribed(livequery.Name(s.entry.Key), q.SQL, q.Table.QualifiedName(), q.Columns)
 			s.subscribedDue = false
 		}
 		switch {
@@ -269,6 +270,10 @@ func (s *tableQuery) IsWhole(p log.Position) bool {
 
 func (s *tableQuery) AppendTables(ids []log.TableID) []log.TableID {
 	return append(ids, s.guard.Table())
+}
+
+func (s *tableQuery) Relations(c *catalog.Catalog) []freshness.Name {
+	return []freshness.Name{s.guard.NameIn(c)}
 }
 
 func (s *tableQuery) TablePart(p log.Position) log.Position {

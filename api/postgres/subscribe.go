@@ -79,7 +79,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 		}
 		return after(s.prefix, err)
 	}
-	rows := &eventRows{out: out, columns: q.Columns, progress: s.progress}
+	rows := &eventRows{out: out, columns: q.Columns, progress: s.progress, warnings: liveWarnings{conn: c}}
 	if r.Describe {
 		return result.Table{Columns: rows.describe()}.Send(out, query.Summary{PostgresParams: q.Params})
 	}
@@ -157,6 +157,7 @@ type eventRows struct {
 	out      stream
 	columns  []pgvalue.Column // of the query
 	progress bool             // send every Progress event
+	warnings liveWarnings
 
 	announced  string // the columns of the Subscribed event
 	ready      bool   // the snapshot is complete
@@ -182,7 +183,11 @@ func (r *eventRows) send(e *event.Event) error {
 	switch e.Type {
 	case event.Failed:
 		return e.Problem
+	case event.Warnings:
+		r.warnings.update(e)
+		return nil
 	case event.Subscribed:
+		r.warnings.update(e)
 		before := r.announced
 		if r.announced = gjson.GetBytes(e.Data, "columns").Raw; before != "" && before != r.announced {
 			return pgError("0A000", "the columns of the subscription have changed").WithHint("subscribe again")

@@ -34,6 +34,9 @@ type Subscribed struct {
 	SQL     string   `json:"sql"`
 	Table   string   `json:"table"`
 	Columns []Column `json:"columns"` // of the rows in all its events
+
+	// Warnings name the tables that do not follow their source. The event "warnings" replaces them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // SetQuery is an element of the member "queries" of a subscription request, which starts several

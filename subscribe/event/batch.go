@@ -62,8 +62,7 @@ func slicePayloads(events []Event, payloads []byte, ends []int) {
 	}
 }
 
-// AddSubscribed adds the event that describes the query's columns.
-func (b *Batch) AddSubscribed(id, sql, table string, columns iter.Seq2[string, string]) {
+func (b *Batch) addSubscribed(id, sql, table string, columns iter.Seq2[string, string], warnings []string) {
 	b.buf = append(b.buf, `{"id":`...)
 	b.buf = appendString(b.buf, id)
 	b.buf = append(b.buf, `,"sql":`...)
@@ -82,7 +81,11 @@ func (b *Batch) AddSubscribed(id, sql, table string, columns iter.Seq2[string, s
 		b.buf = appendString(b.buf, datum.WireName(typ))
 		b.buf = append(b.buf, '}')
 	}
-	b.buf = append(b.buf, "]}"...)
+	b.buf = append(b.buf, ']')
+	if len(warnings) > 0 {
+		b.buf = appendWarnings(append(b.buf, ','), warnings)
+	}
+	b.buf = append(b.buf, '}')
 	b.add(Subscribed, log.Position{})
 }
 

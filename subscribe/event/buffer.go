@@ -29,6 +29,8 @@ func (p *Pool) Put(b *Batch) {
 type Buffer struct {
 	Pool  *Pool
 	batch *Batch // nil: none
+
+	warnings warnings
 }
 
 // Budget returns the number of bytes of changes to read, and of events to collect, in one step.

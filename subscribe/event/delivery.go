@@ -95,7 +95,7 @@ type Counters map[Type]prometheus.Counter
 // NewCounters returns the counters of a vector whose only label is the type.
 func NewCounters(byType *prometheus.CounterVec) Counters {
 	c := Counters{}
-	for _, t := range []Type{Subscribed, InitialRow, Ready, Inserted, Updated, Deleted, Progress, Reset, Failed} {
+	for _, t := range []Type{Subscribed, InitialRow, Ready, Inserted, Updated, Deleted, Progress, Reset, Warnings, Failed} {
 		c[t] = byType.WithLabelValues(string(t))
 	}
 	return c

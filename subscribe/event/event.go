@@ -15,7 +15,7 @@ type Type string
 
 // The events of a subscription. Subscribed comes first, followed by an InitialRow for each matching
 // row, Ready, and the changes. Reset means that the subscription starts over with initial rows.
-// Failed is the last event.
+// Warnings replaces the warnings that Subscribed has listed. Failed is the last event.
 const (
 	Subscribed Type = "subscribed"
 	InitialRow Type = "row"
@@ -25,6 +25,7 @@ const (
 	Deleted    Type = "delete"
 	Progress   Type = "progress"
 	Reset      Type = "reset"
+	Warnings   Type = "warnings"
 	Failed     Type = "error"
 )
 

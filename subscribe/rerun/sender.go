@@ -67,7 +67,7 @@ func (s *sender) send() bool {
 	}
 	b := s.out.Batch()
 	if !s.announced {
-		b.AddSubscribed(s.id, s.sql, firstName(s.basis.Names()), s.eachColumn)
+		s.out.AddSubscribed(s.id, s.sql, firstName(s.basis.Names()), s.eachColumn)
 	}
 	if s.reset != "" {
 		b.AddReset(s.reset, s.cursor())

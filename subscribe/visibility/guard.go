@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/event"
 )
@@ -60,6 +61,14 @@ func (g *Guard) Table() log.TableID { return log.TableID(g.table.Load()) }
 // TableName returns the qualified name by which the table was requested.
 func (g *Guard) TableName() string { return g.first.QualifiedName() }
 
+// NameIn returns the name in c of the table that g follows, or will follow after Refresh.
+func (g *Guard) NameIn(c *catalog.Catalog) freshness.Name {
+	if t := c.TableByID(g.Table()); t != nil && !g.isReplaced(c, t.ID) {
+		return freshness.NameOf(t)
+	}
+	return freshness.NameOf(g.first)
+}
+
 // Caller returns the caller. It is nil before FollowCaller.
 func (g *Guard) Caller() *callers.Caller { return g.caller }
 
@@ -97,7 +106,7 @@ func (g *Guard) IsOutdated() bool {
 // Check sets stale if isFenced holds or the log contains a change to a subquery set of
 // the visibility state. The log must cover a view before that view is checked.
 func (g *Guard) Check() {
-	if vs := g.State(); g.isFenced() || vs.isBehind() && !g.stale.Load() && !vs.SetsUnchanged() {
+	if vs := g.State(); g.isFenced() || vs.mayMissAbandoned() || vs.isBehind() && !g.stale.Load() && !vs.SetsUnchanged() {
 		g.stale.Store(true)
 	}
 }
@@ -105,7 +114,7 @@ func (g *Guard) Check() {
 // MayBeOutdated is the variant of IsOutdated for a feed, which must not read the log. The order of
 // the checks matters: a feed raises its alarms before it stops being behind.
 func (g *Guard) MayBeOutdated() bool {
-	return g.isFenced() || g.State().isBehind() || g.stale.Load()
+	return g.isFenced() || g.State().mayMissAbandoned() || g.State().isBehind() || g.stale.Load()
 }
 
 // isFenced reports whether the rows read so far may follow a change of privileges that the
@@ -200,6 +209,9 @@ func (g *Guard) evaluate(ctx context.Context, caller identity.Caller, t *catalog
 	if before := g.state.Swap(now); !slices.Equal(now.watches, before.watches) {
 		before.Close()
 	}
+	if now.mayMissAbandoned() { // FollowCatalog has checked the former state
+		g.MarkStale()
+	}
 	return nil
 }
 
@@ -270,7 +282,7 @@ func (g *Guard) FollowCatalog(c *catalog.Catalog) {
 		g.subscriber.Dismiss(event.TableDropped(g.TableName()))
 	case failure != nil:
 		g.subscriber.Dismiss(failure)
-	case vs != nil && vs.isAltered(c):
+	case vs != nil && (vs.isAltered(c) || vs.mayMissAbandoned()):
 		g.alarm()
 	}
 }

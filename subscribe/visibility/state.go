@@ -54,9 +54,10 @@ type State struct {
 	tables    []*catalog.Table // definitions of the subscribed table and those of sets
 	// watches has one receiver for each of sets, which gets an event when that set changes.
 	watches []*feed.Receiver
-	// catalog and rights identify the policies for the tables of sets. They are 0 if there are no sets.
+	// catalog and rights identify the policies for the tables of sets. They are 0 without subqueries.
 	catalog uint64
 	rights  rights.Revision
+	voided  bool // see policy.Bound
 	// The sets were read between checked and readBy. They are valid from checked onward, as long as
 	// the log contains no later change to them. checked belongs to Next, which advances it.
 	checked, readBy log.Position
@@ -101,9 +102,10 @@ func (e *Evaluator) evaluate(ctx context.Context, caller identity.Caller, t *cat
 			}
 			return nil, err
 		}
-		if len(bound.Sets) > 0 {
+		if len(bound.Sets) > 0 || bound.Voided {
 			vs.catalog, vs.rights = cat.GeneralVersion(), cat.Rights().RevisionOf(&caller)
 		}
+		vs.voided = bound.Voided
 		// A set must be watched before it is read, or a change in between would be missed.
 		if slices.EqualFunc(vs.sets, bound.Sets, sameSet) {
 			if bound.Limited {
@@ -196,6 +198,16 @@ func (vs *State) catchUp() bool {
 // isBehind reports whether a watched table has changes that the watches may not have reported yet.
 func (vs *State) isBehind() bool {
 	return slices.ContainsFunc(vs.watches, (*feed.Receiver).IsBehind)
+}
+
+// mayMissAbandoned reports whether a table that the policies read may have been abandoned or restored since
+// they were bound. Such a table need not be among tables.
+func (vs *State) mayMissAbandoned() bool {
+	if vs.catalog == 0 {
+		return false
+	}
+	c := vs.node.Materializer.Catalog()
+	return (vs.voided || c.AnyAbandoned()) && c.GeneralVersion() != vs.catalog
 }
 
 // Close stops watching.

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/tidwall/gjson"
+
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
@@ -24,7 +26,7 @@ func (vs *State) ChangedAfter(from log.Position, q *compiled.Query) string {
 		return event.OtherTable
 	case vs.wasAltered(q, from):
 		return event.OtherColumns
-	case vs.rulesChanged(q.Table, from) || vs.setsChanged(from):
+	case vs.rulesChanged(q.Table, from) || vs.setsChanged(from) || vs.mayHaveBeenVoid(from):
 		return event.OtherRows
 	}
 	return ""
@@ -60,6 +62,14 @@ func (vs *State) catalogChanged(id log.TableID, from log.Position, concerns func
 		return false
 	}
 	return vs.node.Log.ChangedSince(vs.node.Materializer.Catalog().TableByID(id), from, concerns)
+}
+
+// mayHaveBeenVoid reports whether the policies of vs have subqueries, and any table may have been abandoned
+// or restored after a position.
+func (vs *State) mayHaveBeenVoid(from log.Position) bool {
+	return vs.catalog != 0 && vs.catalogChanged(catalog.SystemTables, from, func(row row.Row) bool {
+		return gjson.Get(row.Column(tablesDefinition).Str(), "abandoned").Bool()
+	})
 }
 
 // setsChanged reports whether the rows that the policies of vs read have changed after a position.

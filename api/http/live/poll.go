@@ -126,7 +126,7 @@ func (p *pollReply) add(e *event.Event) error {
 		return nil
 	case event.Reset: // the next ready event provides a position
 		p.hasNew, p.resumable = true, false
-	case event.InitialRow:
+	case event.InitialRow, event.Warnings:
 		p.hasNew = true
 	case event.Inserted, event.Updated, event.Deleted:
 		// An event without its own position must be sent with the events that follow it.

@@ -1,0 +1,131 @@
+package server
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+)
+
+const (
+	copyingText   = "is being copied from its source"
+	stoppedText   = "has stopped following its source"
+	abandonedText = "was dropped in its source"
+)
+
+func TestMarkedTablesWarnQueries(t *testing.T) {
+	s := startMarked(t)
+	s.run("root", "CREATE MATERIALIZED VIEW refreshed WITH (refresh = '1 hour') AS SELECT * FROM plain")
+	statements := []string{
+		"SELECT * FROM member WHERE id = 1", "SELECT median(room) FROM member", "SELECT * FROM plain", "SELECT * FROM kept",
+		"SELECT * FROM refreshed", "SELECT * FROM jobs", "TAKE 1 FROM jobs", "INSERT OR REPLACE INTO log SELECT id FROM member",
+		"DELETE FROM log WHERE id IN (SELECT id FROM plain)", "BEGIN; INSERT OR REPLACE INTO log SELECT id FROM kept; COMMIT",
+		"CREATE TABLE copied AS SELECT * FROM member; DROP TABLE copied", "SELECT * FROM docs JOIN member USING (id) FOR UPDATE OF docs",
+	}
+	for _, step := range []struct {
+		mark catalog.Outdated
+		want string
+	}{{"", "!its source"}, {catalog.Copying, "default.member " + copyingText}, {catalog.Stopped, "default.member " + stoppedText}, {"", "!its source"}} {
+		s.outdate(step.mark)
+		for _, sql := range statements { // their plans are cached after the first step
+			s.expect(sql+s.sql("root", sql), step.want, `!"error"`)
+		}
+		s.expect(s.text("root", http.MethodGet, "/v1/tables/default/member/rows/1", nil), step.want)
+		s.expect(s.sql("root", "SELECT * FROM docs"), "!warnings")
+	}
+}
+
+func TestMarkedTablesAreNamedOnlyIfKnown(t *testing.T) {
+	s := startMarked(t)
+	s.run("root", "CREATE POLICY p ON docs USING (room IN (SELECT room FROM member))")
+	s.outdate(catalog.Stopped)
+	s.expect(s.sql("ann", "SELECT * FROM plain"), "view default.plain reads "+stoppedText, "!member", "!inner_view")
+	s.expect(s.sql("ann", "SELECT * FROM docs"), "!warnings")
+	s.abandon(true)
+	s.expect(s.sql("ann", "SELECT * FROM kept"), `"error"`, abandonedText, "!member")
+	s.run("root", "GRANT SELECT ON member TO ann")
+	s.expect(s.sql("ann", "SELECT * FROM docs"), "default.member "+abandonedText, "grant nothing")
+}
+
+func TestMarkedViewsFailUntilReset(t *testing.T) {
+	s := startMarked(t)
+	s.run("root", "CREATE MATERIALIZED VIEW refreshed WITH (refresh = '1 hour') AS SELECT * FROM plain")
+	table := func(name string) *catalog.Table {
+		return s.core.materializer.Catalog().TableNamed(catalog.DefaultNamespace, name)
+	}
+	kept := table("kept").Derived.Last
+	s.abandon(true)
+	s.run("root", "INSERT INTO member VALUES (2, 'bob', 2); REFRESH MATERIALIZED VIEW refreshed")
+	s.check(s.Close())
+	s.start()
+	s.expect(s.sql("root", "SELECT * FROM member"), "bob", abandonedText, `!"error"`)
+	s.expect(s.sql("root", "SHOW CREATE ALL"), "CREATE QUEUE", abandonedText, `!"error"`)
+	statements := []string{"SELECT * FROM plain", "SELECT * FROM kept", "SELECT * FROM refreshed", "SELECT * FROM jobs", "TAKE 1 FROM jobs"}
+	for _, sql := range statements {
+		s.expect(s.sql("root", sql), `"error"`, "ALTER TABLE default.member RESET (abandoned)")
+	}
+	s.expect(s.text("root", http.MethodGet, "/v1/tables/default/kept/rows/1", nil), `"error"`, abandonedText)
+	s.expect(s.sql("ann", "ALTER TABLE member RESET (abandoned)"), `"error"`)
+	s.run("root", "ALTER TABLE default.member RESET (abandoned)")
+	s.expect(s.sql("root", "ALTER TABLE member SET (abandoned = true)"), `"error"`)
+	for _, sql := range statements {
+		s.expect(s.sql("root", sql), `!"error"`, "!warnings")
+	}
+	s.expect(s.sql("root", "SELECT * FROM kept JOIN refreshed USING (id)"), "bob")
+	if len(table("member").Versions) != 1 || table("kept").Derived.Last != kept {
+		t.Error("the mark has created a schema version or rebuilt a view")
+	}
+}
+
+func TestMarkedPoliciesGrantNothing(t *testing.T) {
+	s := startMarked(t)
+	s.run("root", `CREATE TABLE bans (room INT PRIMARY KEY); INSERT INTO bans VALUES (2);
+		CREATE POLICY p ON bans USING (EXISTS (SELECT 1 FROM member WHERE name = current_user_id()))`)
+	producer, err := kgo.NewClient(kgo.SeedBrokers(s.KafkaAddr().String()), kgo.SASL(plain.Auth{User: "ann", Pass: markedPassword}.AsMechanism()))
+	s.check(err)
+	defer producer.Close()
+	s.run("root", "CREATE POLICY other ON docs USING (true)")
+	for _, policy := range []string{
+		"USING (room IN (SELECT room FROM member))",
+		"USING (NOT EXISTS (SELECT 1 FROM member m WHERE m.room = docs.room - 1))",
+		"USING (NOT EXISTS (SELECT 1 FROM bans b WHERE b.room = docs.room))", // whose policy reads member
+		"AS RESTRICTIVE USING (NOT EXISTS (SELECT 1 FROM member m WHERE m.room = docs.room - 1))",
+	} {
+		other := "false"
+		if policy[0] == 'A' {
+			other = "true"
+		}
+		s.run("root", "ALTER POLICY other ON docs USING ("+other+"); CREATE POLICY p ON docs "+policy)
+		for _, abandoned := range []bool{true, false} {
+			s.abandon(abandoned)
+			want := 1
+			if abandoned {
+				want = 0
+			}
+			read, updated := s.run("ann", "SELECT * FROM docs"), s.run("ann", "UPDATE docs SET room = room")
+			err := producer.ProduceSync(s.context(), &kgo.Record{Topic: "default.docs", Value: []byte(`{"id":3,"room":1}`)}).FirstErr()
+			if len(read.Rows) != want || int(updated.RowCount) != want || (err != nil) != abandoned {
+				t.Errorf("%s, abandoned %t: %d rows read, %d updated, produce: %v", policy, abandoned, len(read.Rows), updated.RowCount, err)
+			}
+			s.run("root", "DELETE FROM docs WHERE id = 3")
+		}
+		s.run("root", "DROP POLICY p ON docs")
+	}
+}
+
+func TestMarkedUsesKeepTheirMark(t *testing.T) {
+	s := startMarked(t)
+	s.outdate(catalog.Copying)
+	s.expect(s.sql("root", "DROP TABLE member CASCADE"), "writes to member")
+	c := s.core.materializer.Catalog()
+	member, next := c.TableNamed(catalog.DefaultNamespace, "member").ID, c.TableNamed(catalog.DefaultNamespace, "log").ID
+	d := ddl.Edit(c).ReplaceUse(catalog.Use{Table: member}, catalog.Use{Table: next})
+	s.check(d.Apply())
+	if all := d.Catalog.Objects(); all.OutdatedOf(member) != "" || all.OutdatedOf(next) != catalog.Copying {
+		t.Errorf("the marks are %q and %q", all.OutdatedOf(member), all.OutdatedOf(next))
+	}
+}
