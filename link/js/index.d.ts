@@ -196,6 +196,8 @@ export interface Written {
 export interface Subscription<R = Row> extends AsyncIterable<Event<R>> {
   /** The position after the last event that a loop has received; empty before "ready". */
   readonly position: string;
+  /** The server's current warnings, such as that a table has stopped following its source. */
+  readonly warnings: readonly string[];
   /** Ends the subscription, and the loop that reads it without an error. */
   close(): void;
   /**
@@ -234,6 +236,8 @@ export interface LiveState<R = Row> {
   readonly status: 'loading' | 'live' | 'reconnecting' | 'error';
   /** Why the query has ended or is being retried. */
   readonly error: Error | undefined;
+  /** The server's current warnings, such as that a table has stopped following its source. */
+  readonly warnings: readonly string[];
   /** With `pageSize`: whether there are further rows. */
   readonly hasMore: boolean;
 }

@@ -10,8 +10,8 @@ import { checkStatement } from './sendable.js';
 /** The largest LIMIT that the server maintains incrementally, without the row that shows whether there are more. */
 const maxPagedRows = 9999;
 
-/** @type {Pick<Snapshot, 'rows' | 'columns' | 'status' | 'error' | 'hasMore'>} */
-const loading = { rows: Object.freeze([]), columns: [], status: 'loading', error: undefined, hasMore: false };
+/** @type {Pick<Snapshot, 'rows' | 'columns' | 'status' | 'error' | 'warnings' | 'hasMore'>} */
+const loading = { rows: Object.freeze([]), columns: [], status: 'loading', error: undefined, warnings: Object.freeze([]), hasMore: false };
 
 /** The result of a live query as a list of rows. The query runs while there are listeners. */
 export class LiveRows {
@@ -144,6 +144,12 @@ export class LiveRows {
       this.#confirm({ rows: this.#options.reverse ? rows.reverse() : rows, hasMore: result.rows.length > this.#limit });
     }
     this.#confirm({ columns: result.columns, status: 'live', error: undefined });
+    this.showWarnings();
+  }
+
+  showWarnings() {
+    const warnings = this.#source && this.#list?.warnings;
+    if (warnings && encode(warnings) !== encode(this.#confirmed.warnings)) this.#confirm({ warnings });
   }
 
   /**

@@ -139,6 +139,8 @@ export class LiveSet {
       if (event === 'error') throw new KalamError(data.error, 0);
       if (event === 'expiring') token = session.tokens?.renewStream(session, [...open.values()].find(({ id }) => id)?.id ?? '', token);
       if (event === 'subscribed' && query) [query.id, token] = [data.id, session.tokens?.last];
+      if ((event === 'subscribed' || event === 'warnings') && query) query.list.warnings = data.warnings ?? [];
+      if (event === 'warnings') this.update((result) => result.showWarnings()); // no "consistent" need follow
       if (rowEvents.has(event)) query?.frames.push(frame);
       if (event === 'ended' && query) {
         open.delete(data.query);

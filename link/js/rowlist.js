@@ -11,6 +11,8 @@ export class RowList {
   columns = [];
   /** @type {readonly Row[]} is replaced, never modified */
   rows = [];
+  /** @type {readonly string[]} the last ones that the server has sent */
+  warnings = [];
   /** While a table is missing, the performance.now() until which the query is retried; otherwise 0. */
   missingUntil = 0;
   #integers;

@@ -26,6 +26,8 @@ export class Subscription {
   #loops = 0;
   #ending = new AbortController();
   #position;
+  /** @type {readonly string[]} */
+  #warnings = [];
   #started = false; // initial rows have come, but not "ready"
   #ready = false; // "ready" has come
   #fresh = false; // after a reset: resume with new initial rows
@@ -52,6 +54,10 @@ export class Subscription {
 
   get position() {
     return this.#position;
+  }
+
+  get warnings() {
+    return this.#warnings;
   }
 
   close() {
@@ -114,6 +120,7 @@ export class Subscription {
   *#changeUser() {
     this.#session = this.#client.session;
     this.#due = [];
+    this.#warnings = [];
     yield this.#reset('the user has changed');
   }
 
@@ -138,6 +145,7 @@ export class Subscription {
         token = this.#session.tokens?.renewStream(this.#session, id, token);
         continue;
       }
+      if (frame.event === 'subscribed' || frame.event === 'warnings') this.#warnings = frame.data.warnings ?? [];
       if (frame.event === 'subscribed') {
         id = frame.data.id;
         token = this.#session.tokens?.last;

@@ -18,6 +18,7 @@ export const useLiveQuery = (client, sql, options = {}) => {
     columns: computed(() => snapshot.value.columns),
     status: computed(() => snapshot.value.status),
     error: computed(() => snapshot.value.error),
+    warnings: computed(() => snapshot.value.warnings),
     hasMore: computed(() => snapshot.value.hasMore),
     loadMore: () => snapshot.value.loadMore(),
     optimistic: (update, write) => snapshot.value.optimistic(update, write),

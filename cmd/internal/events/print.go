@@ -19,10 +19,11 @@ import (
 // Printer writes an event, at once.
 type Printer func(wire.LiveEvent) error
 
-// Print writes the events of a live query until ctx or the query ends. Lost connections are told on
-// notes. It returns the error that has ended the query, or nil after ctx.
+// Print writes the events of a live query until ctx or the query ends. Lost connections and warnings
+// are reported on notes. It returns the error that has ended the query, or nil after ctx.
 func Print(ctx context.Context, source livetable.Source, write Printer, notes io.Writer) error {
 	var columns []wire.Column
+	var warnings []string
 	lost := false
 	for e, err := range source(ctx) {
 		switch {
@@ -40,6 +41,9 @@ func Print(ctx context.Context, source livetable.Source, write Printer, notes io
 			fmt.Fprintln(notes, "kalam: connected again; the events go on where they were")
 			lost = false
 		}
+		if e.Event == "subscribed" || e.Event == "warnings" {
+			warnings = printWarnings(notes, warnings, e)
+		}
 		if e.Event == "subscribed" {
 			var s wire.Subscribed
 			if err := json.Unmarshal(e.Data, &s); err != nil {
@@ -55,6 +59,20 @@ func Print(ctx context.Context, source livetable.Source, write Printer, notes io
 		}
 	}
 	return nil
+}
+
+// printWarnings reports how the warnings in e differ from the earlier ones, and returns them.
+func printWarnings(notes io.Writer, earlier []string, e wire.LiveEvent) (current []string) {
+	for _, text := range gjson.GetBytes(e.Data, "warnings").Array() {
+		current = append(current, text.Str)
+		if !slices.Contains(earlier, text.Str) {
+			fmt.Fprintln(notes, "warning:", text.Str)
+		}
+	}
+	if len(current) == 0 && len(earlier) > 0 {
+		fmt.Fprintln(notes, "kalam: the warnings no longer apply")
+	}
+	return current
 }
 
 // JSON writes each event as an object with event, position and data, as polls give them.

@@ -92,6 +92,8 @@ func (s *screen) state(summary string) string {
 	switch {
 	case s.table.lost != "":
 		return "no connection, trying again: " + clean(s.table.lost)
+	case s.table.warning != "":
+		return "warning: " + clean(s.table.warning)
 	case !s.table.ready:
 		return summary + ", more to come; Ctrl-C ends"
 	}

@@ -1,6 +1,7 @@
 package livetable
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -44,6 +45,7 @@ type table struct {
 	ready   bool              // the initial rows have come
 	settled bool              // no event belongs together with one that has not come
 	lost    string            // why there is no connection; empty: there is one
+	warning string            // the first one of the server; empty: none
 	last    uint64            // number of the newest row
 	marked  time.Time         // when the last mark ends
 	dirty   bool              // something is not drawn yet
@@ -74,9 +76,15 @@ func (t *table) apply(e wire.LiveEvent, now time.Time) error {
 		if err := json.Unmarshal(e.Data, &s); err != nil {
 			return err
 		}
-		t.columns = s.Columns
+		t.columns, t.warning = s.Columns, cmp.Or(s.Warnings...)
+	case "warnings":
+		var w struct{ Warnings []string }
+		if err := json.Unmarshal(e.Data, &w); err != nil {
+			return err
+		}
+		t.warning = cmp.Or(w.Warnings...)
 	case "reset":
-		*t = table{columns: t.columns, byText: make(map[string][]*row), dirty: true}
+		*t = table{columns: t.columns, warning: t.warning, byText: make(map[string][]*row), dirty: true}
 	case Lost:
 		var lost struct{ Message string }
 		if err := json.Unmarshal(e.Data, &lost); err != nil {

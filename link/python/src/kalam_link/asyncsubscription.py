@@ -45,6 +45,11 @@ class AsyncSubscription:
         """The position after the last event that a loop was given; empty before Ready."""
         return self._position
 
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The server's current warnings, like Subscription.warnings."""
+        return self._sync.warnings
+
     async def acknowledge(self, position: str) -> None:
         """Store the position of a named live query, like Subscription.acknowledge."""
         caller = Caller()

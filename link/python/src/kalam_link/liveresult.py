@@ -34,6 +34,8 @@ class Snapshot:
     """Why the query has ended, or why the client is retrying."""
     has_more: bool = False
     """With page_size: load_more would add rows."""
+    warnings: tuple[str, ...] = ()
+    """The server's current warnings, such as that a table has stopped following its source."""
 
 
 class LiveResult:
@@ -109,6 +111,8 @@ class LiveResult:
 
     def render(self) -> None:
         """Replace the snapshot if anything has changed."""
+        if self._confirmed.status == "live" and self._confirmed.warnings != self._list.warnings:
+            self._confirmed = replace(self._confirmed, warnings=self._list.warnings)
         pending = () if self._list.error else self.set.writes.pending
         self.overlays = {write: update for write, update in self.overlays.items() if write in pending}
         if self._rendered[0] is self._confirmed and self._rendered[1] == list(self.overlays):

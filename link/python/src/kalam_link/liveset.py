@@ -256,6 +256,16 @@ class LiveSet:
                             raise Cancelled
                 elif changes := running.get(frame.data.get("query")):
                     changes.add(frame)
+                    if frame.event in ("subscribed", "warnings"):
+                        with self._current(session):
+                            self._warn(lists[frame.data["query"]], tuple(frame.data.get("warnings", ())))
+
+    def _warn(self, rows: RowList, warnings: tuple[str, ...]) -> None:
+        """Show changed warnings at once, because no consistent state need follow."""
+        if warnings != rows.warnings:
+            rows.warnings = warnings
+            for result in self.results:
+                result.render()
 
     def _renew(self, session: Session, query: str) -> None:
         """Renew the token in another thread, so that events are read in the meantime."""

@@ -65,6 +65,7 @@ class RowList:
             self.request["sql"] = _TERMINATOR.sub(r"\1", request["sql"]) + f"\nLIMIT {limit + 1}"
         self.position = ""  # where the query resumes; empty before its initial rows are complete
         self.rows: list[Row] = []  # is replaced, never modified
+        self.warnings: tuple[str, ...] = ()  # the last ones that the server has sent
         self.error: Exception | None = None  # has ended the query permanently
         self.missing_until = 0.0  # while a table is missing, the time until which it is awaited
         self._numbers = itertools.count()

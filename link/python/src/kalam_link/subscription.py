@@ -38,6 +38,7 @@ class Subscription:
         self._transport, self._request = transport, request
         self._snapshot = snapshot
         self._position = position
+        self._warnings: tuple[str, ...] = ()
         self._started = False  # initial rows have come, but not "ready"
         self._ready = False  # "ready" has come
         self._fresh = False  # after a reset: resume with new initial rows
@@ -53,6 +54,11 @@ class Subscription:
     def position(self) -> str:
         """The position after the last event that a loop was given; empty before Ready."""
         return self._position
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The server's current warnings, such as that a table has stopped following its source."""
+        return self._warnings
 
     def close(self) -> None:
         """End the live query, and the loop that reads it without an error."""
@@ -137,6 +143,8 @@ class Subscription:
             if frame.event == "expiring":
                 renew(self._transport, self._session, query, self._is_closed)
                 continue
+            if frame.event in ("subscribed", "warnings"):
+                self._warnings = tuple(frame.data.get("warnings", ()))
             if frame.event == "subscribed":
                 query = frame.data.get("id", "")
                 convert = typed(frame.data["columns"])
