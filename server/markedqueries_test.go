@@ -1,12 +1,16 @@
 package server
 
 import (
+	"io"
+	"log/slog"
 	"net/http"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"kalamlog.dev/kalam/cluster/backup"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 )
@@ -60,8 +64,6 @@ func TestMarkedViewsFailUntilReset(t *testing.T) {
 	kept := table("kept").Derived.Last
 	s.abandon(true)
 	s.run("root", "INSERT INTO member VALUES (2, 'bob', 2); REFRESH MATERIALIZED VIEW refreshed")
-	s.check(s.Close())
-	s.start()
 	s.expect(s.sql("root", "SELECT * FROM member"), "bob", abandonedText, `!"error"`)
 	s.expect(s.sql("root", "SHOW CREATE ALL"), "CREATE QUEUE", abandonedText, `!"error"`)
 	statements := []string{"SELECT * FROM plain", "SELECT * FROM kept", "SELECT * FROM refreshed", "SELECT * FROM jobs", "TAKE 1 FROM jobs"}
@@ -128,4 +130,26 @@ func TestMarkedUsesKeepTheirMark(t *testing.T) {
 	if all := d.Catalog.Objects(); all.OutdatedOf(member) != "" || all.OutdatedOf(next) != catalog.Copying {
 		t.Errorf("the marks are %q and %q", all.OutdatedOf(member), all.OutdatedOf(next))
 	}
+}
+
+func TestMarkedTablesSurviveRestore(t *testing.T) {
+	s := startMarked(t)
+	s.abandon(true)
+	ctx, dir, logger := s.context(), t.TempDir(), slog.New(slog.DiscardHandler)
+	progress := backup.NewProgress(io.Discard, clock.System{})
+	client := &backup.Client{URL: "http://root:" + markedPassword + "@" + s.HTTPAddr().String(), HTTP: http.DefaultClient, Out: io.Discard, Progress: progress}
+	_, err := client.Fetch(ctx, dir)
+	s.check(err)
+	s.check(s.Close())
+	verified, err := Verify(ctx, s.settings(), logger, io.Discard)
+	if err != nil || len(verified.Differences) > 0 {
+		t.Fatalf("verify: %v, %v", verified.Differences, err)
+	}
+	s.dir += "/restored"
+	target, err := RestoreTarget(s.settings(), false, logger, progress)
+	s.check(err)
+	_, err = backup.Restore(ctx, dir, target)
+	s.check(err)
+	s.start()
+	s.expect(s.sql("root", "SELECT * FROM kept"), `"error"`, abandonedText)
 }

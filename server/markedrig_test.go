@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/connectordef"
 )
 
-const markedPassword = "correct horse battery"
+const markedPassword = "correct-horse-battery"
 
 // markedSchema has a table member, whose marks the tests change. ann may read all but member and log.
 const markedSchema = `
@@ -51,12 +51,17 @@ func startMarked(t *testing.T) *markedServer {
 	return s
 }
 
-func (s *markedServer) start() {
+func (s *markedServer) settings() config.Config {
 	c, err := config.Load(config.Sources{Flags: map[string]any{
 		"server.data": s.dir, "server.http": "127.0.0.1:0", "server.kafka": "127.0.0.1:0", "server.postgres": "127.0.0.1:0",
 		"auth.root_password": markedPassword,
 	}})
 	s.check(err)
+	return c
+}
+
+func (s *markedServer) start() {
+	c := s.settings()
 	strategies, err := shard.NewRegistry(c.Sharding.HashShards)
 	s.check(err)
 	s.Server, err = Start(context.Background(), Options{Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test"})
