@@ -29,8 +29,9 @@ type Transaction struct {
 	retyper Retyper
 }
 
-// Retyper implements Transaction.Retype.
+// Retyper implements Transaction.Retype and Transaction.Grow.
 type Retyper interface {
+	GrowIn(ctx context.Context, c *call.Call, x *write.Interactive, cause *problem.Error) error
 	Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error
 }
 
@@ -103,6 +104,11 @@ func (x *Transaction) Edit(ctx context.Context, f func(*ddl.Editor) error) error
 // policies that read it.
 func (x *Transaction) Retype(ctx context.Context, table log.TableID, column string, alter func() error) error {
 	return x.retyper.Retype(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, table, column, alter)
+}
+
+// Grow gives a plain numeric column the decimal places whose lack an error reports. The error must name the table.
+func (x *Transaction) Grow(ctx context.Context, cause *problem.Error) error {
+	return x.retyper.GrowIn(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, cause)
 }
 
 // Progress returns the step of a large write. It may be called concurrently with the other methods.

@@ -28,6 +28,16 @@ func (d *Driver) Grow(ctx context.Context, c *call.Call, cause *problem.Error) e
 	return p.explainObstacle(p.growApart(ctx, nil, n), n)
 }
 
+// GrowIn is like Grow within x, whose caller must be root.
+func (d *Driver) GrowIn(ctx context.Context, c *call.Call, x *write.Interactive, cause *problem.Error) error {
+	n, ok := rescale.NeedOf(x.Catalog(), cause)
+	if !ok {
+		return cause
+	}
+	p := &processor{driver: d, Call: c}
+	return p.explainObstacle(p.grower(x, x, rescale.Checked{}).Grow(ctx, n), n)
+}
+
 // Retype is rescale.Grower.Retype in x, whose caller must be root.
 func (d *Driver) Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error {
 	p := &processor{driver: d, Call: c}

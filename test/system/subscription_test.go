@@ -120,12 +120,13 @@ func (r *subscriptionRig) awaitEqual(tables ...string) {
 
 const largeText = `(SELECT string_agg(md5(i::text), '') FROM generate_series(1, 400) i)` // it is stored out of line
 
-// TestSubscriptionFollows has a case for each kind of change. copies says whether it needs a copy of its table.
+// TestSubscriptionFollows has a case for each kind of change. copies says whether it needs a copy of its table, and
+// announced whether the event trigger avoids that.
 func TestSubscriptionFollows(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, schema, change string
-		copies               bool
+		copies, announced    bool
 	}{
 		{
 			name: "types", schema: `CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE DOMAIN d1 AS numeric(5,2); CREATE DOMAIN d2 AS d1; CREATE TYPE pair AS (a int, b text);
@@ -171,9 +172,13 @@ func TestSubscriptionFollows(t *testing.T) {
 			change: `INSERT INTO t SELECT generate_series(6001, 22000), 1; UPDATE t SET n = n + 1 WHERE id % 3 = 0; DELETE FROM t WHERE id % 5 = 0`,
 		},
 		{
-			name: "columns", schema: `CREATE TABLE t (id int PRIMARY KEY, a int NOT NULL, b varchar(2), gone int, twice int GENERATED ALWAYS AS (id * 2) STORED);
+			name: "dropped column", schema: `CREATE TABLE t (id int PRIMARY KEY, gone int); INSERT INTO t VALUES (1, 1)`,
+			change: `ALTER TABLE t DROP gone; INSERT INTO t VALUES (2)`,
+		},
+		{
+			name: "columns", schema: `CREATE TABLE t (id int PRIMARY KEY, a int NOT NULL, b varchar(2), kept int, twice int GENERATED ALWAYS AS (id * 2) STORED);
 			INSERT INTO t VALUES (1, 1, 'b', 1)`,
-			change: `ALTER TABLE t ADD c text DEFAULT 'it''s', ADD d int[] DEFAULT '{1,2}', ALTER a DROP NOT NULL, DROP gone, ALTER b TYPE varchar(9);
+			change: `ALTER TABLE t ADD c text DEFAULT 'it''s', ADD d int[] DEFAULT '{1,2}', ALTER a DROP NOT NULL, ALTER b TYPE varchar(9);
 				ALTER TABLE t ALTER c SET DEFAULT 'later'; ALTER TABLE t RENAME b TO bb; INSERT INTO t (id, bb) VALUES (2, 'longer');
 				ALTER TABLE t ADD e timestamptz DEFAULT now(); INSERT INTO t (id, e) VALUES (3, NULL)`,
 		},
@@ -191,7 +196,7 @@ func TestSubscriptionFollows(t *testing.T) {
 			change: `ALTER TABLE t ALTER id TYPE bigint; INSERT INTO t VALUES (5000000000)`,
 		},
 		{
-			name: "replaced column", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
+			name: "replaced column", copies: true, announced: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
 			change: `ALTER TABLE t DROP n, ADD n int; INSERT INTO t VALUES (2, 2)`,
 		},
 		{
@@ -215,10 +220,60 @@ func TestSubscriptionFollows(t *testing.T) {
 			name: "replaced table", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,
 			change: `DROP TABLE t; CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (2, 2)`,
 		},
-		{name: "partitions", schema: partitioned, change: `CREATE TABLE t3 (n int, id int NOT NULL); ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30);
-			COMMIT; BEGIN; INSERT INTO t VALUES (25, 25); UPDATE t SET id = 12 WHERE id = 1; ALTER TABLE t ADD c int DEFAULT 4; UPDATE t SET n = 0 WHERE id = 11`},
-		{name: "truncated partition", copies: true, schema: partitioned, change: `TRUNCATE t1`},
-		{name: "dropped partition", copies: true, schema: partitioned, change: `DROP TABLE t1`},
+		{name: "new partition", schema: partitioned, change: `CREATE TABLE t3 PARTITION OF t FOR VALUES FROM (20) TO (30); INSERT INTO t VALUES (25, 25)`},
+		{name: "attached partition", copies: true, announced: true, schema: partitioned, change: `CREATE TABLE t3 (n int, id int NOT NULL);
+			ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30); INSERT INTO t VALUES (25, 25); UPDATE t SET id = 12 WHERE id = 1; ALTER TABLE t ADD c int DEFAULT 4; UPDATE t SET n = 0 WHERE id = 11`},
+		{name: "truncated partition", schema: partitioned, change: `TRUNCATE t1`},
+		{name: "dropped partition", schema: partitioned, change: `DROP TABLE t1`},
+		{
+			name: "partition beside a default one", copies: true, announced: true, schema: partitioned + `; CREATE TABLE rest PARTITION OF t DEFAULT`,
+			change: `DROP TABLE t1; INSERT INTO t VALUES (2, 20)`,
+		},
+		{
+			name: "partition with rows beyond its bounds", copies: true, announced: true, schema: partitioned,
+			change: `ALTER TABLE t DETACH PARTITION t1; INSERT INTO t1 VALUES (50, 50); DROP TABLE t1`,
+		},
+		{
+			name: "attached tree", copies: true, schema: partitioned + `; CREATE TABLE y (id int NOT NULL, n int) PARTITION BY RANGE (id);
+			CREATE TABLE y1 PARTITION OF y DEFAULT; INSERT INTO y VALUES (21, 21)`, change: `ALTER TABLE t ATTACH PARTITION y FOR VALUES FROM (20) TO (30)`,
+		},
+		{
+			name: "rebuilt key", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t SELECT generate_series(1, 5)`,
+			change: `ALTER TABLE t DROP CONSTRAINT t_pkey; UPDATE t SET id = id + 1; ALTER TABLE t ADD PRIMARY KEY (id)`,
+		},
+		{
+			name: "replaced and filled column", copies: true, announced: true, schema: `CREATE TABLE t (id int PRIMARY KEY, y text); INSERT INTO t VALUES (1, 'old')`,
+			change: `UPDATE t SET y = 'older'; ALTER TABLE t DROP y; ALTER TABLE t ADD y text; INSERT INTO t VALUES (2, 'new'); ALTER TABLE t RENAME y TO z`,
+		},
+		{
+			name: "chained names", schema: `CREATE TABLE t (id int PRIMARY KEY, x text, y text); INSERT INTO t VALUES (1, 'x', 'y')`,
+			change: `ALTER TABLE t RENAME y TO z; ALTER TABLE t RENAME x TO y; INSERT INTO t VALUES (2)`,
+		},
+		{
+			name: "many defaults", schema: `CREATE TABLE t (id int PRIMARY KEY` + repeated(90, ", a%d int NOT NULL DEFAULT 0") + `); INSERT INTO t VALUES (1)`,
+			change: repeated(48, "ALTER TABLE t ADD b%d int NOT NULL DEFAULT 1; ") + `INSERT INTO t VALUES (2)`,
+		},
+		{
+			name: "default with another delimiter", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,
+			change: `ALTER TABLE t ADD b box DEFAULT '(1,1),(0,0)', ADD q text DEFAULT '"a\b", {c}', ADD e text DEFAULT ''`,
+		},
+		{
+			name: "exchanged labels", copies: true, schema: `CREATE TYPE size AS ENUM ('s', 'm'); CREATE TABLE t (id int PRIMARY KEY, s size); INSERT INTO t VALUES (1, 's')`,
+			change: `ALTER TYPE size RENAME VALUE 's' TO 'x'; ALTER TYPE size RENAME VALUE 'm' TO 's'; ALTER TYPE size RENAME VALUE 'x' TO 'm'`,
+		},
+		{
+			name: "nested label", copies: true, schema: `CREATE TYPE size AS ENUM ('s'); CREATE DOMAIN d AS size; CREATE TYPE pair AS (s size);
+			CREATE TABLE t (id int PRIMARY KEY, p pair, list d[]); INSERT INTO t VALUES (1, '(s)', '{s}')`, change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`,
+		},
+		{name: "enum to array", copies: true, schema: sizes, change: `ALTER TABLE t ALTER s TYPE int[] USING ARRAY[id]`},
+		{
+			name: "new plain numeric", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,
+			change: `ALTER TABLE t ADD n numeric; UPDATE t SET n = 1 / 3.0`,
+		},
+		{
+			name: "copied plain numeric", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)`,
+			change: `ALTER TABLE t ALTER n TYPE numeric USING n / 3.0`,
+		},
 		{
 			name: "attached rows", copies: true, schema: partitioned + `; CREATE UNLOGGED TABLE t3 (id int NOT NULL, n int); INSERT INTO t3 VALUES (21, 21)`,
 			change: `ALTER TABLE t3 SET LOGGED; ALTER TABLE t ATTACH PARTITION t3 FOR VALUES FROM (20) TO (30)`,
@@ -226,16 +281,77 @@ func TestSubscriptionFollows(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			r := newSubscriptionRig(t, c.schema+`; CREATE TABLE other (id int PRIMARY KEY); CREATE PUBLICATION p FOR ALL TABLES`, "KALAM_LIMITS_TRANSACTION_SPILL_ROWS=5000")
-			r.subscribe("")
-			r.awaitEqual("t")
-			r.source.MustExec(`BEGIN; INSERT INTO other VALUES (1); ` + c.change + `; COMMIT`)
-			r.awaitEqual("t", "other")
-			if copied := strings.Contains(r.server.Output(), "copied again"); copied != c.copies || strings.Contains(r.server.Output(), "has failed") {
-				t.Errorf("copied again: %t\n%s", copied, r.server.Output())
+			r := newSubscriptionRig(t, `SELECT`, "KALAM_LIMITS_TRANSACTION_SPILL_ROWS=5000")
+			for _, triggered := range []bool{false, true} {
+				logged := len(r.server.Output())
+				r.source.MustExec(c.schema + `; CREATE TABLE other (id int PRIMARY KEY); CREATE PUBLICATION p FOR ALL TABLES`)
+				r.subscribe("")
+				r.awaitComplete()
+				r.source.MustExec(`BEGIN; INSERT INTO other VALUES (1); ` + c.change + `; COMMIT`)
+				r.awaitComplete()
+				r.checkEqual("t", "other")
+				output := r.server.Output()[logged:]
+				if copied := strings.Contains(output, "copied again"); copied != (c.copies && !(triggered && c.announced)) || strings.Contains(output, "has failed") {
+					t.Errorf("copied again: %t, with the trigger: %t\n%s", copied, triggered, output)
+				}
+				r.startOver()
+				r.installTrigger()
 			}
 		})
 	}
+}
+
+// startOver drops the subscription, and empties both databases.
+func (r *subscriptionRig) startOver() {
+	r.t.Helper()
+	r.sql(`DROP SUBSCRIPTION s`)
+	for _, drops := range []string{
+		`SELECT 'TABLE "' || name || '" CASCADE' FROM system.tables WHERE namespace = 'default'`,
+		`SELECT 'TYPE "' || typname || '"' FROM pg_catalog.pg_type WHERE typtype = 'e'`,
+	} {
+		for _, row := range pgtest.ConnectTo(r.t, postgresURL(r.server)).MustExec(drops).Rows {
+			r.sql(`DROP ` + *row[0])
+		}
+	}
+	r.source = r.publisher.Connect(r.t)
+	r.source.MustExec(`DROP PUBLICATION p; DROP SCHEMA public CASCADE; CREATE SCHEMA public`)
+}
+
+func (r *subscriptionRig) installTrigger() {
+	r.t.Helper()
+	r.source.MustExec(r.mustKalam("subscription-trigger"))
+}
+
+// awaitComplete waits until the subscription says that it has all that the source has committed.
+func (r *subscriptionRig) awaitComplete() {
+	r.t.Helper()
+	end := *r.source.MustExec(`SELECT pg_current_wal_flush_lsn()`).Rows[0][0]
+	r.eventually("the subscription is complete up to "+end, func() bool {
+		if status := r.text(connectorStatus); strings.Contains(status, "stopped") || strings.Contains(status, "degraded") {
+			r.t.Fatal(status)
+		}
+		reached := strings.Trim(r.text(`SELECT coalesce(source_position, '0/0') FROM system.connectors`), `["]`)
+		return *r.source.MustExec(`SELECT $1::pg_lsn >= $2::pg_lsn`, reached, end).Rows[0][0] == "t"
+	})
+}
+
+// checkEqual compares some tables once.
+func (r *subscriptionRig) checkEqual(tables ...string) {
+	r.t.Helper()
+	target := pgtest.ConnectTo(r.t, postgresURL(r.server))
+	for _, table := range tables {
+		if got, want := sortedRows(target, "SELECT * FROM "+table), sortedRows(r.source, "SELECT * FROM "+table); got != want {
+			r.t.Errorf("%s has\n%.2000s\ninstead of\n%.2000s", table, got, want)
+		}
+	}
+}
+
+// repeated formats each number up to n.
+func repeated(n int, format string) (text string) {
+	for i := range n {
+		text += fmt.Sprintf(format, i)
+	}
+	return text
 }
 
 const sizes = `CREATE TYPE size AS ENUM ('s'); CREATE TABLE t (id int PRIMARY KEY, s size, list size[]); INSERT INTO t VALUES (1, 's', '{s}')`
@@ -367,4 +483,11 @@ func TestSubscriptionCompletesAMove(t *testing.T) {
 			t.Errorf("system.%s or the log has the password: %s", table, text)
 		}
 	}
+}
+
+// connectAtLeast returns a connection to Kalam whose queries wait for a position of the source.
+func (r *subscriptionRig) connectAtLeast(position string) *pgtest.Conn {
+	c := pgtest.ConnectTo(r.t, postgresURL(r.server))
+	c.MustExec(`SET kalam.at_least = '` + position + `'`)
+	return c
 }

@@ -83,11 +83,11 @@ func TestSubscriptionGainsTables(t *testing.T) {
 		r.awaitEqual("u")
 	}
 	open := r.publisher.Connect(t)
-	open.MustExec(`BEGIN; INSERT INTO t VALUES (1)`)
 	r.source.MustExec(`CREATE TABLE v (id int PRIMARY KEY); INSERT INTO v VALUES (1)`)
+	open.MustExec(`BEGIN; INSERT INTO v VALUES (2)`)
 	continues("cannot read the new table public.v", 2)
 	r.source.MustExec(`GRANT SELECT ON v TO reader; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reader`)
-	continues("wait for the open transactions", 3)
+	continues("waiting for the open transactions", 3)
 	open.MustExec(`COMMIT`)
 	r.awaitEqual("v")
 
@@ -100,7 +100,7 @@ func TestSubscriptionGainsTables(t *testing.T) {
 	r.sql(`INSERT INTO v VALUES ('own')`)
 	r.source.MustExec(`CREATE TABLE v (name text PRIMARY KEY); CREATE TABLE planted (id int PRIMARY KEY)`)
 	r.awaitText(connectorStatus, "exists, and has rows")
-	r.sql(`DROP TABLE v; ALTER SUBSCRIPTION s ENABLE`)
+	r.sql(`DROP TABLE v`)
 	r.awaitText(connectorStatus, "exists, and belongs to ann")
 }
 
@@ -194,7 +194,7 @@ func TestSubscriptionNoticesSilence(t *testing.T) {
 	}
 }
 
-// TestSubscriptionCopiesRenamedColumns exchanges two names between the snapshot of a copy and its query.
+// TestSubscriptionCopiesRenamedColumns exchanges two names between the start of a copy and its first chunk.
 func TestSubscriptionCopiesRenamedColumns(t *testing.T) {
 	t.Parallel()
 	r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY, a int, b int); INSERT INTO t VALUES (1, 1, 2); CREATE PUBLICATION p FOR ALL TABLES`)
@@ -202,7 +202,7 @@ func TestSubscriptionCopiesRenamedColumns(t *testing.T) {
 	other := r.publisher.Connect(t)
 	r.subscribeThrough(func(client, server io.Writer) (io.Writer, io.Writer) {
 		return client, writerFunc(func(p []byte) (int, error) {
-			if bytes.Contains(p, []byte("LIMIT 0")) && armed.Swap(false) {
+			if bytes.Contains(p, []byte("DECLARE chunk")) && armed.Swap(false) {
 				if _, err := other.Exec(`ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b`); err != nil {
 					t.Error(err)
 				}

@@ -61,13 +61,11 @@ func (a *applier) collect(s *sender, c rowChange) error {
 // apply adds a change to the transaction. It updates v if it has to alter the table.
 func (a *applier) apply(ctx context.Context, v *converter, c rowChange) error {
 	all, err := a.convert(ctx, v, c)
-	if p := problem.As(err); p != nil && p.Code == problem.NotNull && p.Column != "" { // the source has dropped the constraint
-		if err := a.allowNull(ctx, v, p); err != nil {
+	if err != nil {
+		if err := a.makeRoom(ctx, v, err); err != nil {
 			return err
 		}
 		return a.apply(ctx, v, c)
-	} else if err != nil {
-		return err
 	}
 	a.touched[v.table.OID] = true
 	for i := 0; err == nil && i < len(all); i++ {
@@ -77,11 +75,20 @@ func (a *applier) apply(ctx context.Context, v *converter, c rowChange) error {
 	return err
 }
 
-func (a *applier) allowNull(ctx context.Context, v *converter, cause *problem.Error) error {
+// makeRoom alters a table that has refused a value, and updates its converter. It returns cause if that is not possible.
+func (a *applier) makeRoom(ctx context.Context, v *converter, cause error) (err error) {
+	p, growth := problem.As(cause), a.uncommittedGrowth(cause)
+	if growth == nil && (p == nil || p.Code != problem.NotNull || p.Column == "") {
+		return cause
+	}
 	if err := a.evaluate(ctx); err != nil {
 		return err
 	}
-	err := a.x.Try(ctx, "ALTER TABLE "+nameOf(v.local)+" ALTER COLUMN "+sqlquote.Ident(cause.Column)+" DROP NOT NULL")
+	if growth != nil {
+		err = a.growIn(ctx, a.x, growth)
+	} else { // the source has dropped the constraint
+		err = a.x.Try(ctx, "ALTER TABLE "+nameOf(v.local)+" ALTER COLUMN "+sqlquote.Ident(p.Column)+" DROP NOT NULL")
+	}
 	if connector.IsFinal(err) || err == nil && a.catalog().TableByID(v.local.ID).Revision == v.local.Revision {
 		return cause
 	} else if err != nil {

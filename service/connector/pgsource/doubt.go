@@ -112,8 +112,17 @@ func (t *table) lostPartitions(next *table) (lost []uint32) {
 	return lost
 }
 
-// mayHaveChangedBy reports whether a difference between t and next probably precedes the changes of a transaction.
-// IDs do not have the order of commits, so this only avoids applying changes that a later copy would undo.
+// doubtBefore returns a *tableError if next has a difference that needs a copy, and that probably precedes the changes of a
+// transaction. IDs do not have the order of commits, so this only avoids applying changes that a later copy would undo.
+func (t *table) doubtBefore(xid uint32, next *table) error {
+	truncating := t.with(t.state) // the message of that may follow
+	truncating.Truncated = formatOID(xid)
+	if why := t.whyCopy(next); why != "" && truncating.whyCopy(next) != "" && t.mayHaveChangedBy(xid, next) {
+		return needsCopy(t, why)
+	}
+	return nil
+}
+
 func (t *table) mayHaveChangedBy(xid uint32, next *table) bool {
 	var versions []string
 	for _, c := range next.Columns {
@@ -122,7 +131,7 @@ func (t *table) mayHaveChangedBy(xid uint32, next *table) bool {
 		}
 	}
 	for _, leaf := range next.leaves {
-		if t.Files[leaf.OID] != leaf.File {
+		if t.Files[leaf.OID] != leaf.File && leaf.Version != t.Truncated {
 			versions = append(versions, leaf.Version)
 		}
 		if t.KeyObjects[leaf.OID] != leaf.Key.Object {

@@ -104,11 +104,10 @@ func (f *follower) recover(ctx context.Context, cause error) error {
 		return err
 	}
 	if grows {
-		grown, err := f.Engine.Grow(ctx, growth.local, growth.cause) // no transaction may be open, because it would hold the table
-		if !connector.IsFinal(err) && (err != nil || grown.Schema().Version != growth.local.Schema().Version) {
+		err := f.grow(ctx, growth)
+		if failure, ofTable = errors.AsType[*tableError](err); !ofTable {
 			return err
 		}
-		failure = &tableError{oid: growth.oid, fault: growth.final}
 	}
 	return f.transact(ctx, func(x *feed.Transaction) error { return f.setAside(x, failure) })
 }

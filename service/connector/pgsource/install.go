@@ -145,12 +145,31 @@ func (f *follower) store(ctx context.Context, x *feed.Transaction, s *spool.Spoo
 	if err := f.definer(x).alter(ctx, old, t, emptied); err != nil {
 		return nil, 0, blame(t, err)
 	}
+	compares := !emptied && slices.Max(f.endsOf(own)) > own.FirstOffset // otherwise it has never had rows
+	for {
+		before := x.Savepoint()
+		rows, err := f.storeRows(ctx, x, s, t, compares)
+		growth := f.uncommittedGrowth(err)
+		if growth == nil {
+			return t, rows, explainRefusal(t, err)
+		}
+		if err = x.RollbackTo(ctx, before); err == nil {
+			err = f.growIn(ctx, x, growth)
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+	}
+}
+
+// storeRows writes the rows that the spool has of a table. If compares is set, it writes only the difference.
+func (f *follower) storeRows(ctx context.Context, x *feed.Transaction, s *spool.Spool, t *table, compares bool) (rows int, _ error) {
 	v, err := f.newConverter(x.Catalog(), t, t.sentNames())
 	if err != nil {
-		return nil, 0, blame(t, err)
+		return 0, err
 	}
 	err = x.Replicate(ctx, func(emit emitter) (err error) {
-		if emptied || slices.Max(f.endsOf(own)) <= own.FirstOffset { // it has never had rows
+		if !compares {
 			rows, err = emitRows(ctx, s, v, emit)
 			return err
 		}
@@ -165,7 +184,7 @@ func (f *follower) store(ctx context.Context, x *feed.Transaction, s *spool.Spoo
 		}
 		return d.removeOthers()
 	})
-	return t, rows, explainRefusal(t, err)
+	return rows, err
 }
 
 func (f *follower) endsOf(t *catalog.Table) []log.Offset {
@@ -181,7 +200,7 @@ func (f *follower) endsOf(t *catalog.Table) []log.Offset {
 func canCompare(own *catalog.Table, old, next *table) bool {
 	retyped := func(was column) bool {
 		now := next.columnNumbered(was.Number)
-		return now != nil && now.Local != was.Local && !widensInteger(was.Local, now.Local)
+		return now != nil && !keepsType(&was, now, typeIn(own, &was)) && !widensInteger(was.Local, now.Local)
 	}
 	return slices.Equal(old.Key, next.Key) && old.column(retyped) == nil && !slices.ContainsFunc(own.Keys, (*catalog.Key).IsUnique)
 }

@@ -74,7 +74,11 @@ func (d *definer) has(t *table, name string) bool {
 
 // typeOf returns the type in Kalam of a column, or the zero type if the table lacks it.
 func (d *definer) typeOf(t *table, c *column) datum.Type {
-	s := d.x.Catalog().TableByID(t.Local).Schema()
+	return typeIn(d.x.Catalog().TableByID(t.Local), c)
+}
+
+func typeIn(own *catalog.Table, c *column) datum.Type {
+	s := own.Schema()
 	if place, ok := s.Column(localName(c.Name)); ok {
 		return s.Columns[place].Type
 	}
@@ -211,7 +215,7 @@ func (d *definer) alterColumns(ctx context.Context, old, t *table, emptied bool)
 // retype follows the type of a column. In an emptied table, it replaces a column that cannot be converted.
 func (d *definer) retype(ctx context.Context, t *table, was, c *column, emptied bool) error {
 	current := d.typeOf(t, c)
-	if d.keepsType(was, c, current) {
+	if keepsType(was, c, current) {
 		return nil
 	}
 	to, err := d.localTypeOf(ctx, c, current.BaseEnum())
@@ -239,7 +243,7 @@ func (d *definer) retype(ctx context.Context, t *table, was, c *column, emptied 
 }
 
 // keepsType reports whether a column can keep the type that it has in Kalam.
-func (d *definer) keepsType(was, c *column, current datum.Type) bool {
+func keepsType(was, c *column, current datum.Type) bool {
 	if own := current.BaseEnum(); own != nil && strings.HasPrefix(c.Local, enumPrefix) {
 		return c.Enum.fits(own) && strings.HasSuffix(was.Local, "[]") == strings.HasSuffix(c.Local, "[]")
 	}

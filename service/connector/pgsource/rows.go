@@ -212,16 +212,6 @@ type rowError struct{ error }
 
 func (e *rowError) Unwrap() error { return e.error }
 
-// growthError reports a value for which a plain numeric column must first get more decimal places.
-type growthError struct {
-	oid   uint32
-	local *catalog.Table
-	cause *problem.Error
-	final error // if that fails
-}
-
-func (e *growthError) Error() string { return e.cause.Error() }
-
 // isRowError reports whether the table of a converter cannot store a row as it is.
 func isRowError(err error) bool {
 	_, refused := errors.AsType[*rowError](err)

@@ -53,7 +53,10 @@ func (a *applier) route(ctx context.Context, s *sender) error {
 
 // resolve returns the followed table of a sender, after it has given that the sender's columns. It may return nil.
 func (a *applier) resolve(ctx context.Context, s *sender) (*table, error) {
-	if t := a.announced.receiving(s.RelationID); t != nil {
+	for _, t := range []*table{a.announced.receiving(s.RelationID), a.tables.receiving(s.RelationID)} { // a partition may have moved
+		if t == nil {
+			continue
+		}
 		if err := a.applyAnnounced(ctx, t.OID); err != nil {
 			return nil, err
 		}
@@ -75,9 +78,9 @@ func (a *applier) resolve(ctx context.Context, s *sender) (*table, error) {
 	switch stays := now != nil && t != nil && now.OID == t.OID; {
 	case t != nil && t.isFollowed() && !stays && t.OID != s.RelationID: // it may have got rows beyond its bounds since
 		return nil, needsCopy(t, "a partition has left it")
-	case fits && stays && t.mayHaveChangedBy(a.begun.Xid, now) && t.whyCopy(now) != "":
-		return nil, needsCopy(t, t.whyCopy(now))
-	case fits && (stays || now == nil):
+	case fits && stays:
+		return t, t.doubtBefore(a.begun.Xid, now)
+	case fits && now == nil:
 		return t, nil
 	case now == nil && t == nil && !l.snapshot.shows(a.begun.Xid):
 		return nil, a.doubtPartitions(ctx)

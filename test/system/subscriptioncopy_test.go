@@ -1,0 +1,113 @@
+package system
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// lockWaits counts the sessions of Kalam that wait for a lock.
+const lockWaits = `SELECT FROM pg_stat_activity WHERE application_name LIKE 'kalam%' AND backend_type = 'client backend' AND wait_event_type = 'Lock'
+	AND clock_timestamp() - query_start > '1 second'`
+
+// The migration keeps its locks while Kalam looks at the catalog and tries to copy the locked table.
+func TestSubscriptionPassesAnOpenMigration(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, partitioned+`; CREATE TABLE u (id serial PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (id * 2) STORED);
+		INSERT INTO u (n) VALUES (1); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	migration := r.publisher.Connect(t)
+	migration.MustExec(`BEGIN; ALTER TABLE u ALTER n TYPE int USING n * 100`)
+	r.sql(`ALTER SUBSCRIPTION s COPY TABLE u`)
+	r.source.MustExec(`CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (1); INSERT INTO t VALUES (3, 3)`)
+	r.awaitEqual("fresh", "t")
+	r.awaitText(`SELECT detail FROM system.connectors`, "waiting for a migration")
+	if len(r.source.MustExec(lockWaits).Rows) > 0 {
+		t.Error("Kalam waits for a lock")
+	}
+	migration.MustExec(`ALTER TABLE t ADD c int; COMMIT`)
+	r.awaitComplete()
+	r.checkEqual("t", "u")
+}
+
+// TestCopyContinues holds back a chunk of a large table, while both tables change and Kalam is killed.
+func TestCopyContinues(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE u (id int PRIMARY KEY); CREATE TABLE t (id int PRIMARY KEY, n int, big text);
+		INSERT INTO t SELECT generate_series(1, 25000), 0; UPDATE t SET big = `+largeText+` WHERE id IN (2, 24000); CREATE PUBLICATION p FOR TABLE u`)
+	r.source.MustExec(`ALTER SYSTEM SET wal_writer_delay = 1`) // a chunk counts only when the source has had time to flush
+	r.source.MustExec(`SELECT pg_reload_conf()`)
+	var starts, chunks atomic.Int32
+	held, released := make(chan struct{}), make(chan struct{})
+	r.subscribeThrough(func(client, server io.Writer) (io.Writer, io.Writer) {
+		return client, writerFunc(func(p []byte) (int, error) {
+			isChunk := bytes.Contains(p, []byte("DECLARE chunk")) && bytes.Contains(p, []byte(`"public"."t"`))
+			if isChunk && !bytes.Contains(p, []byte(`("id") > (`)) {
+				starts.Add(1)
+			}
+			if isChunk && chunks.Add(1) == 5 {
+				close(held)
+				<-released
+			}
+			return server.Write(p)
+		})
+	})
+	defer close(released)
+	r.awaitComplete()
+	r.source.MustExec(`ALTER PUBLICATION p ADD TABLE t`)
+	<-held
+	r.source.MustExec(`UPDATE t SET n = 1 WHERE id IN (2, 24000); DELETE FROM t WHERE id IN (3, 24001);
+		UPDATE t SET id = -id WHERE id = 24002; INSERT INTO u VALUES (1)`)
+	r.awaitEqual("u")
+	if result := r.sql(`FROM t`)[0]; len(result.Rows) > 0 || len(result.Warnings) != 1 {
+		t.Errorf("the table has %d rows during its copy, and the warnings %v", len(result.Rows), result.Warnings)
+	}
+	r.server.Kill()
+	r.source.MustExec(`UPDATE t SET n = 2 WHERE id IN (4, 24003)`)
+	r.start()
+	r.awaitComplete()
+	if r.checkEqual("t", "u"); starts.Load() != 1 {
+		t.Errorf("the copy has started %d times", starts.Load())
+	}
+}
+
+func TestTriggerKeepsAMigrationInOneCommit(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY, a int); INSERT INTO t VALUES (1, 1); CREATE ROLE intruder; CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	r.installTrigger()
+	r.source.MustExec(`BEGIN; SAVEPOINT s; CREATE TABLE n (id int); ALTER TABLE n ADD PRIMARY KEY (id); RELEASE s; INSERT INTO n VALUES (1);
+		ALTER TABLE t DROP a, ADD b int DEFAULT 5; COMMIT`)
+	end := *r.source.MustExec(`SELECT pg_current_wal_lsn()`).Rows[0][0]
+	r.source.MustExec(`SET ROLE intruder; SELECT pg_logical_emit_message(true, 'kalam 1 ' || coalesce(kalam_subscription.key() + 1, 1),
+		json_build_object('dropped', json_build_array(json_build_object('relation', 't'::regclass::oid::int8, 'column', 3)))::text); RESET ROLE`)
+	target := r.connectAtLeast(end)
+	if got := sortedRows(target, `SELECT * FROM t JOIN n USING (id)`); got != `b="5" id="1" ` {
+		t.Errorf("at the position of the migration: %s", got)
+	}
+	r.awaitComplete()
+	if r.checkEqual("t", "n"); strings.Contains(r.server.Output(), "copied again") {
+		t.Error(r.server.Output())
+	}
+}
+
+func TestIdentitiesOfPartitions(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE t (id int, n int) PARTITION BY RANGE (id); CREATE TABLE t1 PARTITION OF t DEFAULT; ALTER TABLE t1 REPLICA IDENTITY FULL;
+		CREATE TABLE u (id int PRIMARY KEY, code int NOT NULL) PARTITION BY RANGE (id); CREATE TABLE u1 PARTITION OF u (UNIQUE (code)) DEFAULT;
+		ALTER TABLE u1 REPLICA IDENTITY USING INDEX u1_code_key; INSERT INTO t VALUES (1, 1); INSERT INTO u VALUES (1, 1);
+		CREATE PUBLICATION p FOR ALL TABLES WITH (publish_via_partition_root)`)
+	if warnings := r.subscribe(""); !strings.Contains(warnings, "which row of public.u") || strings.Contains(warnings, "public.t") {
+		t.Error(warnings)
+	}
+	r.awaitComplete()
+	r.source.MustExec(`UPDATE t SET n = 2; UPDATE u SET id = 2`)
+	r.awaitComplete()
+	if r.checkEqual("t", "u"); strings.Contains(r.server.Output(), "table=public.t") {
+		t.Error(r.server.Output())
+	}
+}
