@@ -2,7 +2,7 @@ import { execSync } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { scenario, shows } from './rig.js';
 
-const [publish, serve, subscribe, html, update, drop] = JSON.parse(process.env.BLOCKS).map((block) => block.Text);
+const [publish, trigger, serve, subscribe, html, update, drop] = JSON.parse(process.env.BLOCKS).map((block) => block.Text);
 
 scenario('follow PostgreSQL', async ({ dir, start, visit }) => {
   mkdirSync(`${dir}/bin`);
@@ -11,6 +11,7 @@ scenario('follow PostgreSQL', async ({ dir, start, visit }) => {
   const server = await start(serve, /kalam ready http=(\S+) /);
   const shell = (script) => execSync(`set -e; ${script}`, { cwd: dir, env: { ...process.env, KALAM_URL: server.url } });
   shell(publish);
+  shell(trigger);
   shell(subscribe);
   writeFileSync(`${dir}/public/index.html`, html);
 

@@ -80,7 +80,7 @@ export function Loaded<T>({
 
 const tones: [string, RegExp][] = [
   ['good', /^(current|completed|succeeded|connected|live|up|ready|insert|active|stable)$/],
-  ['warn', /^(behind|building|running|queued|reconnecting|update|waiting|copying|retrying)$/],
+  ['warn', /^(behind|building|running|queued|reconnecting|update|waiting|copying|degraded|retrying)$/],
   ['bad', /^(failed|stopped|down|error|delete|parked|expired)$/],
 ];
 
