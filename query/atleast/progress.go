@@ -13,9 +13,10 @@ import (
 // storedPosition has the members of a subscription's connectordef.Connector.PositionItem that
 // concern readers.
 type storedPosition struct {
-	LSN     lsn     `json:"lsn"`     // the tables have exactly the commits before it
-	Pending bool    `json:"pending"` // the tables are being copied as a whole
-	Epoch   *uint64 `json:"epoch"`   // of the definition that has stored it
+	LSN      lsn     `json:"lsn"`      // the tables have exactly the commits before it
+	Complete lsn     `json:"complete"` // they also have the commits that end before it, which may lie within a record
+	Pending  bool    `json:"pending"`  // the tables are being copied as a whole
+	Epoch    *uint64 `json:"epoch"`    // of the definition that has stored it
 }
 
 // progress is the state of a subscription at a position of the log.
@@ -88,7 +89,7 @@ func (w *Waiter) observe(id uint32) (*progress, error) {
 	if err := c.PositionItem().Read(v, &stored); err != nil {
 		return nil, err
 	}
-	p.at, p.epoch, p.state, p.lsn = v.Position(), c.Epoch, status.State, stored.LSN
+	p.at, p.epoch, p.state, p.lsn = v.Position(), c.Epoch, status.State, max(stored.LSN, stored.Complete)
 	p.pending = stored.Pending || stored.Epoch != nil && *stored.Epoch < c.Restarts[0] // a COPY is due, perhaps of another source
 	p.hidden = slices.ContainsFunc(c.Uses, func(u catalog.Use) bool { return v.IsCommitting(u.Table) })
 	return p, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -54,7 +55,7 @@ func (w *Waiter) Reach(ctx context.Context, caller identity.Caller, token string
 func (w *Waiter) reachWAL(ctx context.Context, caller identity.Caller, target walPosition) (log.Position, error) {
 	ctx, done := lock.Waiting(ctx)
 	defer done()
-	deadline := time.Now().Add(patience)
+	deadline := clock.System{}.Now().Add(patience)
 	at, refused, err := w.attempt(ctx, deadline, caller, target)
 	if !refused {
 		return at, err

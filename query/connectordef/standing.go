@@ -78,6 +78,12 @@ func (c *Connector) CompletePosition(v *materializer.View) (string, error) {
 
 // VerifyColumns are those of ALTER SUBSCRIPTION ... VERIFY.
 var VerifyColumns = []result.Column{
-	{Name: "table", Type: "TEXT"}, {Name: "result", Type: "TEXT"}, {Name: "rows", Type: "BIGINT"}, {Name: "source_rows", Type: "BIGINT"},
-	{Name: "checksum", Type: "TEXT"}, {Name: "source_checksum", Type: "TEXT"}, {Name: "position", Type: "TEXT"}, {Name: "error", Type: "TEXT"},
+	{Name: "table", Type: "TEXT"},
+	{Name: "result", Type: "TEXT"},
+	{Name: "rows", Type: "BIGINT"},
+	{Name: "source_rows", Type: "BIGINT"},
+	{Name: "checksum", Type: "TEXT"},
+	{Name: "source_checksum", Type: "TEXT"},
+	{Name: "position", Type: "TEXT"},
+	{Name: "error", Type: "TEXT"},
 }

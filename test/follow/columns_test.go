@@ -154,7 +154,11 @@ func (m *migrator) convertValues(t table) {
 
 func (m *migrator) widen(t table) {
 	m.dropGenerated(t) // they prevent a change of their inputs
-	m.alter(t, "ALTER %s TYPE bigint", pick(m.random, "id", "owner", "n"))
+	names := []string{"owner", "n"}
+	if !t.Partitioned { // a partition may be divided by id
+		names = append(names, "id")
+	}
+	m.alter(t, "ALTER %s TYPE bigint", pick(m.random, names...))
 }
 
 func (m *migrator) toggleNotNull(t table) {

@@ -88,3 +88,21 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 	awaitViews()
 	r.awaitText(`SELECT sum(price) FROM totals`, "1000008")
 }
+
+func TestNewKeyRepeatsNoJobs(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE t (id int NOT NULL, code int NOT NULL); ALTER TABLE t REPLICA IDENTITY FULL;
+		INSERT INTO t VALUES (1, 10), (2, 20); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	r.sql(`CREATE QUEUE q WITH (start = 'now') AS SELECT id FROM t WHERE code > 0`)
+	for _, change := range []string{
+		`ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO t VALUES (3, 30)`,
+		`ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (code); INSERT INTO t VALUES (4, 40)`,
+	} {
+		r.source.MustExec(change)
+		r.awaitComplete()
+	}
+	r.awaitText(`SELECT count(*) FROM q WHERE id = 4`, "1")
+	shows(t, r.server, map[string]string{`SELECT id FROM q ORDER BY id`: `[[3],[4]]`})
+}

@@ -42,6 +42,7 @@ type applier struct {
 	inTransaction bool
 	begun         *pglogrepl.BeginMessage
 	described     uint32    // the relation of the last message, if that has described one
+	keptAlive     time.Time // of the last keepalive, by the clock of the source
 	stored        time.Time // when a position without changes was last written
 
 	x        *feed.Transaction // nil while the transaction fits into a batch
@@ -93,6 +94,7 @@ func (a *applier) step(ctx context.Context) error {
 	}
 	switch m := received.Message.(type) {
 	case nil:
+		a.keptAlive = received.at
 		return a.keepalive(received.sent)
 	case *pglogrepl.BeginMessage:
 		a.inTransaction, a.begun, a.received = true, m, 0

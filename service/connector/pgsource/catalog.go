@@ -118,7 +118,7 @@ func (c *sourceCatalog) publish(names []string) {
 	for _, r := range c.Relations {
 		for _, p := range c.Publications {
 			if p.sends(r, filled[r]) {
-				r.sending.add(p, r)
+				r.addPublication(p)
 			}
 		}
 	}
@@ -149,9 +149,9 @@ func (p *publication) sends(r *relation, hasLeaves bool) bool {
 	return r.Publishable && slices.ContainsFunc(r.line, p.lists) && (!r.Partitioned || r.Parent == 0 && !hasLeaves)
 }
 
-// add adds a publication that sends r.
-func (s *sending) add(p *publication, r *relation) {
-	entry := p.Tables[r.OID]
+// addPublication adds one that sends r.
+func (r *relation) addPublication(p *publication) {
+	s, entry := &r.sending, p.Tables[r.OID]
 	if p.All || p.Schemas[r.Namespace] != 0 {
 		entry = publishedTable{}
 	}

@@ -54,6 +54,7 @@ type tableCopy struct {
 
 	busy      bool // a job uses it
 	obsolete  bool // it is discarded when that ends
+	rekeyed   bool // rekeyForQueues has been tried
 	installed bool // the table has its rows, and lacks only the changes from From on
 }
 
@@ -118,10 +119,10 @@ func (c *copier) sync() error {
 }
 
 // start begins to collect the commits of a table from a position on, at which it has the shape of t.
-func (c *copier) start(t *table, from pglogrepl.LSN) (_ *tableCopy, err error) {
+func (c *copier) start(t *table, from pglogrepl.LSN) (err error) {
 	if c.spool == nil {
 		if c.spool, err = spool.Create(c.follower.Dir()); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	started := &tableCopy{note: note{Table: t, Shape: t.shape(), From: from}}
@@ -130,7 +131,7 @@ func (c *copier) start(t *table, from pglogrepl.LSN) (_ *tableCopy, err error) {
 	started.writeTo(b)
 	c.byOID[t.OID] = started
 	c.follower.generation++
-	return started, b.Commit()
+	return b.Commit()
 }
 
 // discard ends a copy. A later look starts another one if the table still needs that.

@@ -24,12 +24,12 @@ func (a *applier) tendCopies(ctx context.Context, l *look, next tables) error {
 		if !a.wantsCopy(t) || next[t.OID] == nil {
 			continue
 		}
-		c, err := a.copies.byOID[t.OID], error(nil)
-		if c == nil {
-			if c, err = a.copies.start(next[t.OID], a.reached); err != nil {
+		if a.copies.byOID[t.OID] == nil {
+			if err := a.copies.start(next[t.OID], a.reached); err != nil {
 				return err
 			}
 		}
+		c := a.copies.byOID[t.OID]
 		if c.busy {
 			continue
 		}
@@ -80,6 +80,9 @@ func (a *applier) useCopies(ctx context.Context, ready []*tableCopy) error {
 	var verified, small, large []*tableCopy
 	together := a.tables.arePending()
 	for _, c := range ready {
+		if err := a.rekeyForQueues(ctx, c); err != nil {
+			return err
+		}
 		switch t := a.tables[c.Table.OID]; {
 		case c.installed:
 			if err := a.join(ctx, c); err != nil {
@@ -93,7 +96,7 @@ func (a *applier) useCopies(ctx context.Context, ready []*tableCopy) error {
 			large = append(large, c)
 		}
 	}
-	if len(small) > 0 && !(together && a.awaitsOthers(small, false)) {
+	if len(small) > 0 && (!together || !a.awaitsOthers(small, false)) {
 		if err := a.install(ctx, small); err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ func plainTable(names string) *table {
 	self.line = []*relation{self}
 	t := &table{OID: 1, root: self}
 	t.addLeaf(self)
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		if t.LastNumber++; name != "-" {
 			t.Columns = append(t.Columns, column{Name: name, Number: t.LastNumber, Local: "text"})
 		}
@@ -105,9 +105,9 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// Release 0.4 has stored this form.
+// Release 0.4 has stored this form, after a schema version.
 func TestFingerprintKeepsItsForm(t *testing.T) {
-	if got := fingerprintOf(3, []log.Offset{0, 17}); got != "3 [0 17]" {
+	if got := fingerprintOf([]log.Offset{0, 17}); got != "[0 17]" {
 		t.Error(got)
 	}
 }

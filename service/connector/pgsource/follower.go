@@ -235,12 +235,12 @@ func (f *follower) follow(ctx context.Context) error {
 		if err := a.step(ctx); err != nil {
 			return cmp.Or(m.failure(), a.finish(ctx, err))
 		}
-		l := m.pending.Load()
-		if l == nil || a.inTransaction || a.reached < l.before {
+		g := m.pending.Load()
+		if g == nil || !a.hasPassed(g) {
 			continue
 		}
-		m.pending.Store(nil)
-		if err := a.reconcile(ctx, l); err != nil {
+		m.pending.CompareAndSwap(g, nil)
+		if err := a.reconcile(ctx, g.look); err != nil {
 			return a.finish(ctx, err)
 		}
 	}

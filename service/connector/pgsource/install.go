@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/service/connector"
 	"kalamlog.dev/kalam/service/connector/pgsource/spool"
 )
 
@@ -57,6 +58,33 @@ func (a *applier) install(ctx context.Context, copies []*tableCopy) error {
 		}
 	}
 	return nil
+}
+
+// rekeyForQueues gives the rows that a table has the key of its copy, if they allow that. The copy then writes only the
+// difference, so that the queues of the table repeat no job.
+func (a *applier) rekeyForQueues(ctx context.Context, c *tableCopy) error {
+	old := a.tables[c.Table.OID]
+	own := a.Materializer.Catalog().TableByID(old.Local)
+	isQueue := func(v *catalog.StoredView) bool { return v.Table != nil && v.Table.IsQueue() }
+	isNew := func(number int) bool { return old.columnNumbered(number) == nil }
+	if c.rekeyed || own == nil || c.target.Key == nil || slices.Equal(old.Key, c.target.Key) || slices.ContainsFunc(c.target.Key, isNew) ||
+		!slices.ContainsFunc(a.Materializer.Catalog().DependentViews(own.QualifiedName(), nil), isQueue) {
+		return nil
+	}
+	c.rekeyed = true
+	if err := a.evaluate(ctx); err != nil {
+		return err
+	}
+	d, next := a.definer(a.x), old.with(old.state)
+	next.Key = c.target.Key
+	err := d.atomically(ctx, func() error { return d.alter(ctx, old, next, false) })
+	if err == nil {
+		err = a.put(a.x, next)
+	}
+	if err != nil && !connector.IsFinal(err) {
+		return err
+	}
+	return a.commit(ctx)
 }
 
 // resume follows a table again from the current transaction on.

@@ -3,6 +3,7 @@ package pgsource
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,11 +25,41 @@ const (
 
 // monitor measures the lag, and looks for the changes of the source that its WAL does not announce.
 type monitor struct {
-	pending atomic.Pointer[look] // the applier clears it when it has passed its position
+	pending atomic.Pointer[goal] // the applier clears it when it has passed it
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	err     atomic.Pointer[error]
+}
+
+// goal is a look that the stream has yet to pass.
+type goal struct {
+	*look
+	// rested is a time of the source at which it had sent all that it could. It is zero unless the position of the look
+	// may lie within a record, which the source can leave incomplete for many seconds.
+	rested time.Time
+}
+
+// walPage is the size of the pages in which the source flushes the WAL of open transactions.
+const walPage = 8192
+
+func (a *applier) hasPassed(g *goal) bool {
+	return !a.inTransaction && (a.reached >= g.before || !g.rested.IsZero() && a.keptAlive.After(g.rested))
+}
+
+// goalOf asks twice whether the sender waits for WAL, because it may not have woken up yet.
+func (a *applier) goalOf(ctx context.Context, l *look) (*goal, error) {
+	g := &goal{look: l}
+	for i := 0; i < 2 && l.before%walPage == 0 && clock.Sleep(ctx, time.Duration(i)*pokeInterval); i++ {
+		rows, err := a.surveyor.query(ctx, `SELECT (extract(epoch FROM clock_timestamp()) * 1e6)::int8 FROM pg_stat_activity
+			WHERE pid = %d AND wait_event ILIKE 'WalSenderWaitForWAL'`, a.stream.sender.conn.PID())
+		if len(rows) == 0 {
+			return &goal{look: l}, err
+		}
+		micros, _ := strconv.ParseInt(rows[0][0], 10, 64) // the source has printed it
+		g.rested = time.UnixMicro(micros)
+	}
+	return g, ctx.Err()
 }
 
 // startMonitor starts a monitor, which ends the stream of a if it fails. That also detects a source that
@@ -75,7 +106,12 @@ func (m *monitor) run(ctx context.Context, a *applier) (err error) {
 		if err != nil {
 			return err
 		}
-		if m.pending.CompareAndSwap(nil, l) {
+		if old := m.pending.Load(); old == nil || old.before == l.before { // a later one might never be reached
+			g, err := a.goalOf(lasting, l)
+			if err != nil {
+				return err
+			}
+			m.pending.Store(g)
 			_ = a.stream.reply(true) // its keepalive wakes the applier, and the stream reports a failure
 		}
 		if len(ahead) == 0 || ahead[len(ahead)-1].end < l.after {
@@ -97,11 +133,13 @@ func (m *monitor) run(ctx context.Context, a *applier) (err error) {
 // reportLag compares the applied position with earlier ends of the source, and returns those that it has not
 // reached. It needs no agreement of the clocks. A change of the catalog is lag until it has been compared.
 func (a *applier) reportLag(ahead []sample, latest *look) []sample {
-	applied := pglogrepl.LSN(a.applied.Load())
-	if checked := a.checked.Load(); checked == nil {
+	checked := a.checked.Load()
+	if checked == nil {
 		return ahead
-	} else if checked.survey != latest.survey && checked.serial < latest.serial {
-		applied = min(applied, checked.after)
+	}
+	applied := checked.after
+	if checked.survey == latest.survey || checked.serial >= latest.serial {
+		applied = max(applied, pglogrepl.LSN(a.applied.Load()))
 	}
 	ahead = slices.DeleteFunc(ahead, func(s sample) bool { return s.end <= applied })
 	a.Report(func(s *connectordef.Status) {

@@ -26,7 +26,7 @@ func (a *applier) regroup(ctx context.Context, surveyed tables) (done bool, _ er
 	if err != nil {
 		return false, err
 	}
-	followed, left := maps.Clone(a.tables), slices.DeleteFunc(slices.Clone(a.left), func(t *table) bool { return prints[t] != t.Left })
+	followed, left := maps.Clone(a.tables), slices.DeleteFunc(slices.Clone(a.left), func(t *table) bool { return prints[t] == "" || !strings.HasSuffix(t.Left, prints[t]) })
 	maps.DeleteFunc(followed, func(_ uint32, t *table) bool { return prints[t] == "" })
 	all := followed.inherit(next, left)
 	if slices.ContainsFunc(a.tables.sorted(), func(t *table) bool { return a.job.uses(t.OID) && all[t.OID] != t }) {
@@ -108,7 +108,7 @@ func (a *applier) abandonDropped(ctx context.Context, released []*table) error {
 	return nil
 }
 
-// fingerprints returns a text for each followed or released table that changes with its rows and columns. It
+// fingerprints returns a text for each followed or released table that changes with its rows. It
 // omits those that no longer exist, or follow another connector.
 func (f *follower) fingerprints(ctx context.Context, c *catalog.Catalog) (map[*table]string, error) {
 	prints := map[*table]string{}
@@ -129,18 +129,19 @@ func (f *follower) fingerprints(ctx context.Context, c *catalog.Catalog) (map[*t
 		if v.Close(); err != nil {
 			return nil, err
 		}
-		prints[t] = fingerprintOf(uint64(local.Schema().Version), ends)
+		prints[t] = fingerprintOf(ends)
 	}
 	return prints, nil
 }
 
-// fingerprintOf returns a text that is stored, so its form must not change.
-func fingerprintOf(version uint64, ends []log.Offset) string {
+// fingerprintOf returns a text that is stored, so its form must not change. Release 0.4 has put the schema
+// version before it, which a new label of an enum changes too.
+func fingerprintOf(ends []log.Offset) string {
 	texts := make([]string, len(ends))
 	for i, end := range ends {
 		texts[i] = strconv.FormatInt(int64(end), 10)
 	}
-	return strconv.FormatUint(version, 10) + " [" + strings.Join(texts, " ") + "]"
+	return "[" + strings.Join(texts, " ") + "]"
 }
 
 // inherit returns those of next that continue with a table of all or of left.

@@ -28,13 +28,12 @@ type settings struct {
 	unsupported  map[string]string // the options of the connection string that config lacks
 	publications []string
 	schema       string // that stands for public
-	slot         string
 	keepsEnums   bool
 	textColumns  [][]string // the names have two or three parts
 }
 
 func parseSettings(c *connector.Connector) (s *settings, err error) {
-	s = &settings{schema: cmp.Or(c.Option("schema"), catalog.DefaultNamespace), slot: c.Slot, keepsEnums: c.Option("enums") == "true"}
+	s = &settings{schema: cmp.Or(c.Option("schema"), catalog.DefaultNamespace), keepsEnums: c.Option("enums") == "true"}
 	if s.config, err = pgconn.ParseConfig(c.Option("connection")); err != nil || splitsPassword(c.Option("connection"), s.config) { // the error quotes the text
 		return nil, connector.InvalidOption("connection", "a connection string of PostgreSQL whose files are readable").
 			WithHint("write 'postgresql://user:password@host/database', with %%-escapes in the password, or 'host=... user=... password=...'")

@@ -144,34 +144,7 @@ func (s *source) end(ctx context.Context) (pglogrepl.LSN, error) {
 	if err != nil {
 		return 0, err
 	}
-	end, err := pglogrepl.ParseLSN(rows[0][1])
-	if err != nil || end%walPage != 0 {
-		return end, err
-	}
-	return s.lastRecordEnd(ctx, end)
-}
-
-// walPage is the size of the pages in which the source flushes the WAL of open transactions.
-const walPage = 8192
-
-// lastRecordEnd returns the position at which the sender of the slot rests, or else flushed. That may lie within a record,
-// which the source can leave incomplete for many seconds.
-func (s *source) lastRecordEnd(ctx context.Context, flushed pglogrepl.LSN) (pglogrepl.LSN, error) {
-	const rest = 50 * time.Millisecond
-	var seen []string
-	for len(seen) < 2 && clock.Sleep(ctx, time.Duration(len(seen))*rest) {
-		rows, err := s.query(ctx, `SELECT r.sent_lsn FROM pg_replication_slots s JOIN pg_stat_replication r ON r.pid = s.active_pid JOIN pg_stat_activity a USING (pid)
-			WHERE s.slot_name = %s AND a.wait_event ILIKE 'WalSenderWaitForWAL'`, sqlquote.String(s.slot))
-		if len(rows) == 0 {
-			return flushed, err
-		}
-		seen = append(seen, rows[0][0])
-	}
-	if len(slices.Compact(seen)) != 1 || ctx.Err() != nil {
-		return flushed, ctx.Err()
-	}
-	sent, err := pglogrepl.ParseLSN(seen[0])
-	return min(sent, flushed), err
+	return pglogrepl.ParseLSN(rows[0][1])
 }
 
 // settledEnd is like end, but first lets the source flush its asynchronous commits.

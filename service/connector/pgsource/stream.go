@@ -31,6 +31,7 @@ const replyInterval = 500 * time.Millisecond
 type message struct {
 	pglogrepl.Message               // nil for a keepalive
 	sent              pglogrepl.LSN // of a keepalive: all commits before it have been sent
+	at                time.Time     // of a keepalive
 	size              int64
 }
 
@@ -128,7 +129,7 @@ func (r *stream) receive(ctx context.Context, data []byte) error {
 		if err == nil && keepalive.ReplyRequested {
 			err = r.reply(false)
 		}
-		if m.sent = keepalive.ServerWALEnd; err != nil {
+		if m.sent, m.at = keepalive.ServerWALEnd, keepalive.ServerTime; err != nil {
 			return err
 		}
 	case pglogrepl.XLogDataByteID:

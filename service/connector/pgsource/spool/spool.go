@@ -127,7 +127,7 @@ func scan(from pebble.Reader, start, end []byte) iter.Seq2[Entry, error] {
 			yield(Entry{}, err)
 			return
 		}
-		defer it.Close()
+		defer func() { _ = it.Close() }() // it returns the same as Error
 		for it.First(); it.Valid(); it.Next() {
 			if !yield(Entry{it.Key(), it.Value()}, nil) {
 				return
@@ -225,7 +225,7 @@ func (b *Batch) clear(kind byte) {
 
 // Commit applies the writes unless one has failed. The batch cannot be used again.
 func (b *Batch) Commit() error {
-	defer b.batch.Close()
+	defer func() { _ = b.batch.Close() }() // it only frees memory
 	if b.err == nil {
 		b.err = b.batch.Commit(pebble.NoSync)
 		b.spool.dirty.Store(true)
