@@ -9,7 +9,8 @@ type Outdated string
 // The reasons why a table is outdated.
 const (
 	Copying Outdated = "copying" // a first or repeated copy is under way
-	Stopped Outdated = "stopped" // by a fault, an unreachable source, or DISABLE
+	Stopped Outdated = "stopped" // together with the other tables, as by an unreachable source or DISABLE
+	Faulted Outdated = "faulted" // it has stopped while the other tables went on, and has not been copied since
 )
 
 // OutdatedOf returns the mark that the Feeder of a table has set in its Uses.
