@@ -1,6 +1,7 @@
 package pgsql
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -79,6 +80,24 @@ func (d *definer) placeholder(n *sqltree.Node) *pg.Node {
 	name := "placeholder_for_a_translated_expression_that_no_identifier_can_equal_" + strconv.Itoa(len(d.expressions))
 	d.expressions[name] = n.String()
 	return pg.MakeColumnRefNode([]*pg.Node{pg.MakeStrNode(name)}, -1)
+}
+
+// keepEmptyLabels replaces the empty labels of a statement. Deparse would take them for absent ones, and can then crash.
+func (d *definer) keepEmptyLabels(s *pg.AlterEnumStmt) {
+	const placeholder = "placeholder_for_an_empty_label_of_an_enum_that_no_other_label_can_equal"
+	d.expressions["'"+placeholder+"'"] = "''"
+	var before parse.Token // the last keyword
+	for t := range parse.Tokens(d.text) {
+		if t.Kind == parse.TokenWord {
+			before = t
+		}
+	}
+	s.NewVal = cmp.Or(s.NewVal, placeholder)
+	if before.Is("to") {
+		s.OldVal = cmp.Or(s.OldVal, placeholder)
+	} else if before.Is("before") || before.Is("after") {
+		s.NewValNeighbor = cmp.Or(s.NewValNeighbor, placeholder)
+	}
 }
 
 // create gives a new relation its namespace.
@@ -167,6 +186,7 @@ func (d *definer) resolveObjects(n *pg.Node) bool {
 		s.CreateEnumStmt.TypeName = each([]string{ddlTranslator{d.analyzer}.target(schema, -1), name}, pg.MakeStrNode)
 	case *pg.Node_AlterEnumStmt:
 		s.AlterEnumStmt.TypeName = d.resolved(s.AlterEnumStmt.TypeName, 0)
+		d.keepEmptyLabels(s.AlterEnumStmt)
 	case *pg.Node_CreateSchemaStmt:
 		s.CreateSchemaStmt.Schemaname = d.Catalog.Namespace(s.CreateSchemaStmt.Schemaname)
 	case *pg.Node_AlterObjectSchemaStmt:
