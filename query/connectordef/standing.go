@@ -21,6 +21,7 @@ type Standing struct {
 	Copied uint64 `json:"copied"`
 	Stale  string `json:"stale,omitempty"` // why it needs a further copy
 	Fault  *Fault `json:"fault,omitempty"`
+	Lapsed bool   `json:"lapsed,omitempty"` // it has had a Fault since its last copy
 }
 
 // Fault is why a table has stopped.
@@ -33,8 +34,8 @@ type Fault struct {
 // Outdated returns the mark for the readers of the table.
 func (s *Standing) Outdated() catalog.Outdated {
 	switch {
-	case s.Fault != nil:
-		return catalog.Stopped
+	case s.Lapsed:
+		return catalog.Faulted
 	case s.Copied == 0:
 		return catalog.Copying
 	}

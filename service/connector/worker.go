@@ -259,8 +259,9 @@ func (w *Worker) MarkStopped(ctx context.Context) error {
 func (n *Node) stopped(o catalog.Object) (_ catalog.Object, changed bool) {
 	o.Uses = slices.Clone(o.Uses)
 	for i := 0; i < len(o.Uses) && o.Kind == catalog.SubscriptionObject && n.Writer.Has(feature.Conversions); i++ {
-		changed = changed || o.Uses[i].Outdated != catalog.Stopped
-		o.Uses[i].Outdated = catalog.Stopped
+		if mark := &o.Uses[i].Outdated; *mark != catalog.Stopped && *mark != catalog.Faulted {
+			*mark, changed = catalog.Stopped, true
+		}
 	}
 	return o, changed
 }

@@ -265,6 +265,21 @@ func TestSubscriptionFollows(t *testing.T) {
 			name: "nested label", copies: true, schema: `CREATE TYPE size AS ENUM ('s'); CREATE DOMAIN d AS size; CREATE TYPE pair AS (s size);
 			CREATE TABLE t (id int PRIMARY KEY, p pair, list d[]); INSERT INTO t VALUES (1, '(s)', '{s}')`, change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`,
 		},
+		{name: "empty label", schema: sizes, change: `ALTER TYPE size ADD VALUE ''; ALTER TYPE size ADD VALUE 'm' BEFORE ''; COMMIT; BEGIN; INSERT INTO t VALUES (2, '')`},
+		{name: "no columns", schema: `CREATE TABLE t (); INSERT INTO t DEFAULT VALUES`, change: `INSERT INTO t DEFAULT VALUES`},
+		{
+			name: "reinterpreted values", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, -1)`,
+			change: `ALTER TABLE t ALTER n TYPE oid`,
+		},
+		{
+			name: "label in a multirange", copies: true, schema: `CREATE TYPE size AS ENUM ('s', 'm'); CREATE TYPE sizerange AS RANGE (subtype = size);
+			CREATE TABLE t (id int PRIMARY KEY, r sizemultirange); INSERT INTO t VALUES (1, '{[s,m]}')`, change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`,
+		},
+		{
+			name: "partition of a collation", copies: true, schema: `CREATE COLLATION ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+			CREATE TABLE t (k text) PARTITION BY LIST (k COLLATE ci); CREATE TABLE t1 PARTITION OF t FOR VALUES IN ('a'); INSERT INTO t VALUES ('A')`,
+			change: `DROP TABLE t1`,
+		},
 		{name: "enum to array", copies: true, schema: sizes, change: `ALTER TABLE t ALTER s TYPE int[] USING ARRAY[id]`},
 		{
 			name: "new plain numeric", schema: `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)`,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 )
@@ -109,5 +110,62 @@ func TestIdentitiesOfPartitions(t *testing.T) {
 	r.awaitComplete()
 	if r.checkEqual("t", "u"); strings.Contains(r.server.Output(), "table=public.t") {
 		t.Error(r.server.Output())
+	}
+}
+
+// Each statement describes a table that another transaction alters before it commits.
+func TestOutdatedAnnouncementIsIgnored(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, sizes+`; CREATE TABLE u (id int) PARTITION BY LIST (id); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.installTrigger()
+	r.subscribe("")
+	r.awaitComplete()
+	slow := r.publisher.Connect(t)
+	for _, c := range []struct{ first, between, last string }{
+		{`BEGIN; ALTER TYPE size ADD VALUE 'm'`, `ALTER TABLE t ADD c int; UPDATE t SET c = 6`, `COMMIT`},
+		{`BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`, `ALTER TABLE t ADD d int; UPDATE t SET d = 7`, `ALTER TABLE t ADD e int DEFAULT 8; COMMIT`},
+		{
+			`BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`, `CREATE TABLE u1 PARTITION OF u FOR VALUES IN (1); INSERT INTO u VALUES (1)`,
+			`ALTER TABLE u OWNER TO postgres; COMMIT`,
+		},
+	} {
+		slow.MustExec(c.first)
+		r.source.MustExec(c.between)
+		slow.MustExec(c.last)
+		r.awaitComplete()
+		r.checkEqual("t", "u")
+	}
+}
+
+// The source has sent only a part of a chunk when a migration starts.
+func TestStalledCopyHoldsNoLock(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"", "PRIMARY KEY"} {
+		t.Run("key "+key, func(t *testing.T) {
+			t.Parallel()
+			r := newSubscriptionRig(t, `CREATE TABLE t (id int `+key+`, text text); INSERT INTO t SELECT generate_series(1, 8000), repeat('x', 1000);
+				ALTER DATABASE postgres SET temp_file_limit = '256kB'; ALTER DATABASE postgres SET work_mem = '1MB'; CREATE PUBLICATION p FOR ALL TABLES`)
+			var once sync.Once
+			stalled, released := make(chan struct{}), make(chan struct{})
+			r.subscribeThrough(func(client, server io.Writer) (io.Writer, io.Writer) {
+				sent := 0
+				return writerFunc(func(p []byte) (int, error) {
+					if sent += bytes.Count(p, []byte("x")); sent > 700_000 {
+						once.Do(func() {
+							close(stalled)
+							<-released
+						})
+					}
+					return client.Write(p)
+				}), server
+			})
+			<-stalled
+			_, err := r.source.Exec(`SET lock_timeout = '30s'; ALTER TABLE t ADD n int DEFAULT 1`)
+			if close(released); err != nil {
+				t.Fatal(err)
+			}
+			r.awaitComplete()
+			r.checkEqual("t")
+		})
 	}
 }

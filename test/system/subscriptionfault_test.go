@@ -23,6 +23,11 @@ func TestFaultStopsOneTable(t *testing.T) {
 			"read by queue default.q", `DROP QUEUE q; ALTER SUBSCRIPTION s ENABLE`,
 		},
 		{
+			"renamed label", `CREATE POLICY open ON t USING (e <> 'private'); CREATE VIEW v AS SELECT id FROM t WHERE e = 'public'`,
+			`ALTER TYPE audience RENAME VALUE 'private' TO 'closed'; INSERT INTO t (id, e) VALUES (2, 'closed')`,
+			`which is named by policy open"`, `DROP POLICY open ON t; ALTER SUBSCRIPTION s ENABLE`,
+		},
+		{
 			"constraint", `ALTER TABLE t ADD CONSTRAINT small CHECK (id < 2)`, `INSERT INTO t VALUES (2)`,
 			"remove the constraint", `ALTER TABLE t DROP CONSTRAINT small; ALTER SUBSCRIPTION s ENABLE`,
 		},
@@ -33,7 +38,8 @@ func TestFaultStopsOneTable(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY, n numeric, at timestamp); INSERT INTO t VALUES (1, 1);
+			r := newSubscriptionRig(t, `CREATE TYPE audience AS ENUM ('public', 'private');
+				CREATE TABLE t (id int PRIMARY KEY, n numeric, at timestamp, e audience); INSERT INTO t VALUES (1, 1);
 				CREATE TABLE u (id int PRIMARY KEY); CREATE PUBLICATION p FOR ALL TABLES`)
 			r.subscribe("")
 			r.awaitComplete()
@@ -73,6 +79,8 @@ func TestPolicyOfADroppedTableGrantsNothing(t *testing.T) {
 		{`SELECT`, `id="1" `},
 		{`CREATE TABLE membership AS TABLE member; DROP TABLE member`, ``},
 		{`CREATE TABLE member (name text PRIMARY KEY); INSERT INTO member VALUES ('ann')`, `id="1" `},
+		{`ALTER TABLE member SET UNLOGGED`, `id="1" `},
+		{`DROP TABLE member`, ``},
 	} {
 		r.source.MustExec(step.change)
 		if r.awaitComplete(); sortedRows(ann, `TABLE t`) != step.rows {
@@ -109,12 +117,14 @@ func TestValuesKeepTheirMeaning(t *testing.T) {
 	r := newSubscriptionRig(t, `CREATE EXTENSION citext; CREATE TYPE level AS ENUM ('guest', 'editor', 'owner');
 		CREATE TABLE t (id int PRIMARY KEY, level level, other level DEFAULT 'owner', email citext, name text COLLATE "en-x-icu", plain text, _version int,
 			higher level GENERATED ALWAYS AS (greatest(level, other)) STORED, longer text GENERATED ALWAYS AS (plain || 'x') STORED,
-			small text GENERATED ALWAYS AS (lower(plain)) STORED, same bool GENERATED ALWAYS AS (email = 'a') STORED);
+			small text GENERATED ALWAYS AS (lower(plain)) STORED, n numeric, printed text GENERATED ALWAYS AS (n::text) STORED,
+			word text GENERATED ALWAYS AS (substring(plain FROM '\w+')) STORED, root numeric GENERATED ALWAYS AS (sqrt(n)) STORED, same bool GENERATED ALWAYS AS (email = 'a') STORED);
 		INSERT INTO t (id, level, plain, _version) VALUES (1, 'guest', 'É', 7), (2, 'owner', 'b', 8); CREATE PUBLICATION p FOR ALL TABLES`)
 	warnings := r.subscribe("WITH (enums = false)")
 	for _, want := range []string{
 		"level of public.t compares", "email of public.t compares", "lacks the collation en-x-icu", "is named source_version",
 		"higher of public.t is omitted", "small of public.t is omitted", "same of public.t is omitted",
+		"printed of public.t is omitted", "word of public.t is omitted", "root of public.t is omitted",
 	} {
 		if !strings.Contains(warnings, want) || strings.Contains(warnings, "plain of") || strings.Contains(warnings, "longer") {
 			t.Errorf("%q is not alone among %s", want, warnings)
@@ -122,7 +132,9 @@ func TestValuesKeepTheirMeaning(t *testing.T) {
 	}
 	r.awaitComplete()
 	shows(t, r.server, map[string]string{`SELECT count(*)::INT FROM t WHERE level >= 'editor'`: `[[2]]`})
-	r.sql(`ALTER SUBSCRIPTION s SET (enums = true)`)
+	r.sql(`CREATE VIEW v AS SELECT level FROM t`)
+	r.refuses(`ALTER SUBSCRIPTION s SET (enums = true)`, "read by view default.v")
+	r.sql(`DROP VIEW v; ALTER SUBSCRIPTION s SET (enums = true)`)
 	r.source.MustExec(`ALTER TYPE level ADD VALUE 'viewer' BEFORE 'editor'`)
 	r.source.MustExec(`INSERT INTO t (id, level) VALUES (3, 'viewer')`)
 	r.awaitComplete()
@@ -156,4 +168,25 @@ func TestVerifyCopiesWhatDiffers(t *testing.T) {
 	shows(t, r.server, map[string]string{`SELECT changes::INT FROM system.table_activity WHERE name = 't'`: `[[101]]`})
 	r.sql(`ALTER SUBSCRIPTION s DISABLE`)
 	r.refuses(`ALTER SUBSCRIPTION s VERIFY`, "is paused")
+}
+
+func TestPolicyOfAStoppedTableGrantsNothing(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);
+		CREATE TABLE member (name text PRIMARY KEY, n numeric); INSERT INTO member VALUES ('ann'); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	r.sql(`CREATE USER ann PASSWORD 'x'; GRANT SELECT ON t TO ann; CREATE POLICY members ON t USING (current_user_id() IN (SELECT name FROM member))`)
+	ann := pgtest.ConnectTo(t, postgresURL(r.server))
+	ann.MustExec(`SET ROLE ann`)
+	r.source.MustExec(`UPDATE member SET n = 'NaN'; INSERT INTO t VALUES (2)`)
+	r.awaitText(tableStates, `["member" "stopped"]`)
+	if r.awaitEqual("t"); sortedRows(ann, `TABLE t`) != "" {
+		t.Errorf("ann sees %s", sortedRows(ann, `TABLE t`))
+	}
+	r.source.MustExec(`UPDATE member SET n = 0; ALTER TABLE member RENAME name TO login`) // a migration lets the table try again
+	r.awaitText(connectorStatus, "running")
+	if got := sortedRows(ann, `SELECT count(*) FROM t`); got != `count="2" ` {
+		t.Errorf("ann sees %s", got)
+	}
 }

@@ -107,6 +107,12 @@ func (a *applier) followDefinition(ctx context.Context, next *table, created boo
 	if err := a.noteAnnounced(next.OID, next.shape()); err != nil {
 		return err
 	}
+	// A statement does not lock all that it describes, and may have an old snapshot.
+	next.seen.Xid = a.begun.Xid
+	if own := a.tables[next.OID]; own != nil && !next.seen.follows(&own.Seen) {
+		a.unannounced = true
+		return nil
+	}
 	for _, leaf := range next.leaves {
 		if t := a.announced[leaf.OID]; t != nil && t.Local == 0 && leaf.OID != next.OID { // it was created in order to be attached
 			delete(a.announced, leaf.OID)
@@ -191,6 +197,9 @@ func (a *applier) followDrop(ctx context.Context, t *table, relation uint32, num
 		return nil
 	default:
 		next.Columns = slices.DeleteFunc(slices.Clone(t.Columns), func(c column) bool { return c.Number == number })
+	}
+	if a.announced[t.OID] == nil {
+		next.seen = moment{t.Seen.Snapshot, a.begun.Xid}
 	}
 	a.announced[t.OID] = next
 	return nil

@@ -34,8 +34,9 @@ type applier struct {
 	senders   map[uint32]*sender
 	announced tables // the definitions of the current transaction that have yet to be applied
 
-	reconciled reconciled
-	checked    atomic.Pointer[look] // the last one whose differences have been followed
+	unannounced bool // a message was ignored, and no look has been compared since
+	reconciled  reconciled
+	checked     atomic.Pointer[look] // the last one whose differences have been followed
 
 	reached       pglogrepl.LSN // all commits before it have been read
 	applied       atomic.Uint64 // the same for those that are applied; it passes the stored position while the tables are idle

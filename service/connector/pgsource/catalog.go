@@ -25,6 +25,7 @@ func publishedSchemas(release int) string {
 
 // sourceCatalog is the result of catalogSQL.
 type sourceCatalog struct {
+	Snapshot     string
 	Locale       locale
 	Publications []*publication
 	Types        map[uint32]*sourceType

@@ -15,16 +15,18 @@ WITH RECURSIVE publications AS (
 ), members AS (
   SELECT oid FROM ancestors
   UNION SELECT c.oid FROM members m JOIN pg_inherits i ON i.inhparent = m.oid JOIN pg_class c ON c.oid = i.inhrelid AND c.relispartition
+), ranges AS (
+  SELECT unnest(ARRAY[rngtypid, (to_jsonb(r)->>'rngmultitypid')::oid]) AS oid, rngsubtype FROM pg_range r
 ), types AS (
   SELECT a.atttypid AS oid FROM ancestors m JOIN pg_attribute a ON a.attrelid = m.oid AND a.attnum > 0 AND NOT a.attisdropped
   UNION SELECT part FROM types JOIN pg_type t ON t.oid = types.oid, LATERAL (
     SELECT t.typbasetype UNION ALL SELECT t.typelem
     UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
-    UNION ALL SELECT rngsubtype FROM pg_range WHERE rngtypid = t.oid) parts(part)
+    UNION ALL SELECT rngsubtype FROM ranges WHERE oid = t.oid) parts(part)
   WHERE part <> 0
 )
 SELECT json_build_object(
-  'has_published', EXISTS (SELECT FROM members JOIN published USING (oid)),
+  'snapshot', pg_current_snapshot()::text,
   'locale', (
     SELECT json_build_object('collate', datcollate, 'ctype', datctype, 'provider', to_jsonb(d)->>'datlocprovider',
       'name', coalesce(to_jsonb(d)->>'datlocale', to_jsonb(d)->>'daticulocale'))
@@ -43,7 +45,7 @@ SELECT json_build_object(
     SELECT json_object_agg(t.oid, json_build_object(
       'schema', n.nspname, 'name', t.typname, 'kind', t.typtype, 'base', t.typbasetype::int8, 'modifier', t.typtypmod,
       'element', t.typelem::int8, 'is_array', t.typcategory = 'A' AND t.typstorage <> 'p',
-      'subtype', (SELECT rngsubtype::int8 FROM pg_range WHERE rngtypid = t.oid),
+      'subtype', (SELECT rngsubtype::int8 FROM ranges WHERE oid = t.oid),
       'labels', ARRAY(SELECT json_build_object('oid', e.oid::text, 'text', e.enumlabel) FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder),
       'fields', ARRAY(
         SELECT json_build_object('number', attnum, 'type', atttypid::int8) FROM pg_attribute
@@ -54,7 +56,9 @@ SELECT json_build_object(
       'oid', c.oid::int8, 'namespace', n.oid::int8, 'schema', n.nspname, 'name', c.relname, 'version', c.xmin::text,
       'partitioned', c.relkind = 'p', 'publishable', c.relkind IN ('r', 'p') AND c.relpersistence = 'p',
       'parent', i.inhparent::int8, 'attached', i.xmin::text, 'bound', pg_get_expr(c.relpartbound, 0),
-      'partition_column', (SELECT partattrs[0] FROM pg_partitioned_table WHERE partrelid = c.oid AND partnatts = 1),
+      'partition_column', (
+        SELECT partattrs[0] FROM pg_partitioned_table JOIN pg_opclass o ON o.oid = partclass[0]
+        WHERE partrelid = c.oid AND partnatts = 1 AND o.opcdefault AND NOT EXISTS (SELECT FROM pg_collation WHERE oid = partcollation[0] AND NOT collisdeterministic)),
       'placed', (SELECT d.xmin::text FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.refclassid = 'pg_namespace'::regclass),
       -- ATTACH updates the rows of all columns, and nothing updates those of system columns.
       'born', c.relispartition AND EXISTS (
@@ -86,7 +90,7 @@ SELECT json_build_object(
           'collated', a.attgenerated <> '' AND d.adbin::text ~ ':(varcollid|collOid) (?!0 |100 )',
           'inputs', CASE WHEN a.attgenerated <> '' THEN ARRAY(SELECT v[1]::int FROM regexp_matches(d.adbin::text, ':varattno (\d+)', 'g') v) END,
           'text_functions', CASE WHEN a.attgenerated <> '' THEN ARRAY(
-            SELECT coalesce((SELECT proname FROM pg_proc WHERE oid = f[1]::oid), 'least')
+            SELECT coalesce((SELECT CASE WHEN prosrc ~ 'regex' THEN 'regex' ELSE proname END FROM pg_proc WHERE oid = f[1]::oid), 'least')
             FROM regexp_matches(d.adbin::text, '(?:funcid (\d+)|MINMAXEXPR) [^{}]*:inputcollid [1-9]', 'g') f) END,
           'sequence', (
             SELECT json_build_object('schema', qn.nspname, 'name', q.relname, 'increment', s.seqincrement, 'owned', u.owned)

@@ -14,29 +14,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
-	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/service/connector/pgsource/spool"
 )
 
 // A migration waits for at most one chunk. Their size adapts to these goals.
 const (
 	chunkTime  = 100 * time.Millisecond
-	chunkBytes = 8 << 20
-	firstChunk = 64 // rows; a chunk of pages starts with one
+	chunkBytes = 2 << 20 // so that it normally fits into work_mem
+	firstChunk = 64      // rows; a chunk of pages starts with one
 )
-
-// horizon tells which transactions the rows of one snapshot show.
-type horizon struct {
-	Snapshot snapshot      `json:"snapshot"`
-	Position pglogrepl.LSN `json:"position,omitempty"` // takes the place of Snapshot, which a standby cannot print
-}
-
-func (h *horizon) shows(commit pglogrepl.LSN, xid uint32) bool {
-	if h.Position != 0 {
-		return commit < h.Position
-	}
-	return h.Snapshot.shows(xid)
-}
 
 // selection is the parts of the queries for the published rows of a table.
 type selection struct {
@@ -103,16 +89,52 @@ type chunk struct {
 	at    time.Time
 }
 
-// nextSize returns the size of the chunk after one that has taken some time.
-func nextSize(size int, took time.Duration, bytes int) int {
-	const growth, most = 4, 1 << 20
+// resize adapts the size of the next chunk to the last one.
+func (r *reader) resize(took time.Duration, bytes int) {
+	const growth = 4
 	factor := min(growth, float64(chunkTime)/float64(max(took, 1)), chunkBytes/float64(max(bytes, 1)))
-	return min(max(1, int(float64(size)*factor)), most)
+	r.size = min(max(1, int(float64(r.size)*factor)), r.largest)
 }
 
-// readByKey reads one chunk in a transaction of its own. The cursor keeps its rows beyond the commit, so that
-// neither the network nor Kalam can prolong the lock. Rows outside of the row filter count, but have no values.
+// fetch runs the query of a chunk in a transaction of its own, which begin starts, and returns the values of positionsSQL.
+// The cursor keeps its rows beyond the commit, so that neither the network nor Kalam can prolong the lock.
+func (r *reader) fetch(ctx context.Context, s *source, begin, query string, visit func(row [][]byte) error) (positions []string, _ error) {
+	sql := fmt.Sprintf(`%s; DECLARE chunk NO SCROLL CURSOR WITH HOLD FOR %s; %s; COMMIT;
+		SELECT %s, extract(epoch FROM clock_timestamp() - statement_timestamp()); FETCH ALL chunk; CLOSE chunk`, begin, query, r.target.isSame(), positionsSQL)
+	sameAt, bytes := strings.Count(begin, ";")+2, 0
+	err := s.each(ctx, sql, func(statement int, row [][]byte) error {
+		switch statement - sameAt {
+		case 0:
+			if string(row[0]) != "t" {
+				return errMoved
+			}
+		case 2:
+			positions = textsOf(row)
+		default:
+			for _, value := range row {
+				bytes += len(value) + 1
+			}
+			return visit(row)
+		}
+		return nil
+	})
+	if hasState(err, limitExceeded) && r.size > 1 { // the cursor has needed too large a temporary file
+		r.largest = max(1, r.size/4)
+		r.size = r.largest
+		return nil, errTooLarge
+	} else if err != nil {
+		return nil, err
+	}
+	seconds, _ := strconv.ParseFloat(positions[2], 64) // the source has printed it
+	r.resize(time.Duration(seconds*float64(time.Second)), bytes)
+	return positions, nil
+}
+
+var errTooLarge = errors.New("a chunk was too large")
+
+// readByKey reads the rows after the last key. Those outside of the row filter count, but have no values.
 func (r *reader) readByKey(ctx context.Context, s *source) error {
+	const mostBytes = 64 << 20 // if the rows have become much larger
 	t, sel := r.target, r.selection
 	key, condition := joined(t.keyNames(), sqlquote.Ident), sel.leaves
 	if r.After != nil {
@@ -126,40 +148,28 @@ func (r *reader) readByKey(ctx context.Context, s *source) error {
 		}
 	}
 	order := joined(t.keyNames(), func(name string) string { return "t." + sqlquote.Ident(name) })
-	sql := fmt.Sprintf(`BEGIN READ ONLY; DECLARE chunk NO SCROLL CURSOR WITH HOLD FOR SELECT %s, %s, %s FROM %s t WHERE %s ORDER BY %s LIMIT %d;
-		%s; COMMIT; SELECT %s, extract(epoch FROM clock_timestamp() - statement_timestamp()); FETCH ALL chunk; CLOSE chunk`,
-		strings.Join(values, ", "), key, shown, sel.from, condition, order, r.size, t.isSame(), positionsSQL)
-	const sameAt, positionsAt, rowsAt = 2, 4, 5
-	b, next, count, places := r.spool.NewBatch(t.OID, false), r.note, 0, t.keyPlaces()
-	var state []string
+	query := fmt.Sprintf("SELECT %s, %s, %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", strings.Join(values, ", "), key, shown, sel.from, condition, order, r.size)
+	b, next, places := r.spool.NewBatch(t.OID, false), r.note, t.keyPlaces()
 	var last [][]byte
-	full := false
-	err := s.each(ctx, sql, func(statement int, row [][]byte) error {
-		switch {
-		case statement == sameAt && string(row[0]) != "t":
-			return errMoved
-		case statement == positionsAt:
-			state = textsOf(row)
-		case statement == rowsAt && b.Size() > 8*chunkBytes: // the rows have become much larger
-			full = true
-		case statement == rowsAt:
-			count, last = count+1, keep(last, row[len(values):len(row)-1])
-			if string(row[len(row)-1]) == "t" {
-				next.Rows++
-				r.put(b, row[:len(values)], places, next.Rows)
-			}
+	lacking := r.size
+	positions, err := r.fetch(ctx, s, "BEGIN READ ONLY", query, func(row [][]byte) error {
+		if lacking--; b.Size() > mostBytes {
+			lacking = 0
+			return nil
+		}
+		if last = keep(last, row[len(values):len(row)-1]); string(row[len(row)-1]) == "t" {
+			next.Rows++
+			r.put(b, row[:len(values)], places, next.Rows)
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if next.Read = count < r.size && !full; count > 0 {
+	if next.Read = lacking > 0; last != nil {
 		next.After = textsOf(last)
 	}
-	seconds, _ := strconv.ParseFloat(state[2], 64) // the source has printed it
-	r.size = nextSize(r.size, time.Duration(seconds*float64(time.Second)), b.Size())
-	return r.hold(b, next, state)
+	return r.hold(b, next, positions)
 }
 
 // keep copies some values into the memory of earlier ones.
@@ -170,78 +180,6 @@ func keep(into, values [][]byte) [][]byte {
 	}
 	return into
 }
-
-var errYielded = errors.New("a statement of the source waits for its snapshot")
-
-// readByPage reads all rows in one snapshot, and releases its locks after each range of pages. A row that moves could
-// otherwise be missed, or read twice. It gives up if a statement such as CREATE INDEX CONCURRENTLY waits for it.
-func (r *reader) readByPage(ctx context.Context, s *source) (err error) {
-	t, sel, next := r.target, r.selection, r.note
-	next.Rows, next.After, next.Horizon, r.held = 0, nil, new(horizon), nil
-	if s.isStandby {
-		if s, next.Horizon.Position, err = s.beginSnapshot(ctx); err != nil {
-			return err
-		}
-		defer s.close(ctx)
-	} else if _, err := s.try(ctx, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ"); err != nil {
-		return err
-	}
-	var oids []string
-	for _, leaf := range t.leaves {
-		oids = append(oids, formatOID(leaf.OID))
-	}
-	rows, err := s.try(ctx, "SAVEPOINT unlocked; SELECT pg_current_snapshot(), coalesce(max(pg_relation_size(leaf)), 0) / current_setting('block_size')::int "+
-		"FROM unnest('{"+strings.Join(oids, ",")+"}'::oid[]) leaf")
-	if err != nil {
-		return err
-	}
-	pages, _ := strconv.Atoi(rows[0][1]) // the source has printed it
-	next.Horizon.Snapshot = parseSnapshot(rows[0][0])
-	b, places := r.spool.NewBatch(t.OID, false), t.keyPlaces()
-	b.ClearRows()
-	for first, size := 0, 1; !next.Read; b = r.spool.NewBatch(t.OID, false) {
-		if s.release() < 14 { // it would scan the table for each range
-			size = pages + 1
-		}
-		sql := fmt.Sprintf(`SELECT %s FROM %s WHERE ctid >= '(%d,0)' AND ctid < '(%d,0)' AND %s AND %s; %s; ROLLBACK TO unlocked; SELECT %s, %s`,
-			strings.Join(sel.columns, ", "), sel.from, first, first+size, sel.leaves, cmp.Or(sel.filter, "true"), t.isSame(), positionsSQL, isAwaitedSQL)
-		const rowsAt, sameAt = 0, 1
-		began, bytes := r.clock.Now(), 0
-		var state []string
-		err := s.each(ctx, sql, func(statement int, row [][]byte) (err error) {
-			switch {
-			case statement == rowsAt:
-				next.Rows++
-				if r.put(b, row, places, next.Rows); b.Size() > chunkBytes { // nothing counts before the last note
-					bytes, err, b = bytes+b.Size(), b.Commit(), r.spool.NewBatch(t.OID, false)
-				}
-			case statement == sameAt && string(row[0]) != "t":
-				err = errMoved
-			case statement > sameAt:
-				state = textsOf(row)
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		} else if next.Read = first+size >= pages; state[2] == "t" && !next.Read {
-			return errYielded
-		}
-		first, size = first+size, nextSize(size, clock.Between(began, r.clock.Now())-s.roundTrip, bytes+b.Size())
-		if err := b.Commit(); err != nil {
-			return err
-		}
-		if r.status.setRows(next.Rows); next.Read {
-			_, err := s.try(ctx, "COMMIT")
-			return cmp.Or(err, r.hold(r.spool.NewBatch(t.OID, false), next, state))
-		}
-	}
-	return nil
-}
-
-// isAwaitedSQL tells whether a statement waits for the end of this transaction.
-const isAwaitedSQL = `(SELECT bool_or(pid = pg_backend_pid()) AND bool_or(NOT granted) FROM pg_locks WHERE locktype = 'virtualxid'
-	GROUP BY virtualxid ORDER BY 1 DESC LIMIT 1)`
 
 // put adds the row with some number to a batch. places are those of the key.
 func (r *reader) put(b *spool.Batch, values [][]byte, places []int, number int) {

@@ -59,8 +59,8 @@ func (Kind) Define(ctx context.Context, c *connector.Change) error {
 	case c.Changes("publication"):
 		c.Restarts[0] = c.Epoch
 	}
-	if !c.Changes("publication", "text_columns") {
-		return nil
+	if err := checkConversion(c, s); err != nil || !c.Changes("publication", "text_columns") {
+		return err
 	}
 	_, err = s.inspect(ctx, false)
 	return err
@@ -78,6 +78,28 @@ func checkEnums(ctx context.Context, c *connector.Change) error {
 	}
 	c.Options["enums"] = strconv.FormatBool(keeps)
 	return c.Writer.Require(ctx, feature.Conversions, "the option enums")
+}
+
+// checkConversion refuses a new value of the option enums that would stop a table.
+func checkConversion(c *connector.Change, s *settings) error {
+	if !c.Changes("enums") {
+		return nil
+	}
+	all, _, err := loadTables(c.Materializer, c.Connector)
+	in := c.Materializer.Catalog()
+	var names []string
+	for _, t := range all.sorted() {
+		if own := in.TableByID(t.Local); own != nil {
+			names = append(names, readersOf(in, own, t, func(col *column) bool {
+				return col.Labels != nil && !col.AsText && (typeIn(own, col).BaseEnum() != nil) != s.keepsEnums
+			})...)
+		}
+	}
+	if names == nil {
+		return err
+	}
+	return problem.New(problem.DependentObjects, "the option enums would convert columns that are read by %s", strings.Join(names, ", ")).
+		WithHint("drop these, set the option, and create them again")
 }
 
 // request records the epoch of the statement for its table, or under 0 for all tables.

@@ -39,6 +39,7 @@ type describer struct {
 // table describes the table that has the definition of root, and the rows of some published relations.
 func (d *describer) table(root *relation, published, tree []*relation) *table {
 	t := &table{OID: root.OID, Schema: root.Schema, Name: root.Name, LastNumber: root.LastNumber, root: root, published: published, locale: d.catalog.Locale}
+	t.seen.Snapshot = parseSnapshot(d.catalog.Snapshot)
 	for _, p := range published {
 		t.Basis, t.Senders = append(t.Basis, p.basis...), append(t.Senders, p.OID)
 	}

@@ -77,7 +77,7 @@ func (t *table) lacksValuesOf(c *column, next *table, rewritten bool) bool {
 		return rewritten || c.Number <= t.LastNumber || t.mayHaveStoodFor(c, next)
 	case old.Generated, old.AsText != c.AsText, old.Fields != c.Fields, rewritten && old.Version != c.Version:
 		return true
-	case old.Local != c.Local && old.Type == c.Type && old.Modifier == c.Modifier:
+	case old.Local != c.Local && old.Type == c.Type && old.Modifier == c.Modifier, familyOf(old.Local) != familyOf(c.Local):
 		return true
 	}
 	return !includes(c.Labels, old.Labels) || !includes(c.Inner, old.Inner)

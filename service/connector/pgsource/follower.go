@@ -33,7 +33,7 @@ type follower struct {
 	last           commit        // before the position that will be stored next
 	complete       pglogrepl.LSN // see stored
 	historyChecked bool          // once is enough for a run
-	streamed       bool          // a stream has been open
+	caughtUp       bool          // the stream has passed a look
 	serial         atomic.Uint64 // see converter.hiddenKey
 
 	tables     tables   // it is replaced as a whole
@@ -53,7 +53,7 @@ func (Kind) Run(ctx context.Context, w *connector.Worker) (err error) {
 	if f.settings, err = parseSettings(w.Connector); err == nil {
 		err = f.run(ctx)
 	}
-	if ctx.Err() == nil && (connector.IsFinal(err) || !f.streamed) {
+	if ctx.Err() == nil && (connector.IsFinal(err) || !f.caughtUp) {
 		f.markStopped(ctx)
 	}
 	return err
@@ -227,7 +227,6 @@ func (f *follower) follow(ctx context.Context) error {
 		return err
 	}
 	defer a.close(ctx)
-	f.streamed = true
 	f.reportState()
 	m := f.startMonitor(ctx, a)
 	defer m.stop()

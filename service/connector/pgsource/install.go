@@ -90,7 +90,7 @@ func (a *applier) rekeyForQueues(ctx context.Context, c *tableCopy) error {
 // resume follows a table again from the current transaction on.
 func (a *applier) resume(ctx context.Context, t *table) error {
 	s := t.state
-	s.Copied, s.Stale = a.Epoch, ""
+	s.Copied, s.Stale, s.Lapsed = a.Epoch, "", false
 	delete(a.copies.exact, t.OID)
 	if err := a.setAbandoned(ctx, a.x, t.Local, false); err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/feed"
-	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -103,15 +102,21 @@ func (d *definer) run(ctx context.Context, t *table, actions ...string) error {
 	return err
 }
 
-// alter changes the table of old to the columns of next, and can change next.Local. If emptied is set, the
+// alter changes the table of old to the columns of next, and sets next.Local and next.Seen. If emptied is set, the
 // table has no rows, and can get any types and another key.
 func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) error {
-	next.Local = old.Local
+	next.Local, next.Seen = old.Local, next.seen
 	before, err := local(d.x.Catalog(), next)
 	if err != nil {
 		return err
 	}
-	readers := readersOf(d.x.Catalog(), before, old, next)
+	if err := checkRenamedLabels(d.x.Catalog(), before, old, next); err != nil {
+		return err
+	}
+	readers := readersOf(d.x.Catalog(), before, old, func(was *column) bool {
+		now := next.columnNumbered(was.Number)
+		return now == nil || now.Local != was.Local
+	})
 	rekeys := !slices.Equal(old.Key, next.Key)
 	if rekeys && old.Key != nil {
 		err = d.run(ctx, next, "DROP CONSTRAINT "+sqlquote.Ident(before.PrimaryKeyName()))
@@ -139,25 +144,6 @@ func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) err
 		hint += "; the changed columns are read by " + strings.Join(readers, ", ")
 	}
 	return connector.Explain(err, "cannot follow a change of the definition of "+next.String(), hint)
-}
-
-// readersOf names the views, queues and policies that read a column which next has dropped or converted.
-func readersOf(c *catalog.Catalog, t *catalog.Table, old, next *table) (names []string) {
-	for _, was := range old.Columns {
-		if now := next.columnNumbered(was.Number); now != nil && now.Local == was.Local {
-			continue
-		}
-		for _, v := range c.Dependents() {
-			if use, ok := v.UseOf(t.QualifiedName()); ok && slices.Contains(use.Columns, localName(was.Name)) {
-				names = append(names, v.Noun()+" "+v.QualifiedName())
-			}
-		}
-		for _, p := range policy.Reading(c, t, localName(was.Name)) {
-			names = append(names, "policy "+p.Name)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }
 
 // dropAndRename follows the columns that next has lost or renamed.

@@ -22,7 +22,7 @@ const existingHint = "drop or rename it, or choose another schema with the optio
 // provide creates the table for t, or takes over an empty one of its name. It sets t.state.
 func (d *definer) provide(ctx context.Context, t *table) (err error) {
 	namespace := d.namespace(t.Schema)
-	t.Origin, t.Provided = t.sourceName(), d.owner.Epoch
+	t.Origin, t.Provided, t.Seen = t.sourceName(), d.owner.Epoch, t.seen
 	if slices.ContainsFunc(t.published, func(r *relation) bool { return r.conflicts }) {
 		err = connector.Stopf("the publications have different column lists for it").WithHint("give all of them the same list")
 	} else if existing := d.x.Catalog().TableNamed(namespace, t.Name); existing != nil {

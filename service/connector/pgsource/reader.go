@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -72,10 +74,12 @@ type reader struct {
 	pool   chan *source
 	spool  *spool.Spool
 	clock  clock.Clock
+	logger *slog.Logger
 	exact  bool // see copier
 
 	selection *selection // nil until it is known
 	size      int        // of the next chunk
+	largest   int        // that the source allows
 	held      []chunk
 	flushTime time.Duration // within which the source flushes a commit
 	tuple     tuple
@@ -88,7 +92,7 @@ func (c *copier) read(ctx context.Context, t *tableCopy) {
 	status := &reading{done: make(chan struct{}), rows: t.Rows, estimate: t.target.estimate()}
 	r := &reader{
 		note: t.note, settings: f.settings, target: t.target, status: status, pool: c.pool, spool: c.spool, clock: f.Clock,
-		exact: c.exact[t.target.OID] || !t.target.hasOrderedKey(), size: firstChunk,
+		exact: c.exact[t.target.OID] || !t.target.hasOrderedKey(), size: firstChunk, largest: math.MaxInt32, logger: f.Logger,
 	}
 	t.reading = status
 	ctx, status.cancel = context.WithCancel(ctx)
@@ -108,15 +112,22 @@ func (r *reader) run(ctx context.Context) (err error) {
 	for !r.Read || len(r.held) > 0 {
 		err := r.connected(ctx, r.step)
 		switch {
-		case err == nil && !r.Read:
+		case err == nil && !r.Read, errors.Is(err, errTooLarge):
 			continue
 		case isBadData(err):
 			return &tableError{oid: r.target.OID, fault: connector.Stopf("cannot read table %s: %v", r.target, err).
 				WithHint("correct the row in the source, and run ALTER SUBSCRIPTION ... ENABLE")}
-		case isPassing(err), errors.Is(err, errMoved), errors.Is(err, errYielded):
+		case isPassing(err), errors.Is(err, errMoved):
 			r.status.setObstacle("waiting for a migration", nil)
+		case errors.Is(err, errYielded):
+			r.logger.Warn("the copy of a table without a usable key starts again", "table", r.target.String(), "reason", err)
+			r.status.setObstacle("starting again, because "+err.Error(), nil)
 		case isRefusal(err):
-			r.status.setObstacle("", connector.WithHint(fmt.Errorf("cannot read table %s: %w", r.target, err), readHint))
+			trouble := fmt.Errorf("cannot read table %s: %w", r.target, err)
+			if hasState(err, insufficientPrivilege) {
+				trouble = connector.WithHint(trouble, readHint)
+			}
+			r.status.setObstacle("", trouble)
 			clock.Sleep(ctx, time.Second)
 		case err != nil:
 			return fmt.Errorf("copy table %s: %w", r.target, err)
@@ -173,17 +184,13 @@ func (r *reader) step(ctx context.Context, s *source) (err error) {
 // first change that is collected, or their changes the publication of the table, while no snapshot shows them yet.
 // A standby does not know their locks, and waits for all.
 func (r *reader) awaitWriters(ctx context.Context) error {
-	var oids []string
-	for _, leaf := range r.target.leaves {
-		oids = append(oids, formatOID(leaf.OID))
-	}
 	var ended string // a query whose only value is "t" when they have
 	err := r.connected(ctx, func(ctx context.Context, s *source) error {
 		rows, err := s.query(ctx, `WITH locks AS MATERIALIZED (TABLE pg_locks)
 			SELECT string_agg(DISTINCT x.transactionid::text, ','), pg_snapshot_xmax(pg_current_snapshot())
 			FROM locks l JOIN locks x USING (virtualtransaction)
 			WHERE l.relation = ANY ('{%s}') AND l.mode = 'RowExclusiveLock' AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
-				AND x.locktype = 'transactionid' AND x.mode = 'ExclusiveLock'`, strings.Join(oids, ","))
+				AND x.locktype = 'transactionid' AND x.mode = 'ExclusiveLock'`, r.target.leafOIDs())
 		if r.flushTime = s.flushTime; err == nil && s.isStandby {
 			ended = fmt.Sprintf("SELECT pg_snapshot_xmin(pg_current_snapshot()) >= '%s'", rows[0][1])
 		} else if err == nil && rows[0][0] != "" {

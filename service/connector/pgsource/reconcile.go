@@ -25,12 +25,18 @@ type reconciled struct {
 // reconcile follows the differences that a look has found, and tends the copies. The stream must have passed the
 // look, and be between two transactions.
 func (a *applier) reconcile(ctx context.Context, l *look) error {
-	if err := cmp.Or(a.writeSeries(ctx), a.finishJob(ctx)); err != nil {
+	if err := a.writeSeries(ctx); err != nil {
+		return err
+	}
+	if err := a.finishJob(ctx); err != nil {
 		return err
 	}
 	next, whole := a.admissible(l)
 	if now := (reconciled{l.survey, a.generation, a.Materializer.Catalog().Version()}); now != a.reconciled {
 		regrouped, err := a.regroup(ctx, next)
+		if err == nil {
+			err = a.abandonDropped(ctx)
+		}
 		if err == nil {
 			err = a.compare(ctx, next)
 		}
@@ -48,6 +54,7 @@ func (a *applier) reconcile(ctx context.Context, l *look) error {
 		return nil
 	}
 	a.checked.Store(l)
+	a.unannounced, a.caughtUp = false, true
 	if a.complete >= l.after || len(a.refused) > 0 || !a.tables.areFollowed() {
 		return nil
 	}

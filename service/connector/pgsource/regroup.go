@@ -1,7 +1,6 @@
 package pgsource
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,13 +25,16 @@ func (a *applier) regroup(ctx context.Context, surveyed tables) (done bool, _ er
 	if err != nil {
 		return false, err
 	}
-	followed, left := maps.Clone(a.tables), slices.DeleteFunc(slices.Clone(a.left), func(t *table) bool { return prints[t] == "" || !strings.HasSuffix(t.Left, prints[t]) })
+	followed, left := maps.Clone(a.tables), slices.DeleteFunc(slices.Clone(a.left), func(t *table) bool { return !t.isUnchanged(prints[t]) })
 	maps.DeleteFunc(followed, func(_ uint32, t *table) bool { return prints[t] == "" })
 	all := followed.inherit(next, left)
 	if slices.ContainsFunc(a.tables.sorted(), func(t *table) bool { return a.job.uses(t.OID) && all[t.OID] != t }) {
 		return false, nil
 	}
-	if err := cmp.Or(a.evaluate(ctx), a.provideMissing(ctx, all, next)); err != nil {
+	if err := a.evaluate(ctx); err != nil {
+		return false, err
+	}
+	if err := a.provideMissing(ctx, all, next); err != nil {
 		return false, err
 	}
 	var released []*table
@@ -42,7 +44,7 @@ func (a *applier) regroup(ctx context.Context, surveyed tables) (done bool, _ er
 			gone.Left, released = prints[t], append(released, &gone)
 		}
 	}
-	if err := cmp.Or(a.abandonDropped(ctx, released), a.storeTables(all, released)); err != nil {
+	if err := a.storeTables(all, released); err != nil {
 		return false, err
 	}
 	return true, a.commit(ctx)
@@ -91,22 +93,42 @@ func (a *applier) provideMissing(ctx context.Context, all, next tables) error {
 	return nil
 }
 
-// abandonDropped marks those of the newly released tables that no longer exist in the source.
-func (a *applier) abandonDropped(ctx context.Context, released []*table) error {
-	for _, t := range released {
-		if own := a.tables[t.OID]; own == nil || own.Local != t.Local {
-			continue
-		}
-		rows, err := a.surveyor.query(ctx, "SELECT FROM pg_class WHERE oid = %d", t.OID)
-		if err == nil && len(rows) == 0 {
-			err = a.setAbandoned(ctx, a.x, t.Local, true)
-		}
-		if err != nil {
-			return err
+// abandonDropped marks the released tables that no longer exist in the source, unless the user has written to them. It
+// does so only once, because the user can clear the mark.
+func (a *applier) abandonDropped(ctx context.Context) error {
+	var oids []string
+	for _, t := range a.left {
+		if !t.Dropped {
+			oids = append(oids, formatOID(t.OID))
 		}
 	}
-	return nil
+	if oids == nil {
+		return nil
+	}
+	gone, err := a.surveyor.query(ctx, "SELECT unnest('{%s}'::oid[]) EXCEPT SELECT oid FROM pg_class", strings.Join(oids, ","))
+	if len(gone) == 0 {
+		return err
+	}
+	prints, err := a.fingerprints(ctx, a.Materializer.Catalog())
+	if err == nil {
+		err = a.evaluate(ctx)
+	}
+	a.left = slices.Clone(a.left)
+	for i, t := range a.left {
+		if err != nil || t.Dropped || !slices.ContainsFunc(gone, func(row []string) bool { return row[0] == formatOID(t.OID) }) {
+			continue
+		}
+		a.left[i] = t.with(t.state)
+		a.left[i].Dropped = true
+		if err = a.definer(a.x).save(a.left[i]); err == nil && t.isUnchanged(prints[t]) {
+			err = a.setAbandoned(ctx, a.x, t.Local, true)
+		}
+	}
+	return err
 }
+
+// isUnchanged reports whether a released table still has its fingerprint.
+func (t *table) isUnchanged(now string) bool { return now != "" && strings.HasSuffix(t.Left, now) }
 
 // fingerprints returns a text for each followed or released table that changes with its rows. It
 // omits those that no longer exist, or follow another connector.
@@ -163,7 +185,7 @@ func (all tables) inherit(next tables, left []*table) tables {
 // renumbered returns t as an uncopied, earlier definition of next, in which columns correspond by name.
 func (t *table) renumbered(next *table) *table {
 	old := &table{OID: next.OID, Schema: next.Schema, Name: next.Name, state: state{Origin: next.sourceName(), Provided: t.Provided}}
-	old.Local, old.Stale = t.Local, "another table of the source has taken its name"
+	old.Local, old.Lapsed, old.Stale = t.Local, t.Lapsed, "another table of the source has taken its name"
 	for i, c := range t.Columns {
 		c.Number = -1 - i
 		if same := next.columnNamed(c.Name); same != nil {

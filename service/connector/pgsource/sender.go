@@ -94,7 +94,7 @@ func (a *applier) resolve(ctx context.Context, s *sender) (*table, error) {
 
 // mayHaveMoved reports whether a message that fits its table may yet follow a change of its definition.
 func (a *applier) mayHaveMoved(s *sender) bool {
-	return !s.checked && a.surveyor.latest.Load().prefix == ""
+	return !s.checked && (a.unannounced || a.surveyor.latest.Load().prefix == "")
 }
 
 // derive gives a table the definition that it has had at the changes of a sender. now is its description in a look.

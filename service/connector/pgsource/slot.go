@@ -71,22 +71,3 @@ func (s *source) createSlot(ctx context.Context, name string, o pglogrepl.Create
 	}
 	return pglogrepl.ParseLSN(created.ConsistentPoint)
 }
-
-// beginSnapshot opens a connection whose transaction sees exactly the commits before the returned position.
-func (s *settings) beginSnapshot(ctx context.Context) (_ *source, at pglogrepl.LSN, _ error) {
-	sender, err := s.connect(ctx, true)
-	if err != nil {
-		return nil, 0, err
-	}
-	if _, err = sender.try(ctx, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ"); err == nil {
-		at, err = sender.createSlot(ctx, newSlotName("copy"), pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "USE_SNAPSHOT"})
-	}
-	if err == nil {
-		_, err = sender.try(ctx, "SET lock_timeout = '"+lockTimeout+"'")
-	}
-	if err != nil {
-		sender.close(ctx)
-		return nil, 0, err
-	}
-	return sender, at, nil
-}

@@ -34,7 +34,6 @@ type source struct {
 
 	isStandby bool
 	flushTime time.Duration // within which it flushes an asynchronous commit
-	roundTrip time.Duration
 }
 
 // connect opens a connection. One for replication can also run queries, but takes a WAL sender.
@@ -78,10 +77,7 @@ func (s *source) prepare(ctx context.Context) error {
 	}
 	milliseconds, _ := strconv.Atoi(rows[0][1]) // the source has printed it
 	s.isStandby, s.flushTime = rows[0][0] == "t", time.Duration(milliseconds)*time.Millisecond
-	began := clock.System{}.Now()
-	_, err = s.try(ctx, "SELECT")
-	s.roundTrip = clock.Between(began, clock.System{}.Now())
-	return err
+	return nil
 }
 
 // release returns the major version of the source.
@@ -190,6 +186,7 @@ const (
 	undefinedTable        = "42P01"
 	undefinedColumn       = "42703"
 	undefinedSchema       = "3F000"
+	limitExceeded         = "53400"
 	notSupported          = "0A000"
 )
 

@@ -89,6 +89,7 @@ func (f *follower) setAside(x *feed.Transaction, e *tableError) error {
 	if e.fault != nil {
 		message, hint := connector.Describe(e.fault)
 		s.Fault = &connectordef.Fault{Message: fmt.Sprintf("%.2000s", message), Hint: hint, Epoch: f.Epoch}
+		s.Lapsed = true
 		delete(f.faultShapes, t.OID)
 	} else {
 		f.Logger.Warn("a table is copied again", "table", t.String(), "reason", e.why)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,9 @@ const (
 	aheadMessages = 16 << 10
 	aheadBytes    = 16 << 20
 )
+
+// shortestChange is the length below which pglogrepl may reject a message, as for a row without columns.
+const shortestChange = 16
 
 const replyInterval = 500 * time.Millisecond
 
@@ -134,6 +138,9 @@ func (r *stream) receive(ctx context.Context, data []byte) error {
 		}
 	case pglogrepl.XLogDataByteID:
 		record, err := pglogrepl.ParseXLogData(data[1:])
+		if err == nil && len(record.WALData) < shortestChange {
+			record.WALData = append(slices.Clip(record.WALData), make([]byte, shortestChange)...)
+		}
 		if err == nil {
 			m.Message, err = pglogrepl.Parse(record.WALData) // it copies the values
 		}

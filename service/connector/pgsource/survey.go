@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -179,30 +178,3 @@ func (s *surveyor) findEmptyPartitions(ctx context.Context, all tables) error {
 	}
 	return nil
 }
-
-// snapshot tells which transactions a snapshot of the source shows.
-type snapshot struct {
-	Next uint32   `json:"next"` // the first one after those that have ended
-	Open []uint32 `json:"open"`
-}
-
-// parseSnapshot reads the text of pg_current_snapshot, without the epochs of the IDs.
-func parseSnapshot(text string) (s snapshot) {
-	for i, field := range strings.FieldsFunc(text, func(r rune) bool { return r == ':' || r == ',' }) {
-		switch id, _ := strconv.ParseUint(field, 10, 64); { // the source has printed it
-		case i == 1:
-			s.Next = uint32(id)
-		case i > 1:
-			s.Open = append(s.Open, uint32(id))
-		}
-	}
-	return s
-}
-
-// shows reports whether s shows a recent transaction that has committed.
-func (s *snapshot) shows(xid uint32) bool {
-	return precedes(xid, s.Next) && !slices.Contains(s.Open, xid)
-}
-
-// precedes compares two IDs of transactions, which wrap around.
-func precedes(a, b uint32) bool { return int32(a-b) < 0 }

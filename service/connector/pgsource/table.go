@@ -36,6 +36,7 @@ type table struct {
 	root              *relation
 	published, leaves []*relation
 	locale            locale
+	seen              moment // becomes state.Seen if it is stored
 
 	unseen bool // it stands for itself in a look that is older, and takes the place of no other table
 }
@@ -57,7 +58,9 @@ type state struct {
 	Origin    string        `json:"origin"`              // the name in the source for which Local was provided
 	Truncated string        `json:"truncated,omitempty"` // the transaction of the last TRUNCATE
 	Left      string        `json:"left,omitempty"`      // see fingerprints; only for a table that is no longer followed
+	Dropped   bool          `json:"dropped,omitempty"`   // the source has dropped it since it has left
 	Provided  uint64        `json:"provided,omitempty"`  // the epoch in which it got Local
+	Seen      moment        `json:"seen,omitzero"`       // what its description is known to show
 	Verified  *verification `json:"verified,omitempty"`
 }
 

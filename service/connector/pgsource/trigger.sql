@@ -39,19 +39,24 @@ DECLARE
 BEGIN
   IF tg_event = 'sql_drop' THEN
     SELECT json_agg(json_build_object('relation', objid::int8, 'column', objsubid)) INTO dropped
-    FROM pg_event_trigger_dropped_objects() WHERE object_type IN ('table', 'table column') AND NOT is_temporary;
+    FROM pg_event_trigger_dropped_objects() WHERE object_type IN ('table', 'table column') AND NOT is_temporary AND EXISTS (TABLE pg_publication);
   ELSE
     SELECT array_agg(DISTINCT c.oid) INTO changed FROM pg_event_trigger_ddl_commands() e, LATERAL (
       SELECT e.objid WHERE e.classid = 'pg_class'::regclass
       UNION ALL SELECT a.attrelid FROM pg_type t JOIN pg_attribute a ON a.atttypid IN (t.oid, t.typarray)
       WHERE e.classid = 'pg_type'::regclass AND t.oid = e.objid) r(oid)
-    JOIN pg_class c ON c.oid = r.oid AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't';
+    JOIN pg_class c ON c.oid = r.oid AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't'
+    JOIN pg_class root ON root.oid = coalesce(pg_partition_root(c.oid), c.oid)
+    WHERE (c.relkind = 'p' OR NOT c.relispartition) -- describing all partitions for each one would be slow
+      AND (EXISTS (SELECT FROM pg_publication WHERE puballtables)
+        OR root.oid IN (SELECT coalesce(pg_partition_root(prrelid)::oid, prrelid) FROM pg_publication_rel)
+        OR root.relnamespace IN (SELECT pnnspid FROM pg_publication_namespace));
     IF changed IS NOT NULL THEN
       described := (
 {catalog});
     END IF;
   END IF;
-  IF dropped IS NOT NULL OR described->>'has_published' = 'true' THEN
+  IF dropped IS NOT NULL OR described IS NOT NULL THEN
     PERFORM pg_logical_emit_message(true, 'kalam 1 ' || (SELECT last_value FROM kalam_subscription.secret),
       json_strip_nulls(json_build_object('creates', tg_tag = 'CREATE TABLE', 'changed', changed::int8[], 'dropped', dropped, 'catalog', described))::text);
     -- Decoding orders a message of a subtransaction by its end, where the next change can overtake it.

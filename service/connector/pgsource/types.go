@@ -53,7 +53,7 @@ func (c *sourceCatalog) describeType(col *column, a *attribute, inKey, keepsEnum
 	t, asText := c.Types[oid], col.AsText || a.Dimensions > 1
 	col.Local = localType(oid, modifier, t.IsArray, asText, inKey)
 	col.comparable = oid < firstUserOID && t.Kind != compositeKind || t.Kind == enumKind && oid == a.Type
-	if t.Element != 0 {
+	if t.IsArray {
 		oid = t.Element
 	}
 	element := c.Types[oid]
@@ -145,6 +145,18 @@ func widensInteger(from, to string) bool {
 	sizes := []string{"smallint", "integer", "bigint"}
 	i := slices.Index(sizes, from)
 	return i >= 0 && i < slices.Index(sizes, to)
+}
+
+// familyOf returns the same text for the local types whose values stay as they are if the source converts a column without
+// rewriting it. An integer that becomes an OID, for example, gets another value.
+func familyOf(local string) string {
+	for _, family := range []string{"text", "character varying", "timestamp", "bit"} {
+		if strings.HasPrefix(local, family) {
+			return strings.Replace(family, "character varying", "text", 1)
+		}
+	}
+	name, _, _ := strings.Cut(local, "(")
+	return name
 }
 
 // isNumber reports whether a local type is a number.

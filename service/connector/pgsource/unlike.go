@@ -31,8 +31,14 @@ func (l locale) mapsCaseAlike() bool {
 // The functions on text whose results depend on the locale.
 var (
 	orderingFunction = regexp.MustCompile(`^(least|(text_|bpchar_?|array_)(lt|le|gt|ge|larger|smaller)|bt.*cmp)$`)
-	caseFunction     = regexp.MustCompile(`^(lower|upper|initcap|casefold)$|iclike|icnlike|regex`)
+	caseFunction     = regexp.MustCompile(`^(lower|upper|initcap|casefold)$|iclike|icnlike|regex|tsvector|tsquery`)
 )
+
+// inexactFunction matches the calls whose results have as many digits as the implementation chooses.
+var inexactFunction = regexp.MustCompile(`\b(sqrt|ln|log|log10|exp|pow|power)\(| \^ `)
+
+// printsValues matches an expression, followed by its type, that may depend on the text of a number.
+var printsValues = regexp.MustCompile(`\b(text|character|jsonb?|scale)\b`)
 
 // hasTextType reports whether the type of a column is itself text.
 func (c *column) hasTextType() bool {
@@ -61,10 +67,16 @@ func (t *table) whyUnlikeValues(c *column, typeOf func(*column) datum.Type) stri
 	case !t.locale.ordersAlike() && slices.ContainsFunc(c.attribute.TextFunctions, orderingFunction.MatchString),
 		!t.locale.mapsCaseAlike() && slices.ContainsFunc(c.attribute.TextFunctions, caseFunction.MatchString):
 		return "it depends on the locale of the source"
+	case c.Local == "numeric" && inexactFunction.MatchString(c.Default):
+		return "its digits are not specified"
 	}
 	for _, number := range c.attribute.Inputs {
-		if input := t.columnNumbered(number); input != nil && (input.AsText && !input.hasTextType() || input.whyUnlike(typeOf(input)) != "") {
+		switch input := t.columnNumbered(number); {
+		case input == nil:
+		case input.AsText && !input.hasTextType(), input.whyUnlike(typeOf(input)) != "":
 			return "its input " + input.Name + " has another type in Kalam"
+		case strings.HasPrefix(input.Local, "numeric") && !strings.Contains(input.Local, "(") && printsValues.MatchString(c.Default+" "+c.Local):
+			return "Kalam does not keep the trailing zeros of its input " + input.Name
 		}
 	}
 	return ""

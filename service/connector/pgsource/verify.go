@@ -135,7 +135,10 @@ func (a *applier) takeVerification(ctx context.Context, compared *table, found *
 	}
 	s := t.state
 	s.Verified = found
-	if err := cmp.Or(a.evaluate(ctx), a.put(a.x, t.with(s))); err != nil || found.Own == found.Source || !t.isFollowed() {
+	if err := a.evaluate(ctx); err != nil {
+		return err
+	}
+	if err := a.put(a.x, t.with(s)); err != nil || found.Own == found.Source || !t.isFollowed() {
 		return err
 	}
 	return a.absorb(ctx, needsCopy(t, "VERIFY has found a difference"))
