@@ -89,22 +89,31 @@ func TestMarkedViewsEndLiveQueries(t *testing.T) {
 }
 
 func TestMarkedPoliciesChangeOpenLiveQueries(t *testing.T) {
-	s := startMarked(t)
+	forVoidingMarks(t, testMarkedPoliciesChangeOpenLiveQueries)
+}
+
+func testMarkedPoliciesChangeOpenLiveQueries(_ *testing.T, s *markedServer, void func(bool)) {
 	s.run("root", "CREATE POLICY p ON docs USING (room IN (SELECT room FROM member))")
 	var streams []*markedStream
 	for _, sql := range []string{"SELECT * FROM docs", "SELECT * FROM docs ORDER BY id LIMIT 5", "SELECT a.id FROM docs a JOIN docs b USING (id)"} {
 		streams = append(streams, s.subscribe("ann", map[string]any{"sql": sql}))
 		streams[len(streams)-1].until("ready")
 	}
+	named := s.subscribe("ann", map[string]any{"sql": "SELECT * FROM docs", "name": "named"})
+	named.until("ready")
+	streams = append(streams, named)
+	count := s.subscribe("ann", map[string]any{"sql": "SELECT count(*) AS n FROM docs"})
+	count.until("ready")
 	position := s.run("ann", "SELECT * FROM docs").Position
-	s.abandon(true)
+	void(true)
+	s.expect(count.until("update"), `"n":0`)
 	s.run("root", "INSERT INTO docs VALUES (77, 1)")
 	for _, stream := range streams {
 		s.expect(stream.until("delete"), `"id":1`, `!"id":77`)
 	}
 	resumed := map[string]any{"sql": "SELECT * FROM docs", "from": position, "poll": 0}
 	s.expect(s.text("ann", http.MethodPost, "/v1/subscribe", resumed), `"reset"`, `!"id":77`)
-	s.abandon(false)
+	void(false)
 	for _, stream := range streams {
 		s.expect(stream.until("insert")+stream.until("insert"), `"id":1`, `"id":77`)
 	}

@@ -33,7 +33,10 @@ func TestMarkedTablesWarnQueries(t *testing.T) {
 	for _, step := range []struct {
 		mark catalog.Outdated
 		want string
-	}{{"", "!its source"}, {catalog.Copying, "default.member " + copyingText}, {catalog.Stopped, "default.member " + stoppedText}, {"", "!its source"}} {
+	}{
+		{"", "!its source"}, {catalog.Copying, "default.member " + copyingText}, {catalog.Stopped, "default.member " + stoppedText},
+		{catalog.Faulted, "default.member " + stoppedText}, {"", "!its source"},
+	} {
 		s.outdate(step.mark)
 		for _, sql := range statements { // their plans are cached after the first step
 			s.expect(sql+s.sql("root", sql), step.want, `!"error"`)
@@ -48,8 +51,14 @@ func TestMarkedTablesAreNamedOnlyIfKnown(t *testing.T) {
 	s.run("root", "CREATE POLICY p ON docs USING (room IN (SELECT room FROM member))")
 	s.outdate(catalog.Stopped)
 	s.expect(s.sql("ann", "SELECT * FROM plain"), "view default.plain reads "+stoppedText, "!member", "!inner_view")
-	s.expect(s.sql("ann", "SELECT * FROM docs"), "!warnings")
+	const hidden = "a table that the policies of table default.docs read "
+	s.expect(s.sql("ann", "SELECT * FROM docs"), hidden+stoppedText, "!grant nothing", "!member")
+	s.outdate(catalog.Copying)
+	s.expect(s.sql("ann", "SELECT * FROM docs"), hidden+copyingText, "!grant nothing", "!member")
+	s.outdate(catalog.Faulted)
+	s.expect(s.sql("ann", "SELECT * FROM docs"), hidden+stoppedText, "grant nothing", "!member")
 	s.abandon(true)
+	s.expect(s.sql("ann", "SELECT * FROM docs"), hidden+abandonedText, "grant nothing", "!member")
 	s.expect(s.sql("ann", "SELECT * FROM kept"), `"error"`, abandonedText, "!member")
 	s.run("root", "GRANT SELECT ON member TO ann")
 	s.expect(s.sql("ann", "SELECT * FROM docs"), "default.member "+abandonedText, "grant nothing")
@@ -84,7 +93,10 @@ func TestMarkedViewsFailUntilReset(t *testing.T) {
 }
 
 func TestMarkedPoliciesGrantNothing(t *testing.T) {
-	s := startMarked(t)
+	forVoidingMarks(t, testMarkedPoliciesGrantNothing)
+}
+
+func testMarkedPoliciesGrantNothing(t *testing.T, s *markedServer, void func(bool)) {
 	s.run("root", `CREATE TABLE bans (room INT PRIMARY KEY); INSERT INTO bans VALUES (2);
 		CREATE POLICY p ON bans USING (EXISTS (SELECT 1 FROM member WHERE name = current_user_id()))`)
 	producer, err := kgo.NewClient(kgo.SeedBrokers(s.KafkaAddr().String()), kgo.SASL(plain.Auth{User: "ann", Pass: markedPassword}.AsMechanism()))
@@ -102,21 +114,39 @@ func TestMarkedPoliciesGrantNothing(t *testing.T) {
 			other = "true"
 		}
 		s.run("root", "ALTER POLICY other ON docs USING ("+other+"); CREATE POLICY p ON docs "+policy)
-		for _, abandoned := range []bool{true, false} {
-			s.abandon(abandoned)
+		for _, marked := range []bool{true, false} {
+			void(marked)
 			want := 1
-			if abandoned {
+			if marked {
 				want = 0
 			}
 			read, updated := s.run("ann", "SELECT * FROM docs"), s.run("ann", "UPDATE docs SET room = room")
 			err := producer.ProduceSync(s.context(), &kgo.Record{Topic: "default.docs", Value: []byte(`{"id":3,"room":1}`)}).FirstErr()
-			if len(read.Rows) != want || int(updated.RowCount) != want || (err != nil) != abandoned {
-				t.Errorf("%s, abandoned %t: %d rows read, %d updated, produce: %v", policy, abandoned, len(read.Rows), updated.RowCount, err)
+			if len(read.Rows) != want || int(updated.RowCount) != want || (err != nil) != marked {
+				t.Errorf("%s, marked %t: %d rows read, %d updated, produce: %v", policy, marked, len(read.Rows), updated.RowCount, err)
 			}
 			s.run("root", "DELETE FROM docs WHERE id = 3")
 		}
 		s.run("root", "DROP POLICY p ON docs")
 	}
+}
+
+// CREATE POLICY refuses a materialized view, so the test stores the policy itself.
+func TestMarkedSourcesOfViewsVoidPolicies(t *testing.T) {
+	forVoidingMarks(t, func(t *testing.T, s *markedServer, void func(bool)) {
+		s.run("root", "CREATE POLICY p ON docs USING (false)")
+		s.edit(func(d *ddl.Editor, _ *catalog.Table) {
+			p := *d.Catalog.Rights().Policies(d.Catalog.TableNamed(catalog.DefaultNamespace, "docs").ID)[0]
+			p.Using = "NOT EXISTS (SELECT 1 FROM kept WHERE id = 9)"
+			d.ReplacePolicy(&p)
+		})
+		for _, marked := range []bool{true, false} {
+			void(marked)
+			if rows := s.run("ann", "SELECT * FROM docs").Rows; (len(rows) == 0) != marked {
+				t.Errorf("marked %t: %d rows", marked, len(rows))
+			}
+		}
+	})
 }
 
 func TestMarkedUsesKeepTheirMark(t *testing.T) {

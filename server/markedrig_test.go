@@ -105,6 +105,27 @@ func (s *markedServer) abandon(abandoned bool) {
 	s.edit(func(d *ddl.Editor, member *catalog.Table) { d.SetAbandoned(member, abandoned) })
 }
 
+// fault sets or clears the mark Faulted.
+func (s *markedServer) fault(faulted bool) {
+	s.t.Helper()
+	if faulted {
+		s.outdate(catalog.Faulted)
+	} else {
+		s.outdate("")
+	}
+}
+
+// forVoidingMarks runs a test for each mark that voids policies. void sets or clears that mark.
+func forVoidingMarks(t *testing.T, test func(t *testing.T, s *markedServer, void func(bool))) {
+	t.Parallel()
+	for name, void := range map[string]func(*markedServer, bool){"abandoned": (*markedServer).abandon, "faulted": (*markedServer).fault} {
+		t.Run(name, func(t *testing.T) {
+			s := startMarked(t)
+			test(t, s, func(set bool) { void(s, set) })
+		})
+	}
+}
+
 // send sends a request, whose body is JSON unless it is nil.
 func (s *markedServer) send(user, method, path string, body any) io.Reader {
 	s.t.Helper()

@@ -1,6 +1,8 @@
 package freshness
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -36,9 +38,9 @@ func Inspect(c *catalog.Catalog, policies Policies, caller identity.Caller, name
 	return in.report
 }
 
-// ReadsAbandoned reports whether t is abandoned, or derives from a table that is.
-func ReadsAbandoned(c *catalog.Catalog, t *catalog.Table) bool {
-	return c.AnyAbandoned() && len(Inspect(c, nil, identity.Root, NameOf(t)).Abandoned()) > 0
+// VoidsPolicies reports whether t is abandoned or faulted, or derives from a table that is.
+func VoidsPolicies(c *catalog.Catalog, t *catalog.Table) bool {
+	return slices.ContainsFunc(Inspect(c, nil, identity.Root, NameOf(t)), finding.voidsPolicies)
 }
 
 // inspection is the work of one Inspect.

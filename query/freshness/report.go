@@ -38,39 +38,50 @@ func (r Report) Err() error {
 	return nil
 }
 
-// Warnings returns a warning for each marked table. It omits those that the caller may not know and that
-// only policies read.
+// Warnings returns a warning for each marked table.
 func (r Report) Warnings() (all []string) {
 	for _, f := range r {
-		if text := f.warning(); text != "" && !slices.Contains(all, text) {
+		if text := f.warning(); !slices.Contains(all, text) {
 			all = append(all, text)
 		}
 	}
 	return all
 }
 
-// Abandoned returns the abandoned tables, including those that the caller may not know.
-func (r Report) Abandoned() (all []log.TableID) {
+// Blocking returns the tables whose marks can affect the result: abandoned ones, and faulted ones that
+// a policy reads. It includes those that the caller may not know.
+func (r Report) Blocking() (all []log.TableID) {
 	for _, f := range r {
-		if f.table.Abandoned {
+		if f.table.Abandoned || f.inPolicy && f.voidsPolicies() {
 			all = append(all, f.table.ID)
 		}
 	}
 	return all
 }
 
-func (f finding) warning() string {
-	table := "table " + f.table.QualifiedName()
-	if !f.known {
-		table = "a table that " + f.named + " reads"
-	}
+func (f finding) voidsPolicies() bool { return f.table.Abandoned || f.outdated == catalog.Faulted }
+
+// subject describes the table, without its name if the caller may not know it.
+func (f finding) subject() string {
 	switch {
-	case f.inPolicy && !f.known:
-		return ""
+	case f.known:
+		return "table " + f.table.QualifiedName()
+	case f.inPolicy:
+		return "a table that the policies of " + f.named + " read"
+	default:
+		return "a table that " + f.named + " reads"
+	}
+}
+
+func (f finding) warning() string {
+	table := f.subject()
+	switch {
 	case f.table.Abandoned && f.inPolicy:
 		return table + " was dropped in its source, so the policies that read it grant nothing; see system.connectors"
 	case f.table.Abandoned:
 		return table + " was dropped in its source; see system.connectors, or keep it with ALTER TABLE " + quoted(f.table) + " RESET (abandoned)"
+	case f.outdated == catalog.Faulted && f.inPolicy:
+		return table + " has stopped following its source, so the policies that read it grant nothing; see system.connectors"
 	case f.outdated == catalog.Copying:
 		return table + " is being copied from its source, so its rows may be old or missing; see system.connectors"
 	default:

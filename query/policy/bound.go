@@ -22,7 +22,7 @@ type Bound struct {
 	// Sets are the values that were read from other tables. When one changes, Using and Check may
 	// be others: call For again.
 	Sets []Set
-	// Voided reports that a policy grants nothing because of an abandoned table, which Sets may lack.
+	// Voided reports that a policy grants nothing because of a marked table, which Sets may lack.
 	Voided bool
 
 	table        *catalog.Table

@@ -21,7 +21,7 @@ type Basis struct {
 	version  uint64             // the general version of the catalog
 	rights   rights.Revision    // of the caller
 
-	abandoned []log.TableID // the abandoned tables that the query or its policies read
+	blocking []log.TableID // see freshness.Report.Blocking
 
 	removals, purges log.Offset
 	rewound          bool // the result omits changes that a lagging view lacked
@@ -37,7 +37,7 @@ func (x *evaluator) basis(removals, purges log.Offset) *Basis {
 		b.tables = append(b.tables, x.catalog.TableByID(r.Table.ID))
 	}
 	b.policies = b.policiesIn(x.catalog, x.statement.Caller)
-	b.abandoned = x.engine.Freshness(x.catalog, x.statement.Caller, x.plan).Abandoned()
+	b.blocking = x.engine.Freshness(x.catalog, x.statement.Caller, x.plan).Blocking()
 	return b
 }
 
@@ -80,7 +80,7 @@ func (b *Basis) HoldsIn(c *catalog.Catalog, caller identity.Caller) bool {
 		!slices.ContainsFunc(p.enums, func(e *datum.Enum) bool { return authorize.For(c, caller).ResolveEnum("", e) != e }) &&
 		!slices.ContainsFunc(p.readings, func(r reading) bool { return r.checkReader(c, caller) != nil }) &&
 		slices.EqualFunc(b.policies, b.policiesIn(c, caller), samePolicies) &&
-		slices.Equal(b.abandoned, b.engine.Freshness(c, caller, p).Abandoned())
+		slices.Equal(b.blocking, b.engine.Freshness(c, caller, p).Blocking())
 }
 
 // IsStale reports whether the result may have changed although no table has: rows of a stream may have
@@ -98,7 +98,7 @@ func (b *Basis) CanContinue() bool {
 // Equal reports whether two executions of one caller have had the same definitions and policies.
 func (b *Basis) Equal(other *Basis) bool {
 	return slices.Equal(b.tables, other.tables) && slices.Equal(b.plan.Views, other.plan.Views) && slices.Equal(b.plan.enums, other.plan.enums) &&
-		slices.EqualFunc(b.policies, other.policies, samePolicies) && slices.Equal(b.abandoned, other.abandoned)
+		slices.EqualFunc(b.policies, other.policies, samePolicies) && slices.Equal(b.blocking, other.blocking)
 }
 
 // Following returns b for the rows of another caller's execution, whose basis is other.

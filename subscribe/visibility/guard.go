@@ -106,7 +106,7 @@ func (g *Guard) IsOutdated() bool {
 // Check sets stale if isFenced holds or the log contains a change to a subquery set of
 // the visibility state. The log must cover a view before that view is checked.
 func (g *Guard) Check() {
-	if vs := g.State(); g.isFenced() || vs.mayMissAbandoned() || vs.isBehind() && !g.stale.Load() && !vs.SetsUnchanged() {
+	if vs := g.State(); g.isFenced() || vs.mayMissMark() || vs.isBehind() && !g.stale.Load() && !vs.SetsUnchanged() {
 		g.stale.Store(true)
 	}
 }
@@ -114,7 +114,7 @@ func (g *Guard) Check() {
 // MayBeOutdated is the variant of IsOutdated for a feed, which must not read the log. The order of
 // the checks matters: a feed raises its alarms before it stops being behind.
 func (g *Guard) MayBeOutdated() bool {
-	return g.isFenced() || g.State().mayMissAbandoned() || g.State().isBehind() || g.stale.Load()
+	return g.isFenced() || g.State().mayMissMark() || g.State().isBehind() || g.stale.Load()
 }
 
 // isFenced reports whether the rows read so far may follow a change of privileges that the
@@ -209,7 +209,7 @@ func (g *Guard) evaluate(ctx context.Context, caller identity.Caller, t *catalog
 	if before := g.state.Swap(now); !slices.Equal(now.watches, before.watches) {
 		before.Close()
 	}
-	if now.mayMissAbandoned() { // FollowCatalog has checked the former state
+	if now.mayMissMark() { // FollowCatalog has checked the former state
 		g.MarkStale()
 	}
 	return nil
@@ -282,7 +282,7 @@ func (g *Guard) FollowCatalog(c *catalog.Catalog) {
 		g.subscriber.Dismiss(event.TableDropped(g.TableName()))
 	case failure != nil:
 		g.subscriber.Dismiss(failure)
-	case vs != nil && (vs.isAltered(c) || vs.mayMissAbandoned()):
+	case vs != nil && (vs.isAltered(c) || vs.mayMissMark()):
 		g.alarm()
 	}
 }

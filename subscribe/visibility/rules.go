@@ -17,11 +17,12 @@ import (
 	"kalamlog.dev/kalam/subscribe/changelog"
 )
 
-// Columns of system.tables and system.schema_history.
+// Columns of system.tables, system.schema_history and system.stored_objects.
 const (
 	tablesNamespace, tablesName, tablesID = 0, 1, 2
 	tablesDefinition                      = 5
 	historyTable, historyVersion          = 0, 1
+	objectsDefinition                     = 1
 )
 
 // ruleTables are the system tables that decide which policies apply to a caller.

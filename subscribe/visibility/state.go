@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/subscribe/changelog"
 	"kalamlog.dev/kalam/subscribe/compiled"
@@ -200,14 +201,14 @@ func (vs *State) isBehind() bool {
 	return slices.ContainsFunc(vs.watches, (*feed.Receiver).IsBehind)
 }
 
-// mayMissAbandoned reports whether a table that the policies read may have been abandoned or restored since
-// they were bound. Such a table need not be among tables.
-func (vs *State) mayMissAbandoned() bool {
+// mayMissMark reports whether a table that the policies read may have got or lost a mark that voids
+// them since they were bound. Such a table need not be among tables.
+func (vs *State) mayMissMark() bool {
 	if vs.catalog == 0 {
 		return false
 	}
 	c := vs.node.Materializer.Catalog()
-	return (vs.voided || c.AnyAbandoned()) && c.GeneralVersion() != vs.catalog
+	return (vs.voided || freshness.AnyMarked(c)) && c.GeneralVersion() != vs.catalog
 }
 
 // Close stops watching.

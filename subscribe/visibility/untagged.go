@@ -64,12 +64,14 @@ func (vs *State) catalogChanged(id log.TableID, from log.Position, concerns func
 	return vs.node.Log.ChangedSince(vs.node.Materializer.Catalog().TableByID(id), from, concerns)
 }
 
-// mayHaveBeenVoid reports whether the policies of vs have subqueries, and any table may have been abandoned
-// or restored after a position.
+// mayHaveBeenVoid reports whether the policies of vs have subqueries, and any table may have been abandoned,
+// faulted or restored after a position.
 func (vs *State) mayHaveBeenVoid(from log.Position) bool {
-	return vs.catalog != 0 && vs.catalogChanged(catalog.SystemTables, from, func(row row.Row) bool {
-		return gjson.Get(row.Column(tablesDefinition).Str(), "abandoned").Bool()
-	})
+	abandoned := func(row row.Row) bool { return gjson.Get(row.Column(tablesDefinition).Str(), "abandoned").Bool() }
+	faulted := func(row row.Row) bool {
+		return gjson.Get(row.Column(objectsDefinition).Str(), `uses.#(outdated=="`+string(catalog.Faulted)+`")`).Exists()
+	}
+	return vs.catalog != 0 && (vs.catalogChanged(catalog.SystemTables, from, abandoned) || vs.catalogChanged(catalog.SystemObjects, from, faulted))
 }
 
 // setsChanged reports whether the rows that the policies of vs read have changed after a position.

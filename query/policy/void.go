@@ -10,17 +10,17 @@ import (
 	"kalamlog.dev/kalam/query/freshness"
 )
 
-// A table that its source has dropped no longer receives revocations, so a policy that reads it is void:
-// both of its conditions are false. A void policy hides rows from the subqueries of other policies. If
-// such a subquery is strict, that could grant access, so its policy is void too.
+// An abandoned or faulted table no longer receives revocations, so a policy that reads it is void: both
+// of its conditions are false. A void policy hides rows from the subqueries of other policies. If such a
+// subquery is strict, that could grant access, so its policy is void too.
 
 // errVoid ends the binding of a policy whose strict subquery has met a void one.
-var errVoid = errors.New("policy: a subquery depends on an abandoned table")
+var errVoid = errors.New("policy: a subquery depends on an abandoned or faulted table")
 
 // unlessVoid is one for a policy that may be void.
 func (b *binding) unlessVoid(t *catalog.Table, p *rights.Policy) (using, check expr.Node, err error) {
-	abandoned := func(read *catalog.Table) bool { return freshness.ReadsAbandoned(b.catalog, read) }
-	if !b.catalog.AnyAbandoned() || !slices.ContainsFunc(b.TablesOf(b.catalog, p), abandoned) {
+	voids := func(read *catalog.Table) bool { return freshness.VoidsPolicies(b.catalog, read) }
+	if !freshness.AnyMarked(b.catalog) || !slices.ContainsFunc(b.TablesOf(b.catalog, p), voids) {
 		using, check, err = b.one(t, p)
 		if !errors.Is(err, errVoid) {
 			return using, check, err
