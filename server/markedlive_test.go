@@ -41,6 +41,20 @@ func (m *markedStream) until(event string) string {
 	return ""
 }
 
+// untilText returns the stream up to the next line that contains part.
+func (m *markedStream) untilText(part string) string {
+	m.server.t.Helper()
+	var text strings.Builder
+	for m.lines.Scan() {
+		text.WriteString(m.lines.Text() + "\n")
+		if strings.Contains(m.lines.Text(), part) {
+			return text.String()
+		}
+	}
+	m.server.t.Fatalf("no %s in %s: %v", part, text.String(), m.lines.Err())
+	return ""
+}
+
 func TestMarkedTablesWarnLiveQueries(t *testing.T) {
 	s := startMarked(t)
 	s.outdate(catalog.Copying)

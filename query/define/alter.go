@@ -160,7 +160,11 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 		return nil, err
 	}
 	a.recheckRetyped(c, t)
-	return d.Add(a.settle(c, t, p)).Result()
+	d.Add(a.settle(c, t, p))
+	if err := renameInPolicies(d, c, t, actions[0]); err != nil {
+		return nil, err
+	}
+	return d.Result()
 }
 
 // settle returns the mutations that store the altered table and build its new keys, or errUnproven.
@@ -202,14 +206,24 @@ func checkPolicies(c *catalog.Catalog, t *catalog.Table, action parse.Alteration
 		return policy.CheckColumn(c, t, action.Name, true)
 	case parse.DropColumn:
 		return policy.CheckColumn(c, t, action.Name, false)
-	case parse.RenameColumn:
-		if err := policy.CheckColumn(c, t, action.To, true); err != nil {
-			return err
-		}
-		return policy.CheckColumn(c, t, action.Name, false)
 	default:
 		return nil
 	}
+}
+
+// renameInPolicies makes the policies of c follow an action on t that d has, if it is RENAME COLUMN.
+func renameInPolicies(d *ddl.Editor, c *catalog.Catalog, t *catalog.Table, action parse.Alteration) error {
+	if action.Kind != parse.RenameColumn {
+		return nil
+	}
+	if err := d.Apply(); err != nil {
+		return err
+	}
+	changed, err := policy.Rename{Before: c, After: d.Catalog, Table: t.ID, From: t.Schema().Spelling(action.Name), To: action.To}.Policies()
+	for _, p := range changed {
+		d.ReplacePolicy(p)
+	}
+	return call.At(err, action.Position)
 }
 
 // alteration applies the actions of an ALTER TABLE to a definition.

@@ -3,6 +3,7 @@ package policy
 import (
 	"errors"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -54,6 +55,24 @@ func (b *Bound) Evaluate(row datum.Row) (bool, error) { return b.using.Match(row
 
 // Admits reports whether the caller may write a row. row has the newest schema.
 func (b *Bound) Admits(row datum.Row) (bool, error) { return holds(b.check, row) }
+
+// CheckNames returns an error if a name in Using means another column in t, an earlier definition of the
+// table. That happens if columns exchange their names between the planning of a query and For.
+func (b *Bound) CheckNames(t *catalog.Table) error {
+	if !b.Limited || t.Schema().Version == b.table.Schema().Version {
+		return nil
+	}
+	differs := func(n expr.Node) bool {
+		c, _ := n.(expr.Column)
+		was, existed := t.Schema().Column(c.Name)
+		now, exists := b.table.Schema().Column(c.Name)
+		return existed && exists && t.Schema().Columns[was].ID != b.table.Schema().Columns[now].ID
+	}
+	if contains(b.Using, differs) {
+		return problem.New(problem.Serialization, "columns of %s were renamed while the query began", t.QualifiedName()).WithHint("try again")
+	}
+	return nil
+}
 
 // Filter returns the compiled Using, which tells where the rows can be.
 func (b *Bound) Filter() expr.Filter { return b.using }

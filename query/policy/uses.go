@@ -87,7 +87,7 @@ func Inputs(c *catalog.Catalog, t *catalog.Table) (all []catalog.PolicyInput) {
 }
 
 // CheckColumn returns an error if a policy forbids that a column of t is dropped or gets another
-// name or type, or, with added, that t gets it.
+// type, or, with added, that t gets it.
 func CheckColumn(c *catalog.Catalog, t *catalog.Table, column string, added bool) error {
 	for _, u := range uses(c, t.ID) {
 		if u.free != added || !strings.EqualFold(u.column, column) {

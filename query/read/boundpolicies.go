@@ -43,6 +43,7 @@ func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, change
 				s = boundPolicies{}
 			}
 			s[policyKey{t.ID, owner}] = &b
+			return b.CheckNames(t)
 		}
 		return err
 	}

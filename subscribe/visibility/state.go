@@ -140,7 +140,7 @@ func (vs *State) bind(ctx context.Context, t *catalog.Table) (bound policy.Bound
 	if err == nil && len(vs.watches) > 0 {
 		vs.readBy, err = vs.node.awaitState(ctx)
 	}
-	return bound, err
+	return bound, cmp.Or(err, bound.CheckNames(t))
 }
 
 // awaitCommits returns an end of the log at which no large transaction is writing a watched table. At
