@@ -44,7 +44,7 @@ func crossOriginHeaders(sites []string) echo.MiddlewareFunc {
 		AllowCredentials: true,
 		ExposeHeaders: []string{
 			"Kalam-Position", "ETag", "Idempotency-Replayed", "Idempotency-Since", echo.HeaderRetryAfter, echo.HeaderXRequestID,
-			wire.SessionHeader, wire.TransactionHeader,
+			wire.SessionHeader, wire.TransactionHeader, wire.WarningsHeader,
 		},
 		MaxAge: int(time.Hour.Seconds()), // how long a browser caches a preflight response
 	})

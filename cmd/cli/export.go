@@ -84,6 +84,7 @@ func (e *exporting) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
+		shell.PrintWarnings(cmd.ErrOrStderr(), reply)
 		return packed.Close()
 	}
 	if file == "-" {

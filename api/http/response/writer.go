@@ -158,12 +158,18 @@ func (w *Writer) End(status int) bool {
 }
 
 // SetPosition sets the position header, or a trailer if the response has started.
-func (w *Writer) SetPosition(p string) {
-	name := "Kalam-Position"
+func (w *Writer) SetPosition(p string) { w.setField("Kalam-Position", p) }
+
+// SetWarnings is like SetPosition for wire.WarningsHeader.
+func (w *Writer) SetWarnings(warnings []string) {
+	w.setField(wire.WarningsHeader, wire.FormatWarnings(warnings))
+}
+
+func (w *Writer) setField(name, value string) {
 	if w.started {
 		name = http.TrailerPrefix + name
 	}
-	w.c.Response().Header().Set(name, p)
+	w.c.Response().Header().Set(name, value)
 }
 
 // WithTimeout returns a writer for the response of c that disconnects a client that stops reading.

@@ -81,7 +81,7 @@ func (s *arrowSink) endBatch() error {
 
 // End implements query.Sink.
 func (s *arrowSink) End(sum query.Summary) error {
-	s.out.SetPosition(sum.Position.String())
+	s.summarize(sum)
 	if s.rows == nil {
 		return nil
 	}

@@ -78,8 +78,9 @@ func New(out *response.Writer, accept string, c clock.Clock, maxJSON int64) (Sin
 
 // singleResult is the common part of the formats that cannot delimit several results.
 type singleResult struct {
-	out     *response.Writer
-	results int
+	out      *response.Writer
+	results  int
+	warnings []string // of all statements so far
 }
 
 func (s *singleResult) next() error {
@@ -99,8 +100,17 @@ func secondResult(effect string) error {
 
 // End implements query.Sink.
 func (s *singleResult) End(sum query.Summary) error {
-	s.out.SetPosition(sum.Position.String())
+	s.summarize(sum)
 	return nil
+}
+
+// summarize sends what the format has no place for.
+func (s *singleResult) summarize(sum query.Summary) {
+	s.out.SetPosition(sum.Position.String())
+	if len(sum.Warnings) > 0 {
+		s.warnings = append(s.warnings, sum.Warnings...)
+		s.out.SetWarnings(s.warnings)
+	}
 }
 
 func (s *singleResult) Finish() error {

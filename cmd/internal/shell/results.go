@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/api/wire"
-	"kalamlog.dev/kalam/cmd/internal/terminal"
 )
 
 // results shows the results of a reply in tables while it comes.
@@ -71,9 +70,7 @@ func (p *results) tell(all []wire.Result, complete bool) error {
 		if err := p.result(r); err != nil {
 			return err
 		}
-		for _, warning := range r.Warnings {
-			fmt.Fprintln(p.Err, "WARNING:", terminal.Clean(warning))
-		}
+		printWarnings(p.Err, r.Warnings)
 		foot := footer{rows: r.RowCount, columns: len(r.Columns)}
 		if !p.person {
 			foot.position = r.Position

@@ -165,7 +165,11 @@ func (s *session) send(ctx context.Context, key string, request *wire.SQLRequest
 	defer reply.Body.Close()
 	s.sql.observe(reply)
 	if accept != mediaJSON && reply.StatusCode < http.StatusMultipleChoices {
-		return s.stream(reply.Body)
+		if err := s.stream(reply.Body); err != nil {
+			return err
+		}
+		PrintWarnings(s.Err, reply)
+		return nil
 	}
 	var fault *wire.Error
 	if s.Format == JSON {
