@@ -72,10 +72,13 @@ func TestMarkedViewsFailUntilReset(t *testing.T) {
 	}
 	kept := table("kept").Derived.Last
 	s.abandon(true)
-	s.run("root", "INSERT INTO member VALUES (2, 'bob', 2); REFRESH MATERIALIZED VIEW refreshed")
+	s.run("root", "INSERT INTO member VALUES (2, 'bob', 2)")
 	s.expect(s.sql("root", "SELECT * FROM member"), "bob", abandonedText, `!"error"`)
 	s.expect(s.sql("root", "SHOW CREATE ALL"), "CREATE QUEUE", abandonedText, `!"error"`)
-	statements := []string{"SELECT * FROM plain", "SELECT * FROM kept", "SELECT * FROM refreshed", "SELECT * FROM jobs", "TAKE 1 FROM jobs"}
+	statements := []string{
+		"SELECT * FROM plain", "SELECT * FROM kept", "SELECT * FROM refreshed", "SELECT * FROM jobs", "TAKE 1 FROM jobs",
+		"REFRESH MATERIALIZED VIEW refreshed",
+	}
 	for _, sql := range statements {
 		s.expect(s.sql("root", sql), `"error"`, "ALTER TABLE default.member RESET (abandoned)")
 	}

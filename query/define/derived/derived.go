@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/result"
@@ -131,6 +132,9 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 	s.awaitRefresh(ctx, st)
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		t, err := s.ownDerived(c, st.View, false)
+		if err == nil && !st.Cancel {
+			err = freshness.Inspect(c, nil, s.Caller, freshness.NameOf(t)).Err()
+		}
 		if err == nil && !st.Cancel {
 			if g := t.Derived.Generations()[0]; g.Refresh > 0 {
 				err = s.checkSettings(c, c.OwnerOf(t.Object()), Reach(c, g).Tables)
