@@ -53,7 +53,8 @@ func TestFirstRowsOfALargeStream(t *testing.T) {
 	newest, all := r.list("ann", "SELECT n FROM readings ORDER BY n DESC LIMIT 3"), r.list("ann", "SELECT n FROM readings ORDER BY -n LIMIT 3")
 	r.sql("INSERT INTO readings VALUES (1, 200000, 1, 'new')")
 	newest.equalsSelect("an insert")
-	if all.equalsSelect("an insert"); r.scans.Load() != 2 || r.parts.Load() != 1 {
+	all.equalsSelect("an insert")
+	if r.scans.Load() != 2 || r.parts.Load() != 1 {
 		t.Errorf("%d executions in DuckDB and %d parts", r.scans.Load(), r.parts.Load())
 	}
 }

@@ -98,7 +98,8 @@ func (n *native) alterConnector(c *Connector) {
 			c.Table = n.tableName()
 		}
 	case subscribes && n.accept("verify"):
-		if c.Action = VerifyConnector; n.accept("table") {
+		c.Action = VerifyConnector
+		if n.accept("table") {
 			c.Table = n.tableName()
 		}
 	case c.Kind == "mirror" && n.accept("skip"):

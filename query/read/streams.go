@@ -55,9 +55,11 @@ func streamRow(t *catalog.Table, raw []byte, p log.PartitionID, at log.Offset, t
 // Find implements exec.Streams. After any failure, DuckDB runs the caller's own query and supplies the error.
 func (s *streams) Find(ctx context.Context, search *exec.StreamSearch) ([]access.Row, bool, error) {
 	found := &foundRows{search: search}
-	if err := s.find(ctx, found); ctx.Err() != nil {
+	err := s.find(ctx, found)
+	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, false, fallback("the search in " + search.Scan.Table.QualifiedName() + " has failed")
 	}
 	return found.rows, found.seen == search.MostRows || found.bytes > search.MostBytes, nil

@@ -50,7 +50,8 @@ func (w *Worker) Report(f func(*connectordef.Status)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.status.State
-	if f(&w.status); w.status.State != before {
+	f(&w.status)
+	if w.status.State != before {
 		select {
 		case w.entered <- struct{}{}:
 		default:
@@ -70,7 +71,8 @@ func (w *Worker) Continue(state connectordef.State, detail string, cause error) 
 		message, _ = Describe(cause)
 	}
 	w.Report(func(s *connectordef.Status) {
-		if s.State, s.Detail, known = state, detail, s.Error == fmt.Sprintf("%.2000s", message); cause == nil {
+		s.State, s.Detail, known = state, detail, s.Error == fmt.Sprintf("%.2000s", message)
+		if cause == nil {
 			s.Error, s.Hint = "", ""
 		}
 	})

@@ -70,7 +70,8 @@ func TestCopyContinues(t *testing.T) {
 	r.source.MustExec(`UPDATE t SET n = 2 WHERE id IN (4, 24003)`)
 	r.start()
 	r.awaitComplete()
-	if r.checkEqual("t", "u"); starts.Load() != 1 {
+	r.checkEqual("t", "u")
+	if starts.Load() != 1 {
 		t.Errorf("the copy has started %d times", starts.Load())
 	}
 }
@@ -91,7 +92,8 @@ func TestTriggerKeepsAMigrationInOneCommit(t *testing.T) {
 		t.Errorf("at the position of the migration: %s", got)
 	}
 	r.awaitComplete()
-	if r.checkEqual("t", "n"); strings.Contains(r.server.Output(), "copied again") {
+	r.checkEqual("t", "n")
+	if strings.Contains(r.server.Output(), "copied again") {
 		t.Error(r.server.Output())
 	}
 }
@@ -108,7 +110,8 @@ func TestIdentitiesOfPartitions(t *testing.T) {
 	r.awaitComplete()
 	r.source.MustExec(`UPDATE t SET n = 2; UPDATE u SET id = 2`)
 	r.awaitComplete()
-	if r.checkEqual("t", "u"); strings.Contains(r.server.Output(), "table=public.t") {
+	r.checkEqual("t", "u")
+	if strings.Contains(r.server.Output(), "table=public.t") {
 		t.Error(r.server.Output())
 	}
 }
@@ -161,7 +164,8 @@ func TestStalledCopyHoldsNoLock(t *testing.T) {
 			})
 			<-stalled
 			_, err := r.source.Exec(`SET lock_timeout = '30s'; ALTER TABLE t ADD n int DEFAULT 1`)
-			if close(released); err != nil {
+			close(released)
+			if err != nil {
 				t.Fatal(err)
 			}
 			r.awaitComplete()

@@ -59,7 +59,8 @@ func TestFaultStopsOneTable(t *testing.T) {
 			r.refuses(`DROP SUBSCRIPTION s`, "does not follow all tables")
 			r.sql(c.remedy)
 			r.awaitComplete()
-			if r.checkEqual("t", "u"); len(r.sql(`FROM t`)[0].Warnings) > 0 {
+			r.checkEqual("t", "u")
+			if len(r.sql(`FROM t`)[0].Warnings) > 0 {
 				t.Error("the warning remains")
 			}
 		})
@@ -83,7 +84,8 @@ func TestPolicyOfADroppedTableGrantsNothing(t *testing.T) {
 		{`DROP TABLE member`, ``},
 	} {
 		r.source.MustExec(step.change)
-		if r.awaitComplete(); sortedRows(ann, `TABLE t`) != step.rows {
+		r.awaitComplete()
+		if sortedRows(ann, `TABLE t`) != step.rows {
 			t.Errorf("after %s, ann sees %s", step.change, sortedRows(ann, `TABLE t`))
 		}
 		if step.rows == "" {
@@ -101,13 +103,15 @@ func TestReadersLearnOfAStoppedSubscription(t *testing.T) {
 	r.sql(`CREATE SUBSCRIPTION s CONNECTION ` + r.connection() + ` PUBLICATION p, q`)
 	warns := func() bool { return len(r.sql(`FROM t`)[0].Warnings) > 0 }
 	r.awaitComplete()
-	if r.sql(`ALTER SUBSCRIPTION s DISABLE`); !warns() {
+	r.sql(`ALTER SUBSCRIPTION s DISABLE`)
+	if !warns() {
 		t.Error("a paused table has no warning")
 	}
 	r.sql(`ALTER SUBSCRIPTION s ENABLE`)
 	r.eventually("the warning ends", func() bool { return !warns() })
 	r.source.MustExec(`ALTER PUBLICATION q ADD TABLE t (id, b); INSERT INTO t VALUES (1)`)
-	if r.awaitText(connectorStatus, `"stopped" "the source cannot send its changes`); !warns() {
+	r.awaitText(connectorStatus, `"stopped" "the source cannot send its changes`)
+	if !warns() {
 		t.Error("a stopped table has no warning")
 	}
 }
@@ -160,7 +164,8 @@ func TestVerifyCopiesWhatDiffers(t *testing.T) {
 		{`UPDATE t SET n = 1 WHERE id = 5; DELETE FROM u WHERE ctid = '(0,1)'`, ` TABLE t`, `[default.t copied 100 100]`},
 		{`SELECT`, ``, `[default.t equal 100 100] [default.u copied 2 1]`},
 	} {
-		if r.source.MustExec(step.change); verify(step.which) != step.want {
+		r.source.MustExec(step.change)
+		if verify(step.which) != step.want {
 			t.Errorf("after %s: got %s, want %s", step.change, verify(step.which), step.want)
 		}
 	}
@@ -181,7 +186,8 @@ func TestPolicyOfAStoppedTableGrantsNothing(t *testing.T) {
 	ann.MustExec(`SET ROLE ann`)
 	r.source.MustExec(`UPDATE member SET n = 'NaN'; INSERT INTO t VALUES (2)`)
 	r.awaitText(tableStates, `["member" "stopped"]`)
-	if r.awaitEqual("t"); sortedRows(ann, `TABLE t`) != "" {
+	r.awaitEqual("t")
+	if sortedRows(ann, `TABLE t`) != "" {
 		t.Errorf("ann sees %s", sortedRows(ann, `TABLE t`))
 	}
 	r.source.MustExec(`UPDATE member SET n = 0; ALTER TABLE member RENAME name TO login`) // a migration lets the table try again

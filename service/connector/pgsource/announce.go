@@ -123,7 +123,8 @@ func (a *applier) followDefinition(ctx context.Context, next *table, created boo
 		a.announced[next.OID] = next
 	case old == nil, old.Local != 0 && !old.isFollowed():
 	case old.Local == 0:
-		if a.announced[next.OID] = next; old.whyCopyRows(next) != "" {
+		a.announced[next.OID] = next
+		if old.whyCopyRows(next) != "" {
 			delete(a.announced, next.OID)
 		}
 	default:

@@ -129,7 +129,8 @@ func (a *applier) keepalive(sent pglogrepl.LSN) error {
 	if a.inTransaction {
 		return nil
 	}
-	if a.reached = max(a.reached, sent); len(a.series) > 0 { // a busy source sends one after most commits
+	a.reached = max(a.reached, sent)
+	if len(a.series) > 0 { // a busy source sends one after most commits
 		return nil
 	}
 	a.applied.Store(uint64(a.reached))
@@ -194,7 +195,8 @@ func (a *applier) commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.Count(a.changes); changed {
+	a.Count(a.changes)
+	if changed {
 		a.reportState()
 	}
 	clear(a.touched)

@@ -153,11 +153,13 @@ func (r *reader) readByKey(ctx context.Context, s *source) error {
 	var last [][]byte
 	lacking := r.size
 	positions, err := r.fetch(ctx, s, "BEGIN READ ONLY", query, func(row [][]byte) error {
-		if lacking--; b.Size() > mostBytes {
+		lacking--
+		if b.Size() > mostBytes {
 			lacking = 0
 			return nil
 		}
-		if last = keep(last, row[len(values):len(row)-1]); string(row[len(row)-1]) == "t" {
+		last = keep(last, row[len(values):len(row)-1])
+		if string(row[len(row)-1]) == "t" {
 			next.Rows++
 			r.put(b, row[:len(values)], places, next.Rows)
 		}
@@ -166,7 +168,8 @@ func (r *reader) readByKey(ctx context.Context, s *source) error {
 	if err != nil {
 		return err
 	}
-	if next.Read = lacking > 0; last != nil {
+	next.Read = lacking > 0
+	if last != nil {
 		next.After = textsOf(last)
 	}
 	return r.hold(b, next, positions)

@@ -138,7 +138,8 @@ func (c *copier) start(t *table, from pglogrepl.LSN) (err error) {
 func (c *copier) discard(t *tableCopy) error {
 	c.follower.generation++
 	c.follower.poke()
-	if t.obsolete = true; !t.busy {
+	t.obsolete = true
+	if !t.busy {
 		t.reading.stop()
 		delete(c.byOID, t.Table.OID)
 	}

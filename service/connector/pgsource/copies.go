@@ -33,7 +33,8 @@ func (a *applier) tendCopies(ctx context.Context, l *look, next tables) error {
 		if c.busy {
 			continue
 		}
-		if c.target = next[t.OID]; !c.Read && c.reading == nil {
+		c.target = next[t.OID]
+		if !c.Read && c.reading == nil {
 			a.copies.read(ctx, c)
 		} else if c.Read && l.serial > c.readBy {
 			ready = append(ready, c)
@@ -63,7 +64,8 @@ func (a *applier) checkCopy(c *tableCopy, next tables) error {
 	select {
 	case <-c.reading.done:
 		r := c.reading
-		if c.reading = nil; r.err == nil {
+		c.reading = nil
+		if r.err == nil {
 			c.note, c.readBy = r.note, r.readBy
 		}
 		return r.err
@@ -200,7 +202,8 @@ func (a *applier) finishJob(ctx context.Context) error {
 	a.job = nil
 	err, unsettled := j.err, errors.Is(j.err, errUnsettled)
 	for _, c := range j.copies {
-		if c.busy = false; c.obsolete || unsettled {
+		c.busy = false
+		if c.obsolete || unsettled {
 			if err := a.copies.discard(c); err != nil {
 				return err
 			}

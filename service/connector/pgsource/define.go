@@ -181,7 +181,8 @@ func create(ctx context.Context, c *connector.Change, s *settings) error {
 		l := all.sorted()[i].locale
 		c.Warnf("all text columns sort by code point in Kalam, and by the locale %s in the source", cmp.Or(l.Name, l.Collate))
 	}
-	if c.Uses = usesOf(all, c.Writer.Has(feature.Conversions)); len(all) == 0 {
+	c.Uses = usesOf(all, c.Writer.Has(feature.Conversions))
+	if len(all) == 0 {
 		c.Warnf("the publications have no tables yet")
 	}
 	return nil

@@ -17,7 +17,8 @@ func plainTable(names string) *table {
 	t := &table{OID: 1, root: self}
 	t.addLeaf(self)
 	for name := range strings.FieldsSeq(names) {
-		if t.LastNumber++; name != "-" {
+		t.LastNumber++
+		if name != "-" {
 			t.Columns = append(t.Columns, column{Name: name, Number: t.LastNumber, Local: "text"})
 		}
 	}

@@ -45,7 +45,8 @@ func (a *applier) install(ctx context.Context, copies []*tableCopy) error {
 		if err == nil {
 			err = a.resume(ctx, t)
 		}
-		if a.changes += n; err != nil {
+		a.changes += n
+		if err != nil {
 			return err
 		}
 	}
@@ -244,7 +245,8 @@ func emitRows(ctx context.Context, s *spool.Spool, v *converter, emit emitter) (
 		if err == nil {
 			err = emit(m)
 		}
-		if rows++; err != nil {
+		rows++
+		if err != nil {
 			return rows, err
 		}
 	}

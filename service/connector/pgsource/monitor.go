@@ -123,7 +123,8 @@ func (m *monitor) run(ctx context.Context, a *applier) (err error) {
 		case <-a.poked:
 		case <-pause.Done():
 		}
-		if cancel(); ctx.Err() != nil {
+		cancel()
+		if ctx.Err() != nil {
 			return nil
 		}
 		ahead = a.reportLag(ahead, l)

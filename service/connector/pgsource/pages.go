@@ -46,7 +46,8 @@ func (s *settings) exportSnapshot(ctx context.Context, isStandby bool) (_ *expor
 		var created pglogrepl.CreateReplicationSlotResult
 		created, err = pglogrepl.CreateReplicationSlot(ctx, e.conn, newSlotName("copy"), plugin,
 			pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT"})
-		if e.name = created.SnapshotName; err == nil {
+		e.name = created.SnapshotName
+		if err == nil {
 			e.Position, err = pglogrepl.ParseLSN(created.ConsistentPoint)
 		}
 	} else {
@@ -104,7 +105,8 @@ func (r *reader) readByPage(ctx context.Context, s *source) error {
 		begin := "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT " + sqlquote.String(e.name)
 		positions, err := r.fetch(ctx, s, begin, query, func(row [][]byte) (err error) {
 			next.Rows++
-			if r.put(b, row, places, next.Rows); b.Size() > chunkBytes {
+			r.put(b, row, places, next.Rows)
+			if b.Size() > chunkBytes {
 				err, b = b.Commit(), r.spool.NewBatch(t.OID, false)
 			}
 			return err

@@ -191,7 +191,8 @@ func (r *reader) awaitWriters(ctx context.Context) error {
 			FROM locks l JOIN locks x USING (virtualtransaction)
 			WHERE l.relation = ANY ('{%s}') AND l.mode = 'RowExclusiveLock' AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
 				AND x.locktype = 'transactionid' AND x.mode = 'ExclusiveLock'`, r.target.leafOIDs())
-		if r.flushTime = s.flushTime; err == nil && s.isStandby {
+		r.flushTime = s.flushTime
+		if err == nil && s.isStandby {
 			ended = fmt.Sprintf("SELECT pg_snapshot_xmin(pg_current_snapshot()) >= '%s'", rows[0][1])
 		} else if err == nil && rows[0][0] != "" {
 			ended = "SELECT NOT EXISTS (SELECT FROM pg_locks WHERE transactionid = ANY ('{" + rows[0][0] + "}') AND mode = 'ExclusiveLock')"

@@ -50,7 +50,8 @@ func (a *applier) reconcile(ctx context.Context, l *look) error {
 	if err := a.tendCopies(ctx, l, next); err != nil {
 		return err
 	}
-	if a.reportState(); !whole {
+	a.reportState()
+	if !whole {
 		return nil
 	}
 	a.checked.Store(l)

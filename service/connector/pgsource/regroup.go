@@ -216,7 +216,8 @@ func (a *applier) storeTables(all tables, left []*table) error {
 		if t == a.tables[t.OID] || slices.ContainsFunc(a.left, t.equals) {
 			continue
 		}
-		if changed = true; a.copies.byOID[t.OID] != nil && t.Left == "" { // it may have been stored in another table
+		changed = true
+		if a.copies.byOID[t.OID] != nil && t.Left == "" { // it may have been stored in another table
 			if err := a.copies.discard(a.copies.byOID[t.OID]); err != nil {
 				return err
 			}

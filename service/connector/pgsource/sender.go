@@ -32,16 +32,18 @@ func (a *applier) route(ctx context.Context, s *sender) error {
 	for _, c := range s.Columns {
 		names = append(names, c.Name)
 	}
-	if s.doubted, s.converter = false, nil; t != nil && err == nil {
+	s.doubted, s.converter = false, nil
+	if t != nil && err == nil {
 		s.converter, err = a.newConverter(a.catalog(), t, names)
 		err = blame(t, err)
 	}
 	if err := a.absorb(ctx, err); err != nil {
 		return err
 	}
-	if s.copy = a.copies.receiving(s.RelationID); s.copy != nil && !s.fits(s.copy.Table) && a.begun.FinalLSN >= s.copy.From {
+	s.copy, err = a.copies.receiving(s.RelationID), nil
+	if s.copy != nil && !s.fits(s.copy.Table) && a.begun.FinalLSN >= s.copy.From {
 		err, s.copy = a.copies.discard(s.copy), nil
-	} else if err = nil; s.copy != nil {
+	} else if s.copy != nil {
 		s.places, s.labels = nil, labelsOf(s.copy.Table, s.copy.Table.sentNames())
 		for _, name := range s.copy.Table.sentNames() {
 			s.places = append(s.places, slices.Index(names, name))

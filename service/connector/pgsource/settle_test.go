@@ -55,7 +55,8 @@ func (r *copyRig) newRow(id int) [3]string {
 
 func (r *copyRig) write(f func(*spool.Batch)) {
 	b := r.spool.NewBatch(r.note.Table.OID, false)
-	if f(b); b.Commit() != nil {
+	f(b)
+	if b.Commit() != nil {
 		r.t.Fatal("cannot write to the spool")
 	}
 }
@@ -117,7 +118,8 @@ func (r *copyRig) checkSettled() {
 	for row := range maps.Values(r.rows) {
 		want = append(want, fmt.Sprint(row))
 	}
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		r.t.Fatalf("got  %v\nwant %v", got, slices.Sorted(slices.Values(want)))
 	}
 }

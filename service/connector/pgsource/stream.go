@@ -133,7 +133,8 @@ func (r *stream) receive(ctx context.Context, data []byte) error {
 		if err == nil && keepalive.ReplyRequested {
 			err = r.reply(false)
 		}
-		if m.sent, m.at = keepalive.ServerWALEnd, keepalive.ServerTime; err != nil {
+		m.sent, m.at = keepalive.ServerWALEnd, keepalive.ServerTime
+		if err != nil {
 			return err
 		}
 	case pglogrepl.XLogDataByteID:

@@ -30,7 +30,7 @@ func TestHistoryIsFollowed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.stops)+len(r.differences) > 0 || r.migrations != 3 || r.tables != 4 || r.rows < 30 {
+	if !r.passed() || r.migrations != 3 || r.tables != 4 || r.rows < 30 {
 		t.Error("the history was not followed with data")
 	}
 	if want := "removed for 1 migrations, 0 tables empty"; !strings.Contains(out.String(), want) {

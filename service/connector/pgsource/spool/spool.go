@@ -193,7 +193,8 @@ func (b *Batch) DeleteRow(key []byte) { b.check(b.batch.Delete(keyOf(rows, b.tab
 func (b *Batch) FirstRow(prefix []byte) (key, row []byte) {
 	start := keyOf(rows, b.table, prefix...)
 	for e, err := range scan(b.batch, start, endOf(start)) {
-		if b.check(err); err == nil {
+		b.check(err)
+		if err == nil {
 			key, row = bytes.Clone(e.key[len(start)-len(prefix):]), bytes.Clone(e.Value)
 		}
 		break
