@@ -265,7 +265,14 @@ func TestSubscriptionFollows(t *testing.T) {
 			name: "nested label", copies: true, schema: `CREATE TYPE size AS ENUM ('s'); CREATE DOMAIN d AS size; CREATE TYPE pair AS (s size);
 			CREATE TABLE t (id int PRIMARY KEY, p pair, list d[]); INSERT INTO t VALUES (1, '(s)', '{s}')`, change: `ALTER TYPE size RENAME VALUE 's' TO 'small'`,
 		},
-		{name: "empty label", schema: sizes, change: `ALTER TYPE size ADD VALUE ''; ALTER TYPE size ADD VALUE 'm' BEFORE ''; COMMIT; BEGIN; INSERT INTO t VALUES (2, '')`},
+		{
+			name: "empty label", schema: sizes,
+			change: `ALTER TYPE size ADD VALUE ''; COMMIT; BEGIN; INSERT INTO t VALUES (2, '')`,
+		},
+		{
+			name: "several labels", copies: true, announced: true, schema: sizes,
+			change: `ALTER TYPE size ADD VALUE ''; ALTER TYPE size ADD VALUE 'm' BEFORE ''; COMMIT; BEGIN; INSERT INTO t VALUES (2, '')`,
+		},
 		{name: "no columns", schema: `CREATE TABLE t (); INSERT INTO t DEFAULT VALUES`, change: `INSERT INTO t DEFAULT VALUES`},
 		{
 			name: "reinterpreted values", copies: true, schema: `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, -1)`,

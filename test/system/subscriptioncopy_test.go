@@ -163,7 +163,11 @@ func TestStalledCopyHoldsNoLock(t *testing.T) {
 				}), server
 			})
 			<-stalled
-			_, err := r.source.Exec(`SET lock_timeout = '30s'; ALTER TABLE t ADD n int DEFAULT 1`)
+			r.source.MustExec(`SET lock_timeout = '30s'`)
+			_, err := r.source.Exec(`CREATE INDEX CONCURRENTLY ON t (id)`) // it waits for older snapshots
+			if err == nil {
+				_, err = r.source.Exec(`ALTER TABLE t ADD n int DEFAULT 1`)
+			}
 			close(released)
 			if err != nil {
 				t.Fatal(err)

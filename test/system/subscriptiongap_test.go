@@ -41,6 +41,23 @@ func TestSubscriptionFindsUnseenChanges(t *testing.T) {
 			`ALTER PUBLICATION p SET (publish = 'insert'); DELETE FROM t WHERE id = 1; ALTER PUBLICATION p SET (publish = 'insert, update, delete, truncate')`,
 		},
 		{"brief label", sizes, "FOR ALL TABLES", `ALTER TYPE size ADD VALUE 'x'; INSERT INTO t VALUES (2, 's', '{x}'); ALTER TYPE size RENAME VALUE 'x' TO 'm'`},
+		{
+			"reused label", sizes, "FOR ALL TABLES",
+			`ALTER TYPE size ADD VALUE 'x'; INSERT INTO t VALUES (2, 'x'); ALTER TYPE size RENAME VALUE 'x' TO 'm'; ALTER TYPE size ADD VALUE 'x'`,
+		},
+		{
+			"borrowed label", sizes + `; CREATE TYPE two AS ENUM ('a', 'b'); ALTER TABLE t ADD e two`, "FOR ALL TABLES",
+			`ALTER TYPE two RENAME VALUE 'a' TO 'x'; ALTER TYPE two RENAME VALUE 'b' TO 'a'; UPDATE t SET e = 'a'; ` +
+				`ALTER TYPE two RENAME VALUE 'a' TO 'b'; ALTER TYPE two RENAME VALUE 'x' TO 'a'`,
+		},
+		{
+			"brief label of a field", sizes + `; CREATE TYPE parcel AS (s size); ALTER TABLE t ADD b parcel`, "FOR ALL TABLES",
+			`ALTER TYPE size ADD VALUE 'x'; UPDATE t SET b = row('x'); ALTER TYPE size RENAME VALUE 'x' TO 'm'`,
+		},
+		{
+			"brief field", plain + `; CREATE TYPE pair AS (a int); ALTER TABLE t ADD p pair`, "FOR ALL TABLES",
+			`ALTER TYPE pair ADD ATTRIBUTE b int; UPDATE t SET p = (4, 5); ALTER TYPE pair DROP ATTRIBUTE b`,
+		},
 		{"exchanged tables", plain, "FOR ALL TABLES", `CREATE TABLE fresh (extra text, id bigint PRIMARY KEY); INSERT INTO fresh VALUES ('x', 5000000000); ` +
 			`ALTER TABLE t RENAME TO old; ALTER TABLE fresh RENAME TO t; INSERT INTO old VALUES (7, 7)`},
 		{"added column", plain, "FOR ALL TABLES", `ALTER TABLE t ADD c int DEFAULT 3`},

@@ -46,7 +46,10 @@ SELECT json_build_object(
       'schema', n.nspname, 'name', t.typname, 'kind', t.typtype, 'base', t.typbasetype::int8, 'modifier', t.typtypmod,
       'element', t.typelem::int8, 'is_array', t.typcategory = 'A' AND t.typstorage <> 'p',
       'subtype', (SELECT rngsubtype::int8 FROM ranges WHERE oid = t.oid),
-      'labels', ARRAY(SELECT json_build_object('oid', e.oid::text, 'text', e.enumlabel) FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder),
+      'labels', ARRAY(
+        SELECT json_build_object('oid', e.oid::text, 'text', e.enumlabel, 'version', e.xmin::text)
+        FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder),
+      'last_number', (SELECT relnatts FROM pg_class WHERE oid = t.typrelid),
       'fields', ARRAY(
         SELECT json_build_object('number', attnum, 'type', atttypid::int8) FROM pg_attribute
         WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)))

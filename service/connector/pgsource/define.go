@@ -62,7 +62,7 @@ func (Kind) Define(ctx context.Context, c *connector.Change) error {
 	if err := checkConversion(c, s); err != nil || !c.Changes("publication", "text_columns") {
 		return err
 	}
-	_, err = s.inspect(ctx, false)
+	_, err = s.inspect(ctx, c, false)
 	return err
 }
 
@@ -121,7 +121,7 @@ func request(c *connector.Change, epochs map[log.TableID]uint64) error {
 }
 
 // inspect returns the published tables, and checks the options and the privileges for them.
-func (s *settings) inspect(ctx context.Context, isNew bool) (tables, error) {
+func (s *settings) inspect(ctx context.Context, c *connector.Change, isNew bool) (tables, error) {
 	source, err := s.connect(ctx, false)
 	if err != nil {
 		return nil, err
@@ -130,6 +130,13 @@ func (s *settings) inspect(ctx context.Context, isNew bool) (tables, error) {
 	if isNew {
 		if err := source.check(ctx); err != nil {
 			return nil, err
+		}
+	}
+	if source.isStandby {
+		if rows, err := source.query(ctx, "SHOW hot_standby_feedback"); err != nil {
+			return nil, err
+		} else if rows[0][0] != "on" {
+			c.Warnf("the source is a standby without hot_standby_feedback, so a VACUUM on its primary can invalidate the slot")
 		}
 	}
 	found, err := (&surveyor{source: source}).survey(ctx)
@@ -157,7 +164,7 @@ func (s *settings) inspect(ctx context.Context, isNew bool) (tables, error) {
 
 // create defines the tables, so that views and privileges need not wait for the copy.
 func create(ctx context.Context, c *connector.Change, s *settings) error {
-	published, err := s.inspect(ctx, true)
+	published, err := s.inspect(ctx, c, true)
 	if err != nil {
 		return err
 	}

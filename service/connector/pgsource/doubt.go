@@ -1,6 +1,7 @@
 package pgsource
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 )
@@ -80,7 +81,28 @@ func (t *table) lacksValuesOf(c *column, next *table, rewritten bool) bool {
 	case old.Local != c.Local && old.Type == c.Type && old.Modifier == c.Modifier, familyOf(old.Local) != familyOf(c.Local):
 		return true
 	}
-	return !includes(c.Labels, old.Labels) || !includes(c.Inner, old.Inner)
+	// Each change is checked for unknown Labels, but not for those of Inner, which may have had other names.
+	return !includes(c.Labels, old.Labels) || !includes(c.LabelVersions, old.LabelVersions) || !maps.Equal(c.Inner, old.Inner)
+}
+
+// mayConfuseLabels reports whether the changes between t and next may use the name of one new label for another.
+func (t *table) mayConfuseLabels(next *table) bool {
+	return slices.ContainsFunc(next.Columns, func(c column) bool {
+		old, unseen := t.columnNumbered(c.Number), 0
+		for oid, version := range c.LabelVersions {
+			if old == nil && isLater(version, c.Version) || old != nil && old.Labels[oid] == "" {
+				unseen++
+			}
+		}
+		return unseen > 1
+	})
+}
+
+// isLater reports whether a version has a later transaction than another.
+func isLater(version, other string) bool {
+	id, _ := strconv.ParseUint(version, 10, 32)
+	otherID, _ := strconv.ParseUint(other, 10, 32)
+	return precedes(uint32(otherID), uint32(id))
 }
 
 // mayHaveStoodFor reports whether changes under one name may have concerned both a new column and one that is gone.

@@ -199,7 +199,7 @@ func (f *follower) commitAt(ctx context.Context, x *feed.Transaction, at pglogre
 // createOwnSlot replaces the slot of the subscription, and stores its position.
 func (f *follower) createOwnSlot(ctx context.Context) error {
 	f.Enter(connectordef.Copying)
-	f.reportf("waiting for the open transactions of the source")
+	f.reportf("%s", f.surveyor.slotObstacle())
 	if err := f.surveyor.dropSlot(ctx, f.Slot); err != nil {
 		return err
 	}

@@ -31,6 +31,9 @@ func (f *follower) checkSlot(ctx context.Context) error {
 		return connector.Stopf("the source no longer has the replication slot %s, as after its failover or upgrade", f.Slot).WithHint(copyHint)
 	case slot.elsewhere:
 		return connector.Stopf("the slot %s belongs to another database of the source", f.Slot).WithHint("correct the connection string, or " + copyHint)
+	case slot.lost && f.surveyor.isStandby:
+		return connector.Stopf("the standby has invalidated the slot %s; see its settings hot_standby_feedback and max_slot_wal_keep_size", f.Slot).
+			WithHint(copyHint)
 	case slot.lost:
 		return connector.Stopf("the source has removed WAL that the subscription needs; see its setting max_slot_wal_keep_size").WithHint(copyHint)
 	case slot.confirmed > at: // the source would skip the difference without a word

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // A table without a usable key is read by ranges of pages. They must share one snapshot, or a row that moves could be
@@ -34,9 +37,12 @@ type exported struct {
 	*source
 	horizon
 	name string
+
+	mu    sync.Mutex // guards the connection and ended
+	ended error      // why the snapshot is gone
 }
 
-// exportSnapshot returns a snapshot that must be closed. The source ends it if Kalam is silent for a minute.
+// exportSnapshot returns a snapshot that must be closed. The source ends it after ten seconds without a check.
 func (s *settings) exportSnapshot(ctx context.Context, isStandby bool) (_ *exported, err error) {
 	e := new(exported)
 	if e.source, err = s.connect(ctx, isStandby); err != nil {
@@ -53,7 +59,7 @@ func (s *settings) exportSnapshot(ctx context.Context, isStandby bool) (_ *expor
 	} else {
 		var rows [][]string
 		rows, err = e.try(ctx, `BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ;
-			SET idle_in_transaction_session_timeout = '1min'; SELECT pg_export_snapshot(), pg_current_snapshot()`)
+			SET idle_in_transaction_session_timeout = '10s'; SELECT pg_export_snapshot(), pg_current_snapshot()`)
 		if err == nil {
 			e.name, e.Snapshot = rows[0][0], parseSnapshot(rows[0][1])
 		}
@@ -67,26 +73,52 @@ func (s *settings) exportSnapshot(ctx context.Context, isStandby bool) (_ *expor
 
 var errYielded = errors.New("a statement such as CREATE INDEX CONCURRENTLY has waited for its snapshot")
 
-// check returns errYielded if a statement waits for the end of e. None can in a standby, where a query would end e.
+// check returns an error if e has ended. It ends e if a statement waits for that. None can in a standby, where a
+// query would end e.
 func (e *exported) check(ctx context.Context) error {
-	if e.isStandby {
-		return nil
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isStandby || e.ended != nil {
+		return e.ended
 	}
 	rows, err := e.try(ctx, `SELECT FROM pg_locks WHERE locktype = 'virtualxid' GROUP BY virtualxid HAVING bool_or(pid = pg_backend_pid()) AND bool_or(NOT granted)`)
+	e.ended = err
 	if len(rows) > 0 {
-		return errYielded
+		e.ended = errYielded
+		e.close(ctx)
 	}
-	return err
+	return e.ended
+}
+
+// watch checks e until stop is called, because a chunk can take long on a slow network.
+func (e *exported) watch(ctx context.Context) (stop func()) {
+	const interval = 100 * time.Millisecond
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for ctx.Err() == nil && e.check(ctx) == nil {
+			clock.Sleep(ctx, interval)
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
 }
 
 // readByPage reads all rows. Nothing counts before its last note.
 func (r *reader) readByPage(ctx context.Context, s *source) error {
 	t, sel, next := r.target, r.selection, r.note
+	if s.isStandby {
+		r.status.setObstacle(s.slotObstacle(), nil)
+	}
 	e, err := r.exportSnapshot(ctx, s.isStandby)
 	if err != nil {
 		return err
 	}
+	r.status.setObstacle("", nil)
 	defer e.close(ctx)
+	defer e.watch(ctx)()
 	rows, err := s.try(ctx, "SELECT coalesce(max(pg_relation_size(leaf)), 0) / current_setting('block_size')::int FROM unnest('{"+t.leafOIDs()+"}'::oid[]) leaf")
 	if err != nil {
 		return err
@@ -112,15 +144,12 @@ func (r *reader) readByPage(ctx context.Context, s *source) error {
 			return err
 		})
 		if err != nil {
-			return err
+			return cmp.Or(e.check(ctx), err)
 		}
 		if first = end; first >= pages {
 			return r.hold(b, next, positions)
 		}
 		r.status.setRows(next.Rows)
-		if err := e.check(ctx); err != nil {
-			return err
-		}
 	}
 }
 

@@ -118,6 +118,8 @@ func (a *applier) derive(ctx context.Context, s *sender, now *table, l *look) (*
 		return nil, needsCopy(t, "its columns, key or partitions have changed")
 	} else if why := t.whyCopy(then); why != "" {
 		return nil, needsCopy(t, why)
+	} else if t.mayConfuseLabels(then) {
+		return nil, needsCopy(t, "an enum has gained several labels")
 	}
 	// A partition may leave later, and a file may be replaced for a later change. Both must still be noticed.
 	then.partitions = t.merged(now.partitions)

@@ -62,6 +62,14 @@ func (s *source) dropSlot(ctx context.Context, name string) error {
 	}
 }
 
+// slotObstacle says what the creation of a slot waits for.
+func (s *source) slotObstacle() string {
+	if s.isStandby {
+		return "waiting for the primary of the source to log its open transactions; if it is idle, run SELECT pg_log_standby_snapshot() there"
+	}
+	return "waiting for the open transactions of the source"
+}
+
 // createSlot waits for the open transactions of the source. It returns the position of the first commit that
 // the slot sends. s must be a replication connection.
 func (s *source) createSlot(ctx context.Context, name string, o pglogrepl.CreateReplicationSlotOptions) (pglogrepl.LSN, error) {

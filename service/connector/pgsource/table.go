@@ -77,7 +77,9 @@ type column struct {
 	Enum   *enum             `json:"enum,omitempty"`   // of its values or their elements
 	Labels map[string]string `json:"labels,omitempty"` // of that enum, by OID
 	Fields string            `json:"fields,omitempty"` // the numbers of those of a composite type
-	Inner  map[string]string `json:"inner,omitempty"`  // the Labels and Fields of more deeply nested types, by OID
+	Inner  map[string]string `json:"inner,omitempty"`  // the labels and Fields of more deeply nested types, by OID
+
+	LabelVersions map[string]string `json:"label_versions,omitempty"` // the transactions that have last named Labels
 
 	Formula   uint32    `json:"formula,omitempty"`  // changes with the expression of a generated column
 	Collated  bool      `json:"collated,omitempty"` // that expression uses a collation

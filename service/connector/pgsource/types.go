@@ -22,7 +22,8 @@ type sourceType struct {
 	Base, Element, Subtype uint32
 	Modifier               int32 // of the base of a domain
 	IsArray                bool  `json:"is_array"`
-	Labels                 []struct{ OID, Text string }
+	Labels                 []struct{ OID, Text, Version string }
+	LastNumber             int `json:"last_number"` // of all fields that it has had
 	Fields                 []struct {
 		Number int
 		Type   uint32
@@ -63,19 +64,25 @@ func (c *sourceCatalog) describeType(col *column, a *attribute, inKey, keepsEnum
 	if element.Kind != enumKind {
 		return
 	}
-	col.Enum, col.Labels = &enum{Schema: element.Schema, Name: element.Name}, map[string]string{}
+	col.Enum = &enum{Schema: element.Schema, Name: element.Name}
+	col.Labels, col.LabelVersions = map[string]string{}, map[string]string{}
 	for _, l := range element.Labels {
-		col.Enum.Labels, col.Labels[l.OID] = append(col.Enum.Labels, l.Text), l.Text
+		col.Enum.Labels = append(col.Enum.Labels, l.Text)
+		col.Labels[l.OID], col.LabelVersions[l.OID] = l.Text, l.Version
 	}
 	if _, err := datum.NewEnum("", "", col.Enum.Labels); err == nil && len(element.Labels) > 0 && keepsEnums && !asText && (!t.IsArray || !inKey) {
 		col.Local = strings.Replace(col.Local, "text", enumPrefix+formatOID(oid), 1)
 	}
 }
 
+// fieldNumbers returns a text that changes whenever a composite type gains or loses a field. The form is stored.
 func (t *sourceType) fieldNumbers() string {
-	numbers := make([]string, len(t.Fields))
+	numbers, last := make([]string, len(t.Fields)), 0
 	for i, f := range t.Fields {
-		numbers[i] = strconv.Itoa(f.Number)
+		numbers[i], last = strconv.Itoa(f.Number), f.Number
+	}
+	if t.LastNumber > last {
+		numbers = append(numbers, strconv.Itoa(-t.LastNumber))
 	}
 	return strings.Join(numbers, " ")
 }
@@ -92,7 +99,7 @@ func (c *sourceCatalog) collectInner(into map[string]string, t *sourceType) {
 		}
 		part := c.Types[oid]
 		for _, l := range part.Labels {
-			into[l.OID] = l.Text
+			into[l.OID] = l.Version + " " + l.Text
 		}
 		if part.Kind == compositeKind {
 			into[formatOID(oid)] = part.fieldNumbers()
