@@ -133,7 +133,7 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 		return Row{}, err
 	}
 	report := freshness.Inspect(e.Materializer.Catalog(), e.policies, caller, freshness.NameOf(t))
-	if err := report.Err(); err != nil {
+	if err := report.Check(ctx); err != nil {
 		return Row{}, err
 	}
 	if err := e.Materializer.Readiness().AwaitView(ctx, t); err != nil {
@@ -151,6 +151,9 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 		})
 		if err != nil && !problem.Is(err, problem.KeyNotFound) || e.policies.Current(&seen) || ctx.Err() != nil {
 			row.Warnings = report.Warnings()
+			if len(row.Warnings) > 0 && problem.Is(err, problem.KeyNotFound) {
+				err = problem.New(problem.KeyNotFound, "%s, but %s", problem.As(err).Message, row.Warnings[0])
+			}
 			return row, err
 		}
 	}

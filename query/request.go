@@ -27,6 +27,7 @@ type Request struct {
 	SQL       string
 	Params    []datum.Value // of $1, $2, ..., shared by all statements
 	AtLeast   log.Position  // what reads must include; zero: what is applied here
+	Token     string        // the client's text for AtLeast; may be empty
 	Namespace string        // of unqualified names, default "default"
 	// an UPDATE or DELETE of many rows may take several steps, each all or nothing
 	NotAtomic bool

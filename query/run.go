@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/activity"
+	"kalamlog.dev/kalam/query/atleast"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/classify"
@@ -92,6 +93,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	if err := e.Log.Reach(ctx, r.AtLeast); err != nil {
 		return call.AsProblem(ctx, err)
 	}
+	ctx = atleast.WithToken(ctx, r.Token)
 	once := e.once(&r, &caller)
 	if r.Function != nil && once.Key != "" {
 		once.Result = new(keptresult.Recorder)
@@ -164,6 +166,7 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pie
 		terms.Once = batch.Statement(i + 1)
 		x := transaction{call: c, once: terms.Once, pieces: pieces, first: i, last: i, out: out, tracked: tracked}
 		err := e.reachSetting(ctx, c, b, pieces[i])
+		ctx := atleast.WithToken(ctx, c.Local.Settings.AtLeast())
 		switch word := parse.TransactionWord(pieces[i]); {
 		case err != nil:
 			err = x.blame(ctx, i, err)

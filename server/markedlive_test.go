@@ -169,7 +169,7 @@ func TestMarkedTablesWarnOverWebSocket(t *testing.T) {
 	s := startMarked(t)
 	ctx, signed := s.context(), &http.Request{Header: http.Header{}}
 	signed.SetBasicAuth("root", markedPassword)
-	conn, _, err := websocket.Dial(ctx, "ws://"+s.HTTPAddr().String()+"/v1/ws", &websocket.DialOptions{HTTPHeader: signed.Header}) //nolint:bodyclose // Dial closes it
+	conn, _, err := websocket.Dial(ctx, "ws://"+s.HTTPAddr().String()+"/v1/ws", &websocket.DialOptions{HTTPHeader: signed.Header})
 	s.check(err)
 	defer conn.CloseNow()
 	until := func(part string) {

@@ -34,8 +34,11 @@ func TestMarkedTablesWarnQueries(t *testing.T) {
 		mark catalog.Outdated
 		want string
 	}{
-		{"", "!its source"}, {catalog.Copying, "default.member " + copyingText}, {catalog.Stopped, "default.member " + stoppedText},
-		{catalog.Faulted, "default.member " + stoppedText}, {"", "!its source"},
+		{"", "!its source"},
+		{catalog.Copying, "default.member " + copyingText},
+		{catalog.Stopped, "default.member " + stoppedText},
+		{catalog.Faulted, "default.member " + stoppedText},
+		{"", "!its source"},
 	} {
 		s.outdate(step.mark)
 		for _, sql := range statements { // their plans are cached after the first step

@@ -137,7 +137,7 @@ func (s *markedServer) send(user, method, path string, body any) io.Reader {
 	s.check(err)
 	r.SetBasicAuth(user, markedPassword)
 	r.Close = true
-	response, err := http.DefaultClient.Do(r) //nolint:bodyclose // the cleanup closes it
+	response, err := http.DefaultClient.Do(r)
 	s.check(err)
 	s.t.Cleanup(func() { _ = response.Body.Close() })
 	return response.Body

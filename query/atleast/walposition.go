@@ -1,8 +1,11 @@
 package atleast
 
 import (
+	"context"
 	"strconv"
 	"strings"
+
+	"kalamlog.dev/kalam/query/freshness"
 )
 
 // lsn is a byte position in the WAL of PostgreSQL.
@@ -18,6 +21,15 @@ type walPosition struct {
 func IsWALPosition(token string) bool {
 	_, ok := parseWALPosition(token)
 	return ok
+}
+
+// WithToken returns the context of a read that has reached a token. With a WAL position, that read must not use
+// a table that does not follow its source.
+func WithToken(ctx context.Context, token string) context.Context {
+	if !IsWALPosition(token) {
+		return ctx
+	}
+	return freshness.Require(ctx)
 }
 
 func parseWALPosition(token string) (_ walPosition, ok bool) {

@@ -1,6 +1,7 @@
 package read
 
 import (
+	"context"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -26,9 +27,9 @@ func (p *Plan) ForMaintenance() *Plan {
 	return &q
 }
 
-// checkFreshness returns out with a warning for each table of p that does not follow its source. It fails if
-// p reads an abandoned table through a view.
-func (e *Engine) checkFreshness(st call.Statement, p *Plan, out result.Sink) (result.Sink, error) {
+// checkFreshness returns out with a warning for each table of p that does not follow its source. It fails like
+// freshness.Report.Check.
+func (e *Engine) checkFreshness(ctx context.Context, st call.Statement, p *Plan, out result.Sink) (result.Sink, error) {
 	if p.maintains || st.Caller.Maintains {
 		return out, nil
 	}
@@ -36,7 +37,7 @@ func (e *Engine) checkFreshness(st call.Statement, p *Plan, out result.Sink) (re
 	for _, text := range report.Warnings() {
 		out = warned{out, text}
 	}
-	return out, report.Err()
+	return out, report.Check(ctx)
 }
 
 // names returns the tables and views that the text of the query names.

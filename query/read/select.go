@@ -148,7 +148,7 @@ func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *a
 	if err := e.checkRequest(st, p); err != nil {
 		return err
 	}
-	out, err := e.checkFreshness(st, p, out)
+	out, err := e.checkFreshness(ctx, st, p, out)
 	if err != nil {
 		return err
 	}

@@ -88,9 +88,10 @@ func TestOrderedLiveQueriesOfStreams(t *testing.T) {
 		for e, err := range client.Subscribe(t.Context(), sql).Messages() {
 			var data struct{ Row json.RawMessage }
 			must(t, errors.Join(err, json.Unmarshal(e.Data, &data)))
-			if e.Event == "ready" {
+			switch e.Event {
+			case "ready":
 				write()
-			} else if e.Event == "insert" {
+			case "insert":
 				added = append(added, string(data.Row))
 			}
 			if len(added) == 2 {

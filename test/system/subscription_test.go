@@ -270,6 +270,15 @@ func TestSubscriptionFollows(t *testing.T) {
 			change: `ALTER TYPE size ADD VALUE ''; COMMIT; BEGIN; INSERT INTO t VALUES (2, '')`,
 		},
 		{
+			name: "label in a formula", copies: true, schema: sizes + `; ALTER TABLE t ADD small bool GENERATED ALWAYS AS (s = 's') STORED`,
+			change: `ALTER TYPE size RENAME VALUE 's' TO 'small'; INSERT INTO t VALUES (2, 'small')`,
+		},
+		{
+			name: "reused label beside a formula", copies: true, schema: sizes + `; ALTER TYPE size ADD VALUE 'm' BEFORE 's';
+			ALTER TABLE t ADD small bool GENERATED ALWAYS AS (s = 's') STORED`,
+			change: `ALTER TYPE size RENAME VALUE 'm' TO 'medium'; ALTER TYPE size ADD VALUE 'm'`,
+		},
+		{
 			name: "several labels", copies: true, announced: true, schema: sizes,
 			change: `ALTER TYPE size ADD VALUE ''; ALTER TYPE size ADD VALUE 'm' BEFORE ''; COMMIT; BEGIN; INSERT INTO t VALUES (2, '')`,
 		},
@@ -313,7 +322,7 @@ func TestSubscriptionFollows(t *testing.T) {
 				r.awaitComplete()
 				r.checkEqual("t", "other")
 				output := r.server.Output()[logged:]
-				if copied := strings.Contains(output, "copied again"); copied != (c.copies && !(triggered && c.announced)) || strings.Contains(output, "has failed") {
+				if copied := strings.Contains(output, "copied again"); copied != (c.copies && (!triggered || !c.announced)) || strings.Contains(output, "has failed") {
 					t.Errorf("copied again: %t, with the trigger: %t\n%s", copied, triggered, output)
 				}
 				r.startOver()

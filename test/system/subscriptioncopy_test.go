@@ -2,6 +2,7 @@ package system
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"strings"
 	"sync"
@@ -66,6 +67,14 @@ func TestCopyContinues(t *testing.T) {
 	if result := r.sql(`FROM t`)[0]; len(result.Rows) > 0 || len(result.Warnings) != 1 {
 		t.Errorf("the table has %d rows during its copy, and the warnings %v", len(result.Rows), result.Warnings)
 	}
+	at := commitInSource(r.source, `INSERT INTO t VALUES (0, 0); INSERT INTO u VALUES (2)`)
+	wantPart(t, "another table", r.get("/v1/tables/default/u/rows/2?at_least="+at), `"id":2`)
+	wantPart(t, "a row at a position", r.get("/v1/tables/default/t/rows/0?at_least="+at), "may lack the writes")
+	wantPart(t, "a missing row", r.get("/v1/tables/default/t/rows/0"), "is being copied")
+	_, stderr, _ := runBinary(t, "sql", "--url", r.server.URL, "--at-least", at, "-c", `FROM t`)
+	wantPart(t, "a query at a position", stderr, "may lack the writes")
+	_, err := r.connectAtLeast(at).Exec(`SELECT n FROM t WHERE id = 0`)
+	wantPart(t, "a connection at a position", fmt.Sprint(err), "may lack the writes")
 	r.server.Kill()
 	r.source.MustExec(`UPDATE t SET n = 2 WHERE id IN (4, 24003)`)
 	r.start()
@@ -176,4 +185,19 @@ func TestStalledCopyHoldsNoLock(t *testing.T) {
 			r.checkEqual("t")
 		})
 	}
+}
+
+// ALTER TYPE does not wait for an open transaction, whose changes then have the earlier text of the type.
+func TestWriterOutlastsAChangeOfItsType(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TYPE pair AS (a int); CREATE TABLE t (id int PRIMARY KEY, p pair); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	writer := r.publisher.Connect(t)
+	writer.MustExec(`BEGIN; INSERT INTO t VALUES (1, row(7))`)
+	r.source.MustExec(`ALTER TYPE pair ADD ATTRIBUTE b int`)
+	r.awaitText(`SELECT detail LIKE '%open transactions%' FROM system.connectors`, "true")
+	writer.MustExec(`COMMIT`)
+	r.awaitComplete()
+	r.checkEqual("t")
 }

@@ -58,6 +58,15 @@ func TestSubscriptionFindsUnseenChanges(t *testing.T) {
 			"brief field", plain + `; CREATE TYPE pair AS (a int); ALTER TABLE t ADD p pair`, "FOR ALL TABLES",
 			`ALTER TYPE pair ADD ATTRIBUTE b int; UPDATE t SET p = (4, 5); ALTER TYPE pair DROP ATTRIBUTE b`,
 		},
+		{"field of a new column", plain, "FOR ALL TABLES", `CREATE TYPE pair AS (a int); ALTER TABLE t ADD p pair; UPDATE t SET p = row(4); ALTER TYPE pair ADD ATTRIBUTE b int`},
+		{
+			"brief label in a matrix", sizes + `; ALTER TABLE t DROP s, DROP list, ADD m size[][]`, "FOR ALL TABLES",
+			`ALTER TYPE size ADD VALUE 'x'; UPDATE t SET m = '{{x}}'; ALTER TYPE size RENAME VALUE 'x' TO 'm'`,
+		},
+		{
+			"brief label in a key", `CREATE TYPE size AS ENUM ('s', 'm'); CREATE TABLE t (id size PRIMARY KEY); INSERT INTO t VALUES ('s'), ('m')`, "FOR ALL TABLES",
+			`ALTER TYPE size RENAME VALUE 's' TO 'x'; DELETE FROM t WHERE id = 'x'; ALTER TYPE size RENAME VALUE 'x' TO 's'`,
+		},
 		{"exchanged tables", plain, "FOR ALL TABLES", `CREATE TABLE fresh (extra text, id bigint PRIMARY KEY); INSERT INTO fresh VALUES ('x', 5000000000); ` +
 			`ALTER TABLE t RENAME TO old; ALTER TABLE fresh RENAME TO t; INSERT INTO old VALUES (7, 7)`},
 		{"added column", plain, "FOR ALL TABLES", `ALTER TABLE t ADD c int DEFAULT 3`},

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -119,7 +120,7 @@ func TestWALPositionOnEachInterface(t *testing.T) {
 		},
 	} {
 		n++
-		wantPart(t, name, read(commitInSource(r.source, fmt.Sprintf(`UPDATE t SET n = %d`, n))), fmt.Sprint(n))
+		wantPart(t, name, read(commitInSource(r.source, fmt.Sprintf(`UPDATE t SET n = %d`, n))), strconv.Itoa(n))
 	}
 
 	// A connection and a live query outlast the subscription.

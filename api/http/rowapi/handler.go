@@ -25,6 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/atleast"
 	"kalamlog.dev/kalam/query/errorclass"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/slots"
@@ -146,7 +147,7 @@ func (k *Socket) appendRow(ctx context.Context, dst []byte, m *wire.SocketReques
 	if _, err := k.handler.Reader.Position(ctx, m.AtLeast); err != nil {
 		return dst, err
 	}
-	row, err := k.handler.findRow(ctx, cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table, key, false)
+	row, err := k.handler.findRow(atleast.WithToken(ctx, m.AtLeast), cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table, key, false)
 	if err != nil {
 		return dst, err
 	}

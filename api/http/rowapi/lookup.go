@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/atleast"
 )
 
 // Get reads one row by its key. The ETag is its version.
@@ -61,7 +62,7 @@ func (s *Handler) findRequestedRow(c echo.Context, namespace, table string, segm
 	if _, err := s.Reader.Position(ctx, asked.Get("at_least")); err != nil {
 		return query.Row{}, err
 	}
-	return s.findRow(ctx, namespace, table, segments, inBase64)
+	return s.findRow(atleast.WithToken(ctx, asked.Get("at_least")), namespace, table, segments, inBase64)
 }
 
 // findRow reads the row whose key is given as path segments. If inBase64 is set, the segments for

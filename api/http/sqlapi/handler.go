@@ -145,6 +145,7 @@ func (s *Handler) sqlRequest(c echo.Context, w wire.SQLRequest) (q query.Request
 	if q.AtLeast, err = s.Reader.Position(c.Request().Context(), w.AtLeast); err != nil {
 		return q, err
 	}
+	q.Token = w.AtLeast
 	q.IdempotencyKey = c.Request().Header.Get("Idempotency-Key")
 	if q.IdempotencyKey != "" {
 		q.OnReplay = func() { c.Response().Header().Set("Idempotency-Replayed", "true") }

@@ -30,7 +30,7 @@ func (a *applier) change(ctx context.Context, oid uint32, c rowChange) error {
 	if err := a.route(ctx, s); err != nil {
 		return err
 	}
-	if s.converter != nil && s.converter.labels.lackOneOf(c.after) {
+	if s.converter != nil && s.converter.labels.lackOneIn(c) {
 		s.generation, s.doubted = 0, true
 		if err := a.route(ctx, s); err != nil {
 			return err
@@ -45,14 +45,15 @@ func (a *applier) change(ctx context.Context, oid uint32, c rowChange) error {
 	if v == nil || !a.tables[v.table.OID].isFollowed() {
 		return nil
 	}
-	if v.labels.lackOneOf(c.after) {
+	if v.labels.lackOneIn(c) {
 		return a.absorb(ctx, needsCopy(v.table, "a new label of an enum was renamed"))
 	}
 	return a.absorb(ctx, blame(v.table, a.apply(ctx, v, c)))
 }
 
 func (a *applier) collect(s *sender, c rowChange) error {
-	if c.before, c.after = c.before.pick(s.places), c.after.pick(s.places); s.labels.lackOneOf(c.after) {
+	c.before, c.after = c.before.pick(s.places), c.after.pick(s.places)
+	if s.labels.lackOneIn(c) {
 		return a.copies.discard(s.copy)
 	}
 	return a.copies.add(s.copy, spool.Place{Commit: uint64(a.begun.FinalLSN), Number: a.received}, c)

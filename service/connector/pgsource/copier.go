@@ -37,6 +37,9 @@ type note struct {
 	Rows    int      `json:"rows"`
 	Read    bool     `json:"read"`
 	Horizon *horizon `json:"horizon,omitempty"` // nil unless all rows are from one snapshot
+
+	// Floor has transactions that all chunks show. Their changes may have the text of an earlier form of a type.
+	Floor *snapshot `json:"floor,omitempty"`
 }
 
 func (n *note) writeTo(b *spool.Batch) {

@@ -75,7 +75,8 @@ func (t *table) lacksValuesOf(c *column, next *table, rewritten bool) bool {
 	case c.Generated:
 		return false
 	case old == nil:
-		return rewritten || c.Number <= t.LastNumber || t.mayHaveStoodFor(c, next)
+		hasParts := c.Fields != "" || len(c.Inner) > 0 // which may have changed since it was added
+		return rewritten || hasParts || c.Number <= t.LastNumber || t.mayHaveStoodFor(c, next)
 	case old.Generated, old.AsText != c.AsText, old.Fields != c.Fields, rewritten && old.Version != c.Version:
 		return true
 	case old.Local != c.Local && old.Type == c.Type && old.Modifier == c.Modifier, familyOf(old.Local) != familyOf(c.Local):

@@ -172,11 +172,11 @@ func (d *definer) dropAndRename(ctx context.Context, old, next *table) error {
 	return err
 }
 
-// retypesInput reports whether an input of a generated column gets another type in Kalam.
+// retypesInput reports whether an input of a generated column gets another type in Kalam, or a renamed label.
 func retypesInput(old, next *table, c *column) bool {
 	return c.attribute != nil && slices.ContainsFunc(c.attribute.Inputs, func(number int) bool {
 		was, now := old.columnNumbered(number), next.columnNumbered(number)
-		return was != nil && (now == nil || was.Local != now.Local)
+		return was != nil && (now == nil || was.Local != now.Local || !includes(now.Labels, was.Labels))
 	})
 }
 

@@ -109,6 +109,11 @@ func (r *reader) run(ctx context.Context) (err error) {
 	if err := r.awaitWriters(ctx); err != nil {
 		return err
 	}
+	if r.After == nil && !r.Read {
+		if err := r.connected(ctx, r.takeFloor); err != nil {
+			return err
+		}
+	}
 	for !r.Read || len(r.held) > 0 {
 		err := r.connected(ctx, r.step)
 		switch {
@@ -209,6 +214,16 @@ func (r *reader) awaitWriters(ctx context.Context) error {
 			}
 			return err
 		})
+	}
+	return err
+}
+
+// takeFloor sets Floor before the first chunk. A standby does not list its open transactions, but knows the oldest.
+func (r *reader) takeFloor(ctx context.Context, s *source) error {
+	rows, err := s.query(ctx, `SELECT CASE WHEN pg_is_in_recovery() THEN format('%%s:%%1$s:', pg_snapshot_xmin(s)) ELSE s::text END FROM pg_current_snapshot() s`)
+	if err == nil {
+		floor := parseSnapshot(rows[0][0])
+		r.Floor = &floor
 	}
 	return err
 }

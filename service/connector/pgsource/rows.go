@@ -82,6 +82,11 @@ func labelsOf(t *table, names []string) labels {
 	return all
 }
 
+// lackOneIn reports whether a change has another label.
+func (all labels) lackOneIn(c rowChange) bool {
+	return all.lackOneOf(c.after) || all.lackOneOf(c.before)
+}
+
 // lackOneOf reports whether a row, which may be nil, has another label.
 func (all labels) lackOneOf(row tuple) bool {
 	for i, known := range all {

@@ -42,7 +42,7 @@ func settle(ctx context.Context, s *spool.Spool, n *note) error {
 
 func settleChange(b *spool.Batch, n *note, places []int, at spool.Place, c rowChange) error {
 	b.DeleteChange(at)
-	if n.Horizon != nil && n.Horizon.shows(pglogrepl.LSN(at.Commit), c.xid) {
+	if n.Horizon != nil && n.Horizon.shows(pglogrepl.LSN(at.Commit), c.xid) || n.Floor != nil && n.Floor.shows(c.xid) {
 		return nil
 	}
 	var key, old []byte

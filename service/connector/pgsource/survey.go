@@ -135,15 +135,18 @@ func (s *surveyor) readFormulas(ctx context.Context, c *sourceCatalog) (missing 
 				continue
 			}
 			var names []string
+			labels := map[string]string{} // the expression may name these too
 			for _, input := range r.Columns {
 				if slices.Contains(a.Inputs, input.Number) {
+					c.collectInner(labels, &sourceType{Base: input.Type})
 					names = append(names, fmt.Sprintf("(%d, %s)", input.Number, sqlquote.String(input.Name)))
 				}
 			}
 			sql := fmt.Sprintf(`SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE oid = %d AND %d = (
 				SELECT count(*) FROM pg_attribute WHERE attrelid = adrelid AND (attnum, attname) IN (%s))`,
 				a.Formula, len(names), cmp.Or(strings.Join(names, ", "), "(0, '')"))
-			text := earlier[sql]
+			key := fmt.Sprint(sql, labels)
+			text := earlier[key]
 			if text == "" {
 				rows, err := s.try(ctx, sql)
 				if err != nil && !isPassing(err) {
@@ -152,7 +155,7 @@ func (s *surveyor) readFormulas(ctx context.Context, c *sourceCatalog) (missing 
 					text = rows[0][0]
 				}
 			}
-			r.Columns[i].Default, s.formulas[sql], missing = text, text, missing || text == ""
+			r.Columns[i].Default, s.formulas[key], missing = text, text, missing || text == ""
 		}
 	}
 	return missing, nil

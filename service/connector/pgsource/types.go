@@ -61,6 +61,9 @@ func (c *sourceCatalog) describeType(col *column, a *attribute, inKey, keepsEnum
 	col.typeName, col.Fields = element.Name, element.fieldNumbers()
 	col.Inner = map[string]string{}
 	c.collectInner(col.Inner, element)
+	if t.IsArray && asText { // its elements are not checked
+		c.collectInner(col.Inner, t)
+	}
 	if element.Kind != enumKind {
 		return
 	}
