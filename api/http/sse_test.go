@@ -37,6 +37,7 @@ import (
 
 // liveRig is a server on a data directory, with one table t(id BIGINT, name TEXT, doc JSON).
 type liveRig struct {
+	engine   *query.Engine
 	t        *testing.T
 	dir      string
 	log      *log.Log
@@ -75,8 +76,12 @@ func (r *liveRig) start() {
 	r.registry = subscribe.New(subscribe.Options{Log: r.log, Materializer: r.state, Progress: 10 * time.Millisecond})
 	signIn, err := auth.New(auth.Options{Log: r.log, Materializer: r.state, Writer: r.writer, Open: true})
 	must(err)
+	r.engine, err = query.New(query.Options{
+		IDs: drafting.NewIDs(1), Log: r.log, Materializer: r.state, Writer: r.writer, DataDir: r.dir, Logger: slog.New(slog.DiscardHandler),
+	})
+	must(err)
 	r.server, err = New(Options{
-		Auth: signIn, Engine: new(query.Engine), Registry: r.registry, Log: r.log, Materializer: r.state, Writer: r.writer,
+		Auth: signIn, Engine: r.engine, Registry: r.registry, Log: r.log, Materializer: r.state, Writer: r.writer,
 		IDs: drafting.NewIDs(1), Schemas: newSchemas(r.t, r.log, r.state, r.writer),
 	})
 	must(err)
@@ -84,7 +89,7 @@ func (r *liveRig) start() {
 }
 
 func (r *liveRig) stop() {
-	if err := errors.Join(r.registry.Close(), r.log.Close()); err != nil {
+	if err := errors.Join(r.registry.Close(), r.engine.Close(), r.log.Close()); err != nil {
 		r.t.Error(err)
 	}
 	r.http.Close()
