@@ -138,6 +138,9 @@ func TestRefusals(t *testing.T) {
 			if tt.message != "" && p.Message != tt.message {
 				t.Errorf("message %q, want %q", p.Message, tt.message)
 			}
+			if tt.code != problem.UnknownTable && (p.Schema != "app" || p.Table != "users") {
+				t.Errorf("the error names the table %s.%s, want app.users", p.Schema, p.Table)
+			}
 			var r *rejection.Refusal
 			if !errors.As(p, &r) || r.Mutation != 1 || r.Version != tt.version {
 				t.Errorf("refusal %+v, want mutation 1 and version %d", r, tt.version)

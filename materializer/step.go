@@ -250,7 +250,7 @@ func (s *step) refuse(place int, m *mutation.Raw, refused *problem.Error) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	return outcome.AppendRefused(nil, refused, r), nil
+	return outcome.AppendRefused(nil, rejection.InTable(refused, s.catalog.TableByID(m.Partition.Table)), r), nil
 }
 
 // maxReserved bounds the memory that a batch gets in advance, in mutations.

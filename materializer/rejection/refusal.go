@@ -50,7 +50,7 @@ func (r *Refusal) AsIfAbsent(t *catalog.Table, m *mutation.Mutation, p *problem.
 	if p.Code == problem.DuplicateKey {
 		p = &problem.Error{Code: p.Code, Message: p.Message, Object: p.Object, Reason: p.Reason}
 	} else {
-		p = DescribeMismatch(KeyAbsent, t, row.Stored{}, &mutation.Raw{Key: m.Key, Version: m.Version})
+		p = InTable(DescribeMismatch(KeyAbsent, t, row.Stored{}, &mutation.Raw{Key: m.Key, Version: m.Version}), t)
 	}
 	return WithRefusal(p, &Refusal{Mutation: r.Mutation, Key: r.Key, Version: problem.NoVersion})
 }
@@ -66,6 +66,14 @@ func WithRefusal(p *problem.Error, r *Refusal) *problem.Error {
 	default:
 	}
 	return p.Because(r)
+}
+
+// InTable makes p name the table t, unless p names a table or a constraint, or t is nil or part of the catalog.
+func InTable(p *problem.Error, t *catalog.Table) *problem.Error {
+	if t == nil || t.ID < catalog.FirstUserTable || p.Table != "" || p.Constraint != "" {
+		return p
+	}
+	return p.On(ColumnObject(t, p.Column))
 }
 
 // Mismatch is the reason why the preconditions of a mutation do not hold.

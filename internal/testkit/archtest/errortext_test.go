@@ -41,9 +41,6 @@ var readsErrorText = map[string]string{
 	"cmd/internal/shell.send":                 "a server of any release",
 	"cmd/internal/shell.hadNoEffect":          "a server of any release",
 
-	// Refusals of the log, some of which name their table only in the message.
-	"service/connector/pgsource.attribute": "a missing key, for example",
-
 	// These only shorten what is logged or printed.
 	"api/http/response.Describe": "any error",
 	"query/maintain.step":        "any error",

@@ -60,19 +60,10 @@ func (f *follower) attribute(err error) error {
 		return err
 	}
 	p, c := problem.As(err), f.Materializer.Catalog()
-	var named *table
-	longest := 0
 	for _, t := range f.tables {
-		switch own := c.TableByID(t.Local); {
-		case own == nil:
-		case own.Namespace == p.Schema && own.Name == p.Table:
+		if own := c.TableByID(t.Local); own != nil && own.Namespace == p.Schema && own.Name == p.Table {
 			return explainRefusal(t, err)
-		case len(own.QualifiedName()) > longest && strings.Contains(p.Message, own.QualifiedName()):
-			named, longest = t, len(own.QualifiedName())
 		}
-	}
-	if named != nil {
-		return explainRefusal(named, err)
 	}
 	return connector.Explain(err, "cannot apply the changes of the source", "remove the cause and run ALTER SUBSCRIPTION ... ENABLE, or "+copyHint)
 }
