@@ -65,7 +65,7 @@ linters:
       ignore-types: # in switches over these a default stands for the members without a case
         - ^(github\.com/(apache|parquet-go|pganalyze|tidwall)/|google\.golang\.org/protobuf/|reflect\.)
         - /(api/kafka/coordinator\.groupState|test/chaos/history\.(Kind|Outcome)|internal/sql/(funckind\.FunctionKind|expr\.Place)|internal/problem\.(Code|Reason)|link\.use|log/internal/types\.GroupID)$
-        - /(materializer/(mutation\.Op|rejection\.Mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|query/sqltree\.Kind|subscribe/event\.Type)$
+        - /(materializer/(mutation\.Op|rejection\.Mismatch)|query/parse\.(AlterationKind|TokenKind|hidden)|query/parse/sqltree\.Kind|subscribe/event\.Type)$
     forbidigo:
       analyze-types: true
       forbid:

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
 )
@@ -32,7 +32,7 @@ type groupState struct {
 	step    *step
 	dedup   *idempotency.Memory
 
-	histories readiness.Histories
+	histories readable.Histories
 
 	captures captures
 

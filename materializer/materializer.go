@@ -23,7 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/revision"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -103,7 +103,7 @@ type Materializer struct {
 	pacer backpressure.Pacer
 	kafka kafkastate.Reader
 
-	readiness *readiness.Tracker
+	readiness *readable.Tracker
 
 	files  atomic.Pointer[EventFiles]
 	events eventcache.Cache
@@ -140,7 +140,7 @@ func New(o Options) (*Materializer, error) {
 		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep, beforeCommit: o.BeforeCommit,
 	}
 	m.revisions = revision.NewGate(log.MaxGroups)
-	m.readiness = readiness.New(trackedState{m}, o.Clock)
+	m.readiness = readable.New(trackedState{m}, o.Clock)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}
 	m.growth.initial, m.growth.backend = cmp.Or(o.Initial, len(o.Others)+1), o.Added
 	metrics := newMetrics(o.Registerer, m, o.Clock)

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/queue"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/reencode"
 	"kalamlog.dev/kalam/materializer/storage"
 )
@@ -154,6 +154,6 @@ func (s *step) wakeView(t *catalog.Table, g *catalog.Generation, status *matview
 	s.woken, s.stopped = append(s.woken, t.ID), s.stopped || status.Stopped
 	if t.IsMaterialized() && g.Refresh == 0 {
 		e := s.Entry()
-		s.samples = append(s.samples, readiness.NewSample(t, g, status.Sample(matview.Before(e.Index, uint32(e.Batch)))))
+		s.samples = append(s.samples, readable.NewSample(t, g, status.Sample(matview.Before(e.Index, uint32(e.Batch)))))
 	}
 }

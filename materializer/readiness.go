@@ -8,29 +8,29 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
 )
 
 // Readiness returns the tracker of views, queues and spans.
-func (m *Materializer) Readiness() *readiness.Tracker { return m.readiness }
+func (m *Materializer) Readiness() *readable.Tracker { return m.readiness }
 
-// trackedState implements readiness.State.
+// trackedState implements readable.State.
 type trackedState struct{ *Materializer }
 
-// Group implements readiness.State.
+// Group implements readable.State.
 func (s trackedState) Group(table log.TableID) log.GroupID {
 	return s.groupOf(log.Partition{Table: table}).id
 }
 
-// Backend implements readiness.State.
+// Backend implements readable.State.
 func (s trackedState) Backend(table log.TableID) (storage.Backend, error) {
 	backend, _, err := s.groupOf(log.Partition{Table: table}).now()
 	return backend, err
 }
 
-// Spans implements readiness.State.
+// Spans implements readable.State.
 func (s trackedState) Spans(table log.TableID) *tablespan.Set {
 	return s.groupOf(log.Partition{Table: table}).spans.Load()
 }

@@ -24,7 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -49,7 +49,7 @@ type step struct {
 	ordered map[storage.PartitionName]*apply.Ordered
 	sorted  map[storage.PartitionName]*sortedPart
 	woken   []log.TableID      // derived tables to signal when the step is committed
-	samples []readiness.Sample // of their statuses
+	samples []readable.Sample  // of their statuses
 	stopped bool               // one of them has stopped
 	markers []string           // keys of the captures to take when the step is committed
 	bounds  []kafkastate.Bound // cached offsets to invalidate when the step is committed

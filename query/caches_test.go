@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/call/cache"
 )
 
 // cacheOf returns whether the last statement's plan was cached.

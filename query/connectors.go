@@ -7,9 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/write/connectortx"
 )
 
 // Connectors runs the statements about subscriptions, mirrors and webhooks, and returns their warnings.
@@ -32,8 +32,8 @@ func (e *Engine) defineConnector(ctx context.Context, st call.Statement, x parse
 }
 
 // BeginFeed starts a transaction of a connector.
-func (e *Engine) BeginFeed(ctx context.Context) (*feed.Transaction, error) {
+func (e *Engine) BeginFeed(ctx context.Context) (*connectortx.Transaction, error) {
 	c := e.newCall(ctx, identity.Root, &Request{Namespace: catalog.DefaultNamespace}, nil, e.Clock.Now())
 	c.Progress = new(call.Progress)
-	return feed.Begin(ctx, e.sqlSessions, e.postgres, c)
+	return connectortx.Begin(ctx, e.sqlSessions, e.postgres, c)
 }

@@ -32,29 +32,29 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/sequence"
-	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/admin"
-	"kalamlog.dev/kalam/query/atleast"
-	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/admin/topic"
+	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/maintain"
-	"kalamlog.dev/kalam/query/notify"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgdriver"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/prepare"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/read/atleast"
 	"kalamlog.dev/kalam/query/routine"
-	"kalamlog.dev/kalam/query/routinedef"
-	"kalamlog.dev/kalam/query/schedule"
+	"kalamlog.dev/kalam/query/routine/routinedef"
+	"kalamlog.dev/kalam/query/routine/schedule"
 	"kalamlog.dev/kalam/query/session"
-	"kalamlog.dev/kalam/query/spool"
-	"kalamlog.dev/kalam/query/topic"
-	"kalamlog.dev/kalam/query/txbudget"
+	"kalamlog.dev/kalam/query/session/activity"
+	"kalamlog.dev/kalam/query/session/notify"
+	"kalamlog.dev/kalam/query/session/prepare"
+	"kalamlog.dev/kalam/query/view/maintain"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/scratch"
+	"kalamlog.dev/kalam/query/write/txbudget"
 )
 
 // Options configures an Engine. Zero means default.
@@ -231,7 +231,7 @@ func New(o Options) (*Engine, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	disk := spool.Disk{Dir: filepath.Join(o.DataDir, "tmp", "transactions"), Room: o.Room}
+	disk := scratch.Disk{Dir: filepath.Join(o.DataDir, "tmp", "transactions"), Room: o.Room}
 	if err := errors.Join(os.RemoveAll(duck.TempDir(o.DataDir)), os.RemoveAll(disk.Dir)); err != nil {
 		return nil, fmt.Errorf("clear temporary files: %w", err)
 	}
@@ -385,4 +385,4 @@ func (e *Engine) Erase(ctx context.Context, selects func(log.TableID) bool) erro
 }
 
 // Disk returns the place for the temporary files of requests.
-func (e *Engine) Disk() spool.Disk { return e.writes.Disk }
+func (e *Engine) Disk() scratch.Disk { return e.writes.Disk }

@@ -10,11 +10,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/groupscope"
-	"kalamlog.dev/kalam/query/keptresult"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/read/groupscope"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/keptresult"
 )
 
 // Function names the function or procedure that a request calls.

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/maintain"
+	"kalamlog.dev/kalam/query/view/maintain"
 )
 
 // whileWriting calls change while another client inserts the numbers from 0 into the table t, and

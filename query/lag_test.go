@@ -11,11 +11,11 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/maintain"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/view/align"
+	"kalamlog.dev/kalam/query/view/maintain"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/freshness"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/freshness"
 )
 
 // Table returns a table of the newest catalog on which the caller of ctx has each of the rights in

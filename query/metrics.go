@@ -5,8 +5,8 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/describe"
 )
 

@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/internal/testkit/suite"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // meaningAtoms are conditions without AND and OR over the table of TestOneMeaning.

@@ -3,10 +3,10 @@ package query
 import (
 	"context"
 
-	"kalamlog.dev/kalam/query/atleast"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/classify"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/read/atleast"
 	"kalamlog.dev/kalam/query/session"
 )
 

@@ -10,13 +10,13 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/cache"
-	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/call/cache"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgdriver"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 )
 
 // Quota is how much memory and how many threads one query may take.

@@ -13,11 +13,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/profile"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/schedule"
+	"kalamlog.dev/kalam/query/routine/schedule"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/session/profile"
 )
 
 // runScheduled implements schedule.Options.Execute. Each run has a session of its own, and takes

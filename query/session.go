@@ -5,10 +5,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/session"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/session/setting"
 	"kalamlog.dev/kalam/query/write"
 )
 

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/admin/broker"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/write"
 )

@@ -8,13 +8,13 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/classify"
-	"kalamlog.dev/kalam/query/isolation"
-	"kalamlog.dev/kalam/query/keptresult"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/session/activity"
+	"kalamlog.dev/kalam/query/session/isolation"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/keptresult"
 )
 
 // checkTransactions ensures that each transaction of a request without a session is complete.

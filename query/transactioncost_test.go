@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // Four times the statements allocate four times the memory, not sixteen times. The test is not

@@ -22,7 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/materializer/storage/overlay"
+	"kalamlog.dev/kalam/materializer/storage/layered"
 )
 
 // Recovered is the result of Recover.
@@ -185,7 +185,7 @@ func overlaid(open materializer.Opener) materializer.Opener {
 		if err != nil {
 			return nil, err
 		}
-		b, err := overlay.New(base)
+		b, err := layered.New(base)
 		if err != nil {
 			return nil, errors.Join(err, base.Close())
 		}

@@ -2,7 +2,7 @@ package subscribe
 
 import (
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/freshness"
+	"kalamlog.dev/kalam/query/read/freshness"
 )
 
 // followMarks updates the warnings about the tables of s that do not follow their source. It ends s if it

@@ -20,8 +20,8 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe/event"
 )
 

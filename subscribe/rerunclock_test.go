@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/subscribe/event"
 )
 

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/align"
+	"kalamlog.dev/kalam/query/view/align"
 	"kalamlog.dev/kalam/subscribe/queryset"
 )
 

@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/response"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
 )
 
 // problemCodes reads the codes from the source, so that a new one cannot be forgotten here.

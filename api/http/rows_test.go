@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/suite"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
 )
 
 const itemsPath = "/v1/tables/app/items/rows"

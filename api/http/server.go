@@ -37,8 +37,8 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/profile"
-	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/session/profile"
+	"kalamlog.dev/kalam/query/write/scratch"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/sessions"
@@ -59,7 +59,7 @@ type Options struct {
 	Auth         *auth.Service              // required: authenticates callers
 	Audit        *audit.Log                 // records administrative actions; may be nil
 	Memory       *admission.MemoryBudget    // default: no limit
-	Disk         spool.Disk                 // for the data of slow clients; default: it stays in memory
+	Disk         scratch.Disk               // for the data of slow clients; default: it stays in memory
 	Clock        clock.Clock                // default: the system clock
 	Logger       *slog.Logger               // default: no logging
 	Registerer   prometheus.Registerer      // registers kalam_http_*; may be nil

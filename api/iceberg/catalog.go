@@ -30,7 +30,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
-	"kalamlog.dev/kalam/query/groupscope"
+	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/service/auth"
 )
 

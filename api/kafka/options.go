@@ -29,7 +29,7 @@ import (
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/tier"
-	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/admin/broker"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/errorclass"
-	"kalamlog.dev/kalam/query/pgerror"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/errorclass"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/postgres/pgerror"
 )
 
 var (

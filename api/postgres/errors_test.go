@@ -11,8 +11,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
-	"kalamlog.dev/kalam/query/errorclass"
-	"kalamlog.dev/kalam/query/pgerror"
+	"kalamlog.dev/kalam/query/call/errorclass"
+	"kalamlog.dev/kalam/query/postgres/pgerror"
 )
 
 func TestErrorFields(t *testing.T) {

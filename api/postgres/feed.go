@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
 )
 
 // feed runs a subscription as a coroutine, which is suspended between fetches.

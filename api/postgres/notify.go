@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/notify"
+	"kalamlog.dev/kalam/query/session/notify"
 )
 
 // receivesNotifications reports whether the connection listens, and is outside a transaction.

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/cursor"
+	"kalamlog.dev/kalam/query/routine/cursor"
 )
 
 // findPortal is objects.portal, but also finds the cursors that routines have opened.

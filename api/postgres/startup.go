@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/callers"
-	"kalamlog.dev/kalam/query/errorclass"
-	"kalamlog.dev/kalam/query/profile"
+	"kalamlog.dev/kalam/query/call/errorclass"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/session/profile"
 )
 
 // The codes of start-up packets other than protocol versions.

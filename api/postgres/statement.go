@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // statement is one SQL statement. Its description is set once it is prepared.

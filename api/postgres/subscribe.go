@@ -15,9 +15,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgdriver"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/event"
 )

@@ -20,7 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/objstore"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -66,7 +66,7 @@ type Log interface {
 	PrepareRemoval(ctx context.Context) error
 }
 
-// Spans tells at which positions a table has a complete result. See readiness.Tracker.
+// Spans tells at which positions a table has a complete result. See readable.Tracker.
 type Spans interface {
 	WasWhole(id log.TableID, at log.Position) bool
 	LastWhole(id log.TableID, at log.Position) (log.Position, error)
@@ -74,7 +74,7 @@ type Spans interface {
 
 // State gives views of the tables.
 type State interface {
-	Readiness() *readiness.Tracker
+	Readiness() *readable.Tracker
 	Catalog() *catalog.Catalog
 	Locks() *lock.Manager
 	// Needed returns the first batch to which a retained row refers.

@@ -23,7 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 )
 
 // Cluster is what purges need of the server and its cluster.
@@ -33,7 +33,7 @@ type Cluster interface {
 	// Lost returns an error if a restore or a recovery has lost a position.
 	Lost(at log.Position) error
 	Catalog() *catalog.Catalog
-	Readiness() *readiness.Tracker
+	Readiness() *readable.Tracker
 	// EraseEverywhere calls Purger.Erase on every node. Its error names those that have not finished.
 	EraseEverywhere(ctx context.Context, e Erasure) error
 	// EraseHere erases this node's files. It calls dataFiles when queries no longer read old ones.

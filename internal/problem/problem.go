@@ -15,7 +15,7 @@ import (
 // Code is the name of a kind of error. It is part of the public interface and does not change.
 type Code string
 
-// The codes. query/errorclass maps each to an HTTP status and an SQLSTATE.
+// The codes. query/call/errorclass maps each to an HTTP status and an SQLSTATE.
 const (
 	BadRequest       Code = "bad_request"        // a header, parameter or body is malformed
 	BadJSON          Code = "bad_json"           // the body is not the JSON that it should be

@@ -110,7 +110,7 @@ const (
 	SystemCallResults log.TableID = 53
 	// SystemAddedGroups holds the Raft groups that the cluster was not created with; see AddedGroup.
 	SystemAddedGroups log.TableID = 55
-	// SystemProgress holds the positions and the status of connectors; see package query/connectordef.
+	// SystemProgress holds the positions and the status of connectors; see package query/define/connectordef.
 	SystemProgress log.TableID = 56
 )
 

@@ -1,5 +1,5 @@
 // Package triggerdef describes stored triggers, and determines which writes they concern. Package
-// query/trigger fires them; apply never does.
+// query/write/trigger fires them; apply never does.
 package triggerdef
 
 import (

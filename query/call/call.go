@@ -18,12 +18,12 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/cache"
-	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/routine/callback"
+	"kalamlog.dev/kalam/query/session/isolation"
 )
 
 // Call holds what all statements of a request share. It is immutable.

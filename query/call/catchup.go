@@ -1,8 +1,8 @@
 package call
 
 import (
-	"kalamlog.dev/kalam/query/groupscope"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // Announce adds the Raft groups that a statement may read to those for which CatchUp waits.

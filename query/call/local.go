@@ -8,10 +8,10 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/query/cursor"
-	"kalamlog.dev/kalam/query/notify"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/routine/cursor"
+	"kalamlog.dev/kalam/query/session/notify"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 // Local is what a statement leaves for the later ones of its session, or of its request if there is no

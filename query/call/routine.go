@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
 )
 
 // Routines runs functions and nested statements in the interactive transaction of a call. Without

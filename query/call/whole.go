@@ -4,15 +4,15 @@ import (
 	"cmp"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/write/scratch"
 )
 
 // Relation is a set of rows that a statement can name like a table, such as a transition table.
 type Relation struct {
 	Name    string
 	Columns []pgvalue.Column
-	Rows    *spool.Rows
+	Rows    *scratch.Rows
 }
 
 // Whole is what the parts of a statement share, if it has callbacks or writes in WITH.

@@ -16,11 +16,11 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/profile"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session/profile"
 	"kalamlog.dev/kalam/query/write"
 )
 

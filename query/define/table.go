@@ -21,10 +21,10 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/option"
-	"kalamlog.dev/kalam/query/dump"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write"
 )
 

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/query/duck"
 )
 

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/dump"
 )
 
 // checksText lists the constraints that name a column, NULL if there are none.

@@ -2,8 +2,8 @@ package describe
 
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/query/broker"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/admin/broker"
+	"kalamlog.dev/kalam/query/call/result"
 )
 
 // ConsumerGroups returns the result of SHOW CONSUMER GROUPS. A group without offsets has one row.

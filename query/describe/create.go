@@ -9,10 +9,10 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/dump"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // ShowCreate answers SHOW CREATE with one statement in each row.

@@ -9,9 +9,9 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/sequence"
-	"kalamlog.dev/kalam/query/activity"
-	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/session/activity"
 )
 
 // Engine answers SHOW and DESCRIBE. It is safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/viewtree"
+	"kalamlog.dev/kalam/query/view/viewtree"
 )
 
 // ExplainDerived answers EXPLAIN MATERIALIZED VIEW and EXPLAIN QUEUE with a tree for each generation.

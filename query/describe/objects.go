@@ -8,10 +8,10 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/dump"
-	"kalamlog.dev/kalam/query/routinedef"
-	"kalamlog.dev/kalam/query/schedule"
+	"kalamlog.dev/kalam/query/routine/routinedef"
+	"kalamlog.dev/kalam/query/routine/schedule"
 )
 
 func (s *System) objectTables() []*duck.Computed {

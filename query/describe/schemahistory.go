@@ -9,10 +9,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // showSchemaHistory answers SHOW SCHEMA HISTORY FOR t: the versions of its columns, what each

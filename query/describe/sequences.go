@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/dump"
 )
 
 // sequenceTables returns the computed tables of sequences and comments.

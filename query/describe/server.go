@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/cache"
+	"kalamlog.dev/kalam/query/call/cache"
 )
 
 // Setting is a key of the server's configuration as system.settings shows it: without secrets.

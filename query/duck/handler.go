@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
-	calls "kalamlog.dev/kalam/query/callback"
+	calls "kalamlog.dev/kalam/query/routine/callback"
 )
 
 const (

@@ -15,13 +15,13 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 )
 
 // State returns views of the tables.
 type State interface {
 	View() (*materializer.View, error)
-	Readiness() *readiness.Tracker
+	Readiness() *readable.Tracker
 }
 
 // Mirrors holds a mirror of each table that was read since the start. It is safe for concurrent

@@ -3,7 +3,7 @@ package plan
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
 )
 
 // Node is an operator with its inputs.

@@ -8,8 +8,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // maxEager is the number of rows that a subquery reads before it tries to avoid the rest.

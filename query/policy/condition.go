@@ -7,9 +7,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/plan/bind"
 )
 
 // condition is a condition over one row. Each subquery is the call memberCall(i, values ...) in

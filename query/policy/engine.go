@@ -14,9 +14,9 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/isolation"
-	"kalamlog.dev/kalam/query/retry"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/session/isolation"
+	"kalamlog.dev/kalam/query/write/retry"
 )
 
 // Engine binds policies. It remembers what it has bound until the catalog changes, or a table that

@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // lookup is an expr.ProbeSet that reads the rows of a subquery by key or index when it is asked.

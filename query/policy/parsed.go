@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan/bind"
 )
 
 // parsed is a policy whose expressions were read. A missing one has no Node.

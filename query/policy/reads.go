@@ -3,8 +3,8 @@ package policy
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/query/predicate"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 // Restrict makes a read of b's table depend on the columns of the policies, and ignore hidden rows.

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan/bind"
 )
 
 // Rename is the change of a column's name.

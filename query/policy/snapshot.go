@@ -9,8 +9,8 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/session/isolation"
 )
 
 // Under returns the engine whose subqueries read the snapshot of a transaction, or e if x is nil. e must have

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/bind"
+	"kalamlog.dev/kalam/query/plan/bind"
 )
 
 // Standalone returns p with conditions for a new CREATE POLICY in any schema: they qualify all

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // In returns the engine for a statement of a transaction that has made changes, which may be nil.

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/freshness"
+	"kalamlog.dev/kalam/query/read/freshness"
 )
 
 // An abandoned or faulted table no longer receives revocations, so a policy that reads it is void: both

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/groupscope"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // Write writes a batch as the policies allow it; see Guard.

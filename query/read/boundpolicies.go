@@ -16,10 +16,10 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // boundPolicies holds the row policies of a query's tables, bound to the caller. It omits a table

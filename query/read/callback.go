@@ -6,10 +6,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/routine/callback"
 )
 
 // connectCallbacks makes the callbacks of the query name the read to which they belong.

@@ -7,7 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
+	"kalamlog.dev/kalam/query/read/references"
 )
 
 // PostgreSQL reads the unquoted words current_user, current_role, session_user and user as the caller.

@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // numbered matches the names that DuckDB gives to the repeated columns of a subquery.

@@ -15,14 +15,14 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/predicate"
-	"kalamlog.dev/kalam/query/readset"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/exec"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 // LiveQuery is a query that is executed repeatedly.

@@ -15,11 +15,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/exec"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
 )
 
 // Explanation is the result of EXPLAIN. Each row has a name and a value.

@@ -5,12 +5,12 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/funckind"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/catalogmemo"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/postgres/catalogmemo"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // hostedRelations returns the relations of a query whose result follows from PostgreSQL's catalog alone.

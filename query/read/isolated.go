@@ -10,15 +10,15 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/exec"
-	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/plan"
-	"kalamlog.dev/kalam/query/predicate"
-	"kalamlog.dev/kalam/query/readset"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
+	"kalamlog.dev/kalam/query/read/readset"
+	"kalamlog.dev/kalam/query/session/isolation"
+	"kalamlog.dev/kalam/query/view/align"
 )
 
 // This file reads the snapshot of a transaction. Keys and indexes are read from its view of the state. DuckDB

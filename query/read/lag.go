@@ -9,10 +9,10 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/session/isolation"
+	"kalamlog.dev/kalam/query/view/align"
 )
 
 // explainLag replaces align.ErrLags with an error for the user.

@@ -13,10 +13,10 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/view/align"
 )
 
 // currentViews returns the materialized views and queues that p reads without AS OF.

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
+	"kalamlog.dev/kalam/query/read/references"
 )
 
 // tableName returns the parts of the name of a table, as parse.QualifiedName does. Definitions and

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/result"
 )
 
 // warnOfOmissions returns out with a warning for each materialized view of p that omits rows.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // DuckDB does not report which rows it reads. If all tables of a query are in one pair of FROM and WHERE

@@ -5,11 +5,11 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/bind"
-	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/bind"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
 )
 
 // PathsTo returns the paths to the rows that a plain UPDATE or DELETE examines. where has no

@@ -7,11 +7,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/session/isolation"
+	"kalamlog.dev/kalam/query/view/align"
 )
 
 // Plan is a query that is ready to run. It has the tables that the query reads, and its text for

@@ -11,10 +11,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/cache"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/catalogmemo"
+	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/postgres/catalogmemo"
 )
 
 // maxCachedText is the largest size of a statement that is cached, in bytes. Longer ones are mostly

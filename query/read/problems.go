@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/suggest"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/duckerror"
+	"kalamlog.dev/kalam/query/duck/duckerror"
 	"kalamlog.dev/kalam/query/parse"
 )
 

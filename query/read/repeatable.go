@@ -10,10 +10,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/session/isolation"
 )
 
 // hasPast reports whether time travel reads t as of the position of a snapshot. System tables have

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
+	"kalamlog.dev/kalam/query/read/references"
 )
 
 // Restate returns the query of v as text that has the same meaning in a new view of any schema. It

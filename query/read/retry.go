@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/result"
 )
 
 // A query that runs out of memory while others run begins again in a DuckDB of its own. Its tables

@@ -9,8 +9,8 @@ import (
 
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // maxUndone is the number of changes of a table that a query on keys and indexes may undo in memory.

@@ -10,14 +10,14 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/align"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/references"
+	"kalamlog.dev/kalam/query/routine/callback"
+	"kalamlog.dev/kalam/query/view/align"
 )
 
 // This file has the steps of a SELECT. Prepare finds the plan for its text in the cache, or makes

@@ -9,15 +9,15 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/plan/bind"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
 )
 
 // shortRead is one execution of a query by package exec.

@@ -11,13 +11,13 @@ import (
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/exec"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/plan"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/plan/bind"
+	"kalamlog.dev/kalam/query/read/exec"
 )
 
 // Limits of what a cached plan keeps for package exec.

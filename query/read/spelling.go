@@ -9,10 +9,10 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/read/references"
 )
 
 // blobs replaces blob literals such as X'00ff', which DuckDB reads as the text x00ff.

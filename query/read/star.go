@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
+	"kalamlog.dev/kalam/query/read/references"
 )
 
 // hide excludes the columns that only full views have from every * that would show them.

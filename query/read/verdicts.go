@@ -12,11 +12,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/exec"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
 )
 
 // Sharing says with which other callers an execution of a live query can be shared.

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/references"
+	"kalamlog.dev/kalam/query/read/references"
 )
 
 // A view is stored as text, so its names and stars are resolved again for each query. A column that

@@ -7,10 +7,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/digits"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/plpgsql"
-	"kalamlog.dev/kalam/query/plpgsql/syntax"
+	"kalamlog.dev/kalam/query/postgres/digits"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql/syntax"
 )
 
 // use is a variable that a translation has as a parameter of a type.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kalamlog.dev/kalam/query/pgdriver"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 )
 
 // All caches are emptied when they reach one of these limits. Trees take many times the size of a text.

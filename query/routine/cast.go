@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/plpgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
 )
 
 // castKey identifies the statement that converts between two types.

@@ -11,12 +11,12 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgfunc"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/plpgsql"
-	"kalamlog.dev/kalam/query/plpgsql/syntax"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgfunc"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql/syntax"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // Check implements call.Routines. As in PostgreSQL, it checks the syntax and the declarations of

@@ -9,11 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/cursor"
-	"kalamlog.dev/kalam/query/isolation"
-	"kalamlog.dev/kalam/query/plpgsql"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/routine/cursor"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/session/isolation"
 	"kalamlog.dev/kalam/query/write"
 )
 

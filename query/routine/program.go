@@ -9,11 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/plpgsql"
-	"kalamlog.dev/kalam/query/plpgsql/syntax"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql/syntax"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // program is a body that was parsed for the types of a call. It is immutable.

@@ -14,11 +14,11 @@ import (
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/pgdriver"
-	"kalamlog.dev/kalam/query/plpgsql"
-	"kalamlog.dev/kalam/query/plpgsql/syntax"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql/syntax"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // Runner implements call.Routines. It is safe for concurrent use.

@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
 // operands has the index of a parameter for each time that a statement copies it into a new array or

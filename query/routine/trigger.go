@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/plpgsql"
-	"kalamlog.dev/kalam/query/plpgsql/syntax"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/plpgsql/syntax"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // triggerVariable is a variable that a trigger function has without declaring it.

@@ -20,12 +20,12 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/notify"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/session/activity"
+	"kalamlog.dev/kalam/query/session/notify"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 // backend is the part of a session that other sessions can see.

@@ -10,13 +10,13 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
-	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/classify"
-	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/session/activity"
+	"kalamlog.dev/kalam/query/session/isolation"
+	"kalamlog.dev/kalam/query/session/setting"
 	"kalamlog.dev/kalam/query/write"
 )
 

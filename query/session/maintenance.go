@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
 
 // MaintenanceDatabase is the database to which tools connect to list databases and to create roles. It is

@@ -9,12 +9,12 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/query/activity"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define"
-	"kalamlog.dev/kalam/query/isolation"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/session/activity"
+	"kalamlog.dev/kalam/query/session/isolation"
 	"kalamlog.dev/kalam/query/write"
 )
 

@@ -8,11 +8,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/classify"
-	"kalamlog.dev/kalam/query/cursor"
-	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/routine/cursor"
+	"kalamlog.dev/kalam/query/session/isolation"
 	"kalamlog.dev/kalam/query/write"
 )
 

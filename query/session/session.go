@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 // Status tells whether a Session is in a transaction.

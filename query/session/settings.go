@@ -7,10 +7,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/classify"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 // WithSettings returns the context and the call of one statement.

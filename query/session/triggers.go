@@ -5,9 +5,9 @@ import (
 
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/invoke"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/routine/invoke"
+	"kalamlog.dev/kalam/query/session/setting"
 	"kalamlog.dev/kalam/query/write"
 )
 

@@ -15,13 +15,13 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/exec"
+	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/predicate"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 

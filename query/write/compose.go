@@ -8,10 +8,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/freshness"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/read/freshness"
 	"kalamlog.dev/kalam/query/write/quotient"
 )
 

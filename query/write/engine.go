@@ -15,19 +15,19 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/sequence"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/isolation"
-	"kalamlog.dev/kalam/query/keptresult"
-	"kalamlog.dev/kalam/query/notify"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/retry"
-	"kalamlog.dev/kalam/query/spool"
-	"kalamlog.dev/kalam/query/txbudget"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/session/isolation"
+	"kalamlog.dev/kalam/query/session/notify"
+	"kalamlog.dev/kalam/query/write/keptresult"
 	"kalamlog.dev/kalam/query/write/privilege"
+	"kalamlog.dev/kalam/query/write/retry"
+	"kalamlog.dev/kalam/query/write/scratch"
+	"kalamlog.dev/kalam/query/write/txbudget"
 )
 
 // Options configures an Engine. All fields are required.
@@ -41,7 +41,7 @@ type Options struct {
 	Sequences    *sequence.Service
 	Budget       *txbudget.Budget
 	Memory       *admission.MemoryBudget // may be nil
-	Disk         spool.Disk              // for large transactions
+	Disk         scratch.Disk            // for large transactions
 	SpillRows    int                     // see query.Options; may be 0
 	Statements   *prometheus.CounterVec  // counts the batches that were written
 }

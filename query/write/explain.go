@@ -5,11 +5,11 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // Explain adds to x how a write finds its rows. isWrite is false for other statements.

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
 )
 
 // maxCarriedNodes is the largest size, in nodes, of an expression that is stored with each mutation of a

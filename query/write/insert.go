@@ -19,10 +19,10 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/write/privilege"
 	"kalamlog.dev/kalam/query/write/returning"
 )

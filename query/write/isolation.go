@@ -12,11 +12,11 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/isolation"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/readset"
+	"kalamlog.dev/kalam/query/session/isolation"
 )
 
 // This file has what writes do differently above READ COMMITTED.

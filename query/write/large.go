@@ -12,11 +12,11 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/write/returning"
+	"kalamlog.dev/kalam/query/write/scratch"
 )
 
 // A statement that outgrows one log entry sets its mutations aside in a Spool. When it has found all
@@ -161,7 +161,7 @@ func (s *statement) writeLarge(ctx context.Context, t *catalog.Table, b *proposa
 }
 
 // evaluateAside adds the spooled mutations to the transaction, and their result to held. b describes them.
-func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool, held *spool.Results) error {
+func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool, held *scratch.Results) error {
 	x, s := w.Interactive(), *w.statement
 	s.out = held
 	b.probes = w.aside.probes
@@ -205,7 +205,7 @@ func (w *writing) evaluateChunk(ctx context.Context, b *proposal, c *chunk, sear
 }
 
 // commitImplicit commits the transaction that escalate has begun, and sends the held result.
-func (w *writing) commitImplicit(ctx context.Context, b *proposal, held *spool.Results) error {
+func (w *writing) commitImplicit(ctx context.Context, b *proposal, held *scratch.Results) error {
 	x := w.Interactive()
 	if err := cmp.Or(x.SetConstraints(ctx, w.Call, nil, false), w.Policies.RefreshCatalog(ctx, &w.Caller), w.authorize(ctx)); err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/isolation"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/session/isolation"
 )
 
 // This file has how a statement on disk locks its rows; see materializer/lock/DESIGN.md.

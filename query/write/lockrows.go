@@ -15,12 +15,12 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/sqltree"
 )
 
 // rowLocker runs a query with a locking clause. The query also returns the keys of its rows, which

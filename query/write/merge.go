@@ -18,11 +18,11 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/callback"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/routine/callback"
 	"kalamlog.dev/kalam/query/write/quotient"
 )
 

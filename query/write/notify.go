@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/notify"
+	"kalamlog.dev/kalam/query/session/notify"
 )
 
 // AtCommit lets add record a NOTIFY, LISTEN or UNLISTEN, and charges its memory to the transaction.

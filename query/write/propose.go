@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 

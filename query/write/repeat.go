@@ -14,9 +14,9 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/result"
 )
 
 // maxLockedAttempts bounds a search that keeps finding further rows that others are changing.

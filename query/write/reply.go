@@ -6,7 +6,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // reply selects the rows of the only write of a transaction from those of its triggers.

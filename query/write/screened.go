@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // Screened is a transaction on disk whose caller omits the rows that are refused; see

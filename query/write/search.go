@@ -15,9 +15,9 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/query/write/quotient"
 	"kalamlog.dev/kalam/query/write/returning"
 )

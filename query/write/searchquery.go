@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
 // finder returns the query. Its columns are the row's version, its key, the computed values, the

@@ -11,12 +11,12 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/write/scratch"
 )
 
 // Spool holds any number of mutations until they are evaluated.
 type Spool struct {
-	records *spool.Spool
+	records *scratch.Spool
 	rows    int64
 	table   log.TableID // of a mutation
 	probes  bool        // as in proposal
@@ -120,7 +120,7 @@ func (s *Spool) keyOf(section byte, origin *mutation.Mutation) []byte {
 // put adds r. If origin is not nil, r is sorted by the address of that mutation.
 func (s *Spool) put(r *spooled, origin *mutation.Mutation) error {
 	s.table = r.Partition.Table
-	others := spool.AppendValues(nil, r.others)
+	others := scratch.AppendValues(nil, r.others)
 	head := uint64(r.line) << 1
 	if r.Moved {
 		head |= 1
@@ -179,7 +179,7 @@ func (d *spoolDecoder) decode(section byte, value []byte) error {
 	r.size = len(value)
 	head := number()
 	r.section, r.line, r.successor = section, int64(head>>1), field()
-	r.others, d.err = spool.DecodeValues(nil, field())
+	r.others, d.err = scratch.DecodeValues(nil, field())
 	if err := d.reader.Reset(value); err != nil {
 		return err
 	}

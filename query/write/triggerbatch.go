@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/trigger"
+	"kalamlog.dev/kalam/query/write/trigger"
 )
 
 // Batch has rows that an interface other than SQL has drafted, and that triggers concern.

@@ -20,13 +20,13 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/triggerdef"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/trigger"
 	"kalamlog.dev/kalam/query/write/privilege"
 	"kalamlog.dev/kalam/query/write/returning"
+	"kalamlog.dev/kalam/query/write/trigger"
 )
 
 var errTriggers = fmt.Errorf("%w: it fires triggers", errSteps)

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/trigger"
+	"kalamlog.dev/kalam/query/write/trigger"
 )
 
 // batchStage is a step in the write of a Batch.

@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/connectordef"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/connectordef"
 )
 
 // MaxRowBytes limits a row or a record, which must fit into one write to the log.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 )
 
 // Dir returns a directory for the files of this connector on this node, which may not exist yet. It is removed

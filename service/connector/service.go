@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 )
 
 const superviseInterval = 200 * time.Millisecond

@@ -17,12 +17,12 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/query/define/option"
-	"kalamlog.dev/kalam/query/feed"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/schedule"
+	"kalamlog.dev/kalam/query/routine/schedule"
+	"kalamlog.dev/kalam/query/write/connectortx"
 )
 
 // maxOptionBytes admits a chain of certificates.
@@ -37,7 +37,7 @@ type Change struct {
 	Call      call.Statement
 
 	warnings []string
-	tx       *feed.Transaction
+	tx       *connectortx.Transaction
 }
 
 // Execute implements query.Connectors.
@@ -100,7 +100,7 @@ func (c *Change) Changes(options ...string) bool {
 }
 
 // Transaction returns the transaction that will store the definition.
-func (c *Change) Transaction(ctx context.Context) (_ *feed.Transaction, err error) {
+func (c *Change) Transaction(ctx context.Context) (_ *connectortx.Transaction, err error) {
 	if c.tx == nil {
 		c.tx, err = c.Engine.BeginFeed(ctx)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
 )
 
 // A session remembers at least keptKeys idempotency keys, and the last answer up to keptBytes.

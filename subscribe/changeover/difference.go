@@ -7,8 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/subscribe/compiled"
 	"kalamlog.dev/kalam/subscribe/scan"
 )

@@ -8,10 +8,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/bind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
+	"kalamlog.dev/kalam/query/plan/bind"
+	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 

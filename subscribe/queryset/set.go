@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/align"
+	"kalamlog.dev/kalam/query/view/align"
 	"kalamlog.dev/kalam/subscribe/event"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/align"
+	"kalamlog.dev/kalam/query/view/align"
 )
 
 // offerTime is how long writers wait for a set that could take a target. Its subscriber may not be reading.

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
-	queryresult "kalamlog.dev/kalam/query/result"
+	queryresult "kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/subscribe/result"
 	"kalamlog.dev/kalam/subscribe/tag"
 )

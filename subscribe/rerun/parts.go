@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/query/exec"
+	"kalamlog.dev/kalam/query/read/exec"
 	"kalamlog.dev/kalam/subscribe/result"
 )
 

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 var errPoliciesChanged = problem.New(problem.Serialization, "the tables that the policies read change too often").WithHint("subscribe again")

@@ -7,10 +7,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/access"
-	"kalamlog.dev/kalam/query/exec"
+	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/exec"
 	"kalamlog.dev/kalam/subscribe/compiled"
 )
 

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // Table reads the rows of access paths in steps, and keeps no iterator open between them. It

@@ -8,7 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/readset"
 	"kalamlog.dev/kalam/subscribe/changelog"
 )
 

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 // index finds the targets that a change of one table affects.

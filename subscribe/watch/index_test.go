@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 func TestSpaceFindsSpans(t *testing.T) {

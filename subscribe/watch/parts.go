@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 // Changed returns the parts that the changes up to a later position affect, which the log must have reached.

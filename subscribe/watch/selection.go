@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/readset"
+	"kalamlog.dev/kalam/query/read/readset"
 )
 
 // Selection reads those changes of a table that affect a read. The others cost it nothing. It is not safe

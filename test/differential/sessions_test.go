@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
 )
 
 // session runs a statement, and describes its sorted rows and their count, or its SQLSTATE. The text

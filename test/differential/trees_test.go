@@ -12,10 +12,10 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgfunc"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgfunc"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // clauseCases have the constructs that the other inputs lack.

@@ -72,7 +72,7 @@ func TestDump(t *testing.T) {
 }
 
 // checkOptionsAreDumped requires each option that the server lists in its errors. A new option must
-// be added to testdata/definitions.sql and to query/dump.
+// be added to testdata/definitions.sql and to query/describe/dump.
 func checkOptionsAreDumped(s *served, script string) {
 	for _, sql := range []string{
 		`CREATE TABLE x (id INT PRIMARY KEY) WITH (x = 1)`, `CREATE ROLE x WITH (x = 1)`,

@@ -23,7 +23,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/atleast"
+	"kalamlog.dev/kalam/query/read/atleast"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/event"

@@ -14,9 +14,9 @@ import (
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgdriver"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/subscribe"
 	"kalamlog.dev/kalam/subscribe/stored"
 )

@@ -13,7 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
 )
 
 // maxDigits is the maximum precision of a DECIMAL.

@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/atleast"
-	"kalamlog.dev/kalam/query/spool"
+	"kalamlog.dev/kalam/query/read/atleast"
+	"kalamlog.dev/kalam/query/write/scratch"
 	"kalamlog.dev/kalam/service/auth"
 	"kalamlog.dev/kalam/service/quota"
 )
@@ -28,7 +28,7 @@ type Reader struct {
 	Auth          *auth.Service
 	Quotas        *quota.Quotas
 	Memory        *admission.MemoryBudget
-	Disk          spool.Disk
+	Disk          scratch.Disk
 	Clock         clock.Clock
 	ClientTimeout time.Duration // how long a client may send nothing
 }

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
 )
 
 // Problem is errorclass.Problem with the errors of HTTP.

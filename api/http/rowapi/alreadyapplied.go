@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/groupscope"
+	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/service/ingest"
 )
 

@@ -25,8 +25,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/atleast"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
+	"kalamlog.dev/kalam/query/read/atleast"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/slots"
 )

@@ -21,7 +21,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/atleast"
+	"kalamlog.dev/kalam/query/read/atleast"
 )
 
 // Get reads one row by its key. The ETag is its version.

@@ -21,7 +21,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 

@@ -18,7 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/errorclass"
+	"kalamlog.dev/kalam/query/call/errorclass"
 	"kalamlog.dev/kalam/service/ingest"
 	"kalamlog.dev/kalam/service/ingest/rowjson"
 	"kalamlog.dev/kalam/service/slots"

@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/api/http/sqlapi"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/spool"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/scratch"
 )
 
 // Limits of POST /v1/writes.
@@ -135,7 +135,7 @@ type socketReply struct {
 	largeSlot chan struct{}   // held while the response is large
 	limit     int64           // maximum size in bytes
 	ctx       context.Context // the connection's context
-	head      *spool.File     // takes what precedes buf in a large response; nil: buf has all
+	head      *scratch.File   // takes what precedes buf in a large response; nil: buf has all
 	spooled   int64           // bytes in head
 	id        string
 	header    http.Header

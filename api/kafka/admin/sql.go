@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/admin/broker"
 )
 
 // Groups implements broker.Broker.

@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/admin/broker"
 )
 
 // SQL statements run on any node, so the methods in this file use the stored state of groups.

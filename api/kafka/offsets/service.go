@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/logstart"
 	"kalamlog.dev/kalam/materializer/matview"
-	"kalamlog.dev/kalam/materializer/readiness"
+	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/tier"
 )
@@ -37,7 +37,7 @@ type Materializer interface {
 	Catalog() *catalog.Catalog
 	View() (*materializer.View, error)
 	Row(t *catalog.Table, p log.PartitionID, key []byte) (materializer.KeyedRow, log.Position, error)
-	Readiness() *readiness.Tracker
+	Readiness() *readable.Tracker
 	StableEnd(p log.Partition) (log.Offset, error)
 	Deleted(p log.Partition) (log.Offset, error)
 }

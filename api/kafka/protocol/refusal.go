@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/kafkastate"
-	"kalamlog.dev/kalam/query/broker"
+	"kalamlog.dev/kalam/query/admin/broker"
 )
 
 // FetchRefusal refuses each partition of q. Clients treat an error at the top of the response as one of

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/profile"
+	"kalamlog.dev/kalam/query/session/profile"
 )
 
 // userEntity is the only type of entity that has quotas. A null name stands for the default user.

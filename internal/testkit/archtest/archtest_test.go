@@ -4,6 +4,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -169,5 +170,16 @@ func TestMayImport(t *testing.T) {
 		if got := mayImport(c.pkg, c.target); got != c.want {
 			t.Errorf("mayImport(%s, %s) = %v", c.pkg, c.target, got)
 		}
+	}
+}
+
+func TestQueryHasFewFolders(t *testing.T) {
+	entries, err := os.ReadDir(filepath.Join("..", "..", "..", "query"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const limit = 15
+	if folders := slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() }); len(folders) > limit {
+		t.Errorf("query has %d folders, want at most %d; put a new package in the folder of its subject", len(folders), limit)
 	}
 }

@@ -12,8 +12,8 @@ import (
 // readsErrorText lists the packages and functions that may inspect the text of an error, with the
 // source of that text. Other code uses errors.Is, errors.As and the fields of problem.Error.
 var readsErrorText = map[string]string{
-	"query/duck":      "DuckDB",
-	"query/duckerror": "DuckDB",
+	"query/duck":           "DuckDB",
+	"query/duck/duckerror": "DuckDB",
 
 	// Libraries and servers whose errors have no types.
 	"api/http/request.unknownMember":         "encoding/json",
@@ -28,7 +28,7 @@ var readsErrorText = map[string]string{
 	"materializer/storage/redis.awaitLoaded": "Redis",
 	"query/parse.invalidEscape":              "pg_query",
 	"query/parse.pgProblem":                  "pg_query",
-	"query/plpgsql/syntax.parseStub":         "pg_query",
+	"query/routine/plpgsql/syntax.parseStub": "pg_query",
 	"query/parse.asWritten":                  "pg_query",
 
 	"materializer/objstore/bucket.RetrieveWithCredContext": "minio-go",
@@ -43,7 +43,7 @@ var readsErrorText = map[string]string{
 
 	// These only shorten what is logged or printed.
 	"api/http/response.Describe": "any error",
-	"query/maintain.step":        "any error",
+	"query/view/maintain.step":   "any error",
 	"cmd/internal/events.cause":  "any error",
 }
 

@@ -13,9 +13,9 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/query/callback"
 	"kalamlog.dev/kalam/query/define/object"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/routine/callback"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 	"kalamlog.dev/kalam/query/write"
 )
 

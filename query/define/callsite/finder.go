@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // finder lists the sites of one function.

@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/profile"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/session/profile"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 // maxValueBytes bounds a value, because users can store their own settings in the catalog.

@@ -22,7 +22,7 @@ import (
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/viewplan"
+	"kalamlog.dev/kalam/query/view/viewplan"
 )
 
 // derivation builds the definition of a materialized view or a queue.

@@ -14,7 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/viewplan"
+	"kalamlog.dev/kalam/query/view/viewplan"
 )
 
 // setExpiryOption applies lateness, idle_timeout or event_time.

@@ -7,7 +7,7 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/viewtree"
+	"kalamlog.dev/kalam/query/view/viewtree"
 )
 
 // Explain describes the operators that Create would define.

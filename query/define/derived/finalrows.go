@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/matview"
-	"kalamlog.dev/kalam/query/viewplan"
+	"kalamlog.dev/kalam/query/view/viewplan"
 )
 
 // keepFinalRows makes a view compute only its open rows again. why tells why it cannot keep its state.

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/matview"
-	"kalamlog.dev/kalam/query/viewplan"
+	"kalamlog.dev/kalam/query/view/viewplan"
 )
 
 // checkReaders returns an error if a build from scratch may change rows that are final for a reader.

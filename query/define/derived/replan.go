@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/viewplan"
+	"kalamlog.dev/kalam/query/view/viewplan"
 )
 
 // Inlining returns the incremental views and queues whose plans contain the plain view v.

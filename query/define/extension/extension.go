@@ -18,7 +18,7 @@ import (
 	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
 
 // Kind returns the statements about extensions.

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 func (s definer) create(ctx context.Context, st *pg.CreateFunctionStmt) error {

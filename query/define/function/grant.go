@@ -13,9 +13,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgfunc"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgfunc"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // defaultGrantees returns the roles that may execute a new routine.

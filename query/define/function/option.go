@@ -9,8 +9,8 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/routinedef"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/routine/routinedef"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 func (s definer) setOptions(r *routinedef.Routine, options []*pg.Node) error {

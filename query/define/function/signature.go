@@ -8,8 +8,8 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // maxParams is PostgreSQL's limit.

@@ -17,12 +17,12 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgsql"
-	"kalamlog.dev/kalam/query/result"
-	"kalamlog.dev/kalam/query/setting"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/session/setting"
 )
 
 // Action runs a statement.

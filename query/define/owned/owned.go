@@ -19,7 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/object"
-	"kalamlog.dev/kalam/query/routinedef"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 	"kalamlog.dev/kalam/query/write"
 )
 

@@ -13,9 +13,9 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // renewKeys replaces the unique constraints on a column of t, whose entries have its old scale. It

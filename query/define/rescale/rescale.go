@@ -32,9 +32,9 @@ import (
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgsql"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/write"
 )
 

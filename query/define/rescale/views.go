@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // follower adapts the views and queues that read a grown column, directly or indirectly. One without

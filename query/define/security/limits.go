@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/profile"
+	"kalamlog.dev/kalam/query/session/profile"
 )
 
 // requireRates returns an error if r has a rate, and a node could not enforce it.

@@ -20,8 +20,8 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/pgcatalog"
-	"kalamlog.dev/kalam/query/pgsql"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // columnMark precedes the position of a column in Uses. It is longer than any name.

@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/define/object"
-	"kalamlog.dev/kalam/query/routinedef"
-	"kalamlog.dev/kalam/query/trigger"
+	"kalamlog.dev/kalam/query/routine/routinedef"
+	"kalamlog.dev/kalam/query/write/trigger"
 )
 
 // The values of pg.CreateTrigStmt.Timing other than AFTER.

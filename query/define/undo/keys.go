@@ -10,9 +10,9 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/validate"
-	"kalamlog.dev/kalam/query/dump"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
 )
 
 // keys corrects the constraints of t that may no longer hold, and plans the checks that restore them.

@@ -16,9 +16,9 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/access"
+	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/predicate"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // rolesIn returns the value of d.Roles.

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/sqltree"
+	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
 // A quotient is a DOUBLE in DuckDB, and so is a CASE of which one result is a quotient. To store what

@@ -13,11 +13,11 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/feed"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/connectortx"
 )
 
-// A transaction beyond one of these limits needs a feed.Transaction. They also bound a series of batches.
+// A transaction beyond one of these limits needs a connectortx.Transaction. They also bound a series of batches.
 const (
 	maxBatchRows  = 20_000
 	maxBatchBytes = 4 << 20
@@ -46,7 +46,7 @@ type applier struct {
 	keptAlive     time.Time // of the last keepalive, by the clock of the source
 	stored        time.Time // when a position without changes was last written
 
-	x        *feed.Transaction // nil while the transaction fits into a batch
+	x        *connectortx.Transaction // nil while the transaction fits into a batch
 	pending  []mutation.Mutation
 	bytes    int             // of pending
 	changes  int             // that the transaction has applied

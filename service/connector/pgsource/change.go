@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/service/connector"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // change applies a change to its table and adds it to its copy, as far as these exist.
@@ -56,7 +56,7 @@ func (a *applier) collect(s *sender, c rowChange) error {
 	if s.labels.lackOneIn(c) {
 		return a.copies.discard(s.copy)
 	}
-	return a.copies.add(s.copy, spool.Place{Commit: uint64(a.begun.FinalLSN), Number: a.received}, c)
+	return a.copies.add(s.copy, copystore.Place{Commit: uint64(a.begun.FinalLSN), Number: a.received}, c)
 }
 
 // apply adds a change to the transaction. It updates v if it has to alter the table.

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // A migration waits for at most one chunk. Their size adapts to these goals.
@@ -84,7 +84,7 @@ func (t *table) isSame() string {
 
 // chunk is rows that wait until the source has flushed what they show. It could otherwise lose that in a crash.
 type chunk struct {
-	batch *spool.Batch
+	batch *copystore.Batch
 	shown pglogrepl.LSN
 	at    time.Time
 }
@@ -185,13 +185,13 @@ func keep(into, values [][]byte) [][]byte {
 }
 
 // put adds the row with some number to a batch. places are those of the key.
-func (r *reader) put(b *spool.Batch, values [][]byte, places []int, number int) {
+func (r *reader) put(b *copystore.Batch, values [][]byte, places []int, number int) {
 	r.tuple = r.tuple[:0]
 	for _, text := range values {
 		r.tuple = append(r.tuple, field{text: text})
 	}
 	r.encoded = r.tuple.appendTo(r.encoded[:0])
-	b.PutRow(r.tuple.spoolKey(places, spool.Place{Number: uint64(number)}), r.encoded)
+	b.PutRow(r.tuple.spoolKey(places, copystore.Place{Number: uint64(number)}), r.encoded)
 }
 
 // each calls visit for the rows of some statements, with the index of their statement.

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/service/connector"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // copyConnections is the number of tables that are read at once.
@@ -19,7 +19,7 @@ const copyConnections = 2
 // copier has the copies of a run. Only the goroutine of the applier calls its methods.
 type copier struct {
 	follower *follower
-	spool    *spool.Spool // nil while there are no copies
+	spool    *copystore.Spool // nil while there are no copies
 	byOID    map[uint32]*tableCopy
 	exact    map[uint32]bool // the tables whose chunks have not sufficed, and which need one snapshot
 
@@ -42,7 +42,7 @@ type note struct {
 	Floor *snapshot `json:"floor,omitempty"`
 }
 
-func (n *note) writeTo(b *spool.Batch) {
+func (n *note) writeTo(b *copystore.Batch) {
 	text, _ := json.Marshal(n) // it has only plain values
 	b.SetNote(text)
 }
@@ -67,7 +67,7 @@ func (f *follower) openCopier(at stored) (_ *copier, err error) {
 	for range copyConnections {
 		c.pool <- nil
 	}
-	if c.spool, err = spool.Open(f.Dir(), at.Spool); c.spool == nil {
+	if c.spool, err = copystore.Open(f.Dir(), at.Spool); c.spool == nil {
 		return c, err
 	}
 	for e, err := range c.spool.Notes() {
@@ -124,7 +124,7 @@ func (c *copier) sync() error {
 // start begins to collect the commits of a table from a position on, at which it has the shape of t.
 func (c *copier) start(t *table, from pglogrepl.LSN) (err error) {
 	if c.spool == nil {
-		if c.spool, err = spool.Create(c.follower.Dir()); err != nil {
+		if c.spool, err = copystore.Create(c.follower.Dir()); err != nil {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func (c *copier) receiving(oid uint32) *tableCopy {
 }
 
 // add collects a change, whose tuples have the columns of sentNames. It discards the copy if that cannot use it.
-func (c *copier) add(t *tableCopy, at spool.Place, change rowChange) error {
+func (c *copier) add(t *tableCopy, at copystore.Place, change rowChange) error {
 	if pglogrepl.LSN(at.Commit) < t.From {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/service/connector"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/connectordef"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/define/connectordef"
+	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -109,7 +109,7 @@ func (f *follower) recover(ctx context.Context, cause error) error {
 			return err
 		}
 	}
-	return f.transact(ctx, func(x *feed.Transaction) error { return f.setAside(x, failure) })
+	return f.transact(ctx, func(x *connectortx.Transaction) error { return f.setAside(x, failure) })
 }
 
 // stored is the stored position.
@@ -148,7 +148,7 @@ func (f *follower) setTables(all tables) {
 }
 
 // put stores a table with the commit of x.
-func (f *follower) put(x *feed.Transaction, t *table) error {
+func (f *follower) put(x *connectortx.Transaction, t *table) error {
 	f.adopt(t)
 	return f.definer(x).save(t)
 }
@@ -164,7 +164,7 @@ func (f *follower) advance(to pglogrepl.LSN) (mutation.Mutation, error) {
 }
 
 // transact commits what change does, without moving the position.
-func (f *follower) transact(ctx context.Context, change func(*feed.Transaction) error) error {
+func (f *follower) transact(ctx context.Context, change func(*connectortx.Transaction) error) error {
 	x, err := f.Engine.BeginFeed(ctx)
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (f *follower) transact(ctx context.Context, change func(*feed.Transaction) 
 }
 
 // commitAt commits a transaction together with a position.
-func (f *follower) commitAt(ctx context.Context, x *feed.Transaction, at pglogrepl.LSN) error {
+func (f *follower) commitAt(ctx context.Context, x *connectortx.Transaction, at pglogrepl.LSN) error {
 	if f.marked != f.generation {
 		if err := f.storeUses(ctx, x); err != nil {
 			return err
@@ -214,7 +214,7 @@ func (f *follower) createOwnSlot(ctx context.Context) error {
 	}
 	f.last = commit{LSN: at}
 	f.position.Store(uint64(at))
-	return f.transact(ctx, func(*feed.Transaction) error { return nil })
+	return f.transact(ctx, func(*connectortx.Transaction) error { return nil })
 }
 
 // follow applies changes until an error occurs.
@@ -256,7 +256,7 @@ func (f *follower) reportf(format string, args ...any) {
 	f.Report(func(s *connectordef.Status) { s.Detail = fmt.Sprintf(format, args...) })
 }
 
-func (f *follower) definer(x *feed.Transaction) *definer {
+func (f *follower) definer(x *connectortx.Transaction) *definer {
 	return &definer{settings: f.settings, x: x, owner: f.Connector, warnf: func(format string, args ...any) {
 		f.Logger.Warn("a table differs from its source", "difference", fmt.Sprintf(format, args...))
 	}}

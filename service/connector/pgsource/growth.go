@@ -6,7 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -46,7 +46,7 @@ func (f *follower) uncommittedGrowth(err error) *growthError {
 }
 
 // growIn is grow within a transaction.
-func (f *follower) growIn(ctx context.Context, x *feed.Transaction, e *growthError) error {
+func (f *follower) growIn(ctx context.Context, x *connectortx.Transaction, e *growthError) error {
 	cause := e.cause.On(problem.Object{Schema: e.local.Namespace, Table: e.local.Name, Column: e.cause.Column})
 	err := f.definer(x).atomically(ctx, func() error { return x.Grow(ctx, cause) })
 	return e.outcome(x.Catalog().TableByID(e.local.ID), err)

@@ -11,9 +11,9 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // emitter takes the mutations of a copy.
@@ -160,7 +160,7 @@ func (a *applier) join(ctx context.Context, c *tableCopy) error {
 
 // store gives the table of old the definition of target, and the rows that the spool has. It returns the new
 // description, and the number of rows.
-func (f *follower) store(ctx context.Context, x *feed.Transaction, s *spool.Spool, old, target *table) (_ *table, rows int, _ error) {
+func (f *follower) store(ctx context.Context, x *connectortx.Transaction, s *copystore.Spool, old, target *table) (_ *table, rows int, _ error) {
 	own, err := local(x.Catalog(), old)
 	if err != nil {
 		return nil, 0, blame(old, err)
@@ -192,7 +192,7 @@ func (f *follower) store(ctx context.Context, x *feed.Transaction, s *spool.Spoo
 }
 
 // storeRows writes the rows that the spool has of a table. If compares is set, it writes only the difference.
-func (f *follower) storeRows(ctx context.Context, x *feed.Transaction, s *spool.Spool, t *table, compares bool) (rows int, _ error) {
+func (f *follower) storeRows(ctx context.Context, x *connectortx.Transaction, s *copystore.Spool, t *table, compares bool) (rows int, _ error) {
 	v, err := f.newConverter(x.Catalog(), t, t.sentNames())
 	if err != nil {
 		return 0, err
@@ -235,7 +235,7 @@ func canCompare(own *catalog.Table, old, next *table) bool {
 }
 
 // emitRows emits a mutation for each row that the spool has of a table.
-func emitRows(ctx context.Context, s *spool.Spool, v *converter, emit emitter) (rows int, _ error) {
+func emitRows(ctx context.Context, s *copystore.Spool, v *converter, emit emitter) (rows int, _ error) {
 	for e, err := range s.Rows(v.table.OID) {
 		var m mutation.Mutation
 		if err = errors.Join(err, ctx.Err()); err == nil {
@@ -254,7 +254,7 @@ func emitRows(ctx context.Context, s *spool.Spool, v *converter, emit emitter) (
 }
 
 // reportProgress reports the steps of a large transaction until stop is called.
-func (f *follower) reportProgress(ctx context.Context, x *feed.Transaction, rows int) (stop func()) {
+func (f *follower) reportProgress(ctx context.Context, x *connectortx.Transaction, rows int) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporting sync.WaitGroup
 	reporting.Go(func() {

@@ -10,7 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -20,7 +20,7 @@ const definitionHint = "drop what prevents it, run ALTER SUBSCRIPTION ... ENABLE
 // statements, because each one stores the table with all of its versions.
 type definer struct {
 	*settings
-	x        *feed.Transaction
+	x        *connectortx.Transaction
 	owner    *connector.Connector
 	attended bool // an administrator sees the warnings
 	warnf    func(format string, args ...any)

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/service/connector"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/service/connector"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // readPause separates the attempts to read a table that is locked or changing.
@@ -72,7 +72,7 @@ type reader struct {
 	target *table
 	status *reading
 	pool   chan *source
-	spool  *spool.Spool
+	spool  *copystore.Spool
 	clock  clock.Clock
 	logger *slog.Logger
 	exact  bool // see copier
@@ -229,7 +229,7 @@ func (r *reader) takeFloor(ctx context.Context, s *source) error {
 }
 
 // hold takes a chunk with the note that follows from it. state begins with the values of positionsSQL.
-func (r *reader) hold(b *spool.Batch, next note, state []string) error {
+func (r *reader) hold(b *copystore.Batch, next note, state []string) error {
 	shown, err := pglogrepl.ParseLSN(state[0])
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -110,7 +110,7 @@ func setSequences(ctx context.Context, c *connector.Change, last sequenceValues)
 }
 
 // valuesInTables returns the furthest value of each column of the subscription that uses a sequence.
-func valuesInTables(ctx context.Context, c *connector.Change, x *feed.Transaction, q *catalog.Sequence) (values []sequenceValue, _ error) {
+func valuesInTables(ctx context.Context, c *connector.Change, x *connectortx.Transaction, q *catalog.Sequence) (values []sequenceValue, _ error) {
 	all, extreme := x.Catalog(), "max"
 	if q.Counter.Increment < 0 {
 		extreme = "min"

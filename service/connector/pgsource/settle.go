@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // errUnsettled means that a change does not apply to the rows of a copy, which must start again.
@@ -23,7 +23,7 @@ func (c *copier) advanceFrom(t *tableCopy, to pglogrepl.LSN) error {
 // settle applies the changes before n.From to the rows of a copy, which are then those of the table at that
 // position. A chunk may already show any of the changes. That does no harm, because each sets a whole row, apart from
 // large values that only a later one can have changed.
-func settle(ctx context.Context, s *spool.Spool, n *note) error {
+func settle(ctx context.Context, s *copystore.Spool, n *note) error {
 	const batchBytes = 1 << 20
 	b, places := s.NewBatch(n.Table.OID, true), n.Table.keyPlaces()
 	for e, err := range s.Changes(n.Table.OID, uint64(n.From)) {
@@ -40,7 +40,7 @@ func settle(ctx context.Context, s *spool.Spool, n *note) error {
 	return b.Commit()
 }
 
-func settleChange(b *spool.Batch, n *note, places []int, at spool.Place, c rowChange) error {
+func settleChange(b *copystore.Batch, n *note, places []int, at copystore.Place, c rowChange) error {
 	b.DeleteChange(at)
 	if n.Horizon != nil && n.Horizon.shows(pglogrepl.LSN(at.Commit), c.xid) || n.Floor != nil && n.Floor.shows(c.xid) {
 		return nil

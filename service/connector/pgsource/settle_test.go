@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kalamlog.dev/kalam/internal/testkit/seed"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 func textTuple(values ...string) (t tuple) {
@@ -23,7 +23,7 @@ func textTuple(values ...string) (t tuple) {
 type copyRig struct {
 	t      *testing.T
 	random *rand.Rand
-	spool  *spool.Spool
+	spool  *copystore.Spool
 	note   note
 	rows   map[int][3]string // by a number that is the key, if the table has one
 	commit uint64
@@ -33,7 +33,7 @@ const rigRows = 40
 
 func newCopyRig(t *testing.T, key []int) *copyRig {
 	t.Helper()
-	s, err := spool.Create(t.TempDir())
+	s, err := copystore.Create(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func (r *copyRig) newRow(id int) [3]string {
 	return [3]string{strconv.Itoa(id), strconv.Itoa(r.random.IntN(2)), strconv.Itoa(r.random.IntN(2))}
 }
 
-func (r *copyRig) write(f func(*spool.Batch)) {
+func (r *copyRig) write(f func(*copystore.Batch)) {
 	b := r.spool.NewBatch(r.note.Table.OID, false)
 	f(b)
 	if b.Commit() != nil {
@@ -85,16 +85,16 @@ func (r *copyRig) change() {
 	}
 	r.commit++
 	c.xid = uint32(r.commit)
-	r.write(func(b *spool.Batch) { b.PutChange(spool.Place{Commit: r.commit, Number: 1}, c.encode()) })
+	r.write(func(b *copystore.Batch) { b.PutChange(copystore.Place{Commit: r.commit, Number: 1}, c.encode()) })
 }
 
 // read adds the present rows in a range of numbers.
 func (r *copyRig) read(first, end int) {
-	r.write(func(b *spool.Batch) {
+	r.write(func(b *copystore.Batch) {
 		for id := first; id < end; id++ {
 			if row, ok := r.rows[id]; ok {
 				values := textTuple(row[:]...)
-				b.PutRow(values.spoolKey(r.note.Table.keyPlaces(), spool.Place{Number: uint64(id)}), values.appendTo(nil))
+				b.PutRow(values.spoolKey(r.note.Table.keyPlaces(), copystore.Place{Number: uint64(id)}), values.appendTo(nil))
 			}
 		}
 	})
@@ -124,7 +124,7 @@ func (r *copyRig) checkSettled() {
 	}
 }
 
-func (r *copyRig) clear() { r.write((*spool.Batch).Clear) }
+func (r *copyRig) clear() { r.write((*copystore.Batch).Clear) }
 
 func TestChunksOfDifferentSnapshotsSettle(t *testing.T) {
 	r := newCopyRig(t, []int{1})
@@ -164,7 +164,7 @@ func TestChangeOfAMissingRowDoesNotSettle(t *testing.T) {
 	r := newCopyRig(t, nil)
 	r.note.Horizon, r.note.From = &horizon{Position: 1}, 9
 	c := rowChange{before: textTuple("1", "1", "1"), whole: true}
-	r.write(func(b *spool.Batch) { b.PutChange(spool.Place{Commit: 2}, c.encode()) })
+	r.write(func(b *copystore.Batch) { b.PutChange(copystore.Place{Commit: 2}, c.encode()) })
 	if err := settle(t.Context(), r.spool, &r.note); err != errUnsettled { //nolint:errorlint // it is not wrapped
 		t.Errorf("got %v", err)
 	}

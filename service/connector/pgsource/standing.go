@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/query/connectordef"
-	"kalamlog.dev/kalam/query/feed"
+	"kalamlog.dev/kalam/query/define/connectordef"
+	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -69,7 +69,7 @@ func (f *follower) attribute(err error) error {
 }
 
 // setAside ceases to follow a table. A table that the failed transaction would have provided is left to a survey.
-func (f *follower) setAside(x *feed.Transaction, e *tableError) error {
+func (f *follower) setAside(x *connectortx.Transaction, e *tableError) error {
 	t := f.tables[e.oid]
 	if t == nil {
 		f.newer[e.oid] = recency{unannounced: true}
@@ -119,7 +119,7 @@ func (f *follower) heedStatements(ctx context.Context) error {
 	if asked == nil {
 		return nil
 	}
-	return f.transact(ctx, func(x *feed.Transaction) (err error) {
+	return f.transact(ctx, func(x *connectortx.Transaction) (err error) {
 		for i := 0; err == nil && i < len(asked); i++ {
 			err = f.setAside(x, &tableError{oid: asked[i].OID, why: "a statement has requested it"})
 		}
@@ -165,7 +165,7 @@ func usesOf(all tables, marks bool) (uses []catalog.Use) {
 	return uses
 }
 
-func (f *follower) storeUses(ctx context.Context, x *feed.Transaction) error {
+func (f *follower) storeUses(ctx context.Context, x *connectortx.Transaction) error {
 	if _, differs, err := f.usesIn(x.Catalog()); !differs {
 		return err
 	}
@@ -184,7 +184,7 @@ func (f *follower) markStopped(ctx context.Context) {
 }
 
 // setAbandoned tells the policies and views of a table whether the source has dropped it.
-func (f *follower) setAbandoned(ctx context.Context, x *feed.Transaction, id log.TableID, abandoned bool) error {
+func (f *follower) setAbandoned(ctx context.Context, x *connectortx.Transaction, id log.TableID, abandoned bool) error {
 	t := x.Catalog().TableByID(id)
 	if t == nil || t.Abandoned == abandoned || !f.Writer.Has(feature.Conversions) {
 		return nil

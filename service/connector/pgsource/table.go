@@ -10,7 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/validate"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 )
 
 // table describes a table of the source. A stored one has the columns of its table in Kalam and, while it is

@@ -9,7 +9,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/service/connector"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // tuple has a field for each column of a converter.
@@ -110,7 +110,7 @@ func (t tuple) spoolPrefix(keyPlaces []int) []byte {
 }
 
 // spoolKey returns the key of a new row in the spool. No other row has the same origin.
-func (t tuple) spoolKey(keyPlaces []int, origin spool.Place) []byte {
+func (t tuple) spoolKey(keyPlaces []int, origin copystore.Place) []byte {
 	if keyPlaces != nil {
 		return t.spoolPrefix(keyPlaces)
 	}

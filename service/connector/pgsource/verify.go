@@ -17,11 +17,11 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/connectordef"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/result"
 	"kalamlog.dev/kalam/service/connector"
-	"kalamlog.dev/kalam/service/connector/pgsource/spool"
+	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
 )
 
 // VERIFY copies a table into the spool while it is still followed, so that both have its rows at one position. If
@@ -95,7 +95,7 @@ func (a *applier) startVerification(ctx context.Context, copies []*tableCopy) er
 }
 
 // sum computes the checksums of a table in a view and in the spool. A row that Kalam cannot store is a difference.
-func (f *follower) sum(ctx context.Context, view *materializer.View, s *spool.Spool, t *table, into *verification) error {
+func (f *follower) sum(ctx context.Context, view *materializer.View, s *copystore.Spool, t *table, into *verification) error {
 	v, err := f.newConverter(view.Catalog(), t, t.sentNames())
 	if err != nil {
 		return blame(t, err)

@@ -14,8 +14,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/connectordef"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/service/connector"
 )
 

@@ -19,8 +19,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/connectordef"
-	"kalamlog.dev/kalam/query/result"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/connectordef"
 	"kalamlog.dev/kalam/service/connector"
 )
 

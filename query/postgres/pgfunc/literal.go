@@ -1,0 +1,157 @@
+package pgfunc
+
+import (
+	"cmp"
+	"encoding/hex"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+)
+
+const maxDimensions = 6
+
+func exprOf(oid uint32, n *sqltree.Node) Expr { return Expr{Node: n, Type: pgvalue.Builtin(oid)} }
+
+func textLiteral(text string) Expr {
+	return Expr{Node: sqltree.String.With(text), Type: pgvalue.Builtin(pgvalue.Text), Constant: &text}
+}
+
+// castAs applies Kalam's own cast.
+func castAs(n *sqltree.Node, t pgvalue.Type) Expr {
+	return Expr{Node: sqltree.Cast.With(t.Held.Plain().Declared(), n), Type: t}
+}
+
+func (x Expr) plain() *sqltree.Node { return cmp.Or(x.Bare, x.Node) }
+
+// isSimple reports whether x is a column or a literal. A name or value with a parenthesis does not
+// count, because stored definitions were translated that way.
+func (x Expr) isSimple() bool {
+	return !x.Node.Contains(func(n *sqltree.Node) bool {
+		return n.Is(sqltree.Call) || len(n.Args) > 0 && !n.Is(sqltree.Path) || strings.ContainsRune(n.Text, '(')
+	})
+}
+
+// integer returns the value of an integer constant.
+func (x Expr) integer() (int, bool) {
+	if x.Constant == nil {
+		return 0, false
+	}
+	n, err := strconv.Atoi(*x.Constant)
+	return n, err == nil
+}
+
+// current returns x with the type that another use of the same parameter has determined meanwhile.
+func (x Expr) current() Expr {
+	if x.Param != nil && x.Type.OID == pgvalue.Unknown {
+		return Parameter(x.Bare, x.Param)
+	}
+	return x
+}
+
+// Number translates a numeric literal, which may have a sign.
+func Number(text string) (Expr, error) {
+	base, oid := 10, uint32(pgvalue.Numeric)
+	if text = strings.ReplaceAll(text, "_", ""); strings.ContainsAny(text, "xXoObB") {
+		base = 0
+	}
+	if n, err := strconv.ParseInt(text, base, 64); err == nil {
+		if text, oid = strconv.FormatInt(n, 10), pgvalue.Int8; n == int64(int32(n)) {
+			oid = pgvalue.Int4
+		}
+	}
+	x, err := (&Env{Zone: time.UTC}).parseLiteral(text, pgvalue.Builtin(oid))
+	if err != nil && base == 10 { // it has too many digits, and fails later unless it is converted to a float
+		x, err = fitNumeric(sqltree.String.With(text), pgvalue.Builtin(oid), "exact"), nil
+		x.Constant = &text
+	}
+	return x, err
+}
+
+// Parameter translates a parameter such as $1, which becomes Bare. Its type may still be unknown.
+func Parameter(name *sqltree.Node, t *pgvalue.Type) Expr {
+	x := castAs(name, t.Packed())
+	x.Type.Domain = nil
+	if baseOf(*t).OID == pgvalue.Numeric {
+		x = fitNumeric(name, withBase(*t, numericOf(maxDigits, inputScale, true)), "exact")
+	}
+	x.Bare, x.Param = name, t
+	return x
+}
+
+// parseLiteral translates a constant of a type without modifier.
+func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
+	if categoryOf(t) == 'D' && strings.EqualFold(strings.TrimSpace(text), "now") {
+		return e.convertTime(exprOf(pgvalue.TimestampTZ, sqltree.Fill("now()")), t), nil
+	}
+	if t.IsArray() && !isVectorType(t) { // the text decides on the dimensions
+		braces := strings.Count(text[:len(text)-len(strings.TrimLeft(text, "{ \t\r\n"))], "{")
+		t = baseOf(t).Array()
+		for range min(braces, maxDimensions) - 1 {
+			t = t.Array()
+		}
+	}
+	v, err := pgvalue.Style{Zone: e.Zone, Notation: e.Notation}.ParseText(text, t)
+	if err != nil {
+		return Expr{}, err
+	}
+	t = typeOfLiteral(v, t)
+	node := spellValue(v, baseOf(t))
+	x := castAs(node, t)
+	switch k := v.Kind(); {
+	case k == datum.Bool, k == datum.Text && t.Held.Enum == nil, k == datum.Integer && v.Int() != math.MinInt32:
+		x.Node, x.Bare = node, node
+	case k.IsInteger(), k == datum.Text, k == datum.UUID, k == datum.Decimal && t.Held.Precision < narrowDigits:
+		x.Bare = node
+	}
+	x.Constant = new(string(pgvalue.AppendText(nil, v, &t, e.Zone)))
+	return x, nil
+}
+
+// typeOfLiteral gives t the digits and dimensions of v.
+func typeOfLiteral(v datum.Value, t pgvalue.Type) pgvalue.Type {
+	if v.Kind() == datum.Decimal {
+		whole, fraction, _ := strings.Cut(strings.TrimLeft(v.String(), "-0"), ".")
+		return numericOf(max(len(whole), 1)+len(fraction), len(fraction), false)
+	}
+	if v.Kind() != datum.List || isVectorType(t) {
+		return t
+	}
+	var elements []pgvalue.Type
+	for _, item := range v.List() {
+		if !item.IsNull() {
+			elements = append(elements, typeOfLiteral(item, baseOf(t)))
+		}
+	}
+	if elements == nil {
+		return baseOf(t).Array()
+	}
+	return covering(elements).Array()
+}
+
+// spellValue returns an expression that Kalam's cast converts to v.
+func spellValue(v datum.Value, base pgvalue.Type) *sqltree.Node {
+	switch k, text := v.Kind(), v.String(); {
+	case k == datum.Null, k == datum.Bool:
+		return sqltree.Constant.With(text)
+	case k.IsInteger(), k == datum.Decimal && base.Held.Precision < narrowDigits:
+		if text[0] == '-' {
+			return sqltree.Group.Of(sqltree.Constant.With(text))
+		}
+		return sqltree.Constant.With(text)
+	case k == datum.Blob:
+		return sqltree.String.With(`\x` + hex.EncodeToString([]byte(v.Str())))
+	case k == datum.List && len(v.List()) > 0:
+		items := make([]*sqltree.Node, len(v.List()))
+		for i, item := range v.List() {
+			items[i] = spellValue(item, base)
+		}
+		return sqltree.Array.Of(items...)
+	default:
+		return sqltree.String.With(text)
+	}
+}

@@ -1,0 +1,143 @@
+package pgsql
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/routine/callback"
+	"kalamlog.dev/kalam/query/routine/routinedef"
+)
+
+// A definition with inlined functions records their identities beside its source, so that a change of
+// one of them finds it. In a view or a policy, they are a comment on the last line of the source.
+const functionsComment = "\n-- "
+
+// functionsIn calls translate, and returns the functions that it has inlined.
+func (a caller) functionsIn(translate func()) []string {
+	before := len(a.staging.inlined)
+	translate()
+	all := each(a.staging.inlined[before:], func(r *routinedef.Routine) string { return callback.RoutineOf(r.Object).String() })
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// isIndexed reports whether an index has inlined a function.
+func isIndexed(c *catalog.Catalog, r *routinedef.Routine) bool {
+	id := callback.RoutineOf(r.Object).String()
+	calls := func(k *catalog.Key) bool {
+		return k != nil && slices.ContainsFunc(k.Sources, func(s *expr.Source) bool { return slices.Contains(s.Functions, id) })
+	}
+	return slices.ContainsFunc(c.Tables(), func(t *catalog.Table) bool {
+		return slices.ContainsFunc(t.Keys, calls) || slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return calls(ix.Declared) })
+	})
+}
+
+// sourceComment returns the comment that records a source.
+func sourceComment(source string, functions []string) string {
+	source += when(len(functions) > 0, functionsComment+strings.Join(functions, " "))
+	return sourceBegin + quoteSource(source) + sourceEnd
+}
+
+// InlinedSource returns the source of a stored view or policy, and a text that contains the identities of
+// the functions that it has inlined. Both are empty if there are no such functions.
+func InlinedSource(stored string) (source, functions string) {
+	_, rest, _ := strings.Cut(stored, sourceBegin)
+	quoted, _, _ := strings.Cut(rest, sourceEnd)
+	source, _ = strconv.Unquote(quoted) // empty after an error
+	if at := strings.LastIndex(source, functionsComment+"{"); at >= 0 && strings.HasSuffix(source, "}") {
+		return source[:at], source[at:]
+	}
+	return "", ""
+}
+
+// SourceText returns a source with the names of its columns. It is empty unless that is one expression.
+func SourceText(s *expr.Source) (sql string) {
+	succeeds(func() {
+		sql = parenthesized(firstItem(queryTree("SELECT " + replaceTokens(s.SQL, func(t parse.Token) string {
+			if number, err := strconv.Atoi(t.Text[1:]); err == nil && t.Text[0] == '$' {
+				return "(" + quote(s.Columns[number-1]) + ")" // a field may follow
+			}
+			return t.Text
+		}))))
+	})
+	return sql
+}
+
+// policyCondition translates an optional condition of a policy.
+func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
+	functions := caller{d.analyzer}.functionsIn(func() { condition = d.condition(n, d.scope, "POLICY") })
+	if len(functions) == 0 {
+		return condition
+	}
+	d.qualifyNames(n)
+	return sqltree.Group.Of(sqltree.Joined.Of(sqltree.Opaque.With(sourceComment(parenthesized(n), functions)), condition))
+}
+
+// columnDefault returns the placeholder of a default. One that calls users' functions is not translated,
+// unless they can be inlined and every interface can compute the result.
+func (d *definer) columnDefault(n *pg.Node, column string) *pg.Node {
+	var node *sqltree.Node
+	var source *pg.Node
+	var inlined []string
+	err := attempt(func() { inlined = caller{d.analyzer}.functionsIn(func() { node, source = d.value(n, column) }) })
+	if !errors.Is(err, errNotInlinable) && (len(inlined) == 0 || source != nil && isPortable(node)) {
+		d.check(-1, err)
+		return d.withSource(node, source)
+	}
+	if hasSubquery(n) {
+		d.fail(location(n), problem.Unsupported, "cannot use subquery in DEFAULT expression")
+	}
+	d.stores = true // as in a view, all calls stay
+	defer func() { d.stores = false }()
+	c := d.pick(d.scope.columns, column, -1).Column
+	s := expr.Source{Called: true, Zone: d.env.Zone.String()}
+	d.assigned(n, c, &scope{clause: "DEFAULT expressions"}).Contains(func(n *sqltree.Node) bool {
+		var r callback.Routine
+		if _, subject := callback.Split(n.Target()); json.Unmarshal([]byte(subject), &r) == nil {
+			s.Functions = append(s.Functions, callback.Routine{Namespace: r.Namespace, Name: r.Name, Detail: r.Detail}.String())
+		}
+		return false
+	})
+	d.qualifyNames(n)
+	s.SQL = parenthesized(n)
+	return d.sourced(sqltree.Call.With(pgeval.CalledDefault), s)
+}
+
+// isPortable reports whether every interface can compute a default.
+func isPortable(n *sqltree.Node) bool {
+	tree, err := parse.Expr(n.String())
+	if err == nil {
+		_, err = expr.Compile(expr.Rewrite(tree, func(n expr.Node) expr.Node {
+			if f, ok := n.(expr.Call); ok && slices.Contains([]funckind.FunctionKind{funckind.Clock, funckind.Caller, funckind.Random}, builtin.FunctionKindOf(f.Name)) {
+				return expr.Literal{}
+			}
+			return n
+		}), nil)
+	}
+	return err == nil
+}
+
+// generation returns the placeholder of the expression of a generated column.
+func (d *definer) generation(n *pg.Node, column string) *pg.Node {
+	var node *sqltree.Node
+	functions := caller{d.analyzer}.functionsIn(func() { node, _ = d.value(n, column) })
+	t := d.pick(d.scope.columns, column, -1).Type
+	exact := d.staging.guard.Apply(numerics{d.analyzer}.stored(typed{Node: node, Type: t}, t, nil).Node)
+	if len(functions) == 0 && exact == node {
+		return d.placeholder(node)
+	}
+	return d.withSource(exact, n)
+}

@@ -1,0 +1,124 @@
+package pgsql
+
+import (
+	"cmp"
+	"slices"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/digits"
+	"kalamlog.dev/kalam/query/postgres/pgfunc"
+)
+
+// numerics applies package digits wherever a number leaves a query: to a column, a routine or the client.
+type numerics struct{ *analyzer }
+
+// link is digits.Guard.Link for a value of any type.
+func (a numerics) link(reference typed, sources ...*sqltree.Node) {
+	if reference.Type.Held.Base().Kind == datum.Decimal {
+		a.staging.guard.Link(reference.Node, sources...)
+	}
+}
+
+// stored returns x, which has been converted for a column, in a form that the translation does not round.
+// q is the query that has x in its select list, or nil.
+func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
+	isExact := func(t datum.Type) bool { return t.Kind == datum.Decimal && t.Width != 0 }
+	if !a.ExactNumbers || !column.Held.Contains(isExact) {
+		return x
+	}
+	if text := spelled(x, q, digits.Stored); text != nil {
+		x = of(pgvalue.Text, text)
+	}
+	a.staging.guard.Store(x.Node, cmp.Or(int(column.Held.Base().Scale), datum.FineScale))
+	return x
+}
+
+// protect adds x to the guard of the statement if it has numbers without a declared scale.
+func (a numerics) protect(x typed) {
+	if t := x.Type.Held.Base(); t.Kind == datum.Decimal && t.Width != 0 {
+		a.staging.guard.Store(x.Node, datum.FineScale)
+	}
+}
+
+// spelled returns the result of spell if x is a number, and if q can have that in its place.
+func spelled(x typed, q *query, spell func(*sqltree.Node) *sqltree.Node) *sqltree.Node {
+	if x.Type.OID != pgvalue.Numeric {
+		return nil
+	}
+	text := spell(x.Node)
+	if text == nil || q == nil {
+		return text
+	}
+	isLost := func(key typed) bool { return x.Node.Contains(key.Node.Equal) && !text.Contains(key.Node.Equal) }
+	isGroup := func(key typed) bool {
+		return key.Node.Contains(func(n *sqltree.Node) bool { return n.Implied && isLost(typed{Node: n}) })
+	}
+	isRepeated := func(s pgfunc.Sort) bool { return (s.Node.HasEffects() || pgfunc.IsVolatile(s.Expr)) && isLost(s.Expr) }
+	return when(!q.distinct && !slices.ContainsFunc(slices.Concat(q.group, q.distinctOn), isGroup) && !slices.ContainsFunc(q.order, isRepeated), text)
+}
+
+// result makes q return the numbers that have their own scales as text, which the driver parses.
+func (a numerics) result(q *query) *query {
+	spell := digits.Returned
+	if a.Embedding != nil || a.out.Procedure != nil {
+		spell = digits.Passed
+	}
+	q = a.convert(q, func(_ int, x typed) typed {
+		if text := spelled(x, q, spell); text != nil && !a.stores {
+			return typed{Node: text, Type: x.Type.WithOwnScale()}
+		}
+		if a.Embedding != nil && x.Type.IsArray() {
+			a.protect(x)
+		}
+		return x
+	}, true)
+	if q.operation == nil || a.stores || a.Standing {
+		return q
+	}
+	return a.withAllDigits(q)
+}
+
+// argument returns the value that a callback passes to a routine. A number has the scale with which it
+// would be shown.
+func (a numerics) argument(x typed) *sqltree.Node {
+	if x.Type.OID != pgvalue.Numeric || x.Type.Held.Width == 0 || x.Null {
+		return x.Node
+	}
+	return cmp.Or(when(!a.env.Grouped, digits.Passed(x.Node)), a.coerce(x, pgvalue.Builtin(pgvalue.Text), pgfunc.Explicit, -1).Node)
+}
+
+// derived is analyzer.derived for the rows of a function. The subquery returns its numbers as text, and
+// each reference converts them, so that the conversion can be bypassed.
+func (a numerics) derived(name string, q *query, alias *pg.Alias) from {
+	if a.defines || a.stores || a.Standing {
+		return a.analyzer.derived(q.nested(), name, q, alias)
+	}
+	casts := make([]*sqltree.Node, len(q.targets))
+	texts := a.convert(q, func(i int, x typed) typed {
+		if text := spelled(x, q, digits.Passed); text != nil && x.Node.Implied && x.Node.Arg(0).Is(sqltree.Call) {
+			casts[i], x.Node = x.Node, text
+		}
+		return x
+	}, true)
+	f := a.analyzer.derived(texts.nested(), name, texts, alias)
+	for i, c := range f.sources[0].columns {
+		if casts[i] != nil {
+			c.node = digits.Held(c.node, casts[i])
+		}
+	}
+	return f
+}
+
+// heldTexts returns the texts that the columns of numerics.derived convert.
+func heldTexts(columns []typed) (texts []typed) {
+	for _, x := range columns {
+		if text := x.Node.Arg(0).Arg(0); text.Is(sqltree.Path) && x.Node.Implied {
+			texts = append(texts, of(pgvalue.Text, text))
+		}
+	}
+	return texts
+}

@@ -1,0 +1,127 @@
+// Package connectortx has the transactions in which connectors write. They run as root, may change the tables
+// that refuse all other writers, and have no time limits. They fire no triggers.
+package connectortx
+
+import (
+	"context"
+	"errors"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/session/setting"
+	"kalamlog.dev/kalam/query/write"
+)
+
+// Transaction is an open transaction, which Close must end. It is not safe for concurrent use.
+type Transaction struct {
+	*write.Interactive
+	block   *session.Block
+	call    *call.Call
+	retyper Retyper
+}
+
+// Retyper implements Transaction.Retype and Transaction.Grow.
+type Retyper interface {
+	GrowIn(ctx context.Context, c *call.Call, x *write.Interactive, cause *problem.Error) error
+	Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error
+}
+
+// Begin starts a transaction. The caller of c must be root.
+func Begin(ctx context.Context, sessions *session.Manager, retyper Retyper, c *call.Call) (*Transaction, error) {
+	c.Local.Feeds = true
+	b := sessions.NewBlock(c.Local)
+	if err := b.Begin(ctx, c, setting.Modes{}); err != nil {
+		return nil, err
+	}
+	return &Transaction{write.TransactionOf(b.Within(c)), b, c, retyper}, nil
+}
+
+// Exec runs one statement in PostgreSQL's dialect.
+func (x *Transaction) Exec(ctx context.Context, sql string) error {
+	c := *x.call
+	c.Postgres = true
+	return x.run(ctx, &c, sql, new(result.Buffer))
+}
+
+// Try is like Exec, but the transaction can continue after an error.
+func (x *Transaction) Try(ctx context.Context, sql string) error {
+	before := x.Savepoint()
+	err := x.Exec(ctx, sql)
+	if err != nil {
+		return errors.Join(err, x.RollbackTo(ctx, before))
+	}
+	return nil
+}
+
+// QueryRow returns the first row of a query in Kalam's dialect, or nil if it has none.
+func (x *Transaction) QueryRow(ctx context.Context, sql string, params ...datum.Value) (first []datum.Value, _ error) {
+	c := *x.call
+	c.Params = params
+	err := x.run(ctx, &c, sql, result.Rows(func(values []datum.Value) (err error) {
+		if first == nil {
+			first, err = result.Keep(values)
+		}
+		return err
+	}))
+	return first, err
+}
+
+func (x *Transaction) run(ctx context.Context, c *call.Call, sql string, out result.Sink) error {
+	split := parse.Split
+	if c.Postgres {
+		split = parse.SplitVerbatim
+	}
+	pieces, err := split(sql)
+	if err != nil {
+		return err
+	}
+	if len(pieces) != 1 { // parts of the text may come from another system
+		return problem.New(problem.SyntaxError, "expected one statement, but found %d", len(pieces))
+	}
+	return x.block.Run(identity.NewContext(ctx, c.Caller), c, pieces[0], write.Once{}, out)
+}
+
+// Edit changes the catalog with the mutations that f collects. It may call f several times.
+func (x *Transaction) Edit(ctx context.Context, f func(*ddl.Editor) error) error {
+	for {
+		err := x.Attempt(ctx, func() error { return proposal.AddTo(ctx, x.Interactive, proposal.Edited(f)) })
+		if !errors.Is(err, duck.ErrCatalogChanged) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// Retype calls alter, which gives a column of numbers another such type, and adapts the views, queues and
+// policies that read it.
+func (x *Transaction) Retype(ctx context.Context, table log.TableID, column string, alter func() error) error {
+	return x.retyper.Retype(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, table, column, alter)
+}
+
+// Grow gives a plain numeric column the decimal places whose lack an error reports. The error must name the table.
+func (x *Transaction) Grow(ctx context.Context, cause *problem.Error) error {
+	return x.retyper.GrowIn(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, cause)
+}
+
+// Progress returns the step of a large write. It may be called concurrently with the other methods.
+func (x *Transaction) Progress() call.Step { return x.call.Progress.Step() }
+
+// Commit commits the transaction.
+func (x *Transaction) Commit(ctx context.Context) error {
+	return x.block.Commit(identity.NewContext(ctx, x.call.Caller), x.call, write.Once{}, new(result.Summary))
+}
+
+// Close rolls back whatever is not committed. It is idempotent, and x may be nil.
+func (x *Transaction) Close(ctx context.Context) {
+	if x != nil {
+		x.block.End(context.WithoutCancel(ctx))
+	}
+}
