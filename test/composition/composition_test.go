@@ -1,0 +1,153 @@
+package composition
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/test/fixture"
+	"kalamlog.dev/kalam/test/process"
+)
+
+var rewrite = flag.Bool("rewrite", false, "record the results of the cells that run in "+recordFile)
+
+const recordFile = "testdata/refused.txt"
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	fixture.RemoveBinary()
+	os.Exit(code)
+}
+
+// cell identifies one combination.
+type cell struct{ change, dependent, setting string }
+
+// record has the reasons why cells do not work.
+type record map[cell]string
+
+// readRecord reads lines of the form "change | dependent | settings | reason".
+func readRecord(t *testing.T) record {
+	text, err := os.ReadFile(recordFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := record{}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.SplitN(strings.TrimSpace(line), " | ", 4)
+		for s := range strings.FieldsSeq(fields[2]) {
+			r[cell{fields[0], fields[1], s}] = fields[3]
+		}
+	}
+	return r
+}
+
+func (r record) String() string {
+	settings := map[[3]string][]string{}
+	for c, reason := range r {
+		key := [3]string{c.change, c.dependent, reason}
+		settings[key] = append(settings[key], c.setting)
+	}
+	var lines []string
+	for key, all := range settings {
+		slices.Sort(all)
+		lines = append(lines, fmt.Sprintf("%s | %s | %s | %s\n", key[0], key[1], strings.Join(all, " "), key[2]))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+// settingsOf returns the settings for a change. CI runs only those for shared tables.
+func settingsOf(c change) (all []setting) {
+	for _, k := range tableKinds[:suite.Size(1, len(tableKinds))] {
+		for _, d := range dialects {
+			if k.isIn(c.kinds) && (k.name == "shared" || d.defines == d.changes) {
+				all = append(all, setting{c, k, d, false}, setting{c, k, d, true})
+			}
+		}
+	}
+	return all
+}
+
+// runner runs trials on one server.
+type runner struct {
+	server   *process.Server
+	trials   int
+	recorded record
+	got      record // also has the working cells, with an empty reason
+}
+
+// try runs some dependents together. If that fails as a whole, it tries each half.
+func (r *runner) try(t *testing.T, s setting, all []dependent) {
+	if len(all) == 0 {
+		return
+	}
+	r.trials++
+	x := &trial{setting: s, ctx: t.Context(), server: r.server, schema: fmt.Sprintf("s%d", 1000+r.trials)}
+	reasons, refused := x.outcomes(all)
+	if refused && len(all) > 1 {
+		r.try(t, s, all[:len(all)/2])
+		r.try(t, s, all[len(all)/2:])
+		return
+	}
+	for i, d := range all {
+		c := cell{s.name, d.name, s.String()}
+		r.got[c] = reasons[i]
+		switch {
+		case *rewrite:
+		case strings.HasPrefix(reasons[i], broken), reasons[i] != "" && r.recorded[c] == "":
+			t.Errorf("%s: %s", d.name, reasons[i])
+		case reasons[i] == "" && r.recorded[c] != "":
+			t.Errorf("%s works, but is recorded as %q; run with -rewrite", d.name, r.recorded[c])
+		}
+	}
+}
+
+func (r *runner) run(t *testing.T, s setting) {
+	var working []dependent
+	for _, d := range dependents {
+		switch {
+		case !s.kind.isIn(d.kinds):
+		case r.recorded[cell{s.name, d.name, s.String()}] == "":
+			working = append(working, d)
+		default:
+			r.try(t, s, []dependent{d})
+		}
+	}
+	r.try(t, s, working)
+}
+
+func TestComposition(t *testing.T) {
+	suite.Long(t)
+	server, err := process.Start(t.Context(), process.Options{Binary: fixture.Binary(t), Data: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Kill()
+	if _, err := server.SQL(t.Context(), "CREATE USER ann"); err != nil {
+		t.Fatal(err)
+	}
+	r := &runner{server: server, recorded: readRecord(t), got: record{}}
+	for _, c := range changes {
+		for _, s := range settingsOf(c) {
+			t.Run(c.name+"/"+s.String(), func(t *testing.T) { r.run(t, s) })
+		}
+	}
+	verdicts := map[string]int{}
+	for _, reason := range r.got {
+		verdict, _, _ := strings.Cut(reason, ":")
+		verdicts[verdict]++
+	}
+	t.Logf("%d of %d cells work; all verdicts: %v", verdicts[""], len(r.got), verdicts)
+	if *rewrite {
+		maps.Copy(r.recorded, r.got)
+		maps.DeleteFunc(r.recorded, func(_ cell, reason string) bool { return reason == "" })
+		if err := os.WriteFile(recordFile, []byte(r.recorded.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
