@@ -35,6 +35,7 @@ import (
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/admin/topic"
 	"kalamlog.dev/kalam/query/call/cache"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/describe"
@@ -211,6 +212,7 @@ type Engine struct {
 	prepared      *prepare.Engine
 	statements    *prometheus.CounterVec // by the way they took
 	unflushed     *prometheus.CounterVec // changes, by when they were read
+	restarts      *restart.Loop
 	budget        *txbudget.Budget
 	activity      *activity.Tracker
 	stopLocks     func()
@@ -242,6 +244,8 @@ func New(o Options) (*Engine, error) {
 	f := metric.New(o.Registerer, "kalam_query_")
 	e.statements = f.Counters("statements_total", "Statements run, by the way they took.", "way")
 	e.unflushed = f.Counters("unflushed_changes_total", "Changes that were read from the log into memory before they were flushed: ahead of queries, or because a query waited for them.", "read")
+	restarts := f.Counters("restarts_total", "Statements and transactions that started again, by reason.", "reason")
+	e.restarts = &restart.Loop{Clock: o.Clock, Count: func(r restart.Reason) { restarts.WithLabelValues(string(r)).Inc() }}
 	system := describe.System{
 		Log: o.Log, Materializer: o.Materializer, Logger: o.Logger, Sessions: e.sessions, Settings: o.Settings, Storages: o.Storages, Subscriptions: o.Subscriptions, Caches: e.caches,
 		Admission: o.Admission,

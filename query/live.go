@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 )
@@ -47,7 +47,7 @@ func (e *Engine) runLive(ctx context.Context, q *read.LiveQuery, caller identity
 	if err = e.policies.AwaitAccess(ctx, &caller); err == nil {
 		ev, err = e.evaluate(ctx, c, q.Piece, work)
 	}
-	if errors.Is(err, duck.ErrCatalogChanged) {
+	if errors.Is(err, restart.ErrCatalogChanged) {
 		err = problem.New(problem.Serialization, "the catalog has changed").WithHint("subscribe again")
 	}
 	return ev, q.Piece.WithOriginalPosition(e.elsewhere(caller, q.Piece.Text(), call.AsProblem(ctx, err)))

@@ -18,9 +18,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/define/rescale"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
@@ -115,6 +114,7 @@ func (e *Engine) newCall(ctx context.Context, caller identity.Caller, r *Request
 		Caller: caller, Params: r.Params, Now: now.UnixMicro(), Namespace: r.Namespace, Session: r.Session, Quota: r.Quota, IDs: e.IDs,
 		CatchUp: e.Log.NewCatchUp(), Types: e.Materializer, Local: b.Local(), Timeout: r.Timeout, Describe: r.Describe,
 		Postgres: r.Postgres, ParamTypes: r.ParamTypes, LiteralStyle: r.LiteralStyle, UserMemory: r.UserMemory, Routines: e.routines, OnNotice: r.OnNotice,
+		Restarts: e.restarts,
 	}
 	c.Drawn, c.Caller.Login.Temporary = &c.Local.Drawn, c.Local.Temporary
 	c.Renewed = renewal(ctx, c, r.Renew)
@@ -242,20 +242,22 @@ func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms
 	if c.OnNotice == nil && c.Frame == nil {
 		c.Local.Notices, out = nil, noticeSink{out, c.Local}
 	}
-	const attempts = 20
-	for range attempts {
+	err = c.Restarts.Run(ctx, func() (restart.Reason, error) {
 		err := e.runOnce(ctx, c, piece, terms, out)
-		for errors.Is(err, rescale.ErrGrown) { // at most twice for each column
-			err = e.runOnce(ctx, c, piece, terms, out)
-		}
-		if p := problem.As(err); p != nil && p.Context != "" { // a routine has run, and may have had effects
-			return err
-		}
-		if !errors.Is(err, duck.ErrCatalogChanged) && !e.Materializer.CatchUp(ctx, e.Log, err) {
-			return e.elsewhere(c.Caller, piece.Text(), err)
-		}
+		return e.reasonToRestart(ctx, err), err
+	})
+	return e.elsewhere(c.Caller, piece.Text(), err)
+}
+
+// reasonToRestart classifies the error of a statement, which may be nil.
+func (e *Engine) reasonToRestart(ctx context.Context, err error) restart.Reason {
+	if p := problem.As(err); err == nil || p != nil && p.Context != "" { // a routine has run, and may have had effects
+		return restart.None
 	}
-	return problem.New(problem.Overloaded, "the catalog changes too fast").WithHint("try again")
+	if e.Materializer.CatchUp(ctx, e.Log, err) {
+		return restart.Lag
+	}
+	return restart.IfCatalogChanged(err)
 }
 
 func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
@@ -375,7 +377,7 @@ func (e *Engine) elsewhere(caller identity.Caller, text string, err error) error
 		return err
 	}
 	p, runes := problem.As(err), []rune(text)
-	if p.Hint != "" || p.Position < 1 || p.Position > len(runes) {
+	if p.Hint != "" || p.Context != "" || p.Position < 1 || p.Position > len(runes) {
 		return err
 	}
 	names, _, _ := parse.QualifiedName(string(runes[p.Position-1:]), 0)

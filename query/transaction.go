@@ -2,13 +2,11 @@ package query
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
-	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
 	"kalamlog.dev/kalam/query/session/activity"
@@ -122,17 +120,14 @@ func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction
 // transactLocking runs a complete transaction, or a single statement, as an interactive transaction.
 // It holds the results until the commit has succeeded, and begins again after a conflict.
 func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
-	const attempts, maxDelay, patience = 100, 50 * time.Millisecond, 30 * time.Second
-	began := e.Clock.Now()
-	err := e.attemptLocking(ctx, x)
-	lost := func() bool {
-		return isolation.IsConflict(err) || (x.script || x.triggers) && problem.Is(err, problem.Deadlock)
-	}
-	for i := 1; i < attempts && lost() && x.canRepeat() && ctx.Err() == nil && e.Clock.Now().Sub(began) < patience; i++ {
-		clock.Sleep(ctx, rand.N(min(time.Duration(i)*time.Millisecond, maxDelay)))
-		err = e.attemptLocking(ctx, x)
-	}
-	return err
+	return x.call.Restarts.Run(ctx, func() (restart.Reason, error) {
+		err := e.attemptLocking(ctx, x)
+		lost := isolation.IsConflict(err) || (x.script || x.triggers) && problem.Is(err, problem.Deadlock)
+		if lost && x.canRepeat() {
+			return restart.Conflict, err
+		}
+		return restart.None, err
+	})
 }
 
 // canRepeat reports whether x can run again after a conflict. A rollback neither undoes PREPARE nor returns

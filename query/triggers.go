@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
-	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -20,7 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection/survey"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -43,7 +41,6 @@ func (e *Engine) hasTriggers(b *mutation.Batch) bool {
 // writeTriggered writes a batch in a transaction, which it repeats after a conflict. The later writes of
 // its connection wait until it returns.
 func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mutations *mutation.Batch) (materializer.WriteReceipt, error) {
-	const attempts, maxDelay = 50, 20 * time.Millisecond
 	var own rights.Limits
 	if e.LimitsOf != nil {
 		own = e.LimitsOf(&caller)
@@ -56,28 +53,36 @@ func (e *Engine) writeTriggered(ctx context.Context, caller identity.Caller, mut
 	}
 	mutations.Order.Drain()
 	ctx = e.Scheduler.Begin(ctx)
-	for i, b := 1, (&write.Batch{Batch: mutations}); ; i++ {
+	var receipt materializer.WriteReceipt
+	b := &write.Batch{Batch: mutations}
+	err := e.restarts.Run(ctx, func() (_ restart.Reason, err error) {
 		b.Failed = 0
-		receipt, err := e.attemptBatch(ctx, e.newCall(ctx, caller, r, nil, e.Clock.Now()), b)
-		switch {
-		case err == nil && receipt.Large && receipt.Replayed && b.IdempotencyKey != "":
-			return materializer.WriteReceipt{}, write.ErrRepeated
-		case err == nil:
-			return receipt, nil
-		case errors.Is(err, write.ErrOutgrown):
-			b.OnDisk = true
-		case problem.Is(err, problem.ForeignKey) && b.Failed == 0 && !b.Singly: // finds the row
-			b.Singly = true
-		case i < attempts && ctx.Err() == nil && (isConflict(err) || errors.Is(err, duck.ErrCatalogChanged)):
-			clock.Sleep(ctx, rand.N(maxDelay))
-		default:
-			if err = blameRow(b, call.AsProblem(ctx, err)); isRowFault(b, err) {
-				p := problem.As(err)
-				err = p.Because(&survey.Offer{Refusal: p.Err, Run: func(ctx context.Context) []error { return e.surveyBatch(ctx, caller, r, *b) }})
-			}
-			return receipt, err
-		}
+		receipt, err = e.attemptBatch(ctx, e.newCall(ctx, caller, r, nil, e.Clock.Now()), b)
+		return adaptBatch(b, err), err
+	})
+	if err == nil && receipt.Large && receipt.Replayed && b.IdempotencyKey != "" {
+		return materializer.WriteReceipt{}, write.ErrRepeated
 	}
+	if err = blameRow(b, call.AsProblem(ctx, err)); isRowFault(b, err) {
+		p := problem.As(err)
+		err = p.Because(&survey.Offer{Refusal: p.Err, Run: func(ctx context.Context) []error { return e.surveyBatch(ctx, caller, r, *b) }})
+	}
+	return receipt, err
+}
+
+// adaptBatch prepares b for the attempt after one that has ended with err, and returns its reason.
+func adaptBatch(b *write.Batch, err error) restart.Reason {
+	switch {
+	case errors.Is(err, write.ErrOutgrown):
+		b.OnDisk = true
+		return restart.Method
+	case problem.Is(err, problem.ForeignKey) && b.Failed == 0 && !b.Singly: // finds the row
+		b.Singly = true
+		return restart.Method
+	case problem.Is(err, problem.Deadlock), problem.Is(err, problem.Serialization):
+		return restart.Conflict
+	}
+	return restart.IfCatalogChanged(err)
 }
 
 // surveyBatch implements survey.Offer. It ignores an error that ends the search, because the next write
@@ -100,10 +105,6 @@ func (e *Engine) surveyBatch(ctx context.Context, caller identity.Caller, r *Req
 func isRowFault(b *write.Batch, err error) bool {
 	p := problem.As(err)
 	return p != nil && b.Failed > 0 && slices.Contains(rowFaults, p.Code)
-}
-
-func isConflict(err error) bool {
-	return problem.Is(err, problem.Deadlock) || problem.Is(err, problem.Serialization)
 }
 
 func (e *Engine) attemptBatch(ctx context.Context, c *call.Call, b *write.Batch) (none materializer.WriteReceipt, _ error) {

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call/cache"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read/access"
@@ -37,6 +38,7 @@ type Call struct {
 	IDs       *drafting.IDs
 	Drawn     *drafting.Drawn // the sequence values of the session, which statements change
 	CatchUp   *log.CatchUp    // a write waits for it before it reads any table
+	Restarts  *restart.Loop   // may be nil
 	// Definitions is the interactive transaction of the call, or nil.
 	Definitions Definitions
 	// Isolation is nil at the isolation level READ COMMITTED.

@@ -84,7 +84,7 @@ func (c *Call) Nested() *Call {
 		Caller: c.Caller, Actor: c.Actor, Renewed: c.Renewed, InStoredRoutine: c.InStoredRoutine, Postgres: true,
 		Now: c.Now, Received: cmp.Or(c.Received, c.Now), Namespace: c.Namespace, Session: c.Session, Local: c.Local, Drawn: c.Drawn, IDs: c.IDs, Types: c.Types,
 		CatchUp: c.CatchUp, Definitions: c.Definitions, Isolation: c.Isolation, Block: c.Block, Routines: c.Routines, OnNotice: c.OnNotice,
-		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Usage: c.Usage, Progress: c.Progress,
+		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Usage: c.Usage, Progress: c.Progress, Restarts: c.Restarts,
 	}
 	n.Caller.Maintains, n.Caller.Behalf.NamesUser = false, false
 	if n.Local == nil {

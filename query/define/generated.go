@@ -21,7 +21,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -198,7 +198,7 @@ func (g *generator) alter(ctx context.Context, a *alteration, action parse.Alter
 func (g *generator) change(ctx context.Context, c *row.Column, o parse.SequenceOptions) error {
 	q := g.Catalog.SequenceByID(c.Sequence())
 	if q == nil { // the table's Raft group is ahead of the catalog
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return g.changeSequence(ctx, g.Editor, *q, o)
 }

@@ -24,7 +24,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/describe"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -267,15 +266,13 @@ func (s *statement) queryAll(ctx context.Context, text string, visit result.Rows
 	all.Caller, all.Isolation = identity.Root, nil
 	all.Caller.Login.Temporary = s.Caller.Login.Temporary
 	st := call.Statement{Call: &all, Text: s.Text}
-	for {
+	return s.Restarts.Replan(ctx, func() error {
 		plan, err := s.engine.Reads.Plan(ctx, &all, s.Catalog(s.Materializer), parse.Select{Text: text})
 		if err != nil {
 			return err
 		}
-		if err := s.engine.Reads.Run(ctx, st, plan, s.Transaction().Changes(), visit); !errors.Is(err, duck.ErrCatalogChanged) {
-			return err
-		}
-	}
+		return s.engine.Reads.Run(ctx, st, plan, s.Transaction().Changes(), visit)
+	})
 }
 
 // selectColumns returns a query of t whose rows begin with fields, of which there may be none.

@@ -10,8 +10,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // suspendKeys drops some keys of the table and the foreign keys that reference them. It returns them
@@ -37,7 +37,7 @@ func (p *stepper) suspendKeys(ctx context.Context, wanted func(*catalog.Key) boo
 	}
 	return keys, proposal.AddTo(ctx, p.x, func(now *catalog.Catalog) ([]mutation.Mutation, error) {
 		if now != c {
-			return nil, duck.ErrCatalogChanged
+			return nil, restart.ErrCatalogChanged
 		}
 		return ddl.Edit(c).DropForeignKeys(keys, true).Result()
 	})

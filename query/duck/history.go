@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call/restart"
 )
 
 // Past is a table as it was at a moment. Every change is kept, in a data file or in the log, with
@@ -134,7 +135,7 @@ func (p *past) load(ctx context.Context, s *Snapshot) (err error) {
 	if err = p.copyLog(ctx); problem.Is(err, problem.Trimmed) {
 		// Retention has removed changes since the view was taken. A later view has them in a data
 		// file.
-		return ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return err
 }

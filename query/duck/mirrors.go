@@ -2,7 +2,6 @@ package duck
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -53,10 +52,6 @@ func NewMirrors(db *DB, l Log, s State, logger *slog.Logger) *Mirrors {
 
 // Close ends the reading ahead. Queries may go on.
 func (m *Mirrors) Close() { m.ahead.close() }
-
-// ErrCatalogChanged reports that the catalog has changed since a read was planned. The caller
-// should plan the read again.
-var ErrCatalogChanged = errors.New("duck: the catalog has changed")
 
 // Snapshot is a connection in a transaction that shows the tables of a Read as of Position. The
 // caller must close it.

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/manifest"
+	"kalamlog.dev/kalam/query/call/restart"
 )
 
 // opening is a read for which Open is preparing a Snapshot.
@@ -26,7 +27,7 @@ type opening struct {
 }
 
 // Open brings the mirrors of the tables up to date and begins a transaction over them. The error is
-// ErrCatalogChanged if the read must be planned again.
+// restart.ErrCatalogChanged if the read must be planned again.
 //
 // The snapshot shows everything that was written before the call. Reads wait for each other only if
 // a mirror has to be moved: then one read moves it, and the others wait and use it.
@@ -159,7 +160,7 @@ func (o *opening) view() (*materializer.View, error) {
 		return nil, fmt.Errorf("take view: %w", err)
 	}
 	if !o.fits(v.Catalog()) || slices.ContainsFunc(o.tables, func(t *catalog.Table) bool { return v.IsRedefining(t.ID) }) {
-		return nil, errors.Join(ErrCatalogChanged, v.Close())
+		return nil, errors.Join(restart.ErrCatalogChanged, v.Close())
 	}
 	return v, nil
 }

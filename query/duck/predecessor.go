@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/restart"
 )
 
 // This file continues the history of a table in its predecessors; see catalog.Predecessor.
@@ -80,7 +81,7 @@ func (p *past) renumbered(ctx context.Context, s *Snapshot, insertions string) (
 	}
 	t := p.view.Catalog().StoredTable(p.Table.ID)
 	if t == nil {
-		return "", ErrCatalogChanged
+		return "", restart.ErrCatalogChanged
 	}
 	loaded, copied := p.of(p.view.Catalog().Earlier(t), "loaded"), p.of(t, "copied")
 	copied.ends = map[log.PartitionID]log.Offset{}

@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/plan/predicate"
@@ -395,7 +395,7 @@ func (x *evaluator) begin(ctx context.Context, began, position log.Position, pol
 		v.Close()
 	}
 	if x.catalog = e.Materializer.Catalog(); x.catalog.Version() != x.plan.catalog && !x.catalog.OnlyTemporarySince(x.plan.catalog) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package routine
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -15,8 +14,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/define/rescale"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
@@ -47,24 +44,18 @@ type statement struct {
 }
 
 // run runs a nested statement, again if the catalog changes under it.
-func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out result.Sink) (*statement, error) {
-	const attempts = 20
+func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out result.Sink) (s *statement, _ error) {
 	if c := &f.call.Caller; c.AllRows && !c.SeesAllUsers() && key.cast == (castKey{}) {
 		key.confined, vars = true, withRowOwner{vars, c.RowOwner()}
 	}
-	for failed := 0; failed < attempts; {
-		s, params, err := f.find(key, vars)
-		if err == nil {
-			err = f.execute(ctx, s, params, out)
+	err := f.base.Restarts.Replan(ctx, func() (err error) {
+		var params []datum.Value
+		if s, params, err = f.find(key, vars); err != nil {
+			return err
 		}
-		if !errors.Is(err, duck.ErrCatalogChanged) {
-			return s, err
-		}
-		if !errors.Is(err, rescale.ErrGrown) { // that happens at most twice for each column
-			failed++
-		}
-	}
-	return nil, problem.New(problem.Overloaded, "the catalog changes too fast").WithHint("try again")
+		return f.execute(ctx, s, params, out)
+	})
+	return s, err
 }
 
 // find returns the translation for the current types of the variables, and their values.

@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
@@ -169,7 +169,7 @@ func (c *changer) scan(ctx context.Context, left *predicate.Rows, w *writing) er
 	}
 	defer v.Close()
 	if c.permit.Outdated() || altered(c.Catalog(v), c.table) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	c.search, c.batch.found = meter.NewBudget(searchAllowance()), true
 	paths, before := c.pathsTo(ctx, c.Catalog(v), left), c.looked

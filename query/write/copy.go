@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -155,7 +155,7 @@ func (c *copier) finish(ctx context.Context) error {
 
 func (c *copier) explain(err error) error {
 	switch refusal, ok := errors.AsType[*rejection.Refusal](err); {
-	case errors.Is(err, duck.ErrCatalogChanged):
+	case errors.Is(err, restart.ErrCatalogChanged):
 		err = problem.New(problem.Serialization, "the privileges, policies or definition of the table changed during COPY").WithHint("run it again")
 	case problem.HasReason(err, problem.Oversized) && !c.Steps:
 		err = problem.As(err).WithHint("outside a transaction, COPY ... WITH (ATOMIC false) commits any number of rows in steps")

@@ -16,8 +16,8 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/write/txlock"
@@ -41,7 +41,7 @@ func (x *Interactive) Changes() *access.Pending {
 }
 
 // Define adds the mutations of a definition that was planned with c. The error is
-// duck.ErrCatalogChanged if it must be planned again.
+// restart.ErrCatalogChanged if it must be planned again.
 func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations []mutation.Mutation) error {
 	for i := range mutations {
 		if t := catalogstore.RedefinedBy(c, &mutations[i]); t != nil && t.Topic != nil && !t.Topic.Staging && mutations[i].Op == mutation.Remove {
@@ -58,7 +58,7 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 		err = x.apply(ctx, mutations...)
 	}
 	if _, refused := errors.AsType[*rejection.Refusal](err); refused && !x.Catalog().OnlyTemporarySince(c.Version()) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return err
 }
@@ -72,7 +72,7 @@ func (x *Interactive) lockDefinitions(ctx context.Context, c *catalog.Catalog, c
 	}
 	x.Locks.Relies = x.Locks.Relies || len(claims) > 0
 	if len(missing) > 0 && x.Catalog() != c {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	if !c.IsPrivate() {
 		x.rights = c.Rights()
@@ -134,7 +134,7 @@ func (x *Interactive) fill(ctx context.Context, st call.Statement, t *catalog.Ta
 func (x *Interactive) Attempt(ctx context.Context, run func() error) error {
 	before := x.Savepoint()
 	err := run()
-	if errors.Is(err, duck.ErrCatalogChanged) {
+	if errors.Is(err, restart.ErrCatalogChanged) {
 		before.locks = x.Locks.Mark()
 		return cmp.Or(x.RollbackTo(ctx, before), err)
 	}

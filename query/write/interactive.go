@@ -18,8 +18,8 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/session/isolation"
@@ -209,7 +209,7 @@ func (x *Interactive) lockAndEvaluate(ctx context.Context, s *statement, t *cata
 			return err
 		}
 		if s.permit.Outdated() || x.Catalog().Outdates(before, t) {
-			return duck.ErrCatalogChanged
+			return restart.ErrCatalogChanged
 		}
 		if x.tx.changes.AdoptKeys() != nil {
 			return materializer.ErrDefinitionsChanged // the cause is an earlier statement

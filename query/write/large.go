@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/write/returning"
 	"kalamlog.dev/kalam/query/write/scratch"
@@ -122,7 +122,7 @@ func (s *statement) escalate(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	if s.permit.Outdated() || s.planned != nil && x.Catalog().Outdates(s.planned, t) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return nil
 }

@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/policy"
@@ -96,7 +96,7 @@ func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
 			return 0, err
 		}
 		if altered(l.Catalog(l.Materializer), t) {
-			return 0, duck.ErrCatalogChanged
+			return 0, restart.ErrCatalogChanged
 		}
 		l.tables = append(l.tables, locked)
 	}

@@ -12,14 +12,14 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/policy"
 )
 
 // The catalog may change between the planning of a write and its place in the log.
 
 // send writes a batch if the caller is still allowed to. If the plan is outdated and the statement
-// has written nothing yet, the error is duck.ErrCatalogChanged.
+// has written nothing yet, the error is restart.ErrCatalogChanged.
 func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.WriteReceipt, err error) {
 	kind := policy.Kind{Reads: w.returning != nil || b.probes, CatchUp: w.CatchUp}
 	b.Table, b.Authorize = w.table.ID, w.authorize
@@ -36,7 +36,7 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 		receipt, err = w.Policies.Write(ctx, w.Writer, w.Caller, &b.Batch, kind, w.Now)
 	}
 	if w.sum.Batches == 0 && errors.Is(err, materializer.ErrRedefined) {
-		return receipt, duck.ErrCatalogChanged
+		return receipt, restart.ErrCatalogChanged
 	}
 	w.Once.Note(receipt)
 	if withheld := withhold(ctx, err, w.returning != nil, w.permit); withheld != nil {
@@ -49,7 +49,7 @@ func (w *writing) send(ctx context.Context, b *proposal) (receipt materializer.W
 func (w *writing) authorize(ctx context.Context) error {
 	err := w.Policies.Authorize(ctx, &w.Caller, w.Actor)
 	if err == nil && w.sum.Batches == 0 && w.permit.Outdated() {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	err = cmp.Or(err, w.permit.Check())
 	for _, source := range w.sources {

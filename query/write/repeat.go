@@ -14,13 +14,11 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read"
 )
-
-// maxLockedAttempts bounds a search that keeps finding further rows that others are changing.
-const maxLockedAttempts = 100
 
 // repeat calls attempt until no other write changes the rows between its reading and its writing.
 func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func(context.Context) error) error {
@@ -31,31 +29,46 @@ func (s *statement) repeat(ctx context.Context, t *catalog.Table, attempt func(c
 		s.discard()
 		return attempt(ctx)
 	}
-	var err error
-	if s.Transaction != nil {
-		err = fresh(ctx)
-	} else {
-		err = s.retries.Repeat(ctx, t.ID, func(ctx context.Context) (bool, error) {
-			if slices.ContainsFunc(s.sources, (*read.Plan).MayRewind) { // it would read outdated rows each time
-				lock.MakeEager(ctx)
-			}
-			err := fresh(ctx)
-			return problem.Is(err, problem.VersionConflict) && !s.implicit, err
-		})
+	first := fresh
+	if s.Transaction == nil {
+		first = func(ctx context.Context) error { return s.repeatInTurn(ctx, t, fresh) }
 	}
-	// Transact repeats a whole script, but an Interactive now holds the locks.
-	for i := 0; i < maxLockedAttempts && s.Interactive() != nil && !s.fires.hasBegun() && problem.Is(err, problem.VersionConflict); i++ {
-		if s.Whole != nil {
-			s.Whole.Repeated = true
+	attempts := 0
+	return s.Restarts.Run(ctx, func() (_ restart.Reason, err error) {
+		attempts++
+		if attempts == 1 {
+			err = first(ctx)
+		} else if err = s.prepareRepetition(ctx, t, attempts-1); err == nil {
+			err = fresh(ctx)
 		}
-		if i+1 >= maxOvertaken && s.mayInsist(t) {
-			if err := s.insist(ctx, t); err != nil {
-				return err
-			}
+		// Transact repeats a whole script, but an Interactive now holds the locks.
+		if problem.Is(err, problem.VersionConflict) && s.Interactive() != nil && !s.fires.hasBegun() {
+			return restart.Rows, err
 		}
-		err = fresh(ctx)
+		return restart.None, err
+	})
+}
+
+// repeatInTurn is repeat outside a transaction, where those who have lost wait in a queue of the table.
+func (s *statement) repeatInTurn(ctx context.Context, t *catalog.Table, attempt func(context.Context) error) error {
+	return s.retries.Repeat(ctx, t.ID, func(ctx context.Context) (bool, error) {
+		if slices.ContainsFunc(s.sources, (*read.Plan).MayRewind) { // it would read outdated rows each time
+			lock.MakeEager(ctx)
+		}
+		err := attempt(ctx)
+		return problem.Is(err, problem.VersionConflict) && !s.implicit, err
+	})
+}
+
+// prepareRepetition follows an attempt of an interactive transaction that other writes have overtaken.
+func (s *statement) prepareRepetition(ctx context.Context, t *catalog.Table, overtaken int) error {
+	if s.Whole != nil {
+		s.Whole.Repeated = true
 	}
-	return err
+	if overtaken >= maxOvertaken && s.mayInsist(t) {
+		return s.insist(ctx, t)
+	}
+	return nil
 }
 
 // Script is the part of a request from BEGIN to COMMIT or ROLLBACK.
@@ -128,11 +141,13 @@ func (x *Transaction) pinned() (claims []lock.Claim) {
 }
 
 // attempt runs a script, again if the catalog changes before its commit is applied.
-func (e *Engine) attempt(ctx context.Context, s Script) (*Transaction, error) {
-	x, err := e.runScript(ctx, s)
-	for i := 0; i < maxLockedAttempts && errors.Is(err, materializer.ErrRedefined); i++ {
-		x, err = e.runScript(ctx, s)
-	}
+func (e *Engine) attempt(ctx context.Context, s Script) (x *Transaction, _ error) {
+	err := s.Call.Restarts.Run(ctx, func() (_ restart.Reason, err error) {
+		if x, err = e.runScript(ctx, s); errors.Is(err, materializer.ErrRedefined) {
+			return restart.Catalog, err
+		}
+		return restart.None, err
+	})
 	return x, err
 }
 

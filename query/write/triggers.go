@@ -20,8 +20,8 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/triggerdef"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/write/privilege"
@@ -115,7 +115,7 @@ func (s *statement) conclude(ctx context.Context, items []parse.SelectItem, err 
 	case f == nil || err == nil:
 	case s.Transaction == nil && s.Once.Key != "":
 		return f.replay(ctx, items, err)
-	case f.hasBegun() && (errors.Is(err, duck.ErrCatalogChanged) || materializer.MayBeBehind(err)):
+	case f.hasBegun() && (errors.Is(err, restart.ErrCatalogChanged) || materializer.MayBeBehind(err)):
 		f.before.locks = s.Interactive().Locks.Mark()
 		return cmp.Or(s.Interactive().RollbackTo(ctx, f.before), err)
 	}
@@ -303,7 +303,7 @@ func (f *firing) Lock(ctx context.Context, t *catalog.Table, rows ...mutation.Mu
 		err = f.Materializer.Readiness().AwaitCommit(ctx, t.ID)
 	}
 	if err == nil && (f.permit.Outdated() || x.Catalog().Outdates(before, t)) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return err
 }

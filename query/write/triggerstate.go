@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -25,7 +25,7 @@ func (x *Interactive) checkTriggers(s *statement, mutations []mutation.Mutation)
 	}
 	c := x.Catalog()
 	if triggerdef.Concern(c, w) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	x.triggers.Assume(c.Committed(), w)
 	return nil

@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -113,7 +113,7 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 	}
 	now, permits, err := s.truncated(st)
 	if err != nil || !slices.Equal(now, tables) {
-		return cmp.Or(err, duck.ErrCatalogChanged)
+		return cmp.Or(err, restart.ErrCatalogChanged)
 	}
 	var rows int64
 	err = s.aroundTruncate(ctx, tables, func() (err error) {

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -41,7 +41,7 @@ func (c *changer) awaitFound(ctx context.Context, w *writing) error {
 		return err
 	}
 	if now := c.Catalog(c.Materializer).TableByID(c.table.ID); now == nil || !now.OnlyIndexesBuiltSince(c.table) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	for i := range c.batch.Mutations {
 		if err := c.checkRemains(ctx, c.batch.Mutations[i].Address(), c.versions[i]+1); err != nil {

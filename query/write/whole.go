@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/session/isolation"
@@ -20,36 +21,41 @@ import (
 
 // InSnapshot calls run with a snapshot for all parts of a statement at READ COMMITTED. If one of them meets
 // a newer row, the statement starts again. It keeps its locks, so that it does not lose that row again.
-func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*call.Call) error) (err error) {
+func (x *Interactive) InSnapshot(ctx context.Context, c *call.Call, run func(*call.Call) error) error {
 	before := x.Savepoint()
-	first := before.locks
-	for attempt := range maxLockedAttempts {
-		x.contested = 0
-		own := *c
-		if own.Isolation, err = isolation.Begin(ctx, x.engine.Log, x.engine.Materializer, c.Caller.Name, false); err != nil {
-			return err
+	first, overtaken := before.locks, 0
+	return c.Restarts.Run(ctx, func() (restart.Reason, error) {
+		lost := x.tryInSnapshot(ctx, *c, run)
+		if !isolation.IsConflict(lost) {
+			return restart.None, lost
 		}
-		policy.ForgetSnapshot(x.Changes())
-		err = own.Isolation.Explain(ctx, run(&own))
-		if own.Isolation.Close(); !isolation.IsConflict(err) {
-			break
-		}
+		overtaken++
 		before.locks = x.Locks.Mark()
-		insists := attempt+1 >= maxOvertaken && x.contested != 0
+		insists := overtaken >= maxOvertaken && x.contested != 0
 		if insists { // as in statement.insist
 			before.locks = first
 		}
 		if err := x.RollbackTo(ctx, before); err != nil {
-			return err
+			return restart.None, err
 		}
 		if insists {
 			if err := x.Locks.LockWhole(ctx, x.contested); err != nil {
-				return err
+				return restart.None, err
 			}
 			first = x.Locks.Mark()
 		}
+		return restart.Rows, lost
+	})
+}
+
+func (x *Interactive) tryInSnapshot(ctx context.Context, c call.Call, run func(*call.Call) error) (err error) {
+	x.contested = 0
+	if c.Isolation, err = isolation.Begin(ctx, x.engine.Log, x.engine.Materializer, c.Caller.Name, false); err != nil {
+		return err
 	}
-	return err
+	defer c.Isolation.Close()
+	policy.ForgetSnapshot(x.Changes())
+	return c.Isolation.Explain(ctx, run(&c))
 }
 
 // EndWhole runs the foreign keys and the triggers that the parts of a statement have left.

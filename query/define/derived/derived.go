@@ -13,10 +13,10 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/read/freshness"
@@ -80,7 +80,7 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateDerived) (sum resul
 	var warnings []string
 	_, err = s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if c.Version() != cat.Version() {
-			return nil, duck.ErrCatalogChanged
+			return nil, restart.ErrCatalogChanged
 		}
 		edit := ddl.Edit(c)
 		warnings = d.prepare(c, edit)

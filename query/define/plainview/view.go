@@ -16,11 +16,11 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
 )
@@ -56,7 +56,7 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateView) (result.Summa
 	sum, err := s.Edit(ctx, func(d *ddl.Editor) (err error) {
 		c := d.Catalog
 		if !c.OnlyTemporarySince(cat.Version()) {
-			return duck.ErrCatalogChanged
+			return restart.ErrCatalogChanged
 		}
 		if old := c.StoredView(def.Namespace, def.Name); old != nil && st.Replace {
 			followers, err = s.replace(ctx, d, def, retyped, st.View.Position)

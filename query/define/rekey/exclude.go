@@ -13,8 +13,8 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/duck"
 )
 
 // This file keeps writers out of a table that is copied outside a transaction. They wait for a lock.
@@ -93,7 +93,7 @@ func (r *Change) endsOf(t *catalog.Table) ([]log.Offset, error) {
 	}
 	defer v.Close()
 	if v.Catalog().TableByID(t.ID) == nil {
-		return nil, duck.ErrCatalogChanged
+		return nil, restart.ErrCatalogChanged
 	}
 	return v.Ends(t)
 }
@@ -105,7 +105,7 @@ func (r *Change) checkUnwritten() error {
 	}
 	now, err := r.endsOf(r.Old)
 	if err == nil && !slices.Equal(now, r.ends) {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return err
 }

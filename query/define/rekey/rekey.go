@@ -22,10 +22,10 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -141,7 +141,7 @@ func (r *Change) step(ctx context.Context, f func(*ddl.Editor) error) error {
 func (r *Change) unaltered(f func(*ddl.Editor) error) proposal.Change {
 	return func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if now := c.TableByID(r.Old.ID); now == nil || !now.OnlyIndexesBuiltSince(r.Old) {
-			return nil, duck.ErrCatalogChanged
+			return nil, restart.ErrCatalogChanged
 		}
 		return proposal.Edited(f)(c)
 	}
@@ -217,7 +217,7 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 func (r *Change) substitute(d *ddl.Editor) error {
 	hidden, next := d.Catalog.TableByID(r.hidden.ID), r.Next.Copy()
 	if hidden == nil {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	next.ID, next.Name, next.Revision, next.Created, next.FormerNames = hidden.ID, hidden.Name, hidden.Revision, hidden.Created, nil
 	next.FirstOffset = hidden.FirstOffset

@@ -12,7 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/write"
@@ -32,7 +32,7 @@ func (r *Change) view() (*materializer.View, error) {
 	}
 	if t := v.Catalog().TableByID(r.Old.ID); t == nil || t.Schema().Version > r.Old.Schema().Version {
 		v.Close()
-		return nil, duck.ErrCatalogChanged
+		return nil, restart.ErrCatalogChanged
 	}
 	return v, nil
 }

@@ -29,8 +29,8 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/define/derived"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
@@ -39,7 +39,7 @@ import (
 )
 
 // ErrGrown reports that a column has grown, and that its statement must be planned again.
-var ErrGrown = fmt.Errorf("a numeric column has grown: %w", duck.ErrCatalogChanged)
+var ErrGrown = fmt.Errorf("a numeric column has grown: %w", restart.ErrCatalogChanged)
 
 // Need is a column that lacks decimal places.
 type Need struct {
@@ -101,8 +101,8 @@ type Grower struct {
 // context from materializer.Concurrently, the commit must follow at once. It fails with Serialization if
 // the table was written in between.
 func (g Grower) Grow(ctx context.Context, n Need) error {
-	x, err := g.Transaction(), duck.ErrCatalogChanged
-	for errors.Is(err, duck.ErrCatalogChanged) && ctx.Err() == nil {
+	x, err := g.Transaction(), restart.ErrCatalogChanged
+	for errors.Is(err, restart.ErrCatalogChanged) && ctx.Err() == nil {
 		err = x.Attempt(ctx, func() error { return g.attempt(ctx, x.Catalog(), n) })
 	}
 	return cmp.Or(ctx.Err(), err)

@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -136,7 +136,7 @@ func (s *Script) columnsOf(ctx context.Context, query string) (shown []catalog.V
 	if err == nil {
 		shown, err = s.Reads.Columns(ctx, &root, plan)
 	}
-	if errors.Is(err, duck.ErrCatalogChanged) {
+	if errors.Is(err, restart.ErrCatalogChanged) {
 		return nil, err
 	}
 	return shown, ctx.Err()

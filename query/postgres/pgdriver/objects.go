@@ -3,7 +3,6 @@ package pgdriver
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -20,7 +19,6 @@ import (
 	"kalamlog.dev/kalam/query/define/relocate"
 	"kalamlog.dev/kalam/query/define/triggers"
 	"kalamlog.dev/kalam/query/define/usertype"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/session"
@@ -147,11 +145,14 @@ func (p *processor) cron(ctx context.Context, name string, args []datum.Value) (
 		return answer, problem.New(problem.ReadOnlyTransaction, "cannot execute %s() in a read-only transaction", name)
 	}
 	s, err := p.objectStatement("ALTER SCHEDULE " + expr.SQL(expr.Literal{Value: args[0]}) + " -- " + name) // for the audit log
-	for again := err == nil; again; again = errors.Is(err, duck.ErrCatalogChanged) && ctx.Err() == nil {
-		err = p.runDefinition(ctx, s, func(ctx context.Context) (err error) {
+	if err != nil {
+		return answer, err
+	}
+	err = p.Restarts.Replan(ctx, func() error {
+		return p.runDefinition(ctx, s, func(ctx context.Context) (err error) {
 			answer, err = cron.Call(ctx, s, name, args)
 			return err
 		})
-	}
+	})
 	return answer, err
 }

@@ -12,8 +12,8 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/write"
@@ -21,10 +21,7 @@ import (
 )
 
 // errRestart makes write.Interactive.Attempt undo the statement and keep its locks.
-var errRestart = fmt.Errorf("the statement must start again: %w", duck.ErrCatalogChanged)
-
-// maxAttempts bounds a statement that keeps finding further rows that others are changing.
-const maxAttempts = 100
+var errRestart = fmt.Errorf("the statement must start again: %w", restart.ErrCatalogChanged)
 
 // Part runs the main statement or a step with a call.
 type Part func(ctx context.Context, c *call.Call, out result.Sink) error
@@ -74,16 +71,18 @@ func (s *Statement) repeat(ctx context.Context, attempt func(*call.Call) error) 
 	if x == nil {
 		return attempt(s.Call)
 	}
-	err := errRestart
-	for i := 0; i < maxAttempts && errors.Is(err, errRestart); i++ {
-		err = x.Attempt(ctx, func() error {
+	return s.Call.Restarts.Run(ctx, func() (restart.Reason, error) {
+		err := x.Attempt(ctx, func() error {
 			if s.Snapshot && s.Call.Isolation == nil {
 				return x.InSnapshot(ctx, s.Call, attempt)
 			}
 			return attempt(s.Call)
 		})
-	}
-	return err
+		if errors.Is(err, errRestart) {
+			return restart.Rows, err
+		}
+		return restart.None, err
+	})
 }
 
 // execution is one attempt to run a Statement.

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write/privilege"
 )
@@ -65,7 +65,7 @@ func (in inference) typeOfUse(ctx context.Context, u parse.ParamUse) (t string, 
 	query := strings.ReplaceAll(u.Query(), "pg_catalog.", "")
 	t, known := in.known[query]
 	if !known {
-		if t, err = in.typeOf(ctx, query); errors.Is(err, duck.ErrCatalogChanged) {
+		if t, err = in.typeOf(ctx, query); errors.Is(err, restart.ErrCatalogChanged) {
 			return "", err
 		}
 		in.known[query] = t

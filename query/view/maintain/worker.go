@@ -16,7 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 )
 
 // worker maintains one generation.
@@ -80,7 +80,7 @@ func (w *worker) step(ctx context.Context) bool {
 		err = r.run(ctx)
 	}
 	if err = errors.Join(err, v.Close()); err != nil || r.generation == nil {
-		outdated := problem.Is(err, problem.VersionConflict) || errors.Is(err, duck.ErrCatalogChanged)
+		outdated := problem.Is(err, problem.VersionConflict) || errors.Is(err, restart.ErrCatalogChanged)
 		if err != nil && ctx.Err() == nil && !outdated && err.Error() != w.failure {
 			w.failure = err.Error()
 			w.Logger.Warn("the maintenance of a materialized view or queue will be retried", "table_id", w.id.table, "error", err)

@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/session/setting"
@@ -92,12 +91,9 @@ func (x *Transaction) run(ctx context.Context, c *call.Call, sql string, out res
 
 // Edit changes the catalog with the mutations that f collects. It may call f several times.
 func (x *Transaction) Edit(ctx context.Context, f func(*ddl.Editor) error) error {
-	for {
-		err := x.Attempt(ctx, func() error { return proposal.AddTo(ctx, x.Interactive, proposal.Edited(f)) })
-		if !errors.Is(err, duck.ErrCatalogChanged) || ctx.Err() != nil {
-			return err
-		}
-	}
+	return x.call.Restarts.Replan(ctx, func() error {
+		return x.Attempt(ctx, func() error { return proposal.AddTo(ctx, x.Interactive, proposal.Edited(f)) })
+	})
 }
 
 // Retype calls alter, which gives a column of numbers another such type, and adapts the views, queues and

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read/access"
 )
@@ -131,7 +131,7 @@ func (s *Set) Epoch(ctx context.Context) (string, error) {
 	return cmp.Or(s.epoch, own), err
 }
 
-// LockTable locks t. The error is duck.ErrCatalogChanged if t was altered or dropped during the wait.
+// LockTable locks t. The error is restart.ErrCatalogChanged if t was altered or dropped during the wait.
 func (s *Set) LockTable(ctx context.Context, t *catalog.Table, mode lock.Mode, nowait bool) error {
 	claim, take := lock.OnTable(t.ID, mode), s.Acquire
 	if nowait {
@@ -144,7 +144,7 @@ func (s *Set) LockTable(ctx context.Context, t *catalog.Table, mode lock.Mode, n
 		return problem.New(problem.LockNotAvailable, "could not obtain lock on relation %q", t.Name)
 	}
 	if s.Relies = true; s.tx.Changes.Catalog().TableByID(t.ID) != t {
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	return nil
 }

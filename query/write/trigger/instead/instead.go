@@ -15,8 +15,8 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/write/scratch"
@@ -79,7 +79,7 @@ func (w *Write) check() error {
 	case w.Call.Local.ReadOnly():
 		return problem.New(problem.ReadOnlyTransaction, "cannot execute %s in a read-only transaction", triggerdef.Names(w.Op)[0])
 	case v == nil || v.Query != w.View.Query || !slices.Equal(v.ColumnNames(), w.View.ColumnNames()):
-		return duck.ErrCatalogChanged
+		return restart.ErrCatalogChanged
 	}
 	rights := authorize.For(c, w.Call.Caller)
 	if err := rights.RequireOnView(privileges[w.Op], v); err != nil || w.Returned == nil {
@@ -91,7 +91,7 @@ func (w *Write) check() error {
 func (w *Write) load() error {
 	all, err := triggerdef.OnView(w.Catalog.Catalog, w.View)
 	if err != nil || triggerdef.Replaced(all)&w.Op == 0 {
-		return cmp.Or(err, duck.ErrCatalogChanged)
+		return cmp.Or(err, restart.ErrCatalogChanged)
 	}
 	replica := w.Call.Local.Settings.IsReplica()
 	w.triggers = slices.DeleteFunc(all, func(g *triggerdef.Trigger) bool { return g.Events&w.Op == 0 || !g.Fires(replica) })
