@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/hosted"
 )
 
 // Computed is a table whose rows are computed from the catalog, such as system.columns, or from
@@ -33,8 +34,8 @@ type Computed struct {
 	Private bool
 	// RowsFor replaces Rows and Shows in a Private table whose values depend on the caller.
 	RowsFor func(c *catalog.Catalog, caller identity.Caller) [][]datum.Value
-	// Hosted, if not nil, returns the column names of a table that Read.Host supplies.
-	Hosted func() []string
+	// Hosted, if not nil, describes a table that Read.Host supplies.
+	Hosted func() *hosted.Relation
 
 	mu struct {
 		sync.Mutex
@@ -62,10 +63,11 @@ func (t *Computed) refresh(ctx context.Context, db *DB, c *catalog.Catalog) erro
 
 // ColumnNames returns the names of all columns.
 func (t *Computed) ColumnNames() (names []string) {
+	fields := t.Columns
 	if t.Hosted != nil {
-		return t.Hosted()
+		fields = t.Hosted().Fields
 	}
-	for _, f := range t.Columns {
+	for _, f := range fields {
 		names = append(names, f.Name)
 	}
 	return names

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/query/call/hosted"
 )
 
 // Host supplies the tables and functions that depend on the session of a read. Within a view, that is
@@ -18,12 +19,12 @@ type Host interface {
 	// Table returns the contents of a Computed that is Hosted. It may omit the columns that a query does
 	// not name.
 	Table(name, query string) ([]datum.Field, [][]datum.Value, error)
-	// Call evaluates HostFunction. It is called on DuckDB's threads, one call at a time.
-	Call(name string, args []datum.Value) (datum.Value, error)
+	// Source gets the calls of DuckDB's threads one at a time.
+	hosted.Source
 }
 
 // HostFunction takes a name and a list of texts, and returns the text that Host.Call computes.
-const HostFunction = "pg_catalog_call"
+const HostFunction = hosted.Function
 
 const (
 	hostVariable = "kalam_host"

@@ -3,6 +3,7 @@ package plan
 import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/plan/predicate"
 )
 
@@ -84,6 +85,14 @@ func (s *Scan) Name(place int) string {
 	}
 	return SystemFields[place-len(stored)].Name
 }
+
+// Hosted has the rows of a relation of PostgreSQL's catalog.
+type Hosted struct {
+	Relation *hosted.Relation
+	Columns  []Column // one for each field
+}
+
+func (h *Hosted) uses() usage { return usage{defines: h.Columns} }
 
 // Values has listed rows. A query without FROM reads one row without columns.
 type Values struct {

@@ -19,6 +19,7 @@ type Query struct {
 	Fields  []datum.Field
 	Inputs  []Input // in the order of their evaluation
 	Scans   []*Scan
+	Hosts   bool // it has a Hosted or a HostedCall
 	// Indexed has the indexed expressions of all scans.
 	Indexed []*Indexed
 	// Premises has the premises of all bounds.
@@ -40,12 +41,13 @@ type Output struct {
 	Column Column
 }
 
-// Input is a value that is constant during one execution. It has one of Param, Call and Value.
+// Input is a value that is constant during one execution. It has one of Param, Call, Value and Hosted.
 type Input struct {
 	Column Column
 	Param  int        // counted from 1
 	Call   *expr.Call // depends on the caller or the clock
 	Value  *Scalar    // reads earlier inputs
+	Hosted *Lazy      // a HostedCall that reads earlier inputs
 }
 
 // Scalar is a compiled expression over Query.Fields.
@@ -62,13 +64,14 @@ type LazyKind int
 
 // The kinds of Lazy.
 const (
-	Exists   LazyKind = iota // whether Rows has a row
-	Single                   // Value in the only row of Rows, or NULL
-	List                     // Value in each row of Rows
-	Record                   // a JSON object of Fields
-	Series                   // a list from Fields[0] to Fields[1], in steps of Fields[2] or 1
-	Member                   // Fields[0] IN (Value in Rows); only in standing queries
-	Callback                 // of Target with Fields; never in standing queries
+	Exists     LazyKind = iota // whether Rows has a row
+	Single                     // Value in the only row of Rows, or NULL
+	List                       // Value in each row of Rows
+	Record                     // a JSON object of Fields
+	Series                     // a list from Fields[0] to Fields[1], in steps of Fields[2] or 1
+	Member                     // Fields[0] IN (Value in Rows); only in standing queries
+	Callback                   // of Target with Fields; never in standing queries
+	HostedCall                 // of the catalog function Target with Fields; likewise
 )
 
 // Lazy is a subquery, or a value that package expr cannot compute.

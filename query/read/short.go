@@ -123,6 +123,11 @@ func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, change
 		return err
 	}
 	r.env.Session.User, r.env.Calls = c.Caller.Name, p.handler(c)
+	if r.Hosts && c.Host == nil {
+		return fallback("it reads PostgreSQL's catalog in another dialect")
+	} else if r.Hosts {
+		r.env.Host = c.Host(ctx)
+	}
 	if slices.ContainsFunc(r.Inputs, func(in plan.Input) bool { return in.Call != nil }) {
 		r.env.Session = c.Functions()
 	}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
@@ -168,7 +169,7 @@ func (p *Plan) needsDuckDB() string {
 	switch {
 	case len(p.past) > 0:
 		return "it reads past rows"
-	case slices.ContainsFunc(p.readings, func(r reading) bool { return r.computed != nil }):
+	case slices.ContainsFunc(p.readings, func(r reading) bool { return r.computed != nil && r.computed.Hosted == nil }):
 		return "it reads a system table"
 	case len(p.Text) > maxShortText:
 		return "it is too large"
@@ -184,11 +185,15 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 		params[i] = value.Clone()
 	}
 	v := &variant{signature: string(bind.AppendSignature(nil, params)), translated: c.Translated, live: c.Caller.Subscribes}
-	var err error
-	v.Result, err = bind.Query(q, bind.Options{
+	o := bind.Options{
 		Catalog: p.planner.catalog, Namespace: p.planner.namespace, View: p.parseView,
 		Params: params, Literals: len(p.short.Literals), Translated: c.Translated, Streams: v.live,
-	})
+	}
+	if !v.live {
+		o.Hosted = p.hostedRelation
+	}
+	var err error
+	v.Result, err = bind.Query(q, o)
 	for _, i := range v.Inlined {
 		v.inlined = append(v.inlined, params[i])
 	}
@@ -206,6 +211,14 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 		v.findColumns(q)
 	}
 	return v
+}
+
+// hostedRelation returns a relation of PostgreSQL's catalog, or nil.
+func (p *Plan) hostedRelation(name string) *hosted.Relation {
+	if c := p.reader.computed[hosted.Namespace+"."+name]; c != nil {
+		return c.Hosted()
+	}
+	return nil
 }
 
 func (p *Plan) parseView(v *catalog.StoredView) (*parse.Relational, error) {

@@ -153,6 +153,12 @@ func (c *converter) relation(n *Node) *parse.Relation {
 	case Path:
 		r = c.relation(n.Args[1])
 		r.Table.Namespace = n.Args[0].Text
+	case Opaque:
+		name, err := parse.NameIn(n.Text)
+		if err != nil {
+			c.lacks("this kind of FROM item")
+		}
+		r.Table, r.Alias = name, name.Name
 	case Query:
 		r.Query = c.query(n)
 	case Call:

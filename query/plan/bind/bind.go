@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -28,6 +29,8 @@ type Options struct {
 	Within *catalog.StoredView
 	// View parses the query of a view. If it is nil, views are not supported.
 	View func(*catalog.StoredView) (*parse.Relational, error)
+	// Hosted returns a relation of PostgreSQL's catalog, or nil. If it is nil, they are not supported.
+	Hosted func(name string) *hosted.Relation
 	// Params are the values of the parameters. The plan is also valid for others with the same
 	// Signature, apart from plan.Query.Inlined.
 	Params []datum.Value
@@ -85,7 +88,7 @@ type binder struct {
 	root    *parse.Relational
 
 	inputs    plan.Set
-	known     map[string]plan.Column // inputs by their encoded expressions
+	known     map[string]plan.Column // inputs and catalog calls by their encoded expressions
 	inlineAll bool
 	searches  bool // it has a text search, for which even slow functions are faster than DuckDB
 	ordered   bool // the reader of the current query depends on the order of its rows

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/textsearch"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/routine/callback"
@@ -100,6 +101,8 @@ func (b *block) call(c expr.Call) expr.Node {
 			refuseCall("it calls %s", c.Name)
 		}
 		return b.input(c, datum.TypeOf(v).Shown(), plan.Input{Call: &c})
+	case c.Name == hosted.Function && len(c.Args) == 2 && b.Hosted != nil:
+		return b.hostedCall(c)
 	case c.Name == "json_object":
 		return b.jsonObject(c.Args)
 	case c.Name == "json_group_array" && len(c.Args) == 1, b.Stored && c.Name == "json_group_object" && len(c.Args) == 2:
@@ -108,7 +111,7 @@ func (b *block) call(c expr.Call) expr.Node {
 		return b.generate(c)
 	case c.Name == textsearch.MatchFunction:
 		b.searches = true
-	case c.Name == "unnest" && len(c.Args) == 1 && (b.Stored || b.searches && b.Translated):
+	case c.Name == "unnest" && len(c.Args) == 1 && (b.Stored || b.Translated && !b.Standing):
 		return b.element(b.bind(c.Args[0]))
 	case len(b.jsonbMembers(c)) == 1:
 		return b.element(b.bind(b.jsonbMembers(c)[0]))

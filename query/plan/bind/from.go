@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 )
@@ -54,7 +55,9 @@ func (b *binder) named(name parse.TableName, s *scope) (r relation) {
 		}
 	}
 	namespace := cmp.Or(name.Namespace, s.namespace)
-	if v := b.Catalog.StoredView(namespace, name.Name); v != nil {
+	if namespace == hosted.Namespace && b.Hosted != nil && b.Hosted(name.Name) != nil {
+		r = b.hostedRelation(b.Hosted(name.Name))
+	} else if v := b.Catalog.StoredView(namespace, name.Name); v != nil {
 		r = b.storedView(v)
 	} else {
 		t, err := b.Catalog.Table(namespace, name.Name)

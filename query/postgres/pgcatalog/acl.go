@@ -48,19 +48,19 @@ func grantKey(o rights.Object) rights.Object {
 	return o
 }
 
-func (s *snapshot) loadGrants() {
-	s.grants = map[rights.Object][]*rights.Grant{}
-	roles := append(each(s.Catalog.Rights().Roles(), func(r *rights.Role) string { return r.Name }),
+func (l loader) loadGrants() {
+	l.grants = map[rights.Object][]*rights.Grant{}
+	roles := append(each(l.Catalog.Rights().Roles(), func(r *rights.Role) string { return r.Name }),
 		rights.Root, rights.Everybody, rights.Authenticated, rights.Anonymous, rights.Monitor, rights.Impersonator)
 	for _, role := range roles {
-		for _, g := range s.Catalog.Rights().Grants(role) {
-			s.grants[grantKey(g.On())] = append(s.grants[grantKey(g.On())], g)
+		for _, g := range l.Catalog.Rights().Grants(role) {
+			l.grants[grantKey(g.On())] = append(l.grants[grantKey(g.On())], g)
 		}
 	}
 }
 
-func (s *snapshot) ownerOf(o rights.Object) string {
-	for _, g := range s.grants[grantKey(o)] {
+func (in *inventory) ownerOf(o rights.Object) string {
+	for _, g := range in.grants[grantKey(o)] {
 		if g.Access&identity.Own != 0 {
 			return g.Role
 		}
@@ -209,13 +209,13 @@ func (s *snapshot) addPrivileges(r *rows, c *class, granted map[string]identity.
 }
 
 func tablePrivileges(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("rv") {
+	for _, c := range r.classes("rv") {
 		s.addPrivileges(r, c, s.granted(c), onTables, func(letter rune) { r.set("with_hierarchy", letter == 'r') })
 	}
 }
 
 func columnPrivileges(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("rv") {
+	for _, c := range r.classes("rv") {
 		for _, a := range s.columnsOf(c) {
 			s.addPrivileges(r, c, s.grantedOnColumn(s.granted(c), c, c.stored(a)), onColumns, func(rune) { r.set("column_name", a.Name) })
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 func pgAttribute(s *snapshot, r *rows) {
-	for _, c := range s.classes {
+	for _, c := range r.classes(allKinds) {
 		next := int16(1)
 		for _, a := range s.dumpedColumns(c) {
 			for ; next < a.Number; next++ {
@@ -50,18 +50,18 @@ func (c *class) hasDefault(stored *row.Column) bool {
 func defaultOID(c *class, a Column) uint32 { return hashedOID("default", c.oid, a.Number) }
 
 func pgAttrdef(s *snapshot, r *rows) {
-	for _, c := range s.tables() {
+	for _, c := range r.tables() {
 		for _, a := range s.columnsOf(c) {
 			if c.hasDefault(c.stored(a)) {
 				r.add("oid", defaultOID(c, a), "adrelid", c.oid, "adnum", a.Number,
-					"adbin", s.nodeTree(func(pretty bool) string { return s.columnDefault(c, a, pretty) }))
+					"adbin", s.nodeTree(func(s *snapshot, pretty bool) string { return s.columnDefault(c, a, pretty) }, "default", c.oid, a.Number))
 			}
 		}
 	}
 }
 
 func standardColumns(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("rv") {
+	for _, c := range r.classes("rv") {
 		for _, a := range s.columnsOf(c) {
 			stored := c.stored(a)
 			if c.table != nil && !authorize.For(s.Catalog, s.Caller).ColumnRights(c.table).Has(rights.ColumnPrivileges, stored) {

@@ -36,6 +36,9 @@ var pseudoTypes = func() map[string]uint32 {
 
 func addPseudoTypes(r *rows) {
 	for _, name := range slices.Sorted(maps.Keys(pseudoTypes)) {
+		if !r.wanted.is(pseudoTypes[name], name) {
+			continue
+		}
 		r.add("oid", pseudoTypes[name], "typname", name, "typnamespace", catalogSchemaOID, "typowner", rootOID, "typlen", 4, "typbyval", true,
 			"typtype", "p", "typcategory", "P", "typisdefined", true, "typdelim", ",", "typalign", "i", "typstorage", "p", "typtypmod", -1)
 	}
@@ -60,6 +63,9 @@ func IsBuiltinFunction(name string) bool {
 
 func addLibraryProcs(r *rows) {
 	for _, f := range libraryProcs() {
+		if !r.wanted.is(f.oid, f.name) {
+			continue
+		}
 		r.add("oid", f.oid, "proname", f.name, "pronamespace", catalogSchemaOID, "proowner", rootOID, "prolang", internalOID, "procost", 1,
 			"prokind", cmp.Or(when(f.kind == pgfunc.Aggregate, "a"), when(f.kind == pgfunc.Window, "w"), "f"), "proretset", f.kind == pgfunc.SetReturning,
 			"provolatile", "v", "proparallel", "u", "prosrc", f.name, "pronargs", len(f.params), "proargtypes", f.params, "prorettype", f.result)

@@ -12,19 +12,21 @@ import (
 )
 
 func pgClass(s *snapshot, r *rows) {
-	triggered := s.withTriggers()
-	for _, c := range s.classes {
+	triggered := s.triggered()
+	for _, c := range r.classes(allKinds) {
 		heap := c.kind == "r" || c.kind == "m"
 		r.add("oid", c.oid, "relname", c.name, "relnamespace", s.schemaOID(c.namespace), "relowner", RoleOID(c.owner), "relkind", c.kind,
 			"relam", either(heap, heapOID, c.index.methodOID()), "relfilenode", when(c.kind != "v", c.oid), "reltuples", -1,
-			"relhasindex", c.indexed, "relpersistence", s.persistence(c), "relchecks", c.checks,
+			"relhasindex", len(c.indexes) > 0, "relpersistence", s.persistence(c), "relchecks", c.checks,
 			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),
-			"reltype", c.rowType, "relacl", s.classACL(c), "relnatts", lazyOf(s.lastColumn, c))
+			"reltype", s.rowTypeOID(c), "relacl", lazy(func() (any, error) { return s.classACL(c), nil }),
+			"relnatts", lazyOf(s.lastColumn, c))
 		if c.index != nil {
 			r.set("reloptions", c.index.declared.Options)
 		}
 		if c.table != nil {
-			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "reloptions", s.options(c.table), "relforcerowsecurity", c.table.ForceRowSecurity,
+			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "relforcerowsecurity", c.table.ForceRowSecurity,
+				"reloptions", lazy(func() (any, error) { return s.options(c.table), nil }),
 				"relreplident", c.table.Tuning.ReplicaIdentity)
 		} else if c.query != nil {
 			r.set("reloptions", c.query.Options())
@@ -55,16 +57,16 @@ func (s *snapshot) lastColumn(c *class) (last any, _ error) {
 
 // withTriggers returns the relations that would have triggers in PostgreSQL. psql looks for foreign
 // keys only on those.
-func (s *snapshot) withTriggers() map[uint32]bool {
+func (in *inventory) withTriggers() map[uint32]bool {
 	all := map[uint32]bool{}
-	for _, o := range s.Catalog.Objects().OfKind(catalog.TriggerObject) {
-		if view := s.named[[2]string{o.Namespace, o.View}]; view != nil {
+	for _, o := range in.source.Objects().OfKind(catalog.TriggerObject) {
+		if view := in.byName[[2]string{o.Namespace, o.View}]; view != nil {
 			all[view.oid] = true
 		} else {
 			all[firstUserOID+uint32(o.Table)] = true
 		}
 	}
-	for _, k := range s.constraints {
+	for _, k := range in.constraints {
 		if k.kind == "f" {
 			all[k.of.oid], all[tableOID(k.target.Table)] = true, true
 		}
@@ -87,15 +89,15 @@ func (s *snapshot) options(t *catalog.Table) (all []string) {
 }
 
 func pgTables(s *snapshot, r *rows) {
-	triggered := s.withTriggers()
-	for _, c := range s.ofKind("r") {
-		r.add("schemaname", s.Schema(c.namespace), "tablename", c.name, "tableowner", c.owner, "hasindexes", c.indexed, "hasrules", false,
+	triggered := s.triggered()
+	for _, c := range r.classes("r") {
+		r.add("schemaname", s.Schema(c.namespace), "tablename", c.name, "tableowner", c.owner, "hasindexes", len(c.indexes) > 0, "hasrules", false,
 			"hastriggers", triggered[c.oid], "rowsecurity", c.table != nil && s.Catalog.HasRowSecurity(c.table))
 	}
 }
 
 func standardTables(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("rv") {
+	for _, c := range r.classes("rv") {
 		kind := either(c.namespace == s.Temporary, "LOCAL TEMPORARY", either(c.kind == "v", "VIEW", "BASE TABLE"))
 		r.add("table", s.standard(c), "table_type", kind, "is_insertable_into", c.table != nil, "is_typed", false)
 	}
@@ -103,26 +105,26 @@ func standardTables(s *snapshot, r *rows) {
 
 // tableStatistics leaves all counters NULL, because Kalam does not collect them.
 func tableStatistics(s *snapshot, r *rows) {
-	for _, c := range s.tables() {
+	for _, c := range r.tables() {
 		r.add("relid", c.oid, "schemaname", s.Schema(c.namespace), "relname", c.name)
 	}
 }
 
 func pgViews(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("v") {
+	for _, c := range r.classes("v") {
 		r.add("schemaname", s.Schema(c.namespace), "viewname", c.name, "viewowner", c.owner, "definition", lazyOf(s.viewDefinition, c))
 	}
 }
 
 func pgMatviews(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("m") {
-		r.add("schemaname", s.Schema(c.namespace), "matviewname", c.name, "matviewowner", c.owner, "hasindexes", c.indexed, "ispopulated", true,
+	for _, c := range r.classes("m") {
+		r.add("schemaname", s.Schema(c.namespace), "matviewname", c.name, "matviewowner", c.owner, "hasindexes", len(c.indexes) > 0, "ispopulated", true,
 			"definition", lazyOf(s.viewDefinition, c))
 	}
 }
 
 func standardViews(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("v") {
+	for _, c := range r.classes("v") {
 		triggers, err := s.triggersOf(c)
 		r.checked(nil, err)
 		replaced := triggerdef.Replaced(triggers)
@@ -133,7 +135,7 @@ func standardViews(s *snapshot, r *rows) {
 }
 
 func pgRewrite(s *snapshot, r *rows) {
-	for _, c := range s.classes {
+	for _, c := range r.classes(allKinds) {
 		if c.query != nil {
 			r.add("oid", ruleOID(c), "rulename", "_RETURN", "ev_class", c.oid, "ev_type", "1", "ev_enabled", "O", "is_instead", true)
 		}
@@ -143,7 +145,7 @@ func pgRewrite(s *snapshot, r *rows) {
 func ruleOID(c *class) uint32 { return hashedOID("rule", c.oid) }
 
 func viewTableUsage(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("v") {
+	for _, c := range r.classes("v") {
 		for _, source := range s.sources(c) {
 			r.add("view", s.standard(c), "table", s.standard(source))
 		}

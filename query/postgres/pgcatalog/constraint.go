@@ -24,11 +24,12 @@ var (
 	actionLetters   = map[catalog.Action]string{catalog.NoAction: "a", catalog.Restrict: "r", catalog.Cascade: "c", catalog.SetNull: "n", catalog.SetDefault: "d"}
 )
 
-func (s *snapshot) loadConstraints(c *class) {
+func (l loader) loadConstraints(c *class) {
 	t := c.table
 	add := func(k *constraint, id any) {
-		k.of, k.oid = c, s.register(k, hashedOID("constraint", c.oid, id))
-		s.constraints = append(s.constraints, k)
+		oid := hashedOID("constraint", c.oid, id)
+		k.of, k.oid = c, l.register(k, oid)
+		l.constraints, c.constraints, c.reusable = append(l.constraints, k), append(c.constraints, k), c.reusable && k.oid == oid
 	}
 	for _, key := range t.DeclaredKeys() {
 		k := &constraint{name: key.Name, kind: either(key.IsPrimary(), "p", "u"), comment: key.Comment, key: key}
@@ -36,8 +37,9 @@ func (s *snapshot) loadConstraints(c *class) {
 			continue
 		} else if key.IsUnique() {
 			ix := &index{of: c, parts: keyParts(key, t.ShownParts(key)), declared: key, key: key}
-			k.index = s.addIndex(key.ID, key.Name, when(key.IsIndex, key.Comment), ix)
-		} else if k.kind, k.target = "f", s.Catalog.Target(t, key); k.target.Key == nil {
+			k.index = l.addIndex(key.ID, key.Name, when(key.IsIndex, key.Comment), ix)
+		} else if k.kind, k.target = "f", l.Catalog.Target(t, key); k.target.Key == nil {
+			c.reusable = false
 			continue
 		}
 		if !key.IsIndex {
@@ -84,9 +86,9 @@ func (k *constraint) referenced() []catalog.KeyPart {
 }
 
 // supportingIndex returns the index of a unique constraint or the one that a foreign key references, or nil.
-func (s *snapshot) supportingIndex(k *constraint) *class {
+func (in *inventory) supportingIndex(k *constraint) *class {
 	if k.kind == "f" {
-		return s.classIn(k.target.Table.Namespace, k.target.Key.Name)
+		return in.classIn(k.target.Table.Namespace, k.target.Key.Name)
 	}
 	return k.index
 }
@@ -94,7 +96,7 @@ func (s *snapshot) supportingIndex(k *constraint) *class {
 func pgConstraint(s *snapshot, r *rows) {
 	s.domainConstraints(r)
 	defer s.addTriggerConstraints(r)
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		r.add("oid", k.oid, "conname", k.name, "connamespace", s.schemaOID(k.of.namespace), "contype", k.kind, "condeferrable", k.key.Deferrable,
 			"condeferred", k.key.Deferred, "convalidated", !k.key.Unproven, "conrelid", k.of.oid, "confupdtype", " ", "confdeltype", " ",
 			"confmatchtype", " ", "conislocal", true, "connoinherit", k.check == nil, "conkey", partNumbers(k.of.table, k.parts()))
@@ -106,7 +108,7 @@ func pgConstraint(s *snapshot, r *rows) {
 				"confmatchtype", either(to.MatchFull, "f", "s"), "confkey", partNumbers(k.target.Table, k.referenced()),
 				"confdelsetcols", partNumbers(k.of.table, columnParts(to.Sets)))
 		} else if k.check != nil {
-			r.set("conbin", s.nodeTree(func(pretty bool) string { return s.expression(k.of, k.check.Expr, k.check.Source, pretty) }))
+			r.set("conbin", s.nodeTree(func(s *snapshot, pretty bool) string { return s.expression(k.of, k.check.Expr, k.check.Source, pretty) }, "check", k.oid))
 		}
 	}
 }
@@ -132,8 +134,15 @@ func (s *snapshot) constraintName(k *constraint) standardName {
 }
 
 // eachNotNull calls f for the NOT NULL constraints, which information_schema shows as checks.
-func (s *snapshot) eachNotNull(f func(name standardName, c *class, column string)) {
-	for _, c := range s.tables() {
+func (s *snapshot) eachNotNull(r *rows, f func(name standardName, c *class, column string)) {
+	tables := r.tables()
+	if k := r.wanted; k != nil && k.column == "constraint_name" {
+		_, rest, _ := strings.Cut(k.name, "_")
+		oid, _, _ := strings.Cut(rest, "_")
+		c, _ := s.objects[uint32(number(oid))].(*class)
+		tables = when(c != nil && c.table != nil, []*class{c})
+	}
+	for _, c := range tables {
 		for _, a := range s.columnsOf(c) {
 			if a.NotNull && c.query == nil {
 				f(standardName{s.Schema(c.namespace), fmt.Sprintf("%d_%d_%d_not_null", s.schemaOID(c.namespace), c.oid, a.Number)}, c, a.Name)
@@ -143,28 +152,29 @@ func (s *snapshot) eachNotNull(f func(name standardName, c *class, column string
 }
 
 func tableConstraints(s *snapshot, r *rows) {
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		r.add("constraint", s.constraintName(k), "table", s.standard(k.of), "constraint_type", constraintKinds[k.kind], "enforced", true,
 			"is_deferrable", k.key.Deferrable, "initially_deferred", k.key.Deferred, "nulls_distinct", when[any](k.kind == "u", !k.key.NullsEqual))
 	}
-	s.eachNotNull(func(name standardName, c *class, _ string) {
+	s.eachNotNull(r, func(name standardName, c *class, _ string) {
 		r.add("constraint", name, "table", s.standard(c), "constraint_type", "CHECK", "enforced", true, "is_deferrable", false, "initially_deferred", false)
 	})
 }
 
 func checkConstraints(s *snapshot, r *rows) {
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		if k.check != nil {
-			r.add("constraint", s.constraintName(k), "check_clause", strings.TrimPrefix(s.constraintDefinition(k, false), "CHECK "))
+			clause := func() (any, error) { return strings.TrimPrefix(s.constraintDefinition(k, false), "CHECK "), nil }
+			r.add("constraint", s.constraintName(k), "check_clause", lazy(clause))
 		}
 	}
-	s.eachNotNull(func(name standardName, _ *class, column string) {
+	s.eachNotNull(r, func(name standardName, _ *class, column string) {
 		r.add("constraint", name, "check_clause", column+" IS NOT NULL")
 	})
 }
 
 func keyColumnUsage(s *snapshot, r *rows) {
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		for i, name := range when(k.check == nil, partNames(k.of.table, k.parts())) {
 			r.add("constraint", s.constraintName(k), "table", s.standard(k.of), "column_name", name, "ordinal_position", i+1)
 			if to := k.key.References; to != nil && i < len(to.Order) {
@@ -175,7 +185,7 @@ func keyColumnUsage(s *snapshot, r *rows) {
 }
 
 func constraintColumnUsage(s *snapshot, r *rows) {
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		c, parts := k.of, k.parts()
 		if k.kind == "f" {
 			c, parts = s.classIn(k.target.Table.Namespace, k.target.Table.Name), k.referenced()
@@ -187,7 +197,7 @@ func constraintColumnUsage(s *snapshot, r *rows) {
 }
 
 func referentialConstraints(s *snapshot, r *rows) {
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		if to := k.key.References; to != nil {
 			r.add("constraint", s.constraintName(k), "match_option", either(to.MatchFull, "FULL", "NONE"),
 				"update_rule", cmp.Or(to.OnUpdate, "NO ACTION"), "delete_rule", cmp.Or(to.OnDelete, "NO ACTION"))

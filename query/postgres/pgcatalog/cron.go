@@ -23,24 +23,24 @@ type dumpedCron struct {
 }
 
 // loadCron returns nil unless the extension is installed or a dump has schedules.
-func loadCron(s *snapshot) *dumpedCron {
-	visible := func(o *catalog.Object) bool { return s.Caller.Admin || o.Owner == s.Caller.Name }
-	dumped := s.Dumping && slices.ContainsFunc(s.Catalog.Objects().OfKind(catalog.ScheduleObject), visible)
-	if !dumped && s.Installed(cronExtension) == nil || s.classIn(cronSchema, cronJobs) != nil {
+func (l loader) loadCron() *dumpedCron {
+	visible := func(o *catalog.Object) bool { return l.Caller.Admin || o.Owner == l.Caller.Name }
+	dumped := l.Dumping && slices.ContainsFunc(l.Catalog.Objects().OfKind(catalog.ScheduleObject), visible)
+	if !dumped && l.Installed(cronExtension) == nil || l.classIn(cronSchema, cronJobs) != nil {
 		return nil
 	}
-	columns := slices.DeleteFunc(s.columns(catalog.SystemNamespace, cronTables[cronJobs]), func(c Column) bool {
-		return s.Dumping && (c.Name == "nodename" || c.Name == "nodeport") // they are NULL, which pg_cron rejects
+	columns := slices.DeleteFunc(l.columns(catalog.SystemNamespace, cronTables[cronJobs]), func(c Column) bool {
+		return l.Dumping && (c.Name == "nodename" || c.Name == "nodeport") // they are NULL, which pg_cron rejects
 	})
 	for i := range columns {
 		columns[i].Number = int16(i + 1)
 	}
-	if !slices.Contains(s.namespaces, cronSchema) {
-		s.namespaces = append(s.namespaces, cronSchema)
+	if !slices.Contains(l.namespaces, cronSchema) {
+		l.namespaces = append(l.namespaces, cronSchema)
 	}
 	return &dumpedCron{
-		extension: cmp.Or(s.Installed(cronExtension), &catalog.Object{ID: hashedOID(cronExtension), Owner: rights.Root}),
-		jobs:      s.addClass(&class{oid: hashedOID(cronSchema, cronJobs), namespace: cronSchema, name: cronJobs, kind: "r", builtin: &declaration{columns: columns}}),
+		extension: cmp.Or(l.Installed(cronExtension), &catalog.Object{ID: hashedOID(cronExtension), Owner: rights.Root}),
+		jobs:      l.addClass(&class{oid: hashedOID(cronSchema, cronJobs), namespace: cronSchema, name: cronJobs, kind: "r", builtin: &declaration{columns: columns}}),
 	}
 }
 

@@ -136,6 +136,9 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 
 func pgDescription(s *snapshot, r *rows) {
 	add := func(oid uint32, column int16) {
+		if !r.wanted.is(oid, "") {
+			return
+		}
 		if text, table := s.description(oid, column); text != "" {
 			r.add("objoid", oid, "classoid", catalogOID(table), "objsubid", column, "description", text)
 		}
@@ -160,11 +163,12 @@ func pgDescription(s *snapshot, r *rows) {
 			add(hashedOID("policy", c.oid, name), 0)
 		}
 	}
-	for _, k := range s.constraints {
+	for _, k := range r.constraints() {
 		add(k.oid, 0)
 	}
-	for _, c := range s.classes {
-		if add(c.oid, 0); c.table != nil && len(c.table.Comments) > 0 {
+	for _, c := range r.classes(allKinds) {
+		add(c.oid, 0)
+		if c.table != nil && len(c.table.Comments) > 0 {
 			for _, a := range s.columnsOf(c) {
 				add(c.oid, a.Number)
 			}

@@ -8,14 +8,12 @@ import (
 	"sync"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/duck"
 )
 
 //go:embed relations.txt
 var relationsText string
-
-// Hosted is the namespace in which translated queries find the built-in relations.
-const Hosted = "_postgres"
 
 // declaration describes a built-in relation.
 type declaration struct {
@@ -37,11 +35,11 @@ func entries(yield func(key, rest string) bool) {
 	}
 }
 
-// Tables returns the tables of the namespace Hosted.
+// Tables returns the tables of the namespace hosted.Namespace.
 func Tables() (all []*duck.Computed) {
 	for key := range entries {
-		all = append(all, &duck.Computed{Namespace: Hosted, Name: key, Hosted: func() []string {
-			return each(declarations()[key].columns, func(c Column) string { return c.Name })
+		all = append(all, &duck.Computed{Namespace: hosted.Namespace, Name: key, Hosted: func() *hosted.Relation {
+			return relations()[key]
 		}})
 	}
 	return all

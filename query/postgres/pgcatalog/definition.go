@@ -42,17 +42,25 @@ type Definition struct {
 	Source *expr.Source
 }
 
-// nodeTree returns a value that pg_get_expr can print during the same read.
-func (s *snapshot) nodeTree(sql func(pretty bool) string) string {
-	s.expressions = append(s.expressions, sql)
-	return strconv.Itoa(len(s.expressions))
+// printer prints an expression. It must use the snapshot that it gets, because it outlives a read.
+type printer func(s *snapshot, pretty bool) string
+
+// nodeTree returns a pg_node_tree, which is only a name under which pg_get_expr finds the printer.
+func (in *inventory) nodeTree(sql printer, name ...any) lazy {
+	return func() (any, error) {
+		tree := "{" + strings.TrimSpace(fmt.Sprintln(name...)) + "}"
+		in.nodeTrees.store(tree, sql)
+		in.bytes.Add(2 * bytesPerEntry)
+		return tree, nil
+	}
 }
 
 func printNodeTree(s *snapshot, a arguments) (any, error) {
-	if i := int(a.oid(0)); i > 0 && i <= len(s.expressions) {
-		return s.expressions[i-1](a.isTrue(2)), nil
+	sql, ok := s.nodeTrees.load(a.text(0))
+	if !ok {
+		return nil, problem.New(problem.Unsupported, "cannot accept a value of type pg_node_tree")
 	}
-	return nil, problem.New(problem.Unsupported, "cannot accept a value of type pg_node_tree")
+	return sql(s, a.isTrue(2)), nil
 }
 
 // restate prints a definition that belongs to c, which is nil for one that reads no columns.
@@ -68,12 +76,8 @@ func (s *snapshot) restate(c *class, d Definition, result pgvalue.Column) string
 			}
 		}
 	}
-	key := fmt.Sprintln(inputs...)
-	if s.printed[key] == "" {
-		d.Columns = []pgvalue.Column{result}
-		s.printed[key] = s.Restate(d)
-	}
-	return s.printed[key]
+	d.Columns = []pgvalue.Column{result}
+	return s.printed.get(fmt.Sprintln(inputs...), func() string { return s.Restate(d) })
 }
 
 // expression prints an encoded expression on the rows of c. source may be nil.
@@ -139,7 +143,7 @@ func (s *snapshot) viewDefinition(c *class) (any, error) {
 		return nil, nil
 	}
 	key := s.Qualified(c.namespace, c.name)
-	if known, ok := s.printed[key]; ok {
+	if known, ok := s.printed.load(key); ok {
 		return known, nil
 	}
 	sql, err := s.Standalone(c.query)
@@ -150,6 +154,5 @@ func (s *snapshot) viewDefinition(c *class) (any, error) {
 	if c.table == nil || c.table.Kind != catalog.User { // otherwise the query also has _user
 		d.Columns = each(s.columnsOf(c), func(a Column) pgvalue.Column { return a.Column })
 	}
-	s.printed[key] = " " + s.Restate(d) + ";"
-	return s.printed[key], nil
+	return s.printed.get(key, func() string { return " " + s.Restate(d) + ";" }), nil
 }

@@ -11,7 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
@@ -20,7 +20,7 @@ import (
 // of a set, or a scalar.
 type evaluator func(s *snapshot, a arguments) (any, error)
 
-// function is an overload. All of them are evaluated through duck.HostFunction.
+// function is an overload. All of them are evaluated through hosted.Function.
 type function struct {
 	declaration string
 	parameters  []string
@@ -89,7 +89,7 @@ func (v *View) Functions(name string) []pgfunc.Signature {
 }
 
 func hostCall(declaration string, args ...*sqltree.Node) *sqltree.Node {
-	return sqltree.Call.With(duck.HostFunction, sqltree.String.With(declaration), sqltree.Array.With("", args...))
+	return sqltree.Call.With(hosted.Function, sqltree.String.With(declaration), sqltree.Array.With("", args...))
 }
 
 func (f *function) emit(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, _ error) {
@@ -112,7 +112,7 @@ func (f *function) emit(_ *pgfunc.Env, c pgfunc.Call) (r pgfunc.Result, _ error)
 	return r, nil
 }
 
-// Call implements duck.Host.
+// Call implements hosted.Source.
 func (s *snapshot) Call(declaration string, values []datum.Value) (datum.Value, error) {
 	name, _, _ := strings.Cut(declaration, "(")
 	i := slices.IndexFunc(functions()[name], func(f *function) bool { return f.declaration == declaration && len(values) <= len(f.parameters) })

@@ -20,18 +20,20 @@ type index struct {
 	key      *catalog.Key // nil unless the index is unique
 }
 
-func (s *snapshot) addIndex(id uint32, name, comment string, ix *index) *class {
+func (l loader) addIndex(id uint32, name, comment string, ix *index) *class {
 	c := ix.of
-	c.indexed = true
-	return s.addClass(&class{oid: hashedOID("index", c.oid, id), namespace: c.namespace, name: name, kind: "i", owner: c.owner, comment: comment, index: ix})
+	oid := hashedOID("index", c.oid, id)
+	added := l.addClass(&class{oid: oid, namespace: c.namespace, name: name, kind: "i", owner: c.owner, comment: comment, index: ix})
+	c.indexes, c.reusable = append(c.indexes, added), c.reusable && added.oid == oid
+	return added
 }
 
-func (s *snapshot) loadIndexes(c *class) {
+func (l loader) loadIndexes(c *class) {
 	for _, stored := range c.table.ListedIndexes() {
 		k := c.table.Declaration(stored)
 		ix := &index{of: c, parts: k.Parts, declared: k, key: when(stored.Unique, k)}
 		if !stored.Primary {
-			s.addIndex(stored.ID, stored.Name, stored.Comment, ix)
+			l.addIndex(stored.ID, stored.Name, stored.Comment, ix)
 		}
 	}
 }
@@ -107,7 +109,7 @@ func partNumbers(t *catalog.Table, parts []catalog.KeyPart) []int16 {
 }
 
 func pgIndex(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("i") {
+	for _, c := range r.classes("i") {
 		ix, columns := c.index, c.index.columns()[:len(c.index.parts)]
 		r.add("indexrelid", c.oid, "indrelid", ix.of.oid, "indnatts", len(ix.allParts()), "indnkeyatts", len(columns), "indimmediate", true,
 			"indisvalid", true, "indisready", true, "indislive", true, "indkey", partNumbers(ix.of.table, ix.allParts()),
@@ -119,25 +121,25 @@ func pgIndex(s *snapshot, r *rows) {
 				"indisreplident", ix.of.table.Tuning.ReplicaIdentity == "i" && ix.of.table.Tuning.ReplicaKey == k.ID)
 		}
 		if ix.declared.Where != nil {
-			r.set("indpred", s.nodeTree(func(pretty bool) string { return s.indexExpression(ix, ix.declared.Where, pretty) }))
+			r.set("indpred", s.nodeTree(func(s *snapshot, pretty bool) string { return s.indexExpression(ix, ix.declared.Where, pretty) }, "predicate", c.oid))
 		}
 		if computed := slices.DeleteFunc(slices.Clone(ix.parts), func(p catalog.KeyPart) bool { return p.Expr == nil }); len(computed) > 0 {
-			r.set("indexprs", s.nodeTree(func(pretty bool) string {
+			r.set("indexprs", s.nodeTree(func(s *snapshot, pretty bool) string {
 				return strings.Join(each(computed, func(p catalog.KeyPart) string { return s.indexExpression(ix, p.Expr, pretty) }), ", ")
-			}))
+			}, "expressions", c.oid))
 		}
 	}
 }
 
 func pgIndexes(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("i") {
+	for _, c := range r.classes("i") {
 		r.add("schemaname", s.Schema(c.namespace), "tablename", c.index.of.name, "indexname", c.name,
 			"indexdef", lazy(func() (any, error) { return s.indexDefinition(c, 0, false), nil }))
 	}
 }
 
 func indexStatistics(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("i") {
+	for _, c := range r.classes("i") {
 		r.add("relid", c.index.of.oid, "indexrelid", c.oid, "schemaname", s.Schema(c.namespace), "relname", c.index.of.name, "indexrelname", c.name)
 	}
 }

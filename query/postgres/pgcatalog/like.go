@@ -29,7 +29,7 @@ type Like struct {
 // Expand returns the columns and constraints for which a LIKE clause stands, and the statements that
 // must follow CREATE TABLE.
 func (v *View) Expand(server Server, l Like) (elements, statements []string, _ error) {
-	s := v.open(server)
+	s := &snapshot{View: v, Server: server, inventory: v.load(nil)}
 	c := s.find(l.Schema, l.Name)
 	switch {
 	case c == nil:
@@ -67,9 +67,8 @@ func (l Like) value(s *snapshot, c *class, a Column) string {
 }
 
 func (l Like) constraints(s *snapshot, c *class) (all []string) {
-	for _, k := range s.constraints {
+	for _, k := range c.constraints {
 		switch {
-		case k.of != c:
 		case k.check != nil && l.has(likeConstraints):
 			all = append(all, "CONSTRAINT "+Identifier(k.name)+" "+strings.TrimSuffix(s.constraintDefinition(k, false), " NOT VALID"))
 		case k.index != nil && l.has(likeIndexes):
@@ -81,11 +80,11 @@ func (l Like) constraints(s *snapshot, c *class) (all []string) {
 
 func (l Like) indexes(s *snapshot, c *class) (all []string) {
 	ofConstraint := map[*class]bool{}
-	for _, k := range s.constraints {
+	for _, k := range c.constraints {
 		ofConstraint[k.index] = true
 	}
-	for _, i := range s.ofKind("i") {
-		if l.has(likeIndexes) && i.index.of == c && !ofConstraint[i] {
+	for _, i := range c.indexes {
+		if l.has(likeIndexes) && !ofConstraint[i] {
 			names := Identifier(i.name) + " ON " + s.Qualified(c.namespace, c.name)
 			all = append(all, strings.Replace(s.indexDefinition(i, 0, false), names, "ON "+l.Target, 1))
 		}

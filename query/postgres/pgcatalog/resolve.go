@@ -11,13 +11,14 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call/hosted"
 )
 
 // Relation resolves a name. Its error reveals nothing about objects that the caller may not know.
 func (v *View) Relation(schema, name string) (*Relation, error) {
 	for _, n := range v.searched(schema) {
 		if d := declarationIn(n, name); d != nil {
-			return &Relation{Namespace: n, Name: name, Query: sqlquote.Ident(Hosted) + "." + sqlquote.Ident(d.key), Columns: d.columns}, nil
+			return &Relation{Namespace: n, Name: name, Query: sqlquote.Ident(hosted.Namespace) + "." + sqlquote.Ident(d.key), Columns: d.columns}, nil
 		}
 		if v.Catalog.Sequence(n, name) != nil && authorize.For(v.Catalog, v.Caller).SeesName(n, name) {
 			return sequenceRelation(n, name), nil

@@ -34,8 +34,8 @@ func (s *snapshot) showsRole(name string) bool {
 
 // knownRoles returns the roles that showsRole accepts, and those that visible objects name.
 func (s *snapshot) knownRoles() map[uint32]string {
-	if s.roles != nil {
-		return s.roles
+	if known := s.roles.Load(); known != nil {
+		return *known
 	}
 	names := append(each(s.namespaces, s.schemaOwner), rights.Root, s.Caller.Name)
 	for _, role := range s.Catalog.Rights().Roles() {
@@ -58,12 +58,13 @@ func (s *snapshot) knownRoles() map[uint32]string {
 	for _, g := range s.defaultPrivileges() {
 		names = append(names, g.Role, g.Creator())
 	}
-	s.roles = map[uint32]string{}
+	roles := map[uint32]string{}
 	for _, name := range names {
-		s.roles[RoleOID(name)] = name
+		roles[RoleOID(name)] = name
 	}
-	delete(s.roles, RoleOID(rights.Everybody))
-	return s.roles
+	delete(roles, RoleOID(rights.Everybody))
+	s.roles.Store(&roles)
+	return roles
 }
 
 // roleList returns the known roles, without the attributes that the caller may not see.
@@ -134,10 +135,10 @@ func policyRoles(p *rights.Policy) []string {
 }
 
 func pgPolicy(s *snapshot, r *rows) {
-	for _, c := range s.tables() {
+	for _, c := range r.tables() {
 		for _, p := range s.Catalog.Rights().Policies(c.table.ID) {
-			tree := func(check bool) string {
-				return s.nodeTree(func(pretty bool) string { return s.policyCondition(c, p, check, pretty) })
+			tree := func(check bool) lazy {
+				return s.nodeTree(func(s *snapshot, pretty bool) string { return s.policyCondition(c, p, check, pretty) }, "policy", c.oid, p.Name, check)
 			}
 			r.add("oid", hashedOID("policy", c.oid, p.Name), "polname", p.Name, "polrelid", c.oid, "polpermissive", !p.Restrictive,
 				"polcmd", either(p.For == identity.Select|identity.Write, "*", letters(p.For, "arwd")), "polroles", each(policyRoles(p), RoleOID),
@@ -147,7 +148,7 @@ func pgPolicy(s *snapshot, r *rows) {
 }
 
 func pgPolicies(s *snapshot, r *rows) {
-	for _, c := range s.tables() {
+	for _, c := range r.tables() {
 		for _, p := range s.Catalog.Rights().Policies(c.table.ID) {
 			r.add("schemaname", s.Schema(c.namespace), "tablename", c.name, "policyname", p.Name, "roles", slices.Sorted(slices.Values(policyRoles(p))),
 				"permissive", either(p.Restrictive, "RESTRICTIVE", "PERMISSIVE"), "cmd", either(p.For == identity.Select|identity.Write, "ALL", p.For.String()),

@@ -28,8 +28,10 @@ func (s *snapshot) routine(oid uint32) *routinedef.Routine {
 	return f
 }
 
-func (s *snapshot) routines() []*routinedef.Routine {
-	all := each(s.Catalog.Objects().OfKind(catalog.RoutineObject), func(o *catalog.Object) *routinedef.Routine { return s.routine(o.ID) })
+// routines returns those that a key may mean.
+func (s *snapshot) routines(k *lookupKey) []*routinedef.Routine {
+	objects := filtered(s.Catalog.Objects().OfKind(catalog.RoutineObject), func(o *catalog.Object) bool { return k.is(o.ID, o.Name) })
+	all := each(objects, func(o *catalog.Object) *routinedef.Routine { return s.routine(o.ID) })
 	return slices.DeleteFunc(all, func(f *routinedef.Routine) bool { return f == nil })
 }
 
@@ -44,13 +46,13 @@ func (s *snapshot) routineName(oid uint32, withParams bool) string {
 }
 
 func (s *snapshot) addRoutines(r *rows) {
-	for _, f := range s.routines() {
+	for _, f := range s.routines(r.wanted) {
 		r.add("oid", f.ID, "proname", f.Name, "pronamespace", s.schemaOID(f.Namespace), "proowner", RoleOID(f.Owner), "prolang", languageOIDs[f.Language],
 			"procost", cmp.Or(f.Cost, 100), "prorows", when(f.Set, cmp.Or(f.Rows, 1000)), "prokind", f.Noun()[:1], "prosecdef", f.Definer,
 			"proleakproof", f.Leakproof, "proisstrict", f.Strict, "proretset", f.Set, "provolatile", f.Volatility[:1],
 			"proparallel", cmp.Or(f.Parallel, "u")[:1], "prorettype", f.Result.DeclaredOID(), "prosrc", when(!f.Atomic, f.Body),
 			"proconfig", each(f.Settings, func(x routinedef.Setting) string { return x.Name + "=" + x.Value }), "proacl", s.routineACL(f.Object),
-			"prosqlbody", when(f.Atomic, s.nodeTree(func(bool) string { return f.AtomicBody() })))
+			"prosqlbody", when(f.Atomic, s.nodeTree(func(*snapshot, bool) string { return f.AtomicBody() }, "body", f.ID)))
 		s.setParameters(r, f)
 	}
 }
@@ -72,7 +74,8 @@ func (s *snapshot) setParameters(r *rows, f *routinedef.Routine) {
 		}
 	}
 	if optional != nil {
-		r.set("pronargdefaults", len(optional), "proargdefaults", s.nodeTree(func(bool) string { return strings.Join(each(optional, s.parameterDefault), ", ") }))
+		defaults := func(s *snapshot, _ bool) string { return strings.Join(each(optional, s.parameterDefault), ", ") }
+		r.set("pronargdefaults", len(optional), "proargdefaults", s.nodeTree(defaults, "defaults", f.ID))
 	}
 }
 
@@ -150,7 +153,7 @@ func (l library) addRoutineFunctions() {
 }
 
 func (s *snapshot) routineDependencies(r *rows) {
-	for _, f := range s.routines() {
+	for _, f := range s.routines(nil) {
 		own := address{"pg_proc", f.ID, 0}
 		r.depends(own, address{"pg_namespace", s.schemaOID(f.Namespace), 0}, "n")
 		for _, u := range f.Uses {
@@ -168,7 +171,7 @@ func (s *snapshot) routineDependencies(r *rows) {
 
 // usableRoutines returns the routines that information_schema shows.
 func (s *snapshot) usableRoutines() []*routinedef.Routine {
-	return slices.DeleteFunc(s.routines(), func(f *routinedef.Routine) bool { return !authorize.For(s.Catalog, s.Caller).MayExecute(f.Object) })
+	return slices.DeleteFunc(s.routines(nil), func(f *routinedef.Routine) bool { return !authorize.For(s.Catalog, s.Caller).MayExecute(f.Object) })
 }
 
 func (s *snapshot) specificName(f *routinedef.Routine) standardName {

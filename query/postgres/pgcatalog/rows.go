@@ -5,29 +5,35 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/query/call/hosted"
 )
+
+// layout describes the rows of a projection. It is immutable.
+type layout struct {
+	*declaration
+	shown    map[string]int // the position of each column in a row, or -1 if the projection omits it
+	fields   []datum.Field
+	defaults []datum.Value // zero for a column that is NOT NULL
+}
 
 // rows collects the contents of a built-in relation.
 type rows struct {
-	*declaration
-	shown    map[string]int // the position of each column in a row, or -1 if the query does not name it
-	fields   []datum.Field
-	defaults []datum.Value // zero for a column that is NOT NULL
-	all      [][]datum.Value
-	err      error
+	*layout
+	of     *inventory
+	wanted *lookupKey // a generator may omit the rows that it does not concern
+	all    [][]datum.Value
+	err    error
 }
 
 // standardName stands for the three columns x_catalog, x_schema and x_name of information_schema.
 type standardName struct{ schema, name string }
 
-// generators fill the relations that are not always empty.
+// generators fill the relations whose rows follow from the catalog and the viewpoint, and are cached.
 var generators = map[string]func(*snapshot, *rows){
-	"pg_db_role_setting": pgDBRoleSetting, "pg_timezone_names": pgTimezoneNames,
+	"pg_db_role_setting": pgDBRoleSetting,
 
 	"pg_am": pgAm, "pg_attrdef": pgAttrdef, "pg_attribute": pgAttribute, "pg_auth_members": pgAuthMembers, "pg_authid": pgRoles,
 	"pg_class": pgClass, "pg_collation": pgCollation, "pg_constraint": pgConstraint, "pg_database": pgDatabase, "pg_depend": pgDepend,
@@ -35,15 +41,13 @@ var generators = map[string]func(*snapshot, *rows){
 	"pg_indexes": pgIndexes, "pg_language": pgLanguage, "pg_matviews": pgMatviews, "pg_namespace": pgNamespace, "pg_opclass": pgOpclass,
 	"pg_cast": pgCast, "pg_policies": pgPolicies, "pg_policy": pgPolicy, "pg_proc": pgProc, "pg_rewrite": pgRewrite, "pg_roles": pgRoles,
 	"pg_range": pgRange, "pg_default_acl": pgDefaultACL,
-	"pg_sequence": pgSequence, "pg_sequences": pgSequences, "pg_tables": pgTables, "pg_tablespace": pgTablespace, "pg_type": pgType,
+	"pg_sequence": pgSequence, "pg_tables": pgTables, "pg_tablespace": pgTablespace, "pg_type": pgType,
 	"pg_trigger": pgTrigger, "triggers": standardTriggers, "pg_user": pgUser, "pg_views": pgViews,
 
 	"pg_stat_all_tables": tableStatistics, "pg_stat_user_tables": tableStatistics, "pg_statio_all_tables": tableStatistics,
 	"pg_statio_user_tables": tableStatistics, "pg_stat_all_indexes": indexStatistics, "pg_stat_user_indexes": indexStatistics,
 
-	"pg_cursors": sessionRows, "pg_locks": pgLocks, "pg_prepared_statements": sessionRows, "pg_settings": sessionRows,
-	"pg_stat_activity": sessionRows, "pg_stat_statements": pgStatStatements, "pg_available_extensions": pgAvailableExtensions,
-	"pg_available_extension_versions": pgExtensionVersions, "pg_ts_config": pgTSConfig,
+	"pg_available_extensions": pgAvailableExtensions, "pg_available_extension_versions": pgExtensionVersions, "pg_ts_config": pgTSConfig,
 
 	"character_sets": characterSets, "check_constraints": checkConstraints, "column_privileges": columnPrivileges, "columns": standardColumns,
 	"constraint_column_usage": constraintColumnUsage, "enabled_roles": enabledRoles, "information_schema_catalog_name": catalogName,
@@ -53,25 +57,37 @@ var generators = map[string]func(*snapshot, *rows){
 	"routines": standardRoutines, "parameters": standardParameters,
 }
 
-// Table implements duck.Host. A translation quotes all column names and has no stars.
-func (s *snapshot) Table(name, query string) ([]datum.Field, [][]datum.Value, error) {
-	r := &rows{declaration: declarations()[name], shown: map[string]int{}}
-	for i, c := range r.columns {
-		if r.shown[c.Name] = -1; i == 0 || strings.Contains(query, sqlquote.Ident(c.Name)) {
-			r.shown[c.Name] = len(r.fields)
-			r.fields, r.defaults = append(r.fields, datum.Field{Name: c.Name, Type: c.Type.Held}), append(r.defaults, r.zero(c))
-		}
-	}
-	if fill := generators[strings.TrimPrefix(name, informationSchema+".")]; fill != nil {
-		fill(s, r)
-	}
-	return r.fields, r.all, r.err
+// liveGenerators fill the relations that can change without the catalog. They run for each read.
+var liveGenerators = map[string]func(*snapshot, *rows){
+	"pg_cursors": sessionRows, "pg_locks": pgLocks, "pg_prepared_statements": sessionRows, "pg_sequences": pgSequences, "pg_settings": sessionRows,
+	"pg_stat_activity": sessionRows, "pg_stat_statements": pgStatStatements, "pg_timezone_names": pgTimezoneNames,
 }
 
-func (r *rows) zero(c Column) datum.Value {
+// generatorOf returns nil for a relation that is always empty.
+func generatorOf(relation string) func(*snapshot, *rows) {
+	if fill := liveGenerators[relation]; fill != nil {
+		return fill
+	}
+	return generators[unqualified(relation)]
+}
+
+func newLayout(p *hosted.Projection) *layout {
+	d := declarations()[p.Name]
+	l := &layout{declaration: d, shown: make(map[string]int, len(d.columns))}
+	for _, c := range d.columns {
+		l.shown[c.Name] = -1
+	}
+	for i, place := range p.Places {
+		l.shown[d.columns[place].Name] = i
+		l.fields, l.defaults = append(l.fields, p.Fields[place]), append(l.defaults, d.zero(d.columns[place]))
+	}
+	return l
+}
+
+func (d *declaration) zero(c Column) datum.Value {
 	switch kind := c.Type.Held.Kind; {
 	case c.Hidden:
-		return valueOf(r.oid, &c.Type.Held)
+		return valueOf(d.oid, &c.Type.Held)
 	case !c.NotNull || kind == datum.Blob:
 		return datum.Value{}
 	case kind == datum.Bool:
@@ -113,10 +129,14 @@ type lazy func() (any, error)
 func lazyOf(f func(*class) (any, error), c *class) lazy { return func() (any, error) { return f(c) } }
 
 func (r *rows) forced(value any) any {
-	if f, ok := value.(lazy); ok {
-		return r.checked(f())
+	f, ok := value.(lazy)
+	if !ok {
+		return value
 	}
-	return value
+	if f == nil {
+		return nil
+	}
+	return r.checked(f())
 }
 
 // checked returns value, and records err.
@@ -160,6 +180,9 @@ func sessionRows(s *snapshot, r *rows) {
 		return
 	}
 	for _, texts := range s.SessionRows(r.key) {
+		if !r.wanted.is(0, texts["name"]) {
+			continue
+		}
 		r.add()
 		for column, text := range texts {
 			r.set(column, r.checked(pgvalue.ParseText(text, r.columns[r.places[column]].Type, s.Zone)))

@@ -39,7 +39,7 @@ func (s *snapshot) lastValue(c *class) (any, error) {
 }
 
 func pgSequence(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("S") {
+	for _, c := range r.classes("S") {
 		q := c.sequence
 		r.add("seqrelid", c.oid, "seqtypid", pgvalue.Of(q.Type).OID, "seqstart", q.Start, "seqincrement", q.Counter.Increment,
 			"seqmax", q.Counter.Max, "seqmin", q.Counter.Min, "seqcache", 1, "seqcycle", q.Counter.Cycle)
@@ -47,7 +47,7 @@ func pgSequence(s *snapshot, r *rows) {
 }
 
 func pgSequences(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("S") {
+	for _, c := range r.classes("S") {
 		q := c.sequence
 		r.add("schemaname", s.Schema(c.namespace), "sequencename", c.name, "sequenceowner", c.owner, "data_type", pgvalue.Of(q.Type).OID,
 			"start_value", q.Start, "min_value", q.Counter.Min, "max_value", q.Counter.Max, "increment_by", q.Counter.Increment,
@@ -56,7 +56,7 @@ func pgSequences(s *snapshot, r *rows) {
 }
 
 func standardSequences(s *snapshot, r *rows) {
-	for _, c := range s.ofKind("S") {
+	for _, c := range r.classes("S") {
 		if q := c.sequence; !q.Identity {
 			r.add("sequence", s.standard(c), "start_value", q.Start, "minimum_value", q.Counter.Min, "maximum_value", q.Counter.Max,
 				"increment", q.Counter.Increment, "cycle_option", q.Counter.Cycle)

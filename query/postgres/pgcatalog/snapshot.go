@@ -1,30 +1,25 @@
 package pgcatalog
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/query/describe/dump"
-	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/session/activity"
 )
 
 // Server provides what the catalog does not record.
 type Server struct {
 	Zone              *time.Location
+	Notation          pgvalue.Notation
 	Started, Now      int64 // of the node and the transaction, in microseconds
 	DefaultPartitions int
 	Size              func(*catalog.Table) (bytes int64, _ error)
@@ -41,25 +36,13 @@ type Server struct {
 	Activity *activity.Tracker
 }
 
-// snapshot has the objects that the caller may know. Relations and functions read nothing else, so
+// snapshot is the catalog of one read. Relations and functions find objects only in its inventory, so
 // the OID of a hidden object behaves like an unused one.
 type snapshot struct {
 	*View
 	Server
-	path        []string
-	namespaces  []string
-	classes     []*class
-	constraints []*constraint
-	enums       []*datum.Enum
-	defined     []*definedType
-	cron        *dumpedCron // may be nil
-	objects     map[uint32]any
-	named       map[[2]string]*class
-	grants      map[rights.Object][]*rights.Grant
-	roles       map[uint32]string
-	// expressions are printed on demand. A pg_node_tree is a position in this list.
-	expressions []func(pretty bool) string
-	printed     map[string]string // caches Restate
+	*inventory
+	opened map[*hosted.Projection]*contents
 }
 
 // class is a row of pg_class.
@@ -75,9 +58,11 @@ type class struct {
 	index    *index
 	fields   []pgvalue.Column // of a composite type
 
-	indexed bool
-	checks  int
-	rowType uint32
+	indexes     []*class
+	constraints []*constraint
+	checks      int
+	rowType     *definedType // may be nil, or have lost its OID to another type
+	reusable    bool         // of a table: its objects depend on no others, apart from referenced tables
 }
 
 // The OIDs of tables follow firstUserOID. Other objects have no numbers in Kalam, so their OIDs are
@@ -94,112 +79,15 @@ func hashedOID(key ...any) uint32 {
 	return firstHashedOID + uint32(xxhash.Sum64(fmt.Appendln(nil, key...))%(endHashedOIDs-firstHashedOID))
 }
 
-// register gives an object the first free OID from the preferred one.
-func (s *snapshot) register(object any, oid uint32) uint32 {
-	for s.objects[oid] != nil {
-		oid++
-	}
-	s.objects[oid] = object
-	return oid
-}
-
-// Open returns the relations and functions for one read.
-func (v *View) Open(server Server) duck.Host { return v.open(server) }
-
-func (v *View) open(server Server) *snapshot {
-	s := &snapshot{View: v, Server: server, path: v.searched(""), objects: map[uint32]any{}, named: map[[2]string]*class{}}
-	s.namespaces = append(slices.DeleteFunc(slices.Clone(v.Catalog.Namespaces()), func(n string) bool {
-		return n == catalog.SystemNamespace || isBuiltin(n) || strings.HasPrefix(n, pgTemp+"_") && n != v.Temporary || !v.knows(n)
-	}), pgCatalog, informationSchema)
-	s.printed = map[string]string{}
-	s.loadGrants()
-	s.loadTables()
-	s.loadViewsAndSequences()
-	for _, key := range slices.Sorted(maps.Keys(declarations())) {
-		d := declarations()[key]
-		name, standard := strings.CutPrefix(key, informationSchema+".")
-		s.addClass(&class{
-			oid: d.oid, namespace: either(standard, informationSchema, pgCatalog), name: name, kind: either(d.oid < firstViewOID, "r", "v"), builtin: d,
-		})
-	}
-	s.loadEnums()
-	s.loadTypes()
-	s.cron = loadCron(s)
-	return s
-}
-
-func (s *snapshot) addClass(c *class) *class {
-	c.oid, c.owner = s.register(c, c.oid), cmp.Or(c.owner, s.ownerOf(c.object))
-	s.classes = append(s.classes, c)
-	if key := [2]string{c.namespace, c.name}; s.named[key] == nil || c.index == nil {
-		s.named[key] = c
-	}
-	return c
-}
-
-func (s *snapshot) loadTables() {
-	for _, t := range s.Catalog.Tables() {
-		if dump.IsInternal(t) || !authorize.For(s.Catalog, s.Caller).Sees(t) || !slices.Contains(s.namespaces, t.Namespace) {
-			continue
-		}
-		c := s.addClass(&class{oid: tableOID(t), namespace: t.Namespace, name: t.Name, kind: "r", comment: t.Comments[0], object: t.Object(), table: t})
-		if t.Derived != nil {
-			c.kind, c.query = "m", s.Catalog.RefreshedQuery(t, t.Derived.Generations()[0])
-		}
-		s.loadConstraints(c)
-		s.loadIndexes(c)
-	}
-}
-
-func (s *snapshot) loadViewsAndSequences() {
-	add := func(c *class) {
-		c.namespace, c.name = c.object.Schema, c.object.View
-		if authorize.For(s.Catalog, s.Caller).SeesName(c.namespace, c.name) && slices.Contains(s.namespaces, c.namespace) {
-			s.addClass(c)
-		}
-	}
-	for _, v := range s.Catalog.StoredViews() {
-		add(&class{oid: hashedOID("view", v.QualifiedName()), kind: "v", owner: v.Owner, comment: v.Comment, object: v.Object(), query: v})
-	}
-	for _, q := range s.Catalog.Sequences() {
-		owner := when(q.Table != 0, s.ownerOf(rights.Object{Table: q.Table}))
-		add(&class{oid: hashedOID("sequence", q.ID), kind: "S", owner: owner, comment: q.Comment, object: q.Object(), sequence: q})
-	}
-}
-
-// loadEnums also adds the enums of hidden schemas that visible columns have.
-func (s *snapshot) loadEnums() {
-	for _, e := range s.Catalog.Enums() {
-		uses := func(c *class) bool { return c.table != nil && slices.ContainsFunc(c.table.Enums(), e.Is) }
-		if listed := slices.Contains(s.namespaces, e.Namespace); listed && s.seesEnum(e) || slices.ContainsFunc(s.classes, uses) {
-			t := enumType(e)
-			s.enums, s.objects[t.OID], s.objects[t.Array().OID] = append(s.enums, e), t, t.Array()
-			s.namespaces = append(s.namespaces, when(!listed, []string{e.Namespace})...)
-		}
-	}
-}
-
-// ofKind returns the classes whose relkind is one of the given letters.
-func (s *snapshot) ofKind(kinds string) []*class {
-	return slices.DeleteFunc(slices.Clone(s.classes), func(c *class) bool { return !strings.Contains(kinds, c.kind) })
-}
-
-// tables returns the classes that are tables in Kalam.
-func (s *snapshot) tables() []*class {
-	return slices.DeleteFunc(slices.Clone(s.classes), func(c *class) bool { return c.table == nil })
-}
-
 // find returns a class by name, or nil. schema may be empty.
 func (s *snapshot) find(schema, name string) *class {
 	for _, n := range either(schema == "", s.path, []string{s.Namespace(schema)}) {
-		if c := s.named[[2]string{n, name}]; c != nil {
+		if c := s.byName[[2]string{n, name}]; c != nil {
 			return c
 		}
 	}
 	return nil
 }
-
-func (s *snapshot) classIn(namespace, name string) *class { return s.named[[2]string{namespace, name}] }
 
 // Qualified returns the SQL name of an object with its schema.
 func (v *View) Qualified(namespace, name string) string {

@@ -99,3 +99,13 @@ func parseIdent(_ *snapshot, a arguments) (any, error) {
 	}
 	return parts, nil
 }
+
+// filtered returns a new list of the items that keep accepts.
+func filtered[T any](list []T, keep func(T) bool) (out []T) {
+	for _, item := range list {
+		if keep(item) {
+			out = append(out, item)
+		}
+	}
+	return out
+}

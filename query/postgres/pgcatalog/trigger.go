@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -32,7 +33,12 @@ func (s *snapshot) triggersOf(c *class) ([]*triggerdef.Trigger, error) {
 
 // eachTrigger calls f for the triggers of the relations that the caller may know.
 func (s *snapshot) eachTrigger(r *rows, f func(*class, *triggerdef.Trigger)) {
-	for _, c := range s.classes {
+	classes := r.classes("rvm")
+	if k := r.wanted; k != nil && (k.column == "oid" || k.column == "conname") { // of the constraint of a trigger
+		means := func(o *catalog.Object) bool { return k.is(o.ID+1, o.Name) }
+		classes = when(slices.ContainsFunc(s.Catalog.Objects().OfKind(catalog.TriggerObject), means), s.classes)
+	}
+	for _, c := range classes {
 		all, err := s.triggersOf(c)
 		r.checked(nil, err)
 		for _, g := range all {
@@ -91,7 +97,7 @@ func pgTrigger(s *snapshot, r *rows) {
 			"tgconstraint", when(g.Constraint, o.ID+1), "tgdeferrable", g.Deferrable, "tginitdeferred", g.Deferred,
 			"tgnargs", len(g.Args), "tgargs", datum.BlobOf([]byte(strings.Join(g.Args, "\x00")+when(len(g.Args) > 0, "\x00"))),
 			"tgattr", each(g.Places(c.table), func(place int) int16 { return columnNumber(c.table.Schema(), c.table.Schema().Columns[place].ID) }),
-			"tgqual", when(g.When != nil, s.nodeTree(func(pretty bool) string { return s.triggerText(c.table, g, pretty).Condition })),
+			"tgqual", when(g.When != nil, s.nodeTree(func(s *snapshot, pretty bool) string { return s.triggerText(c.table, g, pretty).Condition }, "trigger", o.ID)),
 			"tgoldtable", g.OldTable, "tgnewtable", g.NewTable)
 	})
 }

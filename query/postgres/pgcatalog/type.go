@@ -14,28 +14,37 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// types returns the rows of pg_type.
-func (s *snapshot) types() (all []pgvalue.Type) {
+// types returns the rows of pg_type, or at least those that a key may mean.
+func (in *inventory) types(k *lookupKey) (all []pgvalue.Type) {
+	if k != nil && k.name == "" {
+		t := in.typeOf(k.oid)
+		return when(t.OID != 0, []pgvalue.Type{t})
+	}
+	mayMean := func(name string) bool { return k == nil || strings.HasSuffix(k.name, name) } // or its array type
 	for _, d := range pgvalue.Definitions {
-		if all = append(all, pgvalue.Builtin(d.OID)); d.Array != 0 {
-			all = append(all, pgvalue.Builtin(d.Array))
+		if mayMean(d.Name) {
+			all = append(append(all, pgvalue.Builtin(d.OID)), when(d.Array != 0, []pgvalue.Type{pgvalue.Builtin(d.Array)})...)
 		}
 	}
-	for _, e := range s.enums {
-		all = append(all, enumType(e), enumType(e).Array())
+	for _, e := range in.enums {
+		if mayMean(e.Name) {
+			all = append(all, enumType(e), enumType(e).Array())
+		}
 	}
-	for _, t := range s.defined {
-		all = append(append(all, t.Type), when(t.domain == nil, []pgvalue.Type{t.Array()})...)
+	for _, t := range in.defined {
+		if mayMean(t.UserName().Name) {
+			all = append(append(all, t.Type), when(t.domain == nil, []pgvalue.Type{t.Array()})...)
+		}
 	}
 	return all
 }
 
 // typeOf returns the zero Type for an unknown OID.
-func (s *snapshot) typeOf(oid uint32) pgvalue.Type {
-	if t, ok := s.objects[oid].(*definedType); ok {
+func (in *inventory) typeOf(oid uint32) pgvalue.Type {
+	if t, ok := in.objects[oid].(*definedType); ok {
 		return t.Type
 	}
-	t, ok := s.objects[oid].(pgvalue.Type)
+	t, ok := in.objects[oid].(pgvalue.Type)
 	return either(ok, t, pgvalue.Builtin(oid))
 }
 
@@ -48,7 +57,7 @@ func typeNamespace(t pgvalue.Type) string {
 
 func pgType(s *snapshot, r *rows) {
 	preferred := []uint32{pgvalue.Bool, pgvalue.Text, pgvalue.OID, pgvalue.Float8, pgvalue.TimestampTZ, pgvalue.Interval, pgvalue.Inet}
-	for _, t := range s.types() {
+	for _, t := range s.types(r.wanted) {
 		d, namespace := definitionOf(t), typeNamespace(t)
 		r.add("oid", d.OID, "typname", d.Name, "typnamespace", s.schemaOID(namespace), "typowner", RoleOID(s.ownerOf(rights.Object{Schema: namespace})),
 			"typlen", d.Length, "typbyval", byValue(d), "typtype", cmp.Or(typeKinds[d.Category], "b"),
@@ -112,6 +121,9 @@ func collation(d pgvalue.Definition) uint32 {
 
 func pgEnum(s *snapshot, r *rows) {
 	for _, e := range s.enums {
+		if !r.wanted.is(enumType(e).OID, "") {
+			continue
+		}
 		for i, label := range e.Labels {
 			r.add("oid", hashedOID("label", e.Namespace, e.Name, e.Ranks[i]), "enumtypid", enumType(e).OID, "enumsortorder", i+1, "enumlabel", label)
 		}
@@ -164,6 +176,9 @@ func pgProc(s *snapshot, r *rows) {
 	addLibraryProcs(r)
 	s.addRoutines(r)
 	for i, name := range procs() {
+		if !r.wanted.is(uint32(firstProcOID+i), name) {
+			continue
+		}
 		r.add("oid", firstProcOID+i, "proname", name, "pronamespace", catalogSchemaOID, "proowner", rootOID, "prolang", internalOID, "procost", 1,
 			"prokind", "f", "proisstrict", true, "provolatile", "i", "proparallel", "s", "prosrc", name)
 	}
@@ -191,7 +206,7 @@ func pgOpclass(s *snapshot, r *rows) {
 			"opcnamespace", catalogSchemaOID, "opcowner", rootOID, "opcintype", pgvalue.Named(of).OID)
 	}
 	seen := map[uint32]bool{}
-	for _, t := range s.types() {
+	for _, t := range s.types(nil) {
 		if oid, name := opclass(t); !seen[oid] {
 			seen[oid] = true
 			r.add("oid", oid, "opcmethod", btreeOID, "opcname", name, "opcnamespace", catalogSchemaOID, "opcowner", rootOID, "opcintype", t.OID, "opcdefault", true)

@@ -16,41 +16,57 @@ type definedType struct {
 	pgvalue.Type
 	owner, comment string
 	class          *class // unless it is a domain
+	array          any    // likewise; a pgvalue.Type
 	domain         *catalog.UserType
 }
 
 // loadTypes also adds the types of hidden schemas that visible columns have.
-func (s *snapshot) loadTypes() {
-	for _, o := range s.Catalog.UserTypes() {
-		visible := func(t *catalog.Table) bool { return s.objects[tableOID(t)] != nil }
-		listed := slices.Contains(s.namespaces, o.Namespace)
-		_, u := s.Catalog.UserType(o.Namespace, o.Name)
-		if u == nil || (!listed || s.hides(o)) && !slices.ContainsFunc(s.Catalog.TablesOfType(o.Namespace, o.Name), visible) {
+func (l loader) loadTypes() {
+	for _, o := range l.Catalog.UserTypes() {
+		visible := func(t *catalog.Table) bool { return l.objects[tableOID(t)] != nil }
+		listed := slices.Contains(l.namespaces, o.Namespace)
+		_, u := l.Catalog.UserType(o.Namespace, o.Name)
+		if u == nil || (!listed || l.hides(o)) && !slices.ContainsFunc(l.Catalog.TablesOfType(o.Namespace, o.Name), visible) {
 			continue
 		}
-		s.namespaces = append(s.namespaces, when(!listed, []string{o.Namespace})...)
+		l.namespaces = append(l.namespaces, when(!listed, []string{o.Namespace})...)
 		t := &definedType{Type: pgvalue.Of(u.Type), owner: o.Owner, comment: o.Comment, domain: when(o.Kind == catalog.DomainObject, u)}
 		if t.domain == nil {
 			object := rights.Object{Schema: o.Namespace, View: o.Name}
-			t.class = s.addClass(&class{oid: o.ID + 1, namespace: o.Namespace, name: o.Name, kind: "c", owner: o.Owner, object: object, fields: t.Fields})
+			t.class = l.addClass(&class{oid: o.ID + 1, namespace: o.Namespace, name: o.Name, kind: "c", owner: o.Owner, object: object, fields: t.Fields})
+			t.class.rowType, t.array = t, t.Array()
 		}
-		s.addType(t)
+		l.addType(t)
 	}
-	for _, c := range s.ofKind("rvm") {
-		if t := pgvalue.Composite(c.namespace, c.name, nil); c.builtin == nil && s.objects[t.OID] == nil {
-			s.addType(&definedType{Type: t, owner: c.owner, class: c})
+	for _, c := range l.classes {
+		if c.rowType != nil && l.objects[c.rowType.OID] == nil {
+			l.addType(c.rowType)
 		}
 	}
 }
 
-func (s *snapshot) addType(t *definedType) {
-	s.defined, s.objects[t.DeclaredOID()] = append(s.defined, t), t
+// rowTypeOf returns the type of the rows of a table or a view.
+func rowTypeOf(c *class) *definedType {
+	t := pgvalue.Composite(c.namespace, c.name, nil)
+	return &definedType{Type: t, array: t.Array(), owner: c.owner, class: c}
+}
+
+// rowTypeOID returns reltype.
+func (in *inventory) rowTypeOID(c *class) uint32 {
+	if c.rowType == nil || in.objects[c.rowType.OID] != c.rowType {
+		return 0
+	}
+	return c.rowType.OID
+}
+
+func (l loader) addType(t *definedType) {
+	l.defined, l.objects[t.DeclaredOID()] = append(l.defined, t), t
 	if t.domain == nil {
-		t.class.rowType, s.objects[t.Array().OID] = t.OID, t.Array()
+		l.objects[t.OID|1] = t.array
 		return
 	}
 	for _, k := range t.domain.Checks {
-		s.objects[t.checkOID(k)] = domainCheck{k, t}
+		l.objects[t.checkOID(k)] = domainCheck{k, t}
 	}
 }
 
@@ -58,8 +74,8 @@ func (t *definedType) checkOID(k catalog.DomainExpression) uint32 {
 	return hashedOID("constraint", t.DeclaredOID(), k.Name)
 }
 
-func (s *snapshot) domains() []*definedType {
-	return slices.DeleteFunc(slices.Clone(s.defined), func(t *definedType) bool { return t.domain == nil })
+func (in *inventory) domains() []*definedType {
+	return filtered(in.defined, func(t *definedType) bool { return t.domain != nil })
 }
 
 // setDefinedType completes a row of pg_type.
@@ -73,7 +89,8 @@ func (s *snapshot) setDefinedType(r *rows, t *definedType) {
 	r.set("typtype", "d", "typnotnull", t.domain.NotNull, "typbasetype", base.DeclaredOID(), "typtypmod", modifierOf(base), "typndims", when(t.IsArray(), 1),
 		"typinput", procOID("domain_in"), "typreceive", procOID("domain_recv"))
 	if d := t.domain.Default; d != nil {
-		r.set("typdefault", t.defaultSQL(s), "typdefaultbin", s.nodeTree(func(bool) string { return t.defaultSQL(s) }))
+		r.set("typdefault", lazy(func() (any, error) { return t.defaultSQL(s), nil }),
+			"typdefaultbin", s.nodeTree(func(s *snapshot, _ bool) string { return t.defaultSQL(s) }, "domain", t.DeclaredOID()))
 	}
 }
 
@@ -97,7 +114,7 @@ func (s *snapshot) domainConstraints(r *rows) {
 		for _, k := range t.domain.Checks {
 			r.add("oid", t.checkOID(k), "conname", k.Name, "connamespace", s.schemaOID(t.Domain.Namespace), "contype", "c", "convalidated", !k.NotValid,
 				"contypid", t.DeclaredOID(), "confupdtype", " ", "confdeltype", " ", "confmatchtype", " ", "conislocal", true,
-				"conbin", s.nodeTree(func(pretty bool) string { return s.domainCondition(t, k, pretty) }))
+				"conbin", s.nodeTree(func(s *snapshot, pretty bool) string { return s.domainCondition(t, k, pretty) }, "domain", t.DeclaredOID(), k.Name))
 		}
 	}
 }

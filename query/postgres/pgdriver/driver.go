@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/session"
@@ -44,6 +45,8 @@ type Driver struct {
 	Activity          *activity.Tracker
 	DefaultPartitions int
 	Started           int64 // when the node started, in microseconds
+
+	inventories pgcatalog.Cache
 }
 
 // Run runs or describes one statement, or runs the Task of ctx in its place.

@@ -13,13 +13,13 @@ import (
 // host returns PostgreSQL's catalog for one read of the statement.
 func (p *processor) host(ctx context.Context) duck.Host {
 	o := p.options(p.visibleCatalog())
-	return o.Catalog.Open(p.server(ctx, o))
+	return p.driver.inventories.Open(o.Catalog, p.server(ctx, o))
 }
 
 func (p *processor) server(ctx context.Context, o pgsql.Options) pgcatalog.Server {
 	return pgcatalog.Server{
 		Activity: p.driver.Activity, Started: p.driver.Started, Now: p.Now,
-		Zone: p.zone(), DefaultPartitions: p.driver.DefaultPartitions, Size: p.driver.Descriptions.Size,
+		Zone: p.zone(), Notation: o.Notation, DefaultPartitions: p.driver.DefaultPartitions, Size: p.driver.Descriptions.Size,
 		Position: func(q *catalog.Sequence) (int64, bool, error) {
 			at, err := p.driver.Sequences.Position(ctx, q)
 			return at.Value, at.Called, err

@@ -120,6 +120,8 @@ func (p *planner) build(n *plan.Node, want need) (e estimate) {
 	switch op := n.Op.(type) {
 	case *plan.Scan:
 		e = p.scan(op, want.on(n.Produces))
+	case *plan.Hosted:
+		e = p.hostedScan(op, want.on(n.Produces))
 	case *plan.Join:
 		e = p.join(n, want)
 	case *plan.Barrier:

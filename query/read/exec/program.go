@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/read/access"
@@ -41,6 +42,7 @@ type Env struct {
 	Params  []datum.Value
 	Session expr.Session
 	Calls   callback.Handler // may be nil
+	Host    hosted.Source    // may be nil
 	User    string           // if not empty, user tables have only the rows of this user
 	Guards  map[*plan.Scan][]Guard
 	Reads   map[*plan.Scan]*readset.Read // receive what each scan reads; may be nil
@@ -205,7 +207,7 @@ func classOf(c *predicate.Column) (class byte) {
 
 // Run executes the query. The error is a *Fallback unless the state cannot be read or ctx has ended.
 func (p *Program) Run(ctx context.Context, e Env) (Result, error) {
-	if e.Calls != nil && len(p.query.Scans) == 0 { // its cost depends only on the callbacks
+	if e.Calls != nil && len(p.query.Scans) == 0 && !p.query.Hosts { // its cost depends only on the callbacks
 		return p.Attempt(ctx, e)
 	}
 	if f := p.backoff.skips(&e); f != nil {

@@ -88,6 +88,8 @@ func (p *Program) start(ctx context.Context, e Env) (x *run, err error) {
 		switch v := &x.frame[in.Column]; {
 		case in.Value != nil:
 			*v, err = x.eval(in.Value)
+		case in.Hosted != nil:
+			*v, err = x.callHost(in.Hosted)
 		case in.Call != nil:
 			*v, _, err = e.Session.Call(*in.Call)
 		default:
@@ -191,6 +193,9 @@ func (x *run) holds(conditions ...*plan.Scalar) (bool, error) {
 func (x *run) scaled(most int) int {
 	if x.searches {
 		return searchFactor * most
+	}
+	if x.query.Hosts && len(x.query.Scans) == 0 {
+		return catalogFactor * most
 	}
 	if x.tree.division != nil {
 		return dividedFactor * most

@@ -20,7 +20,7 @@ func (p *planner) subquery(c plan.Column) *subquery {
 	}
 	s := &subquery{Lazy: p.Lazy[c], reads: p.Lazy[c].Reads.Columns()}
 	switch s.Kind {
-	case plan.Record, plan.Series, plan.Member, plan.Callback:
+	case plan.Record, plan.Series, plan.Member, plan.Callback, plan.HostedCall:
 		p.evaluates(&s.estimate, s.Fields...)
 	case plan.Exists:
 		s.estimate = p.build(s.Rows, need{have: s.Reads, limit: oneRow})
@@ -54,6 +54,8 @@ func (s *subquery) value(x *run, c plan.Column) (datum.Value, error) {
 	switch s.Kind {
 	case plan.Callback:
 		return s.callback(x, x.query.Fields[c].Type)
+	case plan.HostedCall:
+		return x.callHost(s.Lazy)
 	case plan.Record:
 		return s.record(x)
 	case plan.Series:

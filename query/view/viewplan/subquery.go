@@ -87,7 +87,7 @@ func (tr *translator) subquery(r *relation, c plan.Column) (*relation, expr.Node
 		return r, call("pg_json_build_array", fields...)
 	case plan.Series:
 		refuse("it uses generate_series as a value, or with WITH ORDINALITY")
-	case plan.Exists, plan.Callback:
+	case plan.Exists, plan.Callback, plan.HostedCall:
 	}
 	rows := tr.build(l.Rows)
 	for rows.Op == flowplan.Project {
