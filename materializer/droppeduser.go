@@ -74,7 +74,7 @@ func (k *ownerCheck) add(ctx context.Context, mutations []mutation.Mutation) err
 }
 
 func (m *Materializer) isDropped(ctx context.Context, c *catalog.Catalog, name string) (bool, error) {
-	if c.Rights().Exists(name) {
+	if c.Rights().Exists(name) && !c.Rights().IsStandard(name) {
 		return false, nil
 	}
 	caller, _ := identity.FromContext(ctx)

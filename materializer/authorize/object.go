@@ -137,7 +137,7 @@ func (k *Checker) allowsSequence(a identity.Access, q *catalog.Sequence) bool {
 	if has&a != identity.Update || has&identity.Own != 0 {
 		return has&a != 0
 	}
-	return slices.ContainsFunc(k.catalog.Rights().GrantsOn(q.Object()), func(g *rights.Grant) bool {
+	return k.catalog.Rights().HasStandard(&k.caller, rights.WriteAllData) || slices.ContainsFunc(k.catalog.Rights().GrantsOn(q.Object()), func(g *rights.Grant) bool {
 		return g.Access&(identity.Update|identity.Own) != 0 && k.catalog.Rights().IsMember(&k.caller, g.Role)
 	})
 }

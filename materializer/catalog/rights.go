@@ -27,7 +27,7 @@ func (v *StoredView) Object() rights.Object { return rights.Object{Schema: v.Nam
 // FindRole returns a role that was created by a user. It returns an error if the role does not
 // exist or is predefined, because predefined roles cannot be changed.
 func (c *Catalog) FindRole(name string) (*rights.Role, error) {
-	if rights.IsPredefined(name) {
+	if rights.IsPredefined(name) || c.rights.IsStandard(name) {
 		return nil, problem.New(problem.Forbidden, "role %q is predefined and cannot be changed", name)
 	}
 	if r := c.rights.Role(name); r != nil {
@@ -46,6 +46,11 @@ func (c *Catalog) CheckRole(name string) error {
 		names = append(names, r.Name)
 	}
 	return suggest.Hint(problem.New(problem.UnknownRole, "role %q does not exist", name), name, names)
+}
+
+// UsesStandardRole reports whether name is a predefined role of PostgreSQL to which a definition refers.
+func (c *Catalog) UsesStandardRole(name string) bool {
+	return c.rights.IsStandard(name) && (c.rights.Mentions(name) || len(c.Objects().Naming(name))+len(c.Objects().Named(SettingsObject, "", name)) > 0)
 }
 
 // NameOf describes the object of a grant: "table app.t", "view app.v" or "schema app".

@@ -21,7 +21,7 @@ import (
 // CreateRole plans CREATE ROLE.
 func (e *Editor) CreateRole(r *rights.Role) *Editor {
 	e.check(validate.RoleName(r.Name))
-	if e.Catalog.Rights().Exists(r.Name) {
+	if all := e.Catalog.Rights(); all.Exists(r.Name) && !all.IsStandard(r.Name) || e.Catalog.UsesStandardRole(r.Name) {
 		return e.check(problem.New(problem.DuplicateRole, "role %q already exists", r.Name))
 	}
 	return e.putEntity(mutation.Insert, catalog.SystemRoles, r)

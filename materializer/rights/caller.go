@@ -24,7 +24,7 @@ func (r *Rights) Caller(name string, login identity.Login, now int64) (identity.
 	switch {
 	case login.Foreign && (name == Anonymous || role != nil && role.CanLogin):
 		return c, problem.New(problem.Unauthorized, "%q is also a user of this server, so a token of others cannot name it", name)
-	case login.Foreign && role != nil: // it may be a user who is locked out, and whose rows are still there
+	case login.Foreign && (role != nil || r.IsStandard(name)): // it may be a user who is locked out, and whose rows are still there
 		return c, problem.New(problem.Unauthorized, "%q is also a role of this server, so a token of others cannot name it", name)
 	case login.Foreign:
 	case role == nil:
@@ -96,13 +96,7 @@ func (r *Rights) groupOf(name string) *Role {
 
 // somewhere returns all rights that a role itself has, on whatever.
 func (r *Rights) somewhere(role string) identity.Access {
-	var all identity.Access
-	switch role {
-	case Monitor:
-		all = identity.Monitor
-	case Impersonator:
-		all = identity.Impersonate
-	}
+	all := r.implied(role)
 	for _, g := range r.Grants(role) {
 		if g.Column != ColumnMarker {
 			all |= expand(g.Access)
@@ -149,6 +143,9 @@ func (r *Rights) held(c *identity.Caller, o Object) identity.Access {
 	if has := r.effectiveOf(c); has.super {
 		all = identity.OnSchemas
 	} else {
+		if o.Schema != systemSchema {
+			all = has.onAll
+		}
 		for _, g := range has.grants {
 			if on := g.On(); on.is(o) || on.isSchema() && on.Schema == o.Schema {
 				all |= expand(g.Access)

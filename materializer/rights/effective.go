@@ -15,6 +15,7 @@ type effectiveRights struct {
 	usable    []string // the schemas on which one of these roles was granted USAGE
 	closed    []string // the schemas in which a revocation of USAGE suspends all privileges
 	somewhere identity.Access
+	onAll     identity.Access // the privileges on all schemas
 	super     bool
 	allRows   bool // BYPASSRLS, which is not inherited through membership
 	lockedOut bool // the role has API tokens but cannot log in
@@ -73,6 +74,7 @@ func (r *Rights) computeEffective(a principal) *effectiveRights {
 	for _, role := range s.roles {
 		s.grants = append(s.grants, r.Grants(role)...)
 		s.somewhere |= r.somewhere(role)
+		s.onAll |= r.implied(role) & identity.OnTables
 	}
 	for _, name := range own {
 		if role := r.Role(name); role != nil {
@@ -108,7 +110,7 @@ func (r *Rights) ownRoles(a principal) (own []string) {
 // belong to, and the predefined roles that apply to everyone.
 func (r *Rights) effectiveRoles(a principal, own []string) []string {
 	all := []string{Everybody}
-	isGroup := a.assumed && r.groupOf(a.name) != nil // a gateway may use it for visitors
+	isGroup := a.assumed && (r.groupOf(a.name) != nil || r.IsStandard(a.name)) // a gateway may use it for visitors
 	if a.foreign || a.name != "" && a.name != Anonymous && !isGroup {
 		all = append(all, Authenticated)
 	}
@@ -117,7 +119,7 @@ func (r *Rights) effectiveRoles(a principal, own []string) []string {
 		if role := r.Role(all[i]); role != nil && role.NoInherit {
 			continue
 		}
-		for _, g := range r.Groups(all[i]) {
+		for _, g := range slices.Concat(r.Groups(all[i]), r.impliedGroups(all[i])) {
 			if !slices.Contains(all, g) {
 				all = append(all, g)
 			}

@@ -64,7 +64,7 @@ func (r *Rights) MarkPersonal(before *Rights, user string) (ok bool) {
 // isPlainUser reports whether a name is that of no group, which members or the tokens of others could use.
 func (r *Rights) isPlainUser(name string) bool {
 	_, hasMembers := r.members.Get(name)
-	return !hasMembers && r.groupOf(name) == nil && name != Anonymous && !IsPredefined(name)
+	return !hasMembers && r.groupOf(name) == nil && name != Anonymous && !IsPredefined(name) && !slices.Contains(standardRoles, name)
 }
 
 // ChangedUsers returns the users of the changes after a revision. It reports false if these may concern

@@ -177,7 +177,9 @@ func (r *Rights) Role(name string) *Role {
 }
 
 // Exists reports whether there is a role of that name, created or predefined.
-func (r *Rights) Exists(name string) bool { return IsPredefined(name) || r.Role(name) != nil }
+func (r *Rights) Exists(name string) bool {
+	return IsPredefined(name) || r.Role(name) != nil || r.IsStandard(name)
+}
 
 // Roles returns the roles that were created, sorted by name.
 func (r *Rights) Roles() []*Role { return r.roles.Values() }

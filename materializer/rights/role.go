@@ -58,7 +58,7 @@ func (r *Rights) CreatesRoles(c *identity.Caller) bool {
 // Protected reports whether only administrators may manage a role and its members.
 func (r *Rights) Protected(name string) bool {
 	role := r.Role(name)
-	return IsPredefined(name) || name == Anonymous || role != nil && (role.Superuser || role.AllRows) ||
+	return IsPredefined(name) || r.IsStandard(name) || name == Anonymous || role != nil && (role.Superuser || role.AllRows) ||
 		slices.ContainsFunc(r.Groups(name), r.Protected)
 }
 

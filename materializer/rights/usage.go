@@ -16,6 +16,9 @@ const usageTable log.TableID = 1 // a system table, on which nothing else can be
 // defaultSchema is the schema on which PUBLIC has USAGE until that is revoked, as in PostgreSQL.
 const defaultSchema = "default"
 
+// systemSchema has the tables of the server, on which nobody has privileges.
+const systemSchema = "system"
+
 // UsageOf returns the object on which USAGE of a schema is granted and revoked.
 func UsageOf(schema string) Object { return Object{Schema: schema, Table: usageTable} }
 
@@ -67,7 +70,7 @@ func (r *Rights) addUsage(s *effectiveRights) {
 	public := cmp.Or(r.GrantOf(Everybody, UsageOf(defaultSchema)), new(Grant))
 	for _, g := range revoked {
 		usable := slices.Contains(s.usable, g.Schema) || g.Schema == defaultSchema && !public.RevokesUsage()
-		if !s.super && !usable && !slices.ContainsFunc(s.grants, g.yieldsTo) {
+		if !s.super && s.onAll == 0 && !usable && !slices.ContainsFunc(s.grants, g.yieldsTo) {
 			s.closed = append(s.closed, g.Schema)
 		}
 	}

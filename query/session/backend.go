@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
@@ -139,15 +140,21 @@ func controls(c *call.Call, s *Session) bool {
 	return s == Of(c.Local) || activity.OwnerOf(&s.caller).Allows(&c.Caller)
 }
 
+func isSuperuser(all *rights.Rights, name string) bool {
+	role := all.Role(name)
+	return role != nil && role.Superuser
+}
+
 // Signal interrupts a connection or a running request of this node, and reports whether it exists.
-func (m *Manager) Signal(c *call.Call, pid int64, fatal error) (bool, error) {
+func (m *Manager) Signal(c *call.Call, all *rights.Rights, pid int64, fatal error) (bool, error) {
 	found, _ := m.backends.Load(uint32(pid))
 	s, _ := found.(*Session)
 	var interrupt func(error)
 	var allowed bool
+	signals := c.Caller.Login.Scope == nil && all.HasStandard(&c.Caller, rights.SignalBackend)
 	if s != nil {
 		s.backend.mu.Lock()
-		interrupt, allowed = s.interrupt, controls(c, s)
+		interrupt, allowed = s.interrupt, controls(c, s) || signals && !isSuperuser(all, s.caller.SignedIn().Name)
 		s.backend.mu.Unlock()
 	}
 	if interrupt == nil {

@@ -97,12 +97,12 @@ func checkSignupRole(r *rights.Rights, name string) error {
 	}
 	privileged := func(name string) bool {
 		role := r.Role(name)
-		return name == rights.Monitor || name == rights.Impersonator || role != nil && (role.CanLogin || role.Superuser || role.AllRows) ||
+		return r.IsPowerful(name) || role != nil && (role.CanLogin || role.Superuser || role.AllRows) ||
 			slices.ContainsFunc(r.Grants(name), func(g *rights.Grant) bool { return g.Access&identity.Own != 0 })
 	}
 	if name == rights.Everybody || slices.ContainsFunc(r.RolesOf(&identity.Caller{Name: name}), privileged) {
 		return problem.New(problem.Forbidden, "sign-up is unavailable because the role %q cannot be granted to new users", name).
-			WithHint("use a role without LOGIN, SUPERUSER, BYPASSRLS, owned objects, or membership in monitor or impersonator")
+			WithHint("use a role without LOGIN, SUPERUSER, BYPASSRLS, owned objects, or membership in a predefined role")
 	}
 	return nil
 }

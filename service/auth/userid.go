@@ -102,7 +102,7 @@ func errUnavailable(name string) error {
 // isTaken reports whether a folded name is reserved or refers to an existing role.
 func (s *Service) isTaken(name string) bool {
 	r := s.rights()
-	return rights.IsPredefined(name) || slices.Contains(reservedNames, name) || s.hasReservedPrefix(name) ||
+	return rights.IsPredefined(name) || r.IsStandard(name) || slices.Contains(reservedNames, name) || s.hasReservedPrefix(name) ||
 		r.RoleOfAddress(name) != nil ||
 		slices.ContainsFunc(r.Roles(), func(role *rights.Role) bool { return strings.EqualFold(role.Name, name) })
 }

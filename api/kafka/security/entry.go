@@ -149,8 +149,10 @@ func (s *Service) objectOf(a entry) string {
 // grant grants the privilege that corresponds to a, or fails if there is none.
 func (s *Service) grant(ctx context.Context, a entry) error {
 	role, err := roleOf(a.principal)
-	if err == nil {
-		err = s.o.Materializer.Catalog().CheckRole(role)
+	if c := s.o.Materializer.Catalog(); c.Rights().IsStandard(role) {
+		err = problem.New(problem.UnknownRole, "the predefined role %q cannot have ACLs", role)
+	} else if err == nil {
+		err = c.CheckRole(role)
 	}
 	if err != nil {
 		return err

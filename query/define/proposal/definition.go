@@ -1,6 +1,7 @@
 package proposal
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -109,7 +110,7 @@ func (s *Definition) Write(ctx context.Context, once write.Once, o log.ProposeOp
 			if err != nil {
 				return nil, err
 			}
-			return all, s.requireRecentFunctions(ctx, all)
+			return all, cmp.Or(s.requireRecentFunctions(ctx, all), s.requireStandardRoles(ctx, c, all))
 		})
 	}
 	if s.Caller.Admin && s.Local != nil { // the server's own work can wait
@@ -138,7 +139,7 @@ func (s *Definition) Write(ctx context.Context, once write.Once, o log.ProposeOp
 				return materializer.WriteReceipt{Position: s.Log.Position()}, err
 			}
 		}
-		if err := s.requireRecentFunctions(ctx, b.Mutations); err != nil {
+		if err := cmp.Or(s.requireRecentFunctions(ctx, b.Mutations), s.requireStandardRoles(ctx, s.Materializer.Catalog(), b.Mutations)); err != nil {
 			return none, err
 		}
 		if err := s.requireRichTypes(ctx, s.Materializer.Catalog(), b.Mutations); err != nil {

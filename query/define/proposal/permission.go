@@ -129,7 +129,7 @@ func (s *Definition) MayOwn(c *catalog.Catalog, role string) error {
 	if err := c.CheckRole(role); err != nil {
 		return err
 	}
-	if rights.IsPredefined(role) && role != rights.Root {
+	if rights.IsPredefined(role) && role != rights.Root || c.Rights().IsStandard(role) {
 		return problem.New(problem.Forbidden, "role %q owns nothing", role)
 	}
 	if s.Caller.Admin || c.Rights().IsMember(&s.Caller, role) {

@@ -249,7 +249,7 @@ func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summa
 		d := ddl.Edit(c)
 		for _, name := range st.Names {
 			name = s.Role(name)
-			if st.IfExists && !c.Rights().Exists(name) {
+			if st.IfExists && (!c.Rights().Exists(name) || c.Rights().IsStandard(name)) {
 				continue
 			}
 			if name == s.Caller.Name && !s.Caller.Login.Foreign || s.Caller.Login.Assumed() && name == s.Caller.SessionUser() {

@@ -68,7 +68,8 @@ func (s *Definer) CreateToken(ctx context.Context, st parse.CreateToken) (t resu
 func (s *Definer) mayMakeToken(c *catalog.Catalog, owner string) error {
 	r := c.Rights().Role(owner)
 	if r == nil {
-		return c.CheckRole(owner)
+		_, err := c.FindRole(owner)
+		return err
 	}
 	if !r.CanLogin {
 		return problem.New(problem.InvalidDefinition, "role %q cannot log in, so it has no use for a token", owner).WithHint("write ALTER ROLE ... LOGIN")

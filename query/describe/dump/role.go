@@ -18,7 +18,7 @@ func (s *Script) roles() {
 	all, seen := s.Catalog.Rights(), map[string]bool{}
 	var visit func(name string)
 	visit = func(name string) {
-		if seen[name] || rights.IsPredefined(name) {
+		if seen[name] || rights.IsPredefined(name) || all.IsStandard(name) {
 			return
 		}
 		seen[name] = true
@@ -34,7 +34,7 @@ func (s *Script) roles() {
 	for _, r := range all.Roles() {
 		visit(r.Name)
 	}
-	for _, name := range []string{rights.Root, rights.Everybody, rights.Authenticated, rights.Monitor, rights.Impersonator} {
+	for _, name := range append([]string{rights.Root, rights.Everybody, rights.Authenticated, rights.Monitor, rights.Impersonator}, all.StandardRoles()...) {
 		for _, group := range all.Groups(name) {
 			s.addf("GRANT %s TO %s", sqlquote.Ident(group), sqlquote.Ident(name))
 		}

@@ -29,7 +29,7 @@ func RoleOID(name string) uint32 {
 // showsRole reports whether the caller may see the attributes and privileges of a role.
 func (s *snapshot) showsRole(name string) bool {
 	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name) ||
-		s.Catalog.Rights().IsWithin(s.Caller.SessionUser(), name) || s.Catalog.Rights().CreatesRoles(&s.Caller)
+		s.Catalog.Rights().IsWithin(s.Caller.SessionUser(), name) || s.Catalog.Rights().CreatesRoles(&s.Caller) || s.Catalog.Rights().IsStandard(name)
 }
 
 // knownRoles returns the roles that showsRole accepts, and those that visible objects name.
@@ -38,6 +38,7 @@ func (s *snapshot) knownRoles() map[uint32]string {
 		return *known
 	}
 	names := append(each(s.namespaces, s.schemaOwner), rights.Root, s.Caller.Name)
+	names = append(names, s.Catalog.Rights().StandardRoles()...)
 	for _, role := range s.Catalog.Rights().Roles() {
 		if s.showsRole(role.Name) {
 			names = append(append(names, role.Name), s.Catalog.Rights().Groups(role.Name)...)

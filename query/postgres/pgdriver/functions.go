@@ -215,7 +215,7 @@ func clientFunction(name string, s *session.Session) (none datum.Value, _ error)
 }
 
 func (p *processor) signalBackend(pid int64, fatal error) (datum.Value, error) {
-	found, err := p.driver.Sessions.Signal(p.Call, pid, fatal)
+	found, err := p.driver.Sessions.Signal(p.Call, p.driver.Materializer.Catalog().Rights(), pid, fatal)
 	if !found {
 		p.warnings = []string{fmt.Sprintf("PID %d is not a connection of this node", pid)}
 	}
