@@ -41,7 +41,7 @@ type Key struct {
 	Guard *Guard `json:"guard,omitempty"` // not nil while a statement adds the existing rows
 }
 
-// KeyPart is a column or an expression.
+// KeyPart is a column or an expression. That of a citext column has both, and Expr is its lower case.
 type KeyPart struct {
 	Column uint32 `json:"column,omitempty"` // ID
 	Expr   []byte `json:"expr,omitempty"`
@@ -107,6 +107,11 @@ func (k *Key) IsStrict() bool { return k.IsUnique() && !k.Deferrable }
 
 // IsPlain reports whether k has neither expressions nor a condition.
 func (k *Key) IsPlain() bool { return len(k.Expressions()) == 0 }
+
+// HasOnlyColumns is like IsPlain, but also true for the columns of type citext.
+func (k *Key) HasOnlyColumns() bool {
+	return k.Where == nil && !slices.ContainsFunc(k.Parts, func(p KeyPart) bool { return p.Column == 0 })
+}
 
 // Expressions returns the expressions of k, including its condition.
 func (k *Key) Expressions() (all []Constraint) {
@@ -226,7 +231,7 @@ func (t *Table) PartNode(p KeyPart) expr.Node {
 // PartNames returns the column name or the expression of the parts of k at some positions.
 func (t *Table) PartNames(k *Key, places []int) (names []string) {
 	for _, i := range places {
-		if p := k.Parts[i]; p.Expr == nil {
+		if p := k.Parts[i]; p.Column != 0 {
 			names = append(names, t.ColumnOf(p).Name)
 		} else {
 			names = append(names, expr.SQL(t.PartNode(p)))
@@ -311,6 +316,10 @@ func (c *Catalog) HasKeyConstraints(id log.TableID) bool {
 
 // DefaultName returns the name that PostgreSQL gives a constraint or an index.
 func DefaultName(table string, columns []string, suffix string) string {
+	columns = slices.Clone(columns)
+	for i, name := range columns {
+		columns[i] = UnescapedName(name)
+	}
 	middle := strings.ReplaceAll(strings.Join(columns, "_"), ".", "_")
 	for len(table)+len(middle)+min(len(middle), 1)+1+len(suffix) > MaxNameBytes {
 		if len(table) > len(middle) {
@@ -341,7 +350,7 @@ func (t *Table) AddedPrimaryKey() *Key {
 // SourceOf returns the source of the condition or of an expression of k, or nil. Sources has those of
 // Where and Parts in this order, so they are known only if none is missing.
 func (k *Key) SourceOf(encoded []byte) *expr.Source {
-	all := slices.DeleteFunc(append([]KeyPart{{Expr: k.Where}}, k.Parts...), func(p KeyPart) bool { return p.Expr == nil })
+	all := slices.DeleteFunc(append([]KeyPart{{Expr: k.Where}}, k.Parts...), func(p KeyPart) bool { return p.Expr == nil || p.Column != 0 })
 	i := slices.IndexFunc(all, func(p KeyPart) bool { return slices.Equal(p.Expr, encoded) })
 	if i < 0 || len(all) != len(k.Sources) {
 		return nil

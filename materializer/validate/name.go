@@ -50,11 +50,7 @@ func isReserved(kind, name string) bool {
 
 // IsReservedColumn reports whether Kalam uses a column name for itself.
 func IsReservedColumn(name string) bool {
-	switch name = strings.ToLower(name); name {
-	case catalog.UserColumn, catalog.KeyColumn, "_partition", "_offset", "_timestamp", "_op", "_previous", "_version", "_job", "_due", "_attempts":
-		return true
-	}
-	return strings.HasPrefix(name, reservedPrefix)
+	return catalog.IsSystemName(name) || strings.HasPrefix(strings.ToLower(name), reservedPrefix)
 }
 
 // reservedPrefix begins Kalam's own names in DuckDB, and any that it may need in the future.

@@ -86,11 +86,23 @@ func (s *statement) inheritChecks(ctx context.Context, c *catalog.Catalog, a *dd
 		if column.Type.Contains(temporary) {
 			return nil, problem.New(problem.Unsupported, "a permanent table cannot use a temporary type")
 		}
-		if err := s.Writer.Require(ctx, feature.Routines, "a column of type "+column.Type.Declared()); err != nil {
+		version := feature.Routines
+		if column.Type.Contains(isNewAlias) {
+			version = feature.Conversions
+		}
+		if err := s.Writer.Require(ctx, version, "a column of type "+column.Type.Declared()); err != nil {
 			return nil, err
 		}
 	}
+	if err := checkFoldedKeys(t); err != nil {
+		return nil, err
+	}
 	return a.InheritChecks(c)
+}
+
+// isNewAlias reports whether t is one of the built-in types that came with feature.Conversions.
+func isNewAlias(t datum.Type) bool {
+	return t.Alias != nil && t.Alias.Namespace == "" && slices.Contains([]string{"interval", "jsonpath", "citext"}, t.Alias.Name)
 }
 
 // followDomains gives the columns the current constraints and defaults of their domains.

@@ -41,6 +41,9 @@ func narrows(from, to datum.Type) bool {
 	if from.Elem != nil && to.Elem != nil {
 		return narrows(*from.Elem, *to.Elem)
 	}
+	if m := to.IntervalModifier(); m != 0 {
+		return m != from.IntervalModifier()
+	}
 	return to.Width > 0 && to.Kind != datum.Decimal && (from.Kind != to.Kind || from.Width == 0 || from.Width > to.Width)
 }
 

@@ -35,7 +35,7 @@ func (s *statement) reference(c *catalog.Catalog, t *catalog.Table, k *catalog.K
 	// Only the user column of a user table is not declared.
 	parts := slices.Repeat([]catalog.KeyPart{{Column: t.Schema().Columns[0].ID}}, len(target.Parts))
 	for i, place := range order {
-		parts[place] = k.Parts[i]
+		parts[place] = catalog.KeyPart{Column: k.Parts[i].Column}
 	}
 	k.Parts = parts
 	return cmp.Or(checkReferenceTypes(t, k, catalog.TableKey{Table: parent, Key: target}), resolveActions(t, k, st.Sets))
@@ -44,6 +44,9 @@ func (s *statement) reference(c *catalog.Catalog, t *catalog.Table, k *catalog.K
 func checkReferenceTypes(t *catalog.Table, k *catalog.Key, target catalog.TableKey) error {
 	for _, i := range k.References.Order {
 		from, to := t.ColumnOf(k.Parts[i]), target.Table.ColumnOf(target.Key.Parts[i])
+		if to.Type.IgnoresCase() {
+			return problem.New(problem.Unsupported, "a foreign key cannot reference the citext column %q", to.Name)
+		}
 		if !validate.KeepsKeys(from.Type, to.Type) && !validate.KeepsKeys(to.Type, from.Type) {
 			return problem.New(problem.TypeMismatch, "column %q of type %s cannot reference column %q of type %s", from.Name, from.Type, to.Name, to.Type)
 		}
@@ -84,7 +87,7 @@ func referencedKey(parent *catalog.Table, columns []string) (*catalog.Key, []int
 		for _, id := range ids {
 			order = append(order, slices.IndexFunc(k.Parts, isColumn(id)))
 		}
-		if k.IsStrict() && k.IsPlain() && slices.Equal(slices.Sorted(slices.Values(order)), parent.ShownParts(k)) {
+		if k.IsStrict() && k.HasOnlyColumns() && slices.Equal(slices.Sorted(slices.Values(order)), parent.ShownParts(k)) {
 			return k, order, nil
 		}
 	}

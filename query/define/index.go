@@ -104,7 +104,7 @@ func indexWarnings(t *catalog.Table, ix *catalog.Index) []string {
 func (s *statement) createIndex(c *catalog.Catalog, t *catalog.Table, name string, st parse.Key) ([]mutation.Mutation, error) {
 	var columns []string
 	for i, n := range st.Parts {
-		if column, ok := n.(expr.Column); ok && st.Styles[i] == (parse.PartStyle{}) {
+		if column, ok := n.(expr.Column); ok && st.Styles[i] == (parse.PartStyle{}) && (t.Derived != nil || !ignoresCase(t, column.Name)) {
 			columns = append(columns, column.Name)
 		}
 	}

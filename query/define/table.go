@@ -31,6 +31,7 @@ import (
 // CreateTable runs CREATE TABLE.
 func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.Once, st parse.CreateTable) (result.Summary, error) {
 	s := e.begin(of, once)
+	st = s.withFoldedKey(st)
 	def, err := s.definition(ctx, st)
 	if err != nil {
 		return result.Summary{}, err

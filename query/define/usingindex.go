@@ -18,7 +18,7 @@ func (a *alteration) adoptIndex(c *catalog.Catalog, st parse.Key) error {
 	switch {
 	case !slices.Contains(t.IndexNames(), st.Index):
 		return problem.New(problem.UnknownConstraint, "%s has no index %q", t.QualifiedName(), st.Index)
-	case index == nil || !index.IsIndex || index.Guard != nil || !index.IsPlain():
+	case index == nil || !index.IsIndex || index.Guard != nil || !index.HasOnlyColumns():
 		return problem.New(problem.InvalidDefinition, "%q is not a unique index of plain columns, or belongs to a constraint", st.Index).
 			WithState(proposal.WrongObjectType)
 	case st.Deferrable:

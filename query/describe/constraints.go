@@ -175,7 +175,7 @@ func uniqueIndexes(t *catalog.Table) (rows [][]datum.Value) {
 func keyText(t *catalog.Table, place int) (text datum.Value) {
 	for _, k := range t.DeclaredKeys() {
 		switch {
-		case !k.IsPlain() || !k.Uses(t.Schema(), place):
+		case !k.HasOnlyColumns() || !k.Uses(t.Schema(), place):
 		case k.IsUnique():
 			return datum.TextOf(either(k.IsPrimary(), "PRI", "UNI"))
 		default:

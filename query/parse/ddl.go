@@ -272,6 +272,9 @@ func aliasedType(n *pg.TypeName) (typ datum.Type, ok bool) {
 	case name == plainNumeric && len(modifiers) == 1:
 		typ = datum.GrownTo(modifiers[0])
 		ok = int(typ.Scale) == modifiers[0]
+	case name == "interval" && modifiers != nil:
+		fitted, err := datum.IntervalType(modifiers)
+		typ, ok = fitted, err == nil
 	case name == "oid" && modifiers == nil:
 		typ, ok = datum.Type{Kind: datum.BigInt, Alias: &datum.Alias{Name: name}}, true
 	case (name == "bit" || name == "varbit") && (modifiers == nil || len(modifiers) == 1 && modifiers[0] > 0), name == "timetz" && len(modifiers) <= 1:
@@ -297,7 +300,7 @@ func (t *translator) typeName(n *pg.TypeName) (datum.Type, error) {
 		return t.enumType(n), nil
 	}
 	if path[0] == "interval" && len(n.Typmods) > 0 {
-		return typ, t.unsupported(n.Location, "INTERVAL takes neither fields nor a precision")
+		return typ, t.unsupported(n.Location, "a cast to INTERVAL takes neither fields nor a precision")
 	}
 	if p := problem.As(err); p != nil {
 		return typ, p.At(t.at(n.Location))

@@ -23,7 +23,7 @@ func KeyParts(t *catalog.Table, nodes []expr.Node, condition expr.Node) (parts [
 	for _, n := range nodes {
 		if c, plain := n.(expr.Column); plain {
 			if place, ok := s.Column(c.Name); ok {
-				parts = append(parts, catalog.KeyPart{Column: s.Columns[place].ID})
+				parts = append(parts, ColumnPart(s.Columns[place]))
 				continue
 			}
 		}
@@ -41,6 +41,15 @@ func KeyParts(t *catalog.Table, nodes []expr.Node, condition expr.Node) (parts [
 		err = problem.New(problem.TypeMismatch, "WHERE takes a condition, not %s", program.Type())
 	}
 	return parts, where, err
+}
+
+// ColumnPart returns the part by which a key or an index compares a column.
+func ColumnPart(c row.Column) catalog.KeyPart {
+	part := catalog.KeyPart{Column: c.ID}
+	if c.Type.IgnoresCase() {
+		part.Expr = expr.Encode(expr.Call{Name: "lower", Args: []expr.Node{expr.Column{Name: c.Name}}})
+	}
+	return part
 }
 
 func storedForm(s *row.Schema, n expr.Node) (*expr.Program, []byte, error) {

@@ -37,6 +37,9 @@ func (a *Alias) SQL() string {
 	if len(a.Modifiers) == 0 {
 		return strings.ToUpper(a.Name)
 	}
+	if a.Name == "interval" {
+		return strings.ToUpper(a.Name + IntervalModifier(a.Modifiers[0]).Suffix())
+	}
 	return strings.ToUpper(a.Name) + strings.NewReplacer("[", "(", " ", ",", "]", ")").Replace(fmt.Sprint(a.Modifiers))
 }
 
@@ -60,6 +63,9 @@ func (t Type) WithoutDomain() Type {
 	}
 	return t
 }
+
+// IgnoresCase reports whether t is citext or a domain over it.
+func (t Type) IgnoresCase() bool { return t.WithoutDomain().Alias.Is(&Alias{Name: "citext"}) }
 
 // HasAlias reports whether t or its elements have an Alias.
 func (t Type) HasAlias() bool { return t.Alias != nil || t.Elem != nil && t.Elem.HasAlias() }

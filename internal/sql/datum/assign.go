@@ -101,6 +101,8 @@ func fitWidth(v Value, t Type) (Value, error) {
 		return ListOf(out), nil
 	case v.kind == Text && t.Alias != nil && t.Format() != nil:
 		return Normalize(v.str, t)
+	case v.kind == Interval && t.Alias != nil:
+		return t.IntervalModifier().Fit(v)
 	case v.kind == Null || t.Width == 0:
 		return v, nil
 	case v.kind == Text:

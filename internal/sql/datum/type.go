@@ -253,7 +253,7 @@ func unknownType(base string) error {
 		return p.WithHint("use DECIMAL(18,2)")
 	case "mediumint", "unsigned":
 		return p.WithHint("use INTEGER or BIGINT")
-	case "mediumtext", "longtext", "tinytext", "clob", "citext", "xml", "nchar":
+	case "mediumtext", "longtext", "tinytext", "clob", "xml", "nchar":
 		return p.WithHint("use TEXT")
 	case "inet", "cidr", "macaddr":
 		return p.WithHint("only a column can have this type in Kalam's dialect: use TEXT")

@@ -74,7 +74,8 @@ func describedType(text string) (_ pgvalue.Type, depth int, _ error) {
 		valid = valid && t.Valid() && (t.Enum == nil || len(t.Enum.Labels) == len(t.Enum.Ranks))
 		if a := t.Alias; a != nil {
 			width += choose(a.Name == "bpchar", int(t.Width), 0)
-			valid = valid && !slices.ContainsFunc(a.Modifiers, func(n int) bool { return n > choose(t.Kind == datum.Decimal, 1000, maxWidth) })
+			most := choose(t.Kind == datum.Decimal, 1000, choose(t.Kind == datum.Interval, math.MaxInt32, maxWidth))
+			valid = valid && !slices.ContainsFunc(a.Modifiers, func(n int) bool { return n > most })
 		}
 		return t
 	})

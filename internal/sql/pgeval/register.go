@@ -17,6 +17,7 @@ func init() {
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
 		recent(exactNumericFunctions(), systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
 		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions(), networkFunctions()),
+		recent(jsonPathFunctions(), fittingFunctions()),
 	)...)
 }
 

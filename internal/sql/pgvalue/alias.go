@@ -3,9 +3,12 @@ package pgvalue
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/jsonpath"
 	"kalamlog.dev/kalam/internal/sql/textsearch"
 )
 
@@ -26,6 +29,29 @@ var textForms = map[uint32]textForm{
 	MACAddr: {canonicalMAC, sendMAC, receiveMAC},
 	Bit:     {canonicalBits, sendBits, receiveBits},
 	VarBit:  {canonicalBits, sendBits, receiveBits},
+
+	JSONPath: sentAsText("\x01", canonicalPath),
+	Citext:   sentAsText("", func(text string) (string, error) { return text, nil }),
+}
+
+// sentAsText returns the form of a type whose binary format is its text after a version.
+func sentAsText(version string, canonical func(string) (string, error)) textForm {
+	send := func(dst []byte, text string) ([]byte, error) { return append(append(dst, version...), text...), nil }
+	return textForm{canonical, send, func(src []byte) (string, error) {
+		text, ok := strings.CutPrefix(string(src), version)
+		if !ok || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+			return "", errBinary
+		}
+		return canonical(text)
+	}}
+}
+
+func canonicalPath(text string) (string, error) {
+	path, err := jsonpath.Parse(text)
+	if err != nil {
+		return "", err
+	}
+	return path.String(), nil
 }
 
 // IsAliased reports whether a column stores t, or its elements, as canonical text with a datum.Alias.

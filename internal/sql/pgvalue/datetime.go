@@ -279,7 +279,7 @@ func (f *timeFields) readWord(word string) error {
 	case "am", "pm":
 		return setOnce(&f.meridiem, lower)
 	case "now", "today", "tomorrow", "yesterday":
-		return unsupported("the date/time value %s is not supported; use now() or current_date", quoted(word))
+		return unsupported("the date/time value %s is supported only in a constant; use now() or current_date", quoted(word))
 	case "at", "on", "sun", "sunday", "mon", "monday", "tue", "tues", "tuesday", "wed", "weds", "wednesday",
 		"thu", "thur", "thurs", "thursday", "fri", "friday", "sat", "saturday":
 		return nil

@@ -22,6 +22,8 @@ const (
 	UUID          = 2950
 	JSON          = 114
 	JSONB         = 3802
+	JSONPath      = 4072
+	Citext        = 16378 // PostgreSQL has no fixed OID for it
 	Varchar       = 1043
 	BPChar        = 1042
 	Name          = 19
@@ -126,6 +128,8 @@ var Definitions = []Definition{
 	{Record, 2287, "record", "record", 'P', -1, datum.Text, 0},
 	{Void, 0, "void", "void", 'P', 4, datum.Text, 0},
 	{Unknown, 0, "unknown", "unknown", 'X', -2, datum.Text, 0},
+	{JSONPath, 4073, "jsonpath", "jsonpath", 'U', -1, datum.Text, 0},
+	{Citext, 16379, "citext", "citext", 'S', -1, datum.Text, 0},
 }
 
 var byOID, byName = func() (map[uint32]*Definition, map[string]uint32) {

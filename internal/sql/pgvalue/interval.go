@@ -72,8 +72,8 @@ var (
 	isoUnits = strings.Fields("y mon w d h m s y mon d h m s")
 )
 
-func (n Notation) parseInterval(text string) (datum.Value, error) {
-	var p intervalParser
+func (n Notation) parseInterval(text string, modifier datum.IntervalModifier) (datum.Value, error) {
+	p := intervalParser{fields: modifier.Fields()}
 	if len(text) > maxTimeText {
 		p.err = errFormat
 	} else if m := isoInterval.FindStringSubmatch(text); m != nil {
@@ -91,13 +91,14 @@ func (n Notation) parseInterval(text string) (datum.Value, error) {
 	case p.err != nil || p.months != int64(int32(p.months)) || p.days != int64(int32(p.days)):
 		return datum.Value{}, outOfRange("22015", "interval field value out of range: %s", quoted(text))
 	}
-	return datum.IntervalOf(int32(p.months), int32(p.days), p.us), nil
+	return modifier.Fit(datum.IntervalOf(int32(p.months), int32(p.days), p.us))
 }
 
 type intervalParser struct {
 	span
-	seen []span // the units, each of which may occur once
-	err  error  // the first error
+	fields string // of the type, which determine the unit of the last number
+	seen   []span // the units, each of which may occur once
+	err    error  // the first error
 }
 
 func (p *intervalParser) require(ok bool, err error) {
@@ -108,7 +109,7 @@ func (p *intervalParser) require(ok bool, err error) {
 
 // read takes the tokens from the right, because a unit follows its amount.
 func (p *intervalParser) read(tokens []string) {
-	unit := span{us: second}
+	unit := cmp.Or(intervalUnits[p.fields[strings.LastIndexByte(p.fields, ' ')+1:]], span{us: second})
 	for _, token := range slices.Backward(tokens) {
 		token = strings.ReplaceAll(token, " ", "")
 		body, negative := cutSign(token)
@@ -123,6 +124,9 @@ func (p *intervalParser) read(tokens []string) {
 		case !strings.ContainsAny(token, digits):
 			p.require(false, errFormat)
 		case strings.Contains(body, ":"):
+			if p.fields == "minute to second" && strings.Count(body, ":") == 1 {
+				body = "0:" + body
+			}
 			us, err := parseClock(body)
 			p.require(err == nil, err)
 			p.use(span{us: hour}, span{us: minute}, span{us: second}, span{us: 1000}, span{us: 1})

@@ -46,7 +46,7 @@ func (st Style) ParseText(text string, t Type) (datum.Value, error) {
 	case k == datum.Date || k == datum.Time || k == datum.Timestamp || k == datum.TimestampTZ:
 		return st.parseDateTime(text, &t)
 	case k == datum.Interval:
-		return st.parseInterval(text)
+		return st.parseInterval(text, t.Held.IntervalModifier())
 	case k == datum.UUID:
 		return parseUUID(text)
 	case isKeyed(t.OID):

@@ -162,6 +162,8 @@ func (t Type) Spell(modifier int32) string {
 		return fmt.Sprintf("numeric(%d,%d)", (modifier-header)>>16, uint16(modifier-header))
 	case (t.OID == Varchar || t.OID == BPChar) && modifier > header:
 		return fmt.Sprintf("%s(%d)", d.SQL, modifier-header)
+	case t.OID == Interval && modifier > 0:
+		return d.SQL + datum.IntervalModifier(modifier).Suffix()
 	case d.Category == 'V' && modifier > 0:
 		return fmt.Sprintf("%s(%d)", d.SQL, modifier)
 	case d.Category == 'D' && modifier >= 0:

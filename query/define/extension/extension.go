@@ -81,7 +81,6 @@ func available(name, version string) (e pgcatalog.Extension, _ error) {
 
 // alternatives tells what replaces some missing extensions.
 var alternatives = map[string]string{
-	"citext": "use text, with an index on lower(column)",
 	"hstore": "use jsonb; to_jsonb(NEW) converts a row",
 }
 

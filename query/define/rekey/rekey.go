@@ -59,6 +59,9 @@ func (r *Change) Plan(c *catalog.Catalog) (*catalog.Catalog, error) {
 	if r.Writer.Has(feature.Recovery) && !r.Writer.Has(feature.Routines) {
 		return nil, Obstacle("the cluster has not reached feature version " + feature.Routines.String())
 	}
+	if k := r.Old.AddedPrimaryKey(); k != nil && !k.IsPlain() {
+		return nil, Obstacle("the key has a citext column")
+	}
 	if err := r.checkDependents(c); err != nil {
 		return nil, err
 	}

@@ -142,7 +142,7 @@ func (c *creation) setBuiltin(name string) error {
 
 func (c *creation) column(name string) (*row.Column, error) {
 	all := c.table.Schema().Columns
-	if i := slices.IndexFunc(all, func(column row.Column) bool { return column.Name == name && !column.Hidden }); i >= 0 {
+	if i := slices.IndexFunc(all, func(column row.Column) bool { return column.Name == catalog.EscapedName(name) && !column.Hidden }); i >= 0 {
 		return &all[i], nil
 	}
 	return nil, problem.New(problem.UnknownColumn, "column %q of relation %q does not exist", name, c.table.Name)

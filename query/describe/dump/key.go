@@ -63,7 +63,7 @@ func partList(t *catalog.Table, k *catalog.Key, places []int, spell spelling) st
 	}
 	list := t.PartNames(k, places)
 	for i, place := range places {
-		if k.Parts[place].Expr == nil {
+		if k.Parts[place].Column != 0 {
 			list[i] = sqlquote.Ident(list[i])
 		} else {
 			list[i] = "(" + spell(list[i], k.SourceOf(k.Parts[place].Expr)) + ")"

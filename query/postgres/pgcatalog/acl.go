@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
@@ -52,7 +53,7 @@ func (l loader) loadGrants() {
 	l.grants = map[rights.Object][]*rights.Grant{}
 	roles := append(each(l.Catalog.Rights().Roles(), func(r *rights.Role) string { return r.Name }),
 		rights.Root, rights.Everybody, rights.Authenticated, rights.Anonymous, rights.Monitor, rights.Impersonator)
-	for _, role := range roles {
+	for _, role := range append(roles, l.Catalog.Rights().StandardRoles()...) {
 		for _, g := range l.Catalog.Rights().Grants(role) {
 			l.grants[grantKey(g.On())] = append(l.grants[grantKey(g.On())], g)
 		}
@@ -217,7 +218,7 @@ func tablePrivileges(s *snapshot, r *rows) {
 func columnPrivileges(s *snapshot, r *rows) {
 	for _, c := range r.classes("rv") {
 		for _, a := range s.columnsOf(c) {
-			s.addPrivileges(r, c, s.grantedOnColumn(s.granted(c), c, c.stored(a)), onColumns, func(rune) { r.set("column_name", a.Name) })
+			s.addPrivileges(r, c, s.grantedOnColumn(s.granted(c), c, c.stored(a)), onColumns, func(rune) { r.set("column_name", catalog.UnescapedName(a.Name)) })
 		}
 	}
 }

@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -22,7 +23,7 @@ func pgAttribute(s *snapshot, r *rows) {
 			next++
 			d, stored := a.Type.Definition(), c.stored(a)
 			declared, modifier := c.declared(a)
-			r.add("attrelid", c.oid, "attname", a.Name, "atttypid", declared.DeclaredOID(), "attstattarget", -1, "attlen", d.Length, "attnum", a.Number,
+			r.add("attrelid", c.oid, "attname", catalog.UnescapedName(a.Name), "atttypid", declared.DeclaredOID(), "attstattarget", -1, "attlen", d.Length, "attnum", a.Number,
 				"attndims", when(a.Type.IsArray(), 1), "attcacheoff", -1, "atttypmod", modifier, "attbyval", byValue(d),
 				"attalign", alignment(d), "attstorage", storage(d), "attnotnull", a.NotNull && c.query == nil, "atthasdef", c.hasDefault(stored),
 				"attidentity", when(stored.Identity() != "", either(stored.Identity() == "ALWAYS", "a", "d")),
@@ -67,7 +68,7 @@ func standardColumns(s *snapshot, r *rows) {
 			if c.table != nil && !authorize.For(s.Catalog, s.Caller).ColumnRights(c.table).Has(rights.ColumnPrivileges, stored) {
 				continue
 			}
-			r.add("table", s.standard(c), "column_name", a.Name, "ordinal_position", a.Number, "is_nullable", !a.NotNull,
+			r.add("table", s.standard(c), "column_name", catalog.UnescapedName(a.Name), "ordinal_position", a.Number, "is_nullable", !a.NotNull,
 				"dtd_identifier", a.Number, "is_self_referencing", false, "is_identity", stored.Identity() != "", "identity_cycle", false,
 				"is_generated", either(stored.Generated != nil, "ALWAYS", "NEVER"), "is_updatable", c.table != nil,
 				"udt", standardName{s.Schema(typeNamespace(a.Type)), a.Type.Definition().Name})
@@ -88,7 +89,7 @@ func standardColumns(s *snapshot, r *rows) {
 
 // setStandardType sets the columns with which information_schema describes a type.
 func setStandardType(r *rows, t pgvalue.Type) {
-	r.set("data_type", either(t.IsArray(), "ARRAY", either(t.UserName() != nil, "USER-DEFINED", t.String())))
+	r.set("data_type", either(t.IsArray(), "ARRAY", either(t.UserName() != nil || t.OID == pgvalue.Citext, "USER-DEFINED", t.String())))
 	switch limited := t.Modifier() >= 0; t.OID {
 	case pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar:
 		r.set("character_maximum_length", when[any](limited, t.Held.Width), "character_octet_length", either(limited, utf8.UTFMax*t.Held.Width, 1<<30))
@@ -103,7 +104,11 @@ func setStandardType(r *rows, t pgvalue.Type) {
 		r.set("numeric_precision", when[any](limited, digits>>16), "numeric_precision_radix", 10, "numeric_scale", when[any](limited, uint16(digits)))
 	case pgvalue.Date:
 		r.set("datetime_precision", 0)
-	case pgvalue.Time, pgvalue.Timestamp, pgvalue.TimestampTZ, pgvalue.Interval:
+	case pgvalue.Interval:
+		modifier := t.Held.IntervalModifier()
+		digits, declared := modifier.Digits()
+		r.set("datetime_precision", either(declared, digits, 6), "interval_type", when[any](modifier.Fields() != "", strings.ToUpper(strings.TrimSpace(modifier.Suffix()))))
+	case pgvalue.Time, pgvalue.Timestamp, pgvalue.TimestampTZ:
 		r.set("datetime_precision", either(limited, t.Modifier(), 6))
 	}
 }

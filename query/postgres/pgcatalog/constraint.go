@@ -176,7 +176,7 @@ func checkConstraints(s *snapshot, r *rows) {
 func keyColumnUsage(s *snapshot, r *rows) {
 	for _, k := range r.constraints() {
 		for i, name := range when(k.check == nil, partNames(k.of.table, k.parts())) {
-			r.add("constraint", s.constraintName(k), "table", s.standard(k.of), "column_name", name, "ordinal_position", i+1)
+			r.add("constraint", s.constraintName(k), "table", s.standard(k.of), "column_name", catalog.UnescapedName(name), "ordinal_position", i+1)
 			if to := k.key.References; to != nil && i < len(to.Order) {
 				r.set("position_in_unique_constraint", slices.Index(k.target.Table.ShownParts(k.target.Key), to.Order[i])+1)
 			}
@@ -191,7 +191,7 @@ func constraintColumnUsage(s *snapshot, r *rows) {
 			c, parts = s.classIn(k.target.Table.Namespace, k.target.Table.Name), k.referenced()
 		}
 		for _, p := range when(c != nil, parts) {
-			r.add("table", s.standard(c), "column_name", c.table.ColumnOf(p).Name, "constraint", s.constraintName(k))
+			r.add("table", s.standard(c), "column_name", catalog.UnescapedName(c.table.ColumnOf(p).Name), "constraint", s.constraintName(k))
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/textsearch"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -23,10 +24,24 @@ const (
 	StatementsExtension = "pg_stat_statements"
 )
 
+const citextExtension = "citext"
+
+// builtinType returns a built-in type if a namespace has it, or the zero Type. citext is listed in pg_catalog, and
+// also belongs to the schema of its extension.
+func (v *View) builtinType(namespace, name string) pgvalue.Type {
+	t := pgvalue.Named(name)
+	if pgfunc.IgnoresCase(t) {
+		o := v.Installed(citextExtension)
+		return when(o != nil && (namespace == pgCatalog || namespace == o.Namespace), t)
+	}
+	return when(namespace == pgCatalog, t)
+}
+
 // Extensions lists the available extensions.
 var Extensions = []Extension{
 	{Name: "btree_gin", Version: "1.3", Comment: "scalar columns in gin indexes"},
 	{Name: "btree_gist", Version: "1.7", Comment: "scalar columns in gist indexes"},
+	{Name: citextExtension, Version: "1.6", Comment: "texts that are compared without regard to case"},
 	{Name: "moddatetime", Version: "1.0", Comment: "a trigger that records the time of an update"},
 	{Name: cronExtension, Version: "1.6", Comment: "scheduled statements", Fixed: true},
 	{Name: StatementsExtension, Version: "1.10", Comment: "statistics of statements", Fixed: true},

@@ -82,12 +82,12 @@ func (ix *index) classOID(a Column) uint32 {
 func (ix *index) columns() (all []Column) {
 	for i, p := range ix.allParts() {
 		t, a := ix.of.table, pgvalue.Column{Name: "expr", Number: int16(i + 1)}
-		if p.Expr == nil {
+		if p.Column != 0 {
 			a.Name, a.Type = t.ColumnOf(p).Name, columnType(t.ColumnOf(p))
 		} else {
 			a.Type = expressionType(t, t.PartNode(p))
 		}
-		if call, ok := t.PartNode(p).(expr.Call); ok {
+		if call, ok := t.PartNode(p).(expr.Call); ok && p.Column == 0 {
 			a.Name = strings.TrimPrefix(call.Name, "pg_")
 		}
 		all = append(all, Column{Column: a})
@@ -123,7 +123,7 @@ func pgIndex(s *snapshot, r *rows) {
 		if ix.declared.Where != nil {
 			r.set("indpred", s.nodeTree(func(s *snapshot, pretty bool) string { return s.indexExpression(ix, ix.declared.Where, pretty) }, "predicate", c.oid))
 		}
-		if computed := slices.DeleteFunc(slices.Clone(ix.parts), func(p catalog.KeyPart) bool { return p.Expr == nil }); len(computed) > 0 {
+		if computed := slices.DeleteFunc(slices.Clone(ix.parts), func(p catalog.KeyPart) bool { return p.Column != 0 }); len(computed) > 0 {
 			r.set("indexprs", s.nodeTree(func(s *snapshot, pretty bool) string {
 				return strings.Join(each(computed, func(p catalog.KeyPart) string { return s.indexExpression(ix, p.Expr, pretty) }), ", ")
 			}, "expressions", c.oid))
@@ -148,7 +148,7 @@ func indexStatistics(s *snapshot, r *rows) {
 func (s *snapshot) indexDefinition(c *class, column int, pretty bool) string {
 	ix := c.index
 	parts := each(ix.allParts(), func(p catalog.KeyPart) string {
-		if p.Expr == nil {
+		if p.Column != 0 {
 			return Identifier(ix.of.table.ColumnOf(p).Name)
 		}
 		sql := s.indexExpression(ix, p.Expr, pretty)
@@ -196,7 +196,7 @@ func isCall(sql string) bool {
 
 // IndexPart returns a column or an expression of an index of t, as PostgreSQL prints it in an error.
 func IndexPart(t *catalog.Table, p catalog.KeyPart, restate func(Definition) string) string {
-	if p.Expr == nil {
+	if p.Column != 0 {
 		return Identifier(t.ColumnOf(p).Name)
 	}
 	n := t.PartNode(p)

@@ -26,6 +26,7 @@ type inventory struct {
 	enums       []*datum.Enum
 	defined     []*definedType
 	cron        *dumpedCron // may be nil
+	hasCitext   bool
 	objects     map[uint32]any
 	byName      map[[2]string]*class
 	grants      map[rights.Object][]*rights.Grant
@@ -57,6 +58,7 @@ func (v *View) load(previous *inventory) *inventory {
 	l.namespaces = append(slices.DeleteFunc(v.Catalog.Namespaces(), func(n string) bool {
 		return n == catalog.SystemNamespace || isBuiltin(n) || strings.HasPrefix(n, pgTemp+"_") && n != v.Temporary || !v.knows(n)
 	}), pgCatalog, informationSchema)
+	l.hasCitext = v.Installed(citextExtension) != nil
 	l.loadGrants()
 	l.loadTables()
 	l.loadViewsAndSequences()

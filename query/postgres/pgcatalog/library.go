@@ -13,6 +13,8 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
 
@@ -121,6 +123,11 @@ func (l library) addLookups() {
 	l.addOnClass("row_security_active(regclass) bool", func(s *snapshot, c *class, _ arguments) (any, error) {
 		return c.table != nil && authorize.For(s.Catalog, s.Caller).HasPoliciesFor(c.table), nil
 	})
+	l.add("pg_relation_is_updatable(regclass, bool) int4", func(s *snapshot, a arguments) (any, error) { return s.writeEvents(a, a.isTrue(1)) })
+	l.add("pg_column_is_updatable(regclass, int2, bool) bool", func(s *snapshot, a arguments) (any, error) {
+		events, err := s.writeEvents(a, a.isTrue(2))
+		return number(a.text(1)) > 0 && events|insertEvent == allEvents, err
+	})
 	l.addOnClass("pg_sequence_last_value(regclass) int8", func(s *snapshot, c *class, _ arguments) (any, error) { return s.lastValue(c) })
 	l.add("pg_sequence_state(text, text, text) text", sequenceState)
 	l.add("pg_get_serial_sequence(text, text) text", serialSequence)
@@ -137,6 +144,31 @@ func (l library) addLookups() {
 	l.addTotal("pg_get_keywords() word:text catcode:char", func(*snapshot, arguments) any {
 		return each(slices.Sorted(maps.Keys(keywords())), func(word string) []any { return []any{word, string(" UCTR"[keywords()[word]])} })
 	})
+}
+
+// The bits of pg_relation_is_updatable.
+const (
+	updateEvent = 4 << iota
+	insertEvent
+	deleteEvent
+	allEvents = updateEvent | insertEvent | deleteEvent
+)
+
+// writeEvents returns the kinds of writes that the relation in the first argument accepts.
+func (s *snapshot) writeEvents(a arguments, withTriggers bool) (int, error) {
+	c, err := s.classArgument(a)
+	switch {
+	case c == nil:
+		return 0, err
+	case c.kind == "r" && c.table != nil:
+		return either(c.table.Kind == catalog.Stream || c.table.Kind == catalog.Events, insertEvent, allEvents), nil
+	case c.kind != "v" || !withTriggers:
+		return 0, nil
+	}
+	triggers, err := s.triggersOf(c)
+	replaced := triggerdef.Replaced(triggers)
+	return when(replaced&triggerdef.Update != 0, updateEvent) | when(replaced&triggerdef.Insert != 0, insertEvent) |
+		when(replaced&triggerdef.Delete != 0, deleteEvent), err
 }
 
 func (l library) addSizes() {

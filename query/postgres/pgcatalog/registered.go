@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
 )
 
 // registered is a type such as regclass, whose values are OIDs that are written as names.
@@ -117,7 +118,7 @@ func (s *snapshot) classArgument(a arguments) (*class, error) {
 
 func (s *snapshot) columnNamed(c *class, name string) (Column, error) {
 	for _, a := range s.columnsOf(c) {
-		if a.Name == name {
+		if catalog.UnescapedName(a.Name) == name {
 			return a, nil
 		}
 	}

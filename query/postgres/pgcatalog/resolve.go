@@ -174,7 +174,7 @@ var standardDomains = map[string]uint32{
 // Type resolves a name of pg_type.
 func (v *View) Type(schema, name string) (pgvalue.Type, error) {
 	for _, n := range v.searched(schema) {
-		if t := pgvalue.Named(name); n == pgCatalog && t.OID != 0 {
+		if t := v.builtinType(n, name); t.OID != 0 {
 			return t, nil
 		}
 		if oid, ok := standardDomains[name]; ok && n == informationSchema {

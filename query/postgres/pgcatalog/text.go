@@ -13,6 +13,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -56,6 +57,7 @@ var keywords = sync.OnceValue(func() map[string]pg.KeywordKind {
 
 // Identifier quotes a name if that is necessary.
 func Identifier(name string) string {
+	name = catalog.UnescapedName(name)
 	plain := name != "" && name[0] > '9' && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
 	return either(plain && keywords()[name] <= pg.KeywordKind_UNRESERVED_KEYWORD, name, sqlquote.Ident(name))
 }

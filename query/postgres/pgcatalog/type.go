@@ -22,7 +22,7 @@ func (in *inventory) types(k *lookupKey) (all []pgvalue.Type) {
 	}
 	mayMean := func(name string) bool { return k == nil || strings.HasSuffix(k.name, name) } // or its array type
 	for _, d := range pgvalue.Definitions {
-		if mayMean(d.Name) {
+		if mayMean(d.Name) && (d.OID != pgvalue.Citext || in.hasCitext) {
 			all = append(append(all, pgvalue.Builtin(d.OID)), when(d.Array != 0, []pgvalue.Type{pgvalue.Builtin(d.Array)})...)
 		}
 	}
@@ -111,7 +111,7 @@ func storage(d pgvalue.Definition) string {
 
 func collation(d pgvalue.Definition) uint32 {
 	switch cmp.Or(d.Element, d.OID) {
-	case pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar, pgvalue.NodeTree:
+	case pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar, pgvalue.NodeTree, pgvalue.Citext:
 		return defaultCollation
 	case pgvalue.Name:
 		return cCollation
@@ -138,7 +138,7 @@ func family(d pgvalue.Definition) string {
 // procsOf returns the input, output, receive and send functions, by which drivers classify a type.
 func procsOf(d pgvalue.Definition) []string {
 	name := either(d.Category == 'R', "range", family(d))
-	if strings.IndexByte("CDTPEIRV", d.Category) >= 0 || slices.Contains([]string{"array", "macaddr", "numeric", "uuid", "json", "jsonb", "pg_node_tree"}, name) {
+	if strings.IndexByte("CDTPEIRV", d.Category) >= 0 || slices.Contains([]string{"array", "macaddr", "numeric", "uuid", "json", "jsonb", "jsonpath", "pg_node_tree"}, name) {
 		name += "_"
 	}
 	return []string{name + "in", name + "out", name + "recv", name + "send"}
@@ -221,6 +221,8 @@ func (v *View) FormatType(t pgvalue.Type, modifier int32) string {
 		return v.FormatType(t.Element(), modifier) + when(t.Element().OID != t.OID, "[]")
 	case t.UserName() != nil:
 		return either(v.isTypeVisible(t), Identifier(d.Name), v.Qualified(typeNamespace(t), d.Name))
+	case t.OID == pgvalue.Citext && v.ExtensionQualifier(citextExtension) != "":
+		return Identifier(v.ExtensionQualifier(citextExtension)) + "." + d.Name
 	default:
 		return t.Spell(modifier)
 	}

@@ -12,7 +12,7 @@ func rowType(namespace, name string, columns []Column) pgvalue.Type {
 	var fields []pgvalue.Column
 	for _, c := range columns {
 		if !c.Hidden {
-			fields = append(fields, pgvalue.Column{Name: c.Name, Type: c.Type})
+			fields = append(fields, pgvalue.Column{Name: catalog.UnescapedName(c.Name), Type: c.Type})
 		}
 	}
 	return pgvalue.Composite(namespace, name, fields)

@@ -44,13 +44,19 @@ func (t CopyTable) resolve(p *processor) (r *pgcatalog.Relation, columns []pgval
 		}
 	}
 	for n, name := range t.Columns {
-		i := slices.IndexFunc(r.Columns, func(c pgcatalog.Column) bool { return c.Name == name })
+		named := func(name string) int {
+			return slices.IndexFunc(r.Columns, func(c pgcatalog.Column) bool { return c.Name == name })
+		}
+		if named(catalog.EscapedName(name)) >= 0 {
+			name = catalog.EscapedName(name)
+		}
+		i := named(name)
 		switch {
 		case i < 0:
 			return nil, nil, problem.New(problem.UnknownColumn, "column %q of relation %q does not exist", name, t.Name)
 		case generated[name]:
 			return nil, nil, problem.New(problem.GeneratedAlways, "column %q is a generated column", name).WithState("42P10")
-		case slices.Contains(t.Columns[:n], name):
+		case slices.Contains(t.Columns[:n], t.Columns[n]):
 			return nil, nil, problem.New(problem.DuplicateColumn, "column %q specified more than once", name)
 		}
 		columns = append(columns, r.Columns[i].Column)

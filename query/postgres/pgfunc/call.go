@@ -39,6 +39,9 @@ func (e *Env) Call(c Call) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if err := foldArguments(c); err != nil {
+		return Result{}, err
+	}
 	if c.Distinct {
 		c.Order = sortedByArguments(c, given)
 	}
@@ -65,7 +68,7 @@ func (e *Env) Call(c Call) (Result, error) {
 func sortedByArguments(c Call, given []*sqltree.Node) []Sort {
 	order := slices.Clone(c.Order)
 	for k, by := range order {
-		if i := slices.IndexFunc(given, by.Node.Equal); i >= 0 && by.Type.OID == pgvalue.BPChar {
+		if i := slices.IndexFunc(given, by.Node.Equal); i >= 0 && oneOf(by.Type, pgvalue.BPChar, pgvalue.Citext) {
 			order[k].Expr = c.Args[i]
 		}
 	}
@@ -75,6 +78,11 @@ func sortedByArguments(c Call, given []*sqltree.Node) []Sort {
 // IsAggregate reports whether name is an aggregate function.
 func IsAggregate(name string) bool {
 	return slices.ContainsFunc(new(Env).overloads(name), func(o overload) bool { return o.Kind == Aggregate })
+}
+
+// ReturnsSet reports whether name is a built-in function that returns a set.
+func ReturnsSet(name string) bool {
+	return slices.ContainsFunc(new(Env).overloads(name), func(o overload) bool { return o.Kind == SetReturning })
 }
 
 // IsScalar reports whether name is a built-in function that returns one value for each row.

@@ -208,6 +208,8 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 		node = sqltree.Call.With("left", x.Node, sqltree.Int(width))
 	case to.OID == pgvalue.TimeTZ:
 		return keyAs(sqltree.Call.With("pg_round_timetz", withKeys(x).Node, sqltree.Int(to.Modifier())), to)
+	case to.OID == pgvalue.Interval:
+		node = sqltree.Call.With("pg_fit_interval", x.Node, sqltree.Int(to.Modifier()))
 	case to.OID == pgvalue.VarBit:
 		node = sqltree.Call.With("left", x.Node, sqltree.Int(to.Modifier()))
 	case to.OID == pgvalue.Bit:
@@ -358,13 +360,17 @@ func (e *Env) castFromText(x Expr, to pgvalue.Type) (Expr, error) {
 	switch base := baseOf(to); {
 	case isRegType(to):
 		return e.callScalar(to.Definition().Name+"in", heldAs(x, text))
+	case x.Constant != nil && x.Type.OID == pgvalue.Unknown && to.OID == pgvalue.Interval: // its fields give numbers their units
+		return e.parseLiteral(*x.Constant, to)
 	case x.Constant != nil && !isRegType(base):
 		return e.parseLiteral(*x.Constant, plain)
 	case to.IsComposite(), oneOf(to, pgvalue.MACAddr, pgvalue.Bit, pgvalue.VarBit):
 		return e.inStyle("pg_row_input", plain, x.Node), nil
 	case to.IsArray() && !isVectorType(to):
 		return e.convertArray(castAs(sqltree.Call.With("pg_array_input", x.Node), text.Array()), base)
-	case oneOf(to, pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar):
+	case to.OID == pgvalue.JSONPath:
+		return exprOf(to.OID, sqltree.Call.With("pg_jsonpath_input", x.Node)), nil
+	case oneOf(to, pgvalue.Text, pgvalue.Varchar, pgvalue.BPChar, pgvalue.Citext):
 		return heldAs(x, plain), nil
 	case to.Held.Enum != nil, to.OID == pgvalue.JSONB:
 		return castAs(x.Node, to), nil

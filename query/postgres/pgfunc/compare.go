@@ -85,7 +85,9 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 		if err != nil {
 			return l, r, err
 		}
-		l, r = xs[0], xs[1]
+		l, r = Folded(xs[0]), Folded(xs[1])
+	case t.OID == pgvalue.Citext:
+		l, r = Folded(l), Folded(r)
 	case t.OID == pgvalue.Numeric:
 		l, r = commonDecimals(numericComparand(l, r, leftMode), numericComparand(r, l, rightMode))
 	case t.OID == pgvalue.JSONB:

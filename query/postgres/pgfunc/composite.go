@@ -121,7 +121,7 @@ func Ordered(x Expr) Expr {
 	if x.Type.Name != nil {
 		return exprOf(pgvalue.Bytea, sqltree.Call.With("pg_row_key", described(x.Type), x.Node))
 	}
-	return withKeys(x)
+	return Folded(withKeys(x))
 }
 
 // commonComposite returns the composite type to which an anonymous row beside it is converted.

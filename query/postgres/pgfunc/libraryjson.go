@@ -2,10 +2,13 @@ package pgfunc
 
 import (
 	"cmp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
@@ -71,13 +74,7 @@ func jsonbSignatures() []Signature {
 	o.template("jsonb_set jsonb_insert", "", "(jsonb, _text, jsonb, bool?) jsonb", "$n($*)")
 	o.template("jsonb_typeof jsonb_pretty", "", "(jsonb) text", "$n($1)")
 	o.template("jsonb_strip_nulls", "", "(jsonb) jsonb", "$n($1)")
-
-	const items = "CAST(CAST(pg_json_path_query($*) AS TEXT[]) AS JSONB[])"
-	o.set("jsonb_path_query", "", "(jsonb, text) jsonb", spelled(items))
-	o.template("jsonb_path_query_array", "", "(jsonb, text) jsonb", "to_jsonb("+items+")")
-	o.template("jsonb_path_query_first", "", "(jsonb, text) jsonb", "pg_json_path_first($*)")
-	o.template("@? jsonb_path_exists", "", "(jsonb, text) bool", "(pg_json_array_length(pg_json_path_query($*)) > 0)")
-	return o
+	return append(o, jsonPathSignatures()...)
 }
 
 // jsonbMember uses Kalam's function unless that could read the key as a path.
@@ -125,15 +122,8 @@ func (e *Env) jsonItem(x Expr) (Expr, error) {
 func (e *Env) toJSON(x Expr) (Expr, error) { return e.separatedJSON(x, ",") }
 
 func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
-	if isRegType(baseOf(x.Type)) {
-		if x, err = e.Coerce(x, withBase(x.Type, pgvalue.Builtin(pgvalue.Text)), Explicit); err != nil {
-			return x, err
-		}
-	}
-	if x.Type.IsKeyed() {
-		if x, err = e.keyedOutput(x); err != nil {
-			return x, err
-		}
+	if x, err = e.withShownTexts(x); err != nil {
+		return x, err
 	}
 	name := "pg_to_json"
 	if x.Type.Name != nil { // earlier releases must not apply it
@@ -142,6 +132,48 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 	shape, shapeErr := pgeval.Shape(x.Type, e.Notation)
 	r, err := e.zoneFor(x.Type).spell(name+"$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
 	return exprOf(pgvalue.JSON, r.Node), cmp.Or(shapeErr, err)
+}
+
+// hasHiddenText reports whether a record has a field whose text pg_to_json cannot derive from its value.
+func hasHiddenText(t pgvalue.Type) bool {
+	return t.Name == nil && slices.ContainsFunc(t.Fields, func(f pgvalue.Column) bool {
+		return isRegType(baseOf(f.Type)) || f.Type.IsKeyed() && !isStoredKey(f.Type) || hasHiddenText(f.Type)
+	})
+}
+
+// withShownTexts converts the reg types and keyed types in x to the texts that a client receives.
+func (e *Env) withShownTexts(x Expr) (Expr, error) {
+	switch t := x.Type; {
+	case isRegType(baseOf(t)):
+		return e.Coerce(x, withBase(t, pgvalue.Builtin(pgvalue.Text)), Explicit)
+	case t.IsKeyed():
+		return e.keyedOutput(x)
+	case !hasHiddenText(t):
+		return x, nil
+	case t.IsArray():
+		item, err := e.withShownTexts(Expr{Node: LambdaItem, Type: baseOf(t)})
+		return mapElements(x, item), err
+	}
+	fields, err := e.Fields(x)
+	if err != nil {
+		return x, err
+	}
+	y, isBuilt := Expr{Type: pgvalue.Builtin(pgvalue.Record)}, x.Node.IsCall(parse.RecordFunction)
+	items := make([]*sqltree.Node, len(fields))
+	for i, f := range fields {
+		if isBuilt {
+			f.Node = x.Node.Args[i].Args[0]
+		}
+		if f, err = e.withShownTexts(f); err != nil {
+			return x, err
+		}
+		items[i] = sqltree.Field.With("f"+strconv.Itoa(i+1), f.Node)
+		y.Type.Fields = append(y.Type.Fields, pgvalue.Column{Name: x.Type.Fields[i].Name, Type: f.Type})
+	}
+	if y.Node = sqltree.Call.With(parse.RecordFunction, items...); !isBuilt {
+		y.Node = sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN $2 END)", x.Node, y.Node)
+	}
+	return y, nil
 }
 
 func jsonAggregate(e *Env, c Call) (Result, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -88,6 +89,9 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 	if categoryOf(t) == 'D' && strings.EqualFold(strings.TrimSpace(text), "now") {
 		return e.convertTime(exprOf(pgvalue.TimestampTZ, sqltree.Fill("now()")), t), nil
 	}
+	if at := relativeDay.FindStringIndex(text); at != nil && oneOf(t, pgvalue.Date, pgvalue.Timestamp, pgvalue.TimestampTZ) {
+		return e.onRelativeDay(text[at[0]:at[1]], text[:at[0]]+" "+text[at[1]:], t)
+	}
 	if t.IsArray() && !isVectorType(t) { // the text decides on the dimensions
 		braces := strings.Count(text[:len(text)-len(strings.TrimLeft(text, "{ \t\r\n"))], "{")
 		t = baseOf(t).Array()
@@ -110,6 +114,23 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 	}
 	x.Constant = new(string(pgvalue.AppendText(nil, v, &t, e.Zone)))
 	return x, nil
+}
+
+var relativeDay = regexp.MustCompile(`(?i)\b(?:yesterday|today|tomorrow)\b`)
+
+// onRelativeDay translates a constant that has a word for its date. rest has its other fields.
+func (e *Env) onRelativeDay(word, rest string, t pgvalue.Type) (Expr, error) {
+	if _, err := (pgvalue.Style{Zone: e.Zone, Notation: e.Notation}).ParseText("2000-01-01 "+rest, t); err != nil {
+		return Expr{}, err
+	}
+	day := e.convertTime(exprOf(pgvalue.TimestampTZ, sqltree.Fill("now()")), pgvalue.Builtin(pgvalue.Date))
+	if days := map[string]string{"yesterday": "-", "tomorrow": "+"}[strings.ToLower(word)]; days != "" {
+		day.Node = infix(day.Node, days, sqltree.Int(1))
+	}
+	if strings.TrimSpace(rest) == "" {
+		return e.convertTime(day, t), nil
+	}
+	return e.castFromText(exprOf(pgvalue.Text, sqltree.Fill("(CAST($1 AS TEXT) || $2)", day.Node, sqltree.String.With(" "+rest))), t)
 }
 
 // typeOfLiteral gives t the digits and dimensions of v.

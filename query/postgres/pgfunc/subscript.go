@@ -81,6 +81,38 @@ func (e *Env) WithElement(whole Expr, subscripts []Expr, value Expr) (Expr, erro
 	return arrayOfTexts(sqltree.Call.With("pg_array_assign", whole.Node, index.Node, value.Node), element), nil
 }
 
+// WithSlice returns an array after an assignment to whole[low:high]. A bound may be nil.
+func (e *Env) WithSlice(whole Expr, low, high *Expr, value Expr) (_ Expr, err error) {
+	if !whole.Type.IsArray() {
+		return whole, cannotSubscript(whole.Type)
+	}
+	element := withoutModifier(whole.Type.Element())
+	if element.IsArray() {
+		return whole, notSupported("an assignment to a slice of a multidimensional array")
+	}
+	if !canCast(value.current().Type, element.Array(), Assignment) {
+		return whole, problem.New(problem.TypeMismatch, "subscripted assignment requires type %s but expression is of type %s", whole.Type, value.Type).WithState("42804")
+	}
+	if value, err = e.Coerce(value, element.Array(), Assignment); err != nil {
+		return whole, err
+	}
+	args, given := []*sqltree.Node{whole.Node, value.Node}, ""
+	for i, bound := range []*Expr{low, high} {
+		index := Expr{Node: sqltree.Int(1)}
+		if bound != nil {
+			given += "lh"[i : i+1]
+			if index, err = e.Coerce(*bound, pgvalue.Builtin(pgvalue.Int4), Assignment); err != nil {
+				return whole, err
+			}
+		}
+		args = append(args, index.Node)
+	}
+	if element.OID == pgvalue.Numeric { // the column rounds or refuses further digits
+		element = covering([]pgvalue.Type{whole.Type.Element(), baseOf(value.Type)})
+	}
+	return arrayOfTexts(sqltree.Call.With("pg_array_assign_slice", append(args, sqltree.String.With(given))...), element), nil
+}
+
 func (e *Env) withMember(doc Expr, subscripts []Expr, value Expr) (_ Expr, err error) {
 	path, empty := make([]Expr, len(subscripts)), "{}"
 	if isIntegerType(subscripts[0].Type) {

@@ -68,7 +68,8 @@ func notSupported(format string, args ...any) error {
 func WithModifiers(t pgvalue.Type, modifiers []int) (_ pgvalue.Type, err error) {
 	switch n := modifiers[0]; {
 	case t.OID == pgvalue.Interval:
-		return t, notSupported("an interval type with fields or a precision")
+		t.Held, err = datum.IntervalType(modifiers)
+		return t, err
 	case t.OID == pgvalue.Numeric && len(modifiers) <= 2 && n > 0:
 		scale := slices.Concat(modifiers, []int{0})[1]
 		if wide, ok := datum.WideDecimal(n, scale); ok {
@@ -117,6 +118,7 @@ var castContexts = func() map[[2]uint32]Context {
 	add(Implicit, "regproc regprocedure", "regproc regprocedure")
 	add(Implicit, texts, texts+" name")
 	add(Implicit, "name char pg_node_tree", "text")
+	add(Implicit, "citext", "text varchar")
 	add(Implicit, "text varchar", "regclass")
 	add(Assignment, "oid "+regs, "int4 int8")
 	add(Assignment, texts, "char")

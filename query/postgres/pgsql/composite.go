@@ -117,12 +117,6 @@ func (a *analyzer) expandComposites(q *query) *query {
 // indirection translates the subscripts and field selections after an expression.
 func (a *analyzer) indirection(n *pg.Node, steps []*pg.Node, s *scope) typed {
 	x, at := a.expr(n, s), location(n)
-	bound := func(n *pg.Node) *typed {
-		if n == nil {
-			return nil
-		}
-		return new(a.expr(n, s))
-	}
 	for i, step := range steps {
 		switch index := step.GetAIndices(); {
 		case index == nil:
@@ -135,7 +129,7 @@ func (a *analyzer) indirection(n *pg.Node, steps []*pg.Node, s *scope) typed {
 		case index.IsSlice && len(steps) > 1:
 			a.unsupported(at, "a slice of several dimensions")
 		case index.IsSlice:
-			x = a.must(at)(a.env.Slice(x, bound(index.Lidx), bound(index.Uidx)))
+			x = a.must(at)(a.env.Slice(x, a.bound(index.Lidx, s), a.bound(index.Uidx, s)))
 		default:
 			if x = a.must(at)(a.env.Subscript(x, a.expr(index.Uidx, s))); i == len(steps)-1 && x.Type.IsArray() {
 				a.unsupported(at, "an array reference with too few subscripts")
@@ -143,4 +137,12 @@ func (a *analyzer) indirection(n *pg.Node, steps []*pg.Node, s *scope) typed {
 		}
 	}
 	return x
+}
+
+// bound translates an optional bound of a slice.
+func (a *analyzer) bound(n *pg.Node, s *scope) *typed {
+	if n == nil {
+		return nil
+	}
+	return new(a.expr(n, s))
 }

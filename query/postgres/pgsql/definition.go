@@ -53,6 +53,7 @@ func (a ddlTranslator) definition(n *pg.Node) string {
 	case *pg.Node_TransactionStmt, *pg.Node_GrantRoleStmt:
 		return a.text
 	}
+	a.escapeColumns(n)
 	if !d.translateExpressions(n) && !d.resolveObjects(n) {
 		a.check(0, unsupported.Statement(n, a.text))
 	}

@@ -180,6 +180,9 @@ func (a *analyzer) choice(n *pg.Node, args []*pg.Node, s *scope) typed {
 		if xs[0].Type.Name != nil {
 			a.unsupported(location(n), ownName(n)+" of composite values")
 		}
+		if ignoresCase(xs[0]) {
+			return extreme(n.GetMinMaxExpr().Op, xs)
+		}
 		xs = each(xs, pgfunc.Ordered)
 	}
 	return typed{Node: sqltree.Call.With(ownName(n), pgfunc.Nodes(xs)...), Type: xs[0].Type}

@@ -209,8 +209,8 @@ func (a fromTranslator) join(j *pg.JoinExpr, s *scope) from {
 func (a fromTranslator) using(j *pg.JoinExpr, left, right from, out *from) *sqltree.Node {
 	names := words(j.UsingClause)
 	for _, c := range visible(left.columns) {
-		if j.IsNatural && a.pick(visible(right.columns), c.Name, -1) != nil {
-			names = append(names, c.Name)
+		if j.IsNatural && a.pick(visible(right.columns), catalog.UnescapedName(c.Name), -1) != nil {
+			names = append(names, catalog.UnescapedName(c.Name))
 		}
 	}
 	var conditions []*sqltree.Node

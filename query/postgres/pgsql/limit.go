@@ -14,9 +14,6 @@ import (
 )
 
 func (a orderTranslator) limit(st *pg.SelectStmt, s *scope) tail {
-	if st.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES {
-		a.unsupported(location(st.LimitCount), "WITH TIES")
-	}
 	count := func(word, state string, n *pg.Node) *sqltree.Node {
 		if c := n.GetAConst(); n == nil || c.GetIsnull() {
 			return nil
@@ -34,6 +31,35 @@ func (a orderTranslator) limit(st *pg.SelectStmt, s *scope) tail {
 		return cmp.Or(x.Bare, x.Node)
 	}
 	return tail{limit: count("LIMIT", "2201W", st.LimitCount), offset: count("OFFSET", "2201X", st.LimitOffset)}
+}
+
+func hasTies(st *pg.SelectStmt) bool { return st.LimitOption == pg.LimitOption_LIMIT_OPTION_WITH_TIES }
+
+// withTies replaces the limit of q with a condition on the rank of its rows.
+func (a orderTranslator) withTies(st *pg.SelectStmt, q *query) *query {
+	count, offset := q.tail.limit, q.tail.offset
+	if count == nil {
+		a.invalid(-1, "2201W", "row count cannot be null in FETCH FIRST ... WITH TIES clause")
+	}
+	if q.tail.locking != nil {
+		a.unsupported(-1, "WITH TIES with a locking clause")
+	}
+	a.checkRepeatable(typed{Node: sqltree.List.Of(count, offset)}, -1)
+	ranked := a.withKeyColumns(q)
+	keys := each(ranked.order[:len(st.SortClause)], func(by pgfunc.Sort) *sqltree.Node { return by.Apply(pgfunc.Ordered(by.Expr).Node) })
+	rank, err := a.env.Call(pgfunc.Call{Name: "rank", Over: sqltree.Window.With("", sqltree.OrderBy.Of(keys...))})
+	a.check(-1, err)
+	ranked.targets, ranked.with, ranked.tail = append(ranked.targets, target{typed: rank.Expr, name: "rank"}), nil, tail{}
+	outer := a.wrap(ranked)
+	const within = "coalesce($1 - coalesce(CAST($3 AS BIGINT), 0) <= CAST($2 AS BIGINT), true)"
+	outer.where = sqltree.Fill(within, outer.targets[len(outer.targets)-1].Node, count, cmp.Or(offset, sqltree.Null))
+	outer.with, outer.tail = q.with, q.tail
+	if st.LimitCount.GetAConst().GetIval().GetIval() > 0 {
+		outer.tail.limit = nil
+	} else { // a count of 0 has no ties, and a negative one must fail
+		outer.tail.limit = sqltree.Fill("(CASE WHEN CAST($1 AS BIGINT) <= 0 THEN CAST($1 AS BIGINT) END)", count)
+	}
+	return outer.withColumnsOf(q)
 }
 
 // constantCount returns the value of a parameter of LIMIT or OFFSET, or nil for NULL.

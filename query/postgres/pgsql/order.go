@@ -83,8 +83,15 @@ func (a orderTranslator) orderBy(list []*pg.Node, q *query, s *scope) []pgfunc.S
 // sortedStably returns q with a sort that keeps the order of ties. PostgreSQL expands set-returning
 // functions after sorting, so the elements of a row stay together and in order.
 func (a orderTranslator) sortedStably(q *query) *query {
+	outer := a.withKeyColumns(q)
+	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, rowNumber())})
+	return outer.withColumnsOf(q)
+}
+
+// withKeyColumns moves the sort and the limit of q to an outer query, which also returns the keys.
+func (a orderTranslator) withKeyColumns(q *query) *query {
 	inner := *q
-	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), nil, nil, tail{}
+	inner.targets, inner.order, inner.with, inner.tail = slices.Clone(q.targets), when(q.distinctOn != nil, q.order), nil, tail{}
 	place := func(by pgfunc.Sort) int {
 		return slices.IndexFunc(inner.targets, func(t target) bool { return t.Node.Equal(by.Node) })
 	}
@@ -94,17 +101,22 @@ func (a orderTranslator) sortedStably(q *query) *query {
 		}
 	}
 	outer := a.wrap(&inner)
-	for _, by := range q.order {
-		outer.order = append(outer.order, pgfunc.Sort{Expr: outer.targets[place(by)].typed, Direction: by.Direction})
-	}
-	outer.order = append(outer.order, pgfunc.Sort{Expr: of(pgvalue.Int8, rowNumber())})
-	outer.targets, outer.with, outer.tail = outer.targets[:len(q.targets)], q.with, q.tail
-	for i, t := range q.targets {
+	outer.order = each(q.order, func(by pgfunc.Sort) pgfunc.Sort {
+		return pgfunc.Sort{Expr: outer.targets[place(by)].typed, Direction: by.Direction}
+	})
+	outer.with, outer.tail = q.with, q.tail
+	return outer
+}
+
+// withColumnsOf removes the columns that q has in addition to those of the query that it wraps.
+func (q *query) withColumnsOf(inner *query) *query {
+	q.targets = q.targets[:len(inner.targets)]
+	for i, t := range inner.targets {
 		if t.Type.OID == pgvalue.Unknown { // the context still determines its type
-			outer.targets[i] = t
+			q.targets[i] = t
 		}
 	}
-	return outer
+	return q
 }
 
 // sortedOutside sorts the rows of a set operation in an outer query, which can compute its keys.
@@ -203,7 +215,13 @@ func (a orderTranslator) grouping(n *pg.Node, q *query, s *scope) []typed {
 	}
 	if set := n.GetGroupingSet(); set != nil {
 		word := []string{"", "", "ROLLUP ", "CUBE ", "GROUPING SETS "}[set.Kind-pg.GroupingSetKind_GROUPING_SET_EMPTY]
-		items := each(set.Content, func(n *pg.Node) *sqltree.Node { return tuple(each(a.grouping(n, q, s), q.key)) })
+		items := each(set.Content, func(n *pg.Node) *sqltree.Node {
+			keys := a.grouping(n, q, s)
+			if slices.ContainsFunc(keys, ignoresCase) {
+				a.unsupported(location(n), "citext in a grouping set")
+			}
+			return tuple(each(keys, q.key))
+		})
 		return []typed{{Node: sqltree.GroupingSet.With(word, items...)}}
 	}
 	if table, name := qualified(n.GetColumnRef().GetFields()); table == "" && a.pick(s.columns, name, location(n)) != nil {

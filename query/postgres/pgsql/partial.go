@@ -56,6 +56,9 @@ func (w writer) withPart(whole typed, steps []*pg.Node, r *pg.ResTarget, s *scop
 		fields[i].typed = w.withPart(fields[i].typed, steps[1:], r, s)
 		return w.must(r.Location)(w.env.PackIn(pgfunc.Assignment, whole.Type, valuesOf(fields)))
 	}
+	if slice := steps[0].GetAIndices(); slice.GetIsSlice() && len(steps) == 1 {
+		return w.must(r.Location)(w.env.WithSlice(whole, w.bound(slice.Lidx, s), w.bound(slice.Uidx, s), w.expr(r.Val, s)))
+	}
 	subscripts := each(steps, func(step *pg.Node) typed {
 		if index := step.GetAIndices(); index == nil || index.IsSlice {
 			w.unsupported(r.Location, "an assignment to this part of a column")

@@ -7,6 +7,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
@@ -40,7 +41,9 @@ type target struct {
 	column *column  // if it is a plain reference
 }
 
-func columnTarget(c *column) target { return target{typed: c.value(), name: c.Name, column: c} }
+func columnTarget(c *column) target {
+	return target{typed: c.value(), name: catalog.UnescapedName(c.Name), column: c}
+}
 
 func (t target) isNotNull() bool {
 	return t.column != nil && t.column.notNull && !t.column.of.nullable
@@ -92,7 +95,7 @@ func (q *query) key(x typed) *sqltree.Node {
 func (q *query) node() *sqltree.Node {
 	head := q.set
 	if head == nil {
-		distinct := cmp.Or(sqltree.DistinctOn.Of(each(q.distinctOn, q.key)...), when(q.distinct, sqltree.Distinct.With("")))
+		distinct := cmp.Or(sqltree.DistinctOn.Of(each(q.distinctKeys(), q.key)...), when(q.distinct, sqltree.Distinct.With("")))
 		head = sqltree.Select.Of(distinct, q.selectList())
 	}
 	order := each(q.order, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(q.key(pgfunc.Ordered(s.Expr))) })

@@ -85,6 +85,11 @@ func (s *scope) seesOuterColumns() bool {
 
 // pick returns the column with a name, or nil.
 func (a *analyzer) pick(columns []*column, name string, at int32) (found *column) {
+	if own := catalog.EscapedName(name); own != name {
+		if c := a.pick(columns, own, at); c != nil { // it hides the system column
+			return c
+		}
+	}
 	for _, c := range columns {
 		if c.Name == name && found != nil {
 			a.fail(at, problem.Ambiguous, "column reference %q is ambiguous", name)
@@ -196,7 +201,9 @@ func (a *analyzer) wholeRow(src *source, s *scope, at int32) typed {
 	if src.scalar {
 		return columns[0].value()
 	}
-	x := a.record(each(columns, func(c *column) target { return target{typed: c.value(), name: cmp.Or(c.field, c.Name)} }))
+	x := a.record(each(columns, func(c *column) target {
+		return target{typed: c.value(), name: catalog.UnescapedName(cmp.Or(c.field, c.Name))}
+	}))
 	if !src.nullable {
 		return x
 	}

@@ -67,9 +67,13 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	q.order = orderTranslator{a}.orderBy(st.SortClause, q, s)
 	orderTranslator{a}.distinct(st.DistinctClause, q, s)
 	orderTranslator{a}.groupBy(st, q, s)
+	orderTranslator{a}.foldGroups(q)
 	q.tail = orderTranslator{a}.limit(st, s)
 	orderTranslator{a}.sortByDistinctKeys(q)
 	q.tail.locking = a.locking(st.LockingClause, s)
+	if hasTies(st) {
+		return orderTranslator{a}.withTies(st, q)
+	}
 	if s.unnests && len(q.order) > 0 && !q.distinct && len(st.LockingClause) == 0 {
 		return orderTranslator{a}.sortedStably(q)
 	}
@@ -160,12 +164,22 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	if self != nil && self.referenced {
 		a.checkRecursion(self, q.targets)
 	}
-	q.operation = &setOperation{op + when(st.All, " ALL"), left, right, st.Larg.Op == st.Op}
+	folds := slices.ContainsFunc(valuesOf(q.targets), ignoresCase) && (!st.All || op != "UNION")
+	if folds && (op != "UNION" || self != nil && self.referenced) {
+		a.unsupported(-1, "citext in this "+op)
+	}
+	q.operation = &setOperation{op + when(st.All || folds, " ALL"), left, right, st.Larg.Op == st.Op}
 	q.set = a.combined(q.operation, q.targets)
 	if len(st.LockingClause) > 0 {
 		a.unsupported(-1, "a locking clause with "+op)
 	}
 	q.order, q.tail = orderTranslator{a}.orderBy(st.SortClause, q, s), orderTranslator{a}.limit(st, s)
+	if folds {
+		return orderTranslator{a}.foldUnion(st, q)
+	}
+	if hasTies(st) {
+		return orderTranslator{a}.withTies(st, q)
+	}
 	if slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return pgfunc.Ordered(by.Expr).Node != by.Node }) {
 		return orderTranslator{a}.sortedOutside(q)
 	}

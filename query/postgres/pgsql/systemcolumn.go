@@ -1,6 +1,10 @@
 package pgsql
 
 import (
+	"slices"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -57,4 +61,66 @@ func rowVersion(src *source, _ *catalog.Table) typed {
 
 func tableOID(_ *source, t *catalog.Table) typed {
 	return of(pgvalue.OID, sqltree.Cast.With("BIGINT", sqltree.Int(pgcatalog.TableOID(t))))
+}
+
+// escapeColumns gives the columns in a definition their stored names; see catalog.EscapedName.
+func (a ddlTranslator) escapeColumns(n *pg.Node) {
+	if n.GetCreatePolicyStmt() != nil || n.GetAlterPolicyStmt() != nil { // pick finds the columns of its tables
+		return
+	}
+	own := map[string]bool{}
+	visit(n, func(c *pg.ColumnDef) { own[c.Colname] = true })
+	note := func(schema, name string) {
+		if rel, err := a.Catalog.Relation(schema, name); err == nil {
+			for _, c := range rel.Columns {
+				if shown := catalog.UnescapedName(c.Name); shown != c.Name {
+					own[shown] = true
+				}
+			}
+		}
+	}
+	noteOwner := func(column *pg.Node) {
+		if path := column.GetList().GetItems(); len(path) > 1 {
+			note(qualified(path[:len(path)-1]))
+		}
+	}
+	visit(n, func(r *pg.RangeVar) { note(r.Schemaname, r.Relname) })
+	visit(n, func(o *pg.DefElem) { noteOwner(when(o.Defname == "owned_by", o.Arg)) })
+	noteOwner(n.GetCommentStmt().GetObject())
+	escape := func(name *string) {
+		if own[*name] {
+			*name = catalog.EscapedName(*name)
+		}
+	}
+	if r := n.GetRenameStmt(); r.GetRenameType() == pg.ObjectType_OBJECT_COLUMN {
+		escape(&r.Subname)
+		r.Newname = catalog.EscapedName(r.Newname)
+	}
+	visit(n, func(c *pg.ColumnDef) { escape(&c.Colname) })
+	visit(n, func(c *pg.AlterTableCmd) { escape(&c.Name) })
+	visit(n, func(e *pg.IndexElem) { escape(&e.Name) })
+	visit(n, func(word *pg.Node) {
+		if s := word.GetString_(); s != nil {
+			escape(&s.Sval)
+		}
+	})
+}
+
+// withEscapedNames gives the columns of a new relation their stored names. In a view, the name of a system
+// column keeps its meaning unless it is that of a user's column.
+func (a ddlTranslator) withEscapedNames(q *query) *query {
+	escapes := func(t target) bool {
+		isOwn := t.column != nil && catalog.UnescapedName(t.column.field) != t.column.field
+		return catalog.IsSystemName(t.name) && (isOwn || a.staging.allowed && t.name != catalog.UserColumn)
+	}
+	places := each(q.targets, escapes)
+	if q.set != nil && slices.Contains(places, true) {
+		q = a.wrap(q)
+	}
+	for i, escaped := range places {
+		if escaped {
+			q.targets[i].name = catalog.EscapedName(q.targets[i].name)
+		}
+	}
+	return q
 }

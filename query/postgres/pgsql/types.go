@@ -56,16 +56,7 @@ func (a *analyzer) typeName(n *pg.TypeName) pgvalue.Type {
 	return t
 }
 
-// intervalFields has the unit for each type modifier of an interval with one field.
-var intervalFields = map[int32]string{1 << 1: "month", 1 << 2: "year", 1 << 3: "day", 1 << 10: "hour", 1 << 11: "minute", 1 << 12: "second"}
-
 func (a *analyzer) cast(c *pg.TypeCast, s *scope) typed {
-	if mods := c.TypeName.Typmods; len(mods) == 1 && lastWord(c.TypeName.Names) == "interval" {
-		text, unit := c.Arg.GetAConst().GetSval().GetSval(), intervalFields[mods[0].GetAConst().GetIval().GetIval()]
-		if _, err := strconv.Atoi(text); err == nil && unit != "" {
-			c.Arg, c.TypeName.Typmods = pg.MakeAConstStrNode(text+" "+unit, location(c.Arg)), nil
-		}
-	}
 	to := a.typeName(c.TypeName)
 	if isVerbatim(c.Arg) {
 		return typed{Node: sqltree.Group.Of(sqltree.Opaque.With(a.verbatim(c.Arg))), Type: to}

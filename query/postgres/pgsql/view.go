@@ -106,6 +106,7 @@ func (a ddlTranslator) stored(n *pg.Node, names []*pg.Node) *query {
 	for i, name := range words(names) {
 		q.targets[i].name = name
 	}
+	q = a.withEscapedNames(q)
 	a.out.Chars = a.charColumns(q)
 	for i, t := range q.targets {
 		if held := t.Type.Held.Base(); held.Kind == datum.Decimal && held.Width != 0 {

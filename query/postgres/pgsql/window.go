@@ -41,7 +41,7 @@ func (a orderTranslator) window(w *pg.WindowDef, s *scope) *sqltree.Node {
 			a.unsupported(w.Location, "ordering a window by a subquery that refers to an outer interval")
 		}
 	}
-	partitionBy := sqltree.PartitionBy.Of(pgfunc.Nodes(each(a.exprs(partition, s), a.known))...)
+	partitionBy := sqltree.PartitionBy.Of(pgfunc.Nodes(each(each(a.exprs(partition, s), a.known), pgfunc.Folded))...)
 	orderBy := sqltree.OrderBy.Of(each(sorts, func(s pgfunc.Sort) *sqltree.Node { return s.Apply(pgfunc.Ordered(s.Expr).Node) })...)
 	frame, exclude := a.frame(w, sorts, s)
 	return sqltree.Window.With("", partitionBy, orderBy, frame, exclude)

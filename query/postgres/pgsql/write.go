@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // inWrite is the clause of the scope of a write.
@@ -123,8 +124,40 @@ func isPlainValues(q *pg.SelectStmt) bool {
 	return len(q.ValuesLists) > 0 && len(q.SortClause) == 0 && q.LimitCount == nil && q.LimitOffset == nil && q.WithClause == nil
 }
 
+// selectSets turns the only row of VALUES into a SELECT if it calls a set-returning function.
+func (w writer) selectSets(st *pg.InsertStmt) {
+	sel := st.SelectStmt.GetSelectStmt()
+	if len(sel.GetValuesLists()) != 1 || !isPlainValues(sel) || !slices.ContainsFunc(sel.ValuesLists[0].GetList().Items, w.callsSet) {
+		return
+	}
+	row := w.valueRows(sel.ValuesLists, w.scope.within(from{}))[0]
+	columns := w.inserted(st.Cols, len(row))
+	st.Cols, sel.ValuesLists = nil, nil
+	for i, n := range row {
+		if n.GetSetToDefault() == nil {
+			st.Cols = append(st.Cols, pg.MakeResTargetNodeWithName(columns[i].Name, -1))
+			sel.TargetList = append(sel.TargetList, pg.MakeResTargetNodeWithVal(n, -1))
+		}
+	}
+}
+
+// callsSet reports whether an expression may call a set-returning function outside its subqueries.
+func (w writer) callsSet(n *pg.Node) (found bool) {
+	if n.GetAConst() != nil || n.GetParamRef() != nil {
+		return false
+	}
+	nested := map[*pg.FuncCall]bool{}
+	visit(n, func(link *pg.SubLink) { visit(link.Subselect, func(f *pg.FuncCall) { nested[f] = true }) })
+	visit(n, func(f *pg.FuncCall) {
+		returnsSet := func(r *routinedef.Routine) bool { return r.Set }
+		found = found || !nested[f] && (pgfunc.ReturnsSet(lastWord(f.Funcname)) || slices.ContainsFunc(caller{w.analyzer}.candidates(f), returnsSet))
+	})
+	return found
+}
+
 func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
+	w.selectSets(st)
 	if v, ok := w.onView(triggerdef.Insert); ok {
 		return v.insertInto(st)
 	}
@@ -176,7 +209,11 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 			if e := n.GetIndexElem().Expr; e != nil {
 				return sqltree.Group.Of(w.expr(e, s).Node)
 			}
-			return sqltree.Name.With(n.GetIndexElem().Name)
+			name := n.GetIndexElem().Name
+			if c := w.pick(s.columns, name, -1); c != nil {
+				name = c.Name
+			}
+			return sqltree.Name.With(name)
 		})...)
 		where = w.where(c.Infer.WhereClause, s)
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/jsonb"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
@@ -127,6 +128,9 @@ func (a *Activation) replaced(v *syntax.Variable, whole Value, steps []syntax.St
 	if len(steps) == 0 {
 		return value
 	}
+	if steps[0].Bounds != nil {
+		return a.replacedSlice(whole, steps, value)
+	}
 	if steps[0].Index != nil {
 		if whole.Type.Held.Kind == datum.JSONB {
 			return a.replacedMember(whole, steps, value)
@@ -174,6 +178,27 @@ func (a *Activation) replacedElement(v *syntax.Variable, array Value, index int,
 		fail("2202E", "array subscript out of range")
 	}
 	return Value{Type: array.Type, Datum: datum.ListOf(all)}
+}
+
+func (a *Activation) replacedSlice(array Value, steps []syntax.Step, value Value) Value {
+	if !array.Type.IsArray() {
+		fail("42804", "cannot subscript type %s because it does not support subscripting", array.Type)
+	}
+	if len(steps) > 1 || array.Type.Fitting(array.Datum).Element().IsArray() {
+		fail("0A000", "an assignment to a slice of a multidimensional array is not supported")
+	}
+	args, given := []datum.Value{datum.ListOf(array.elements()), a.part(value, array.Type)}, ""
+	for i, bound := range steps[0].Bounds {
+		index := 1
+		if bound != nil {
+			index, given = a.subscript(syntax.Step{Index: bound}), given+"lh"[i:i+1]
+		}
+		args = append(args, datum.IntOf(datum.Integer, int64(index)))
+	}
+	if args[1].IsNull() {
+		return array
+	}
+	return Value{Type: array.Type, Datum: must(pgeval.AssignSlice(meter.DefaultBudget(), append(args, datum.TextOf(given))))}
 }
 
 func (a *Activation) replacedMember(doc Value, steps []syntax.Step, value Value) Value {

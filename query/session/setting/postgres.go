@@ -73,17 +73,40 @@ var ignoredDefinitions = slices.Concat([]definition{
 	number("default_statistics_target", "100", "integer", 1, 10000),
 	number("from_collapse_limit", "8", "integer", 1, math.MaxInt32),
 	number("join_collapse_limit", "8", "integer", 1, math.MaxInt32),
-	number("max_parallel_workers_per_gather", "2", "integer", 0, 1024),
-	number("random_page_cost", "4", "real", 0, math.MaxFloat64),
-	number("seq_page_cost", "1", "real", 0, math.MaxFloat64),
+	number("geqo_effort", "5", "integer", 1, 10),
+	number("geqo_seed", "0", "real", 0, 1),
+	number("geqo_selection_bias", "2", "real", 1.5, 2),
+	number("geqo_threshold", "12", "integer", 2, math.MaxInt32),
+	number("hash_mem_multiplier", "2", "real", 1, 1000),
+	number("recursive_worktable_factor", "10", "real", 0.001, 1e6),
+	choice("force_parallel_mode", "off", "off on regress"),
+	blocks("min_parallel_index_scan_size", "512kB"),
+	blocks("min_parallel_table_scan_size", "8MB"),
 	memory("effective_cache_size", "4GB"),
 	memory("maintenance_work_mem", "64MB"),
 	memory("temp_buffers", "8MB"),
 	memory("work_mem", "4MB"),
-}, each(`check_function_bodies enable_bitmapscan enable_gathermerge enable_hashagg enable_hashjoin
-	enable_incremental_sort enable_indexonlyscan enable_material enable_memoize enable_mergejoin
-	enable_nestloop enable_partition_pruning enable_seqscan enable_sort enable_tidscan escape_string_warning geqo
-	jit synchronize_seqscans`, func(name string) definition { return boolean(name, "on") }))
+},
+	numbers("real", 0, math.MaxFloat64, `cpu_index_tuple_cost=0.005 cpu_operator_cost=0.0025 cpu_tuple_cost=0.01
+		parallel_setup_cost=1000 parallel_tuple_cost=0.1 random_page_cost=4 seq_page_cost=1`),
+	numbers("real", -1, math.MaxFloat64, "jit_above_cost=100000 jit_inline_above_cost=500000 jit_optimize_above_cost=500000"),
+	numbers("integer", 0, 1024, "max_parallel_maintenance_workers=2 max_parallel_workers=8 max_parallel_workers_per_gather=2"),
+	numbers("integer", 0, math.MaxInt32, "geqo_generations=0 geqo_pool_size=0"),
+	each("enable_partitionwise_aggregate enable_partitionwise_join", func(name string) definition { return boolean(name, "off") }),
+	each(`check_function_bodies enable_async_append enable_bitmapscan enable_gathermerge enable_hashagg enable_hashjoin
+		enable_incremental_sort enable_indexonlyscan enable_material enable_memoize enable_mergejoin enable_nestloop
+		enable_parallel_append enable_parallel_hash enable_partition_pruning enable_seqscan enable_sort enable_tidscan
+		escape_string_warning geqo jit jit_expressions jit_tuple_deforming parallel_leader_participation
+		synchronize_seqscans`, func(name string) definition { return boolean(name, "on") }),
+)
+
+// numbers defines settings with the same range. Each is given as name=initial.
+func numbers(kind string, least, most float64, list string) []definition {
+	return each(list, func(item string) definition {
+		name, initial, _ := strings.Cut(item, "=")
+		return number(name, initial, kind, least, most)
+	})
+}
 
 func each(names string, define func(string) definition) (all []definition) {
 	for name := range strings.FieldsSeq(names) {

@@ -141,29 +141,43 @@ func number(name, initial, kind string, least, most float64) definition {
 
 var memoryUnits = []string{"kB", "MB", "GB", "TB"}
 
-// kilobytes returns 0 for an invalid amount of memory.
-func kilobytes(text string) int {
+// kilobytes reads an amount of memory, which may also be a number of units. The result is negative for an invalid one.
+func kilobytes(text string, unit int) int {
 	digits := strings.TrimRight(text, "kMGTB")
 	n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
-	unit := slices.Index(memoryUnits, cmp.Or(text[len(digits):], "kB"))
-	if n = math.Ldexp(n, 10*unit); err == nil && unit >= 0 && n >= 64 && n <= math.MaxInt32 {
-		return int(n)
+	if power := slices.Index(memoryUnits, text[len(digits):]); power >= 0 {
+		n = math.Ldexp(n, 10*power) / float64(unit)
+	} else if digits != text {
+		return -1
 	}
-	return 0
+	if err == nil && n >= 0 && n <= math.MaxInt32 {
+		return int(n) * unit
+	}
+	return -1
 }
 
-func memory(name, initial string) definition {
+func memory(name, initial string) definition { return amount(name, initial, "kB", 1, 64) }
+
+func blocks(name, initial string) definition { return amount(name, initial, "8kB", blockKilobytes, 0) }
+
+const blockKilobytes = 8
+
+// amount defines an amount of memory. size and least are in kilobytes.
+func amount(name, initial, unit string, size, least int) definition {
 	d := stored(name, initial, "integer", func(text string) (string, error) {
-		n, unit := kilobytes(text), 0
-		if n == 0 {
+		n, power := kilobytes(text, size), 0
+		switch {
+		case n < least:
 			return "", errValue(name, text)
+		case n == 0:
+			return "0", nil
 		}
-		for ; n%1024 == 0; unit++ {
+		for ; n%1024 == 0; power++ {
 			n /= 1024
 		}
-		return strconv.Itoa(n) + memoryUnits[unit], nil
+		return strconv.Itoa(n) + memoryUnits[power], nil
 	})
-	d.unit = "kB"
+	d.unit = unit
 	return d
 }
 
@@ -174,7 +188,9 @@ func (d definition) raw(s *State, c *Context) string {
 		limit, _ := parseTimeout(text) // formatTimeout has written it
 		return strconv.FormatInt(limit.Milliseconds(), 10)
 	case "kB":
-		return strconv.Itoa(kilobytes(text))
+		return strconv.Itoa(kilobytes(text, 1))
+	case "8kB":
+		return strconv.Itoa(kilobytes(text, blockKilobytes) / blockKilobytes)
 	default:
 		return text
 	}

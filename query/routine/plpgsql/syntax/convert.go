@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -155,8 +154,8 @@ func (c *converter) assignment(text string) *Assign {
 }
 
 func (c *converter) subscript(text string) Step {
-	if find(strings.ReplaceAll(text, "::", " ")+"\n]", 0, symbols(":]")).IsSymbol(":") {
-		panic(failure{problem.New(problem.Unsupported, "an assignment to a slice of an array is not supported")})
+	if colon := find(strings.ReplaceAll(text, "::", "  ")+"\n]", 0, symbols(":]")); colon.IsSymbol(":") {
+		return Step{Bounds: []*SQL{c.scope.expression(text[:colon.Start]), c.scope.expression(text[colon.End:])}}
 	}
 	return Step{Index: c.scope.expression(text)}
 }

@@ -71,10 +71,11 @@ type Target struct {
 	Steps []Step
 }
 
-// Step selects a field, or else an element.
+// Step selects a field, an element or a slice.
 type Step struct {
-	Field string
-	Index *SQL
+	Field  string
+	Index  *SQL
+	Bounds []*SQL // of a slice; each may be nil
 }
 
 // Source is a static statement, or the expression and parameters of EXECUTE.

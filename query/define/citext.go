@@ -1,0 +1,48 @@
+package define
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// Keys and indexes have the lower case of a citext column; see write.ColumnPart. The key by which rows are
+// stored cannot, so such a primary key remains a constraint beside a hidden key.
+
+// withFoldedKey moves a primary key that has a citext column to the constraints of a new table.
+func (s *statement) withFoldedKey(st parse.CreateTable) parse.CreateTable {
+	if !slices.ContainsFunc(st.Columns, func(c parse.ColumnDef) bool {
+		t, _ := s.columnType(c.Type) // the caller reports the error
+		return t.IgnoresCase() && slices.Contains(st.Key, c.Name)
+	}) {
+		return st
+	}
+	key := parse.Key{Name: st.KeyName, Primary: true}
+	for _, name := range st.Key {
+		key.Parts = append(key.Parts, expr.Column{Name: name})
+	}
+	st.Key, st.KeyName, st.Keys = nil, "", append([]parse.Key{key}, st.Keys...)
+	return st
+}
+
+// ignoresCase reports whether t has a citext column with a name.
+func ignoresCase(t *catalog.Table, name string) bool {
+	place, ok := t.Schema().Column(name)
+	return ok && t.Schema().Columns[place].Type.IgnoresCase()
+}
+
+// checkFoldedKeys refuses a table in which a unique key does not compare a column as its type does.
+func checkFoldedKeys(t *catalog.Table) error {
+	for _, k := range t.DeclaredKeys() {
+		for _, p := range k.Parts {
+			if k.IsUnique() && p.Column != 0 && t.ColumnOf(p).Type.IgnoresCase() != (p.Expr != nil) {
+				return problem.New(problem.Unsupported, "constraint %q depends on the type of column %q", k.Name, t.ColumnOf(p).Name).
+					WithHint("drop the constraint first, and create it again after the change")
+			}
+		}
+	}
+	return nil
+}
