@@ -160,7 +160,7 @@ func (q *Query) Expand(n expr.Node, by func(Column) expr.Node) expr.Node {
 		}
 		for _, in := range q.Inputs {
 			switch {
-			case in.Column != c:
+			case in.Column != c, in.Hosted != nil:
 			case in.Call != nil:
 				return *in.Call
 			case in.Value != nil:
