@@ -213,6 +213,7 @@ type Engine struct {
 	statements    *prometheus.CounterVec // by the way they took
 	unflushed     *prometheus.CounterVec // changes, by when they were read
 	restarts      *restart.Loop
+	translations  cache.Counts
 	budget        *txbudget.Budget
 	activity      *activity.Tracker
 	stopLocks     func()
@@ -308,9 +309,9 @@ func (e *Engine) connect() {
 	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}
 	e.postgres = &pgdriver.Driver{
 		Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Sessions: e.sqlSessions, Policies: e.policies,
-		Writes: e.writes, Definitions: e.definitions, Execute: e.runOnce, NoteRefusal: e.noteRefusal,
+		Writes: e.writes, Definitions: e.definitions, Engine: translated{e}, NoteRefusal: e.noteRefusal,
 		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
-		Started: clock.Micros(e.Clock),
+		Started: clock.Micros(e.Clock), Lookups: &e.translations,
 	}
 	e.prepared = &prepare.Engine{Log: e.Log, Materializer: e.Materializer, Policies: e.policies, Reads: e.reads, Writes: e.writes, Columns: e.columns}
 }

@@ -19,6 +19,7 @@ func (e *Engine) register(f metric.Factory) {
 	f.GaugeFunc("transaction_bytes", "Estimated memory of the open transactions.", func() float64 { return float64(e.budget.Used()) })
 	f.CounterFunc("slow_statements_total", "Statements that took at least log.slow_statement.", func() float64 { return float64(e.activity.Logged()) })
 	e.reads.Plans.Counts.Register(f, "plan_cache_total", "Look-ups and evictions of the plan cache.")
+	e.translations.Register(f, "translation_cache_total", "Look-ups of statements in PostgreSQL's dialect that no connection had prepared.")
 	e.sessions.Counts.Register(f, "session_cache_total", "Look-ups and evictions of the tables that sessions remember.")
 	past.Register(f, "past_cache_total", "Always 0: answers of the past are not kept.")
 }
@@ -46,6 +47,7 @@ func (e *Engine) clearCache(st call.Statement) error {
 		return problem.New(problem.Forbidden, "only administrators clear the caches")
 	}
 	e.reads.Plans.Clear()
+	e.postgres.ClearCache()
 	e.sessions.Clear()
 	e.routines.ClearCache()
 	return nil

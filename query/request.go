@@ -41,6 +41,8 @@ type Request struct {
 	Describe bool
 	// Postgres selects PostgreSQL's dialect. Reads then include all writes that any node has acknowledged.
 	Postgres bool
+	// Prepared, if not nil, is the statement in SQL, which must be in that dialect.
+	Prepared *Prepared
 	// ParamTypes has the OIDs of the first parameters in that dialect, with 0 for those to be inferred.
 	ParamTypes []uint32
 	// LiteralStyle, if not nil, has the settings with which the statement was prepared.

@@ -3,29 +3,23 @@ package query
 import (
 	"cmp"
 	"context"
-	"errors"
 	"hash/fnv"
 	"slices"
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/credential"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/parse/classify"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/query/read/atleast"
-	"kalamlog.dev/kalam/query/routine/callback"
-	"kalamlog.dev/kalam/query/routine/invoke"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/session/activity"
 	"kalamlog.dev/kalam/query/write"
@@ -70,7 +64,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	if err := e.composeCall(ctx, c, &r); err != nil {
 		return err
 	}
-	pieces, err := split(&r, c.Local)
+	pieces, err := split(&r)
 	if err != nil {
 		return err
 	}
@@ -97,7 +91,8 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	if r.Function != nil && once.Key != "" {
 		once.Result = new(keptresult.Recorder)
 	}
-	err = e.runAll(ctx, c, b, pieces, write.Terms{Once: once, Steps: r.NotAtomic}, tracked, out)
+	all := transaction{call: c, pieces: pieces, run: e.runnerOf(r.Prepared), out: out, tracked: tracked}
+	err = e.runAll(ctx, all, b, write.Terms{Once: once, Steps: r.NotAtomic})
 	if once.Result != nil && err != nil {
 		err = e.answerCallAgain(ctx, c, once.Statement(1), out, err)
 	} else {
@@ -130,9 +125,12 @@ func (e *Engine) timeout(requested time.Duration) time.Duration {
 }
 
 // split returns the statements of a request.
-func split(r *Request, local *call.Local) ([]parse.Piece, error) {
-	if r.Postgres {
-		return pgdriver.Split(r.SQL, local)
+func split(r *Request) ([]parse.Piece, error) {
+	switch {
+	case r.Prepared != nil:
+		return r.Prepared.Pieces(), nil
+	case r.Postgres:
+		return parse.SplitVerbatim(r.SQL)
 	}
 	return parse.Split(r.SQL)
 }
@@ -158,35 +156,29 @@ func checkResults(pieces []parse.Piece, out Sink) error {
 	return nil
 }
 
-// runAll runs the statements of a batch, whose terms are those of each of them. tracked may be nil.
-func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pieces []parse.Piece, terms write.Terms, tracked *activity.Request, out Sink) error {
-	batch := terms.Once
-	for i := 0; i < len(pieces); i++ {
-		tracked.Next(i)
+// runAll runs the statements of a batch, whose terms are those of each of them. b may be nil.
+func (e *Engine) runAll(ctx context.Context, all transaction, b *session.Block, terms write.Terms) error {
+	c, batch := all.call, terms.Once
+	for i := 0; i < len(all.pieces); i++ {
+		all.tracked.Next(i)
 		terms.Once = batch.Statement(i + 1)
-		x := transaction{call: c, once: terms.Once, pieces: pieces, first: i, last: i, out: out, tracked: tracked}
-		err := e.reachSetting(ctx, c, b, pieces[i])
+		x, piece := all, all.pieces[i]
+		x.once, x.first, x.last = terms.Once, i, i
+		err := e.reachSetting(ctx, c, b, piece)
 		ctx := atleast.WithToken(ctx, c.Local.Settings.AtLeast())
-		switch word := parse.TransactionWord(pieces[i]); {
+		switch word := parse.TransactionWord(piece); {
 		case err != nil:
 			err = x.blame(ctx, i, err)
 		case c.Describe && (word != "" || b == nil || b.Status() == Idle):
-			err = x.blame(ctx, i, e.run(ctx, c, pieces[i], terms, out))
+			err = x.blame(ctx, i, x.run(ctx, c, piece, terms, x.out))
 		case b != nil && (word != "" || b.Status() != Idle):
-			err = x.blame(ctx, i, b.Run(ctx, c, pieces[i], terms.Once, out))
+			err = x.blame(ctx, i, b.Run(ctx, c, piece, x.run, terms.Once, x.out))
 		case word != "":
-			i = lastOf(pieces, i)
+			i = lastOf(x.pieces, i)
 			x.last = i
 			err = e.transact(ctx, x)
-		case pieces[i].Locks():
-			err = e.transactLocking(ctx, x)
 		default:
-			if err = e.run(ctx, c, pieces[i], terms, out); write.NeedsTransaction(err) {
-				x.triggers = write.FiresTriggers(err)
-				err = e.answerTriggered(ctx, x, e.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
-				break
-			}
-			err = x.blame(ctx, i, e.answerAgain(ctx, c, pieces[i], terms.Once, out, err))
+			err = e.runAlone(ctx, x, terms)
 		}
 		if err != nil {
 			return err
@@ -194,6 +186,23 @@ func (e *Engine) runAll(ctx context.Context, c *call.Call, b *session.Block, pie
 		terms.Once.Pass()
 	}
 	return nil
+}
+
+// runAlone runs a statement that is in no transaction, and begins one if the statement needs it.
+func (e *Engine) runAlone(ctx context.Context, x transaction, terms write.Terms) error {
+	piece := x.pieces[x.first]
+	if piece.Locks() {
+		return e.transactLocking(ctx, x)
+	}
+	err := x.run(ctx, x.call, piece, terms, x.out)
+	if !write.NeedsTransaction(err) {
+		return x.blame(ctx, x.first, e.answerAgain(ctx, x.call, piece, terms.Once, x.out, err))
+	}
+	if !write.IsForeseen(err) {
+		x.call.Restarts.Note(restart.Method)
+	}
+	x.triggers = write.FiresTriggers(err)
+	return e.answerTriggered(ctx, x, e.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
 }
 
 // checkSyntax finds the syntax errors of a batch. A single statement's are found when it runs.
@@ -224,115 +233,6 @@ func (e *Engine) checkSyntax(ctx context.Context, c *call.Call, pieces []parse.P
 		}
 	}
 	return nil
-}
-
-// run prepares and executes one statement, again if the catalog changes under it.
-func (e *Engine) run(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	_ = admission.Yield(ctx) // the statement decides what the end of ctx means for it
-	if err := session.CheckWritable(c, piece); err != nil {
-		return err
-	}
-	c, err := e.sqlSessions.WithRole(c, piece)
-	if err != nil {
-		return err
-	}
-	ctx, c, cancel := session.WithSettings(ctx, c)
-	defer cancel()
-	c.Announce(e.Materializer, piece)
-	if c.OnNotice == nil && c.Frame == nil {
-		c.Local.Notices, out = nil, noticeSink{out, c.Local}
-	}
-	err = c.Restarts.Run(ctx, func() (restart.Reason, error) {
-		err := e.runOnce(ctx, c, piece, terms, out)
-		return e.reasonToRestart(ctx, err), err
-	})
-	return e.elsewhere(c.Caller, piece.Text(), err)
-}
-
-// reasonToRestart classifies the error of a statement, which may be nil.
-func (e *Engine) reasonToRestart(ctx context.Context, err error) restart.Reason {
-	if p := problem.As(err); err == nil || p != nil && p.Context != "" { // a routine has run, and may have had effects
-		return restart.None
-	}
-	if e.Materializer.CatchUp(ctx, e.Log, err) {
-		return restart.Lag
-	}
-	return restart.IfCatalogChanged(err)
-}
-
-func (e *Engine) runOnce(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil {
-		return err
-	}
-	terms.Interactive().ActAs(c)
-	if c.IsAsSent() && (piece.IsPostgres() || !c.Postgres && e.postgres.DefinesCall(c, piece)) {
-		c = new(*c)
-		c.Postgres, c.Native = true, !c.Postgres
-	}
-	if c.Postgres {
-		return e.postgres.Run(ctx, c, piece, terms, out)
-	}
-	if c.IsAsSent() && piece.MayDefineObject() {
-		if done, err := e.postgres.DefineObject(ctx, c, piece, terms, out); done {
-			return err
-		}
-	}
-	err := e.runCalling(ctx, c, piece, terms, out)
-	if problem.Is(err, problem.Unsupported) && c.IsAsSent() && e.postgres.WritesView(c, piece) {
-		c = new(*c)
-		c.Postgres, c.Native = true, true
-		return e.postgres.Run(ctx, c, piece, terms, out)
-	}
-	return err
-}
-
-// runCalling runs a statement in Kalam's dialect. It may turn out to call users' functions, even through a view.
-func (e *Engine) runCalling(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) (err error) {
-	if c.IsAsSent() && c.Calls == nil {
-		if piece, err = e.postgres.ResolveCalls(c, piece); err != nil {
-			return err
-		}
-	}
-	err = e.runResolved(ctx, c, piece, terms, out)
-	if err != nil && c.Calls == nil && c.Routines != nil && errors.Is(err, callback.ErrNoHandler) {
-		return e.postgres.RunWithCalls(ctx, c, piece, terms, out)
-	}
-	return err
-}
-
-func (e *Engine) runResolved(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	if c.Describe && piece.IsExecuteAs() {
-		return e.describeAs(ctx, c, piece, terms, out)
-	}
-	if c.Describe {
-		return e.prepared.For(c).SendDescription(ctx, piece, out)
-	}
-	if piece.UsesSession() {
-		return e.runLocal(ctx, c, piece, terms, out)
-	}
-	if terms.Interactive() != nil && piece.Locks() {
-		return e.runLocking(ctx, c, piece, terms, out)
-	}
-	if piece.SelectsSequence() {
-		return e.selectSequences(ctx, c, piece, terms, out)
-	}
-	p, cached, err := e.reads.Prepare(ctx, c, piece)
-	if err != nil {
-		return err
-	}
-	if p.Query == nil {
-		if c, err = invoke.WithDefaults(ctx, c, c.Catalog(e.Materializer), p.Statement); err != nil {
-			return err
-		}
-	}
-	st := call.Statement{Call: c, Text: p.Text, PlanCache: "miss"}
-	if cached {
-		st.PlanCache = "hit"
-	}
-	if x := terms.Interactive(); x != nil && classify.IsTransactionalDDL(p.Statement) { // it may make several changes
-		return x.Attempt(ctx, func() error { return e.execute(ctx, st, p, terms, out) })
-	}
-	return e.execute(ctx, st, p, terms, out)
 }
 
 // once identifies the request, if that has an idempotency key.
@@ -368,27 +268,4 @@ func (r *Request) fingerprint(user string) uint64 {
 		h.Write(credential.Fingerprint(strings.Join(passwords, "\x00"), user+"\x00"+r.IdempotencyKey))
 	}
 	return h.Sum64()
-}
-
-// elsewhere adds in which schema a table is that does not exist where the statement looks for it, if
-// the caller may know of that one.
-func (e *Engine) elsewhere(caller identity.Caller, text string, err error) error {
-	if !problem.Is(err, problem.UnknownTable) && !problem.Is(err, problem.UnknownNamespace) {
-		return err
-	}
-	p, runes := problem.As(err), []rune(text)
-	if p.Hint != "" || p.Context != "" || p.Position < 1 || p.Position > len(runes) {
-		return err
-	}
-	names, _, _ := parse.QualifiedName(string(runes[p.Position-1:]), 0)
-	if len(names) == 0 {
-		return err
-	}
-	c := e.Materializer.Catalog()
-	for _, t := range c.Tables() {
-		if t.ID >= catalog.FirstUserTable && authorize.For(c, caller).Sees(t) && strings.EqualFold(t.Name, names[len(names)-1]) {
-			return p.WithHint("did you mean %s?", t.QualifiedName())
-		}
-	}
-	return err
 }

@@ -92,7 +92,7 @@ func (e *Engine) runPrepared(ctx context.Context, c *call.Call, x parse.Execute,
 		return err
 	}
 	if terms.Interactive() == nil && b.Piece.Locks() {
-		return session.Unnumbered(e.transactLocking(ctx, transaction{call: b.Call, once: terms.Once, pieces: []parse.Piece{b.Piece}, out: b.Out}))
+		return session.Unnumbered(e.transactLocking(ctx, transaction{call: b.Call, once: terms.Once, pieces: []parse.Piece{b.Piece}, run: e.run, out: b.Out}))
 	}
 	return session.Unnumbered(e.run(ctx, b.Call, b.Piece, terms, b.Out))
 }

@@ -35,10 +35,6 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		return err
 	}
 	switch p.Statement.(type) {
-	case parse.Insert, parse.Update, parse.Delete, parse.Merge:
-		if terms.Transaction == nil && !terms.Steps && st.Local != nil && st.Local.Settings.Modes().Repeatable() {
-			return write.ErrNeedsTransaction
-		}
 	case parse.Select, parse.Decode, parse.Explain, parse.Show:
 		if err := terms.Transaction.CatchUp(ctx); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/session/activity"
 	"kalamlog.dev/kalam/query/session/isolation"
 	"kalamlog.dev/kalam/query/write"
@@ -60,7 +61,8 @@ type transaction struct {
 	call        *call.Call
 	once        write.Once
 	pieces      []parse.Piece // of the request
-	first, last int           // places of BEGIN and of the end
+	run         session.Runner
+	first, last int // places of BEGIN and of the end
 	out         Sink
 	tracked     *activity.Request // may be nil
 	script      bool              // it has not asked for locks, so a deadlock must not end it
@@ -100,6 +102,7 @@ func (e *Engine) transact(ctx context.Context, x transaction) error {
 	err := e.writes.Transact(ctx, script, x.out)
 	if write.NeedsTransaction(err) {
 		x.script = true
+		x.call.Restarts.Note(restart.Method)
 		return e.transactLocking(ctx, x)
 	}
 	return parse.InStatement(call.AsProblem(ctx, err), x.last+1)
@@ -161,7 +164,7 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	}
 	for i := x.first; i <= x.last; i++ {
 		x.tracked.Advance(i)
-		if err := b.Run(ctx, x.call, x.pieces[i], x.once, out); err != nil {
+		if err := b.Run(ctx, x.call, x.pieces[i], x.run, x.once, out); err != nil {
 			return x.blame(ctx, i, b.Final(err))
 		}
 	}

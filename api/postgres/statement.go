@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
@@ -27,6 +28,8 @@ type statement struct {
 	control string     // its parse.TransactionWord
 	local   *pg.Node   // the tree of a statement about cursors or prepared statements
 	inner   *statement // of DECLARE and PREPARE
+
+	prepared *query.Prepared // may be nil
 
 	timeout   time.Duration // of FETCH; 0: none
 	hasParams bool
@@ -71,6 +74,7 @@ func split(text string) ([]*statement, error) {
 	all := make([]*statement, len(pieces))
 	for i, p := range pieces {
 		st := &statement{sql: p.Text(), prefix: text[:p.Start()], tag: commandTag(p.Text()), control: parse.TransactionWord(p), hasParams: p.Params() > 0}
+		st.prepared = pgdriver.Prepare(p)
 		if err = st.parseLocal(); err == nil && len(pieces) > 1 {
 			err = st.checkSyntax()
 		}
@@ -137,6 +141,9 @@ func (st *statement) parseAround(keyword string, tags ...string) (err error) {
 		}
 		return problem.New(problem.Unsupported, "this form of %s is not supported", st.tag)
 	}
+	if pieces, _ := parse.SplitVerbatim(inner.sql); len(pieces) == 1 {
+		inner.prepared = pgdriver.Prepare(pieces[0])
+	}
 	st.inner = inner
 	st.local, err = pgsql.Parse(inner.prefix + " SELECT")
 	return err
@@ -177,7 +184,11 @@ func (st *statement) controlsBlock() bool {
 }
 
 func (st *statement) request(params []datum.Value) query.Request {
-	return query.Request{SQL: st.sql, Params: params, ParamTypes: st.declared, LiteralStyle: st.style}
+	r := query.Request{SQL: st.sql, Params: params, ParamTypes: st.declared, LiteralStyle: st.style}
+	if st.tag != "SUBSCRIBE" { // the engine gets only its query
+		r.Prepared = st.prepared
+	}
+	return r
 }
 
 // prepare describes st, or checks that its description still holds.
@@ -217,6 +228,7 @@ func (st *statement) describe(ctx context.Context, c *conn) (d description, err 
 	case st.tag == "SUBSCRIBE":
 		err = c.subscribe(ctx, r, &d)
 	default:
+		r.Prepared = st.prepared
 		err = c.run(ctx, r, &d)
 	}
 	return d, err

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/routine/cursor"
 	"kalamlog.dev/kalam/query/session/notify"
 	"kalamlog.dev/kalam/query/session/setting"
@@ -23,8 +24,8 @@ type Local struct {
 	Cursors  cursor.Set
 	Advisory *lock.Advisory // nil before the first lock
 	Notices  []string       // see Call.Notice
-	// Translations is a cache of package pgdriver, and Functions one of package invoke.
-	Translations, Functions any
+	// Functions is a cache of package invoke.
+	Functions any
 	// ProcessID is the result of pg_backend_pid.
 	ProcessID uint32
 	// TriggerDepth is the number of trigger functions that are running.
@@ -47,7 +48,7 @@ func (l *Local) ReadOnly() bool { return l.Maintenance || l.Settings.Modes().Rea
 
 // Prepared is a statement with the types of its parameters and result.
 type Prepared struct {
-	SQL     string
+	Piece   parse.Piece
 	Params  []string
 	Columns []result.Column
 

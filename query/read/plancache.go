@@ -42,6 +42,8 @@ type Prepared struct {
 	spots    []spot // of the plan's edits, nil if the plan is only for this text
 	literals []int  // indexes of the plan's literals in the bounds of the text's tokens
 
+	reusable bool // it would be cached if its text were short enough
+
 	adapted atomic.Pointer[Prepared] // caches the last result of adapt
 }
 
@@ -66,6 +68,7 @@ func keyOf(r *reader, c *call.Call, piece parse.Piece) (planKey, parse.NormalFor
 type PlanCache struct {
 	Counts cache.Counts
 	plans  simplelru.LRUCache[planKey, *Prepared]
+	clears atomic.Int64
 	hosted *catalogmemo.Memo
 }
 
@@ -119,6 +122,7 @@ func (c *PlanCache) Len() int { return c.plans.Len() }
 func (c *PlanCache) Clear() {
 	c.Counts.Cleared.Add(int64(c.plans.Len()))
 	c.plans.Purge()
+	c.clears.Add(1)
 }
 
 // Knows reports whether the plan cache has a plan for a statement. The call does not count as a hit
@@ -129,6 +133,7 @@ func (e *Engine) Knows(c *call.Call, piece parse.Piece) bool {
 }
 
 func (c *PlanCache) keep(k planKey, p *Prepared) {
+	p.reusable = !k.private
 	if k.private || len(k.text) > maxCachedText {
 		return
 	}

@@ -73,14 +73,14 @@ func (b *Block) Status() Status {
 	return Idle
 }
 
-// Run runs a statement of the transaction, or one that controls it. After an error, the caller must
-// call End, or return the error to Session.Do.
-func (b *Block) Run(ctx context.Context, c *call.Call, piece parse.Piece, once write.Once, out result.Sink) error {
+// Run runs a statement that controls the transaction, and passes any other to run. After an error, the
+// caller must call End, or return the error to Session.Do.
+func (b *Block) Run(ctx context.Context, c *call.Call, piece parse.Piece, run Runner, once write.Once, out result.Sink) error {
 	if b.Status() != Idle && c.Caller.Name != b.user {
 		return problem.New(problem.Forbidden, "the transaction belongs to another user")
 	}
 	if parse.TransactionWord(piece) == "" {
-		return b.statement(ctx, *c, piece, out)
+		return b.statement(ctx, *c, piece, run, out)
 	}
 	parsed, err := parse.Parse(piece)
 	if err != nil {
@@ -97,7 +97,7 @@ func (b *Block) Run(ctx context.Context, c *call.Call, piece parse.Piece, once w
 	return result.Table{}.Send(out, sum)
 }
 
-func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, out result.Sink) error {
+func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, run Runner, out result.Sink) error {
 	if b.failed != nil {
 		return b.failed
 	}
@@ -117,7 +117,7 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, o
 		defer func() { s.Movable = false }()
 	}
 	defer func() { b.tx.EndStatement() }()
-	return c.Isolation.Explain(ctx, b.manager.Run(ctx, &c, piece, b.tx.Terms(&c), out))
+	return c.Isolation.Explain(ctx, run(ctx, &c, piece, b.tx.Terms(&c), out))
 }
 
 // takeSnapshot precedes each query. It fixes the isolation level, and the snapshot if that needs one.

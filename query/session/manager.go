@@ -53,6 +53,14 @@ func (m *Manager) Open() *Session {
 	return s
 }
 
+// Count returns the number of open sessions. Its cost is proportional to that number.
+func (m *Manager) Count() (n int) {
+	for range m.backends.Range {
+		n++
+	}
+	return n
+}
+
 // NewBlock returns an idle block for a transaction that ends within its request. The limit on requests
 // bounds their number, so MaxTransactions does not apply.
 func (m *Manager) NewBlock(local *call.Local) *Block {

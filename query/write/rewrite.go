@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"kalamlog.dev/kalam/internal/admission"
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
@@ -16,15 +15,6 @@ import (
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/write/txlock"
 )
-
-var errSteps = errors.New("write: the statement has several steps")
-
-// ErrNeedsTransaction is returned, before any change, by a statement of several steps that is not in
-// an interactive transaction.
-var ErrNeedsTransaction = problem.New(problem.Unsupported, "this statement cannot run inside another").Because(errSteps)
-
-// NeedsTransaction reports whether err is derived from ErrNeedsTransaction.
-func NeedsTransaction(err error) bool { return errors.Is(err, errSteps) }
 
 // Scan calls f with each row of t, in key order, and an empty Patch of it. It checks no privileges.
 func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutation.Mutation, *row.Row) error) error {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
@@ -29,11 +28,6 @@ import (
 	"kalamlog.dev/kalam/query/write/trigger"
 )
 
-var errTriggers = fmt.Errorf("%w: it fires triggers", errSteps)
-
-// FiresTriggers reports whether a single write needs a transaction because of its triggers.
-func FiresTriggers(err error) bool { return errors.Is(err, errTriggers) }
-
 // firing passes the rows of a statement to package trigger, and is its trigger.Transaction.
 type firing struct {
 	*statement
@@ -49,22 +43,12 @@ type firing struct {
 
 // arm sets s.fires if triggers concern a write of t. It must precede all effects.
 func (s *statement) arm(t *catalog.Table, events triggerdef.Events, sets []parse.Set) error {
-	c, replica := s.planned, s.Local != nil && s.Local.Settings.IsReplica()
-	if s.Backfill || !c.Objects().Any() && !replica {
+	c, x := s.planned, s.Interactive()
+	if s.Backfill || !mayFire(s.Call, c) {
 		return nil
 	}
-	var assigned []int
-	for _, set := range sets {
-		if place, ok := t.Schema().Column(set.Column); ok {
-			assigned = append(assigned, place)
-		}
-	}
-	if slices.ContainsFunc(assigned, t.Schema().IsKey) {
-		events |= triggerdef.Move
-	}
-	x := s.Interactive()
-	concerned := triggerdef.Concern(c, triggerdef.Write{Table: t.ID, Events: events}) || replica && c.HasForeignKeys(t.ID) ||
-		x != nil && events != triggerdef.Insert && x.triggers.Watches(c, t.ID)
+	events, assigned := withAssignments(t, events, sets)
+	concerned := isConcerned(s.Call, c, t, events) || x != nil && events != triggerdef.Insert && x.triggers.Watches(c, t.ID)
 	switch {
 	case !concerned:
 	case x == nil:

@@ -73,10 +73,9 @@ func (l *Loop) Run(ctx context.Context, attempt func() (Reason, error)) error {
 		if n == 1 {
 			first = l.now()
 		}
-		switch allowed := l.allows(reason, n, first) && pause(ctx, reason, n); {
-		case allowed && l != nil:
-			l.Count(reason)
-		case allowed:
+		switch {
+		case l.allows(reason, n, first) && pause(ctx, reason, n):
+			l.Note(reason)
 		case reason != Catalog:
 			return err
 		case ctx.Err() != nil:
@@ -93,6 +92,13 @@ func (l *Loop) Replan(ctx context.Context, attempt func() error) error {
 		err := attempt()
 		return IfCatalogChanged(err), err
 	})
+}
+
+// Note counts a restart. Run calls it, and so does a caller that changes its method once.
+func (l *Loop) Note(reason Reason) {
+	if l != nil {
+		l.Count(reason)
+	}
 }
 
 // allows reports whether another attempt may follow the nth.

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/routine/invoke"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -22,9 +23,6 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 		return p.runTranslated(ctx, c, st, out)
 	}
 	if s := &p.Local.Settings; p.terms.Interactive() == nil {
-		if st.Transacts || slices.ContainsFunc(st.Builtins, invoke.BuiltinWrites) {
-			return write.ErrNeedsTransaction
-		}
 		s.Begin(s.Modes()) // its effects form a transaction
 		defer func() {
 			s.End(err == nil)
@@ -56,14 +54,14 @@ func (p *processor) invocation(c *call.Call, main invoke.Part) *invoke.Statement
 	}
 }
 
-// RunWithCalls runs a statement in Kalam's dialect that has failed with callback.ErrNoHandler.
-func (d *Driver) RunWithCalls(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out result.Sink) error {
-	if terms.Interactive() == nil {
-		return write.ErrNeedsTransaction
+// RunWithCalls runs a statement in Kalam's dialect with a handler for its callbacks.
+func (d *Driver) RunWithCalls(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms, out result.Sink) error {
+	if err := terms.Check(write.Needs{Transaction: true}); err != nil {
+		return err
 	}
 	p := &processor{driver: d, Call: c, terms: terms}
 	return p.invocation(c, func(ctx context.Context, c *call.Call, out result.Sink) error {
-		return d.Execute(ctx, c, piece, terms, out)
+		return d.Engine.Execute(ctx, c, s, terms, out)
 	}).Run(ctx, warningSink{out, p})
 }
 

@@ -83,7 +83,7 @@ func (t CopyTable) run(ctx context.Context, p *processor, _ parse.Piece, out res
 	if err != nil {
 		return err
 	}
-	return p.run(WithTask(ctx, nil), pieces[0], out)
+	return p.run(WithTask(ctx, nil), pieces[0], nil, out)
 }
 
 // CopyFrom is the Task that inserts the rows of COPY FROM.

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/describe"
@@ -21,6 +22,12 @@ import (
 	"kalamlog.dev/kalam/query/write"
 )
 
+// Engine runs the result of a translation.
+type Engine interface {
+	// Execute makes one attempt to run s.
+	Execute(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms, out result.Sink) error
+}
+
 // Driver runs statements in PostgreSQL's dialect. It is safe for concurrent use.
 type Driver struct {
 	Log          *log.Log
@@ -31,8 +38,8 @@ type Driver struct {
 	Policies     *policy.Engine
 	Writes       *write.Engine
 	Definitions  *define.Engine
-	// Execute makes one attempt to run a statement in Kalam's dialect.
-	Execute session.Runner
+	Engine       Engine
+	Lookups      *cache.Counts // in the cache of translations
 	// Do runs the body of a DO statement.
 	Do func(ctx context.Context, c *call.Call, body string) error
 	// NoteRefusal audits a definition if it has failed for lack of a privilege.
@@ -47,11 +54,13 @@ type Driver struct {
 	Started           int64 // when the node started, in microseconds
 
 	inventories pgcatalog.Cache
+
+	translations translationCache
 }
 
-// Run runs or describes one statement, or runs the Task of ctx in its place.
-func (d *Driver) Run(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out result.Sink) error {
-	return (&processor{driver: d, Call: c, terms: terms}).run(ctx, piece, out)
+// Run runs or describes one statement, or runs the Task of ctx in its place. s is the same statement, or nil.
+func (d *Driver) Run(ctx context.Context, c *call.Call, piece parse.Piece, s *Prepared, terms write.Terms, out result.Sink) error {
+	return (&processor{driver: d, Call: c, terms: terms}).run(ctx, piece, s, out)
 }
 
 // CheckSyntax finds the syntax errors of a batch.

@@ -25,11 +25,11 @@ func (p *processor) createLike(ctx context.Context, piece parse.Piece, out resul
 	last := len(pieces) - 1
 	run := func() error {
 		for _, piece := range pieces[:last] {
-			if err := p.run(ctx, piece, new(result.Buffer)); err != nil {
+			if err := p.run(ctx, piece, nil, new(result.Buffer)); err != nil {
 				return err
 			}
 		}
-		return p.run(ctx, pieces[last], out)
+		return p.run(ctx, pieces[last], nil, out)
 	}
 	switch x := p.terms.Interactive(); {
 	case x != nil:

@@ -35,11 +35,18 @@ func (p *processor) localDefaults() row.LocalDefaults {
 
 func (p *processor) localDefault(c *row.Column) func() (datum.Value, error) {
 	visible := p.visibleCatalog()
-	cache := p.translations(visible)
-	n, ok := cache.defaults[c.Default]
-	if !ok {
+	var n expr.Node
+	known := false
+	p.withTranslations(visible, func(all *translations) int {
+		n, known = all.defaults[c.Default]
+		return 0
+	})
+	if !known {
 		n = pgsql.LocalDefault(c, p.options(visible))
-		cache.defaults[c.Default] = n
+		p.withTranslations(visible, func(all *translations) int {
+			all.defaults[c.Default] = n
+			return emptyBytes
+		})
 	}
 	if n == nil {
 		return nil

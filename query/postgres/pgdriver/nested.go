@@ -23,24 +23,6 @@ type Nested struct {
 	simple   *simpleQuery // may be nil
 }
 
-// Basis is what the translations of different sessions must have in common. It is comparable.
-type Basis struct {
-	translationBasis
-	temporary, conflict     string
-	admin, foreign, limited bool
-}
-
-// BasisOf returns the Basis of a call.
-func (d *Driver) BasisOf(c *call.Call) Basis {
-	p, login := processor{driver: d, Call: c}, &c.Caller.Login
-	visible := c.Catalog(d.Materializer)
-	b := Basis{translationBasis: p.basis(visible), conflict: c.Local.Settings.VariableConflict(), admin: c.Caller.Admin, foreign: login.Foreign, limited: login.Scope != nil}
-	if visible.HasNamespace(login.Temporary) {
-		b.temporary = login.Temporary
-	}
-	return b
-}
-
 // Options returns the context in which the names of a call are resolved.
 func (d *Driver) Options(c *call.Call) pgsql.Options {
 	return (&processor{driver: d, Call: c}).options(c.Catalog(d.Materializer))

@@ -50,11 +50,10 @@ func (p *processor) unlisten(channel string) error {
 }
 
 func (p *processor) atCommit(add func(*notify.Pending) error) error {
-	x := p.terms.Interactive()
-	if x == nil {
-		return write.ErrNeedsTransaction
+	if err := p.terms.Check(write.Needs{Transaction: true}); err != nil {
+		return err
 	}
-	return x.AtCommit(add)
+	return p.terms.Interactive().AtCommit(add)
 }
 
 // mayUseChannels reports whether the caller is trusted with all channels, which have neither privileges

@@ -96,7 +96,7 @@ func (p *processor) runPart(ctx context.Context, sql string, out result.Sink) er
 	}
 	c := *p.Call
 	c.Postgres, c.Params, c.ParamTypes = true, nil, nil
-	return p.driver.Run(ctx, &c, pieces[0], write.Terms{Transaction: p.terms.Transaction}, out)
+	return p.driver.Run(ctx, &c, pieces[0], nil, write.Terms{Transaction: p.terms.Transaction}, out)
 }
 
 func (p *processor) runSequel(ctx context.Context, s object.Sequel) (err error) {

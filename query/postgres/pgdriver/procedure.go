@@ -29,7 +29,10 @@ func (p *processor) runDo(ctx context.Context, piece parse.Piece, out result.Sin
 		err = problem.New(problem.SyntaxError, "conflicting or redundant options")
 	case language != "plpgsql":
 		err = problem.New(problem.Unsupported, "DO does not support the language %q", language).WithHint("use plpgsql")
-	case !p.Describe:
+	default:
+		err = p.require(write.Needs{Transaction: true})
+	}
+	if err == nil && !p.Describe {
 		err = p.driver.Do(ctx, p.Call, options["as"])
 	}
 	if err != nil {
@@ -55,9 +58,6 @@ func (p *processor) runProcedure(ctx context.Context, piece parse.Piece, st *tra
 
 // callProcedure returns the row of the output parameters, if there are any.
 func (p *processor) callProcedure(ctx context.Context, piece parse.Piece, st *translation) (rows [][]datum.Value, _ error) {
-	if p.terms.Interactive() == nil {
-		return nil, write.ErrNeedsTransaction
-	}
 	inputs, c, columns := *st, p.Call, st.Procedure.Columns
 	inputs.Statement = new(*st.Statement)
 	inputs.Procedure = nil

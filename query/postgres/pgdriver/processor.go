@@ -26,7 +26,7 @@ type processor struct {
 	driver *Driver
 	*call.Call
 	terms write.Terms
-	// volatile is set if the translation contains a value that context does not cover.
+	// volatile is set if the translation contains a value that its scope does not determine.
 	volatile  bool
 	inlined   []string // the parts of the session whose values it contains
 	constants []constantParam
@@ -37,34 +37,26 @@ type processor struct {
 	converted bool            // the parameters have their types
 }
 
-func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink) error {
+// run runs a statement, which is that of s unless that is nil.
+func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out result.Sink) error {
 	if err := cmp.Or(p.CatchUp.Wait(ctx), p.driver.Policies.Confirm(&p.Caller)); err != nil {
 		return err
 	}
-	if s := p.session(); s != nil {
-		s.Publish() // the sink may need the settings of an earlier statement
-		s.Record(piece, clock.Micros(p.driver.Clock))
+	if own := p.session(); own != nil {
+		own.Publish() // the sink may need the settings of an earlier statement
+		own.Record(piece, clock.Micros(p.driver.Clock))
 	}
 	if task, ok := ctx.Value(taskKey{}).(Task); ok {
 		return task.run(ctx, p, piece, out)
 	}
-	if command, err := sessionCommand(piece); err != nil {
-		return err
-	} else if command != nil {
-		return p.runCommand(ctx, command, out)
-	}
-	if done, err := p.defineObject(ctx, piece, out); done {
-		return err
-	}
-	if piece.FirstWord() == "do" {
-		return p.runDo(ctx, piece, out)
-	}
-	if !p.FiltersRows() {
-		if err := checkExport(piece.Text(), p.view(p.visibleCatalog())); err != nil {
+	var err error
+	st := p.recall(s)
+	if st == nil {
+		if done, err := p.runUtility(ctx, piece, out); done {
 			return err
 		}
+		st, err = p.prepare(piece, s)
 	}
-	st, err := p.translate(piece)
 	if err == nil {
 		st, err = p.fitArrays(piece, st)
 	}
@@ -77,7 +69,41 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, out result.Sink)
 	return p.execute(ctx, piece, st, out)
 }
 
+// runUtility runs a statement if it is one of those that have no translation.
+func (p *processor) runUtility(ctx context.Context, piece parse.Piece, out result.Sink) (done bool, _ error) {
+	command, err := sessionCommand(piece)
+	switch {
+	case err != nil:
+		return true, err
+	case command != nil:
+		return true, p.runCommand(ctx, command, out)
+	case piece.FirstWord() == "do":
+		return true, p.runDo(ctx, piece, out)
+	}
+	return p.defineObject(ctx, piece, out)
+}
+
+func (p *processor) prepare(piece parse.Piece, s *Prepared) (*translation, error) {
+	if !p.FiltersRows() {
+		if err := checkExport(piece.Text(), p.view(p.visibleCatalog())); err != nil {
+			return nil, err
+		}
+	}
+	return p.translate(piece, s)
+}
+
+// require returns an error if the statement is to run, and needs a transaction that it lacks.
+func (p *processor) require(needs write.Needs) error {
+	if p.Describe {
+		return nil
+	}
+	return p.terms.Check(needs)
+}
+
 func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translation, out result.Sink) (err error) {
+	if err := p.require(st.needs); err != nil {
+		return err
+	}
 	if st.HasLike && !p.Describe {
 		return p.createLike(ctx, piece, out)
 	}
@@ -126,17 +152,17 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 }
 
 func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {
-	if err := session.CheckWritable(c, st.piece); err != nil {
+	if err := session.CheckWritable(c, st.native.Piece); err != nil {
 		return err
 	}
-	err := st.ExplainRefusal(st.ExplainCounts(p.disclose(p.driver.Execute(ctx, c, st.piece, p.terms, out)), c.Params))
+	err := st.ExplainRefusal(st.ExplainCounts(p.disclose(p.driver.Engine.Execute(ctx, c, st.native, p.terms, out)), c.Params))
 	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem.Text) {
 		return problem.New(problem.Unsupported, "this subquery or operation on the elements of an array is supported only in a query").Because(err)
 	}
 	if q := problem.As(err); q != nil && q.Position > 0 && st.Analyzed {
 		return q.At(0).Because(err)
 	}
-	return st.piece.WithOriginalPosition(err)
+	return st.native.Piece.WithOriginalPosition(err)
 }
 
 // disclose releases the values of a row that was refused before it reached the log.

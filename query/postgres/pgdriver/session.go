@@ -64,11 +64,6 @@ func (p *processor) view(c *catalog.Catalog) *pgcatalog.View {
 	}
 }
 
-// context identifies the settings on which translations depend.
-func (p *processor) context() string {
-	return p.zone().String() + "\x00" + p.Local.Settings.PathText(p.Namespace) + p.Local.Settings.Search().Key()
-}
-
 func (p *processor) style() pgvalue.Style { return p.Local.Settings.Style() }
 
 func (p *processor) zone() *time.Location { return p.Local.Settings.Zone() }

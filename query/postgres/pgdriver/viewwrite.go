@@ -1,17 +1,12 @@
 package pgdriver
 
 import (
-	"cmp"
 	"context"
-	"slices"
-
-	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/write"
 	"kalamlog.dev/kalam/query/write/trigger/instead"
 )
@@ -39,29 +34,16 @@ func (p *processor) writeView(ctx context.Context, c *call.Call, st *translation
 // the trigger, it is then in PostgreSQL's dialect.
 func (d *Driver) WritesView(c *call.Call, piece parse.Piece) bool {
 	cat := c.Catalog(d.Materializer)
-	if c.Local == nil || !cat.Objects().Any() || !slices.Contains([]string{"insert", "update", "delete", "with"}, piece.FirstWord()) {
+	if c.Local == nil || !cat.Objects().Any() {
 		return false
 	}
-	tree, _ := pgsql.Parse(piece.Text()) // the caller has another error to report
-	op, name := targetOf(tree)
-	if name == nil {
-		return false
-	}
-	v := cat.StoredView(cmp.Or(name.Schemaname, c.Namespace), name.Relname)
+	verb, name := piece.WriteTarget()
+	v := cat.StoredView(c.NamespaceOf(name), name.Name)
 	if v == nil {
 		return false
 	}
 	triggers, _ := triggerdef.OnView(cat, v)
-	return triggerdef.Replaced(triggers)&op != 0
+	return triggerdef.Replaced(triggers)&writeEvents[verb] != 0
 }
 
-// targetOf returns a nil name unless n is an INSERT, UPDATE or DELETE.
-func targetOf(n *pg.Node) (triggerdef.Events, *pg.RangeVar) {
-	switch {
-	case n.GetInsertStmt() != nil:
-		return triggerdef.Insert, n.GetInsertStmt().Relation
-	case n.GetUpdateStmt() != nil:
-		return triggerdef.Update, n.GetUpdateStmt().Relation
-	}
-	return triggerdef.Delete, n.GetDeleteStmt().GetRelation()
-}
+var writeEvents = map[string]triggerdef.Events{"insert": triggerdef.Insert, "update": triggerdef.Update, "delete": triggerdef.Delete}

@@ -44,15 +44,24 @@ func usesCalledDefaults(c *call.Call, cat *catalog.Catalog, st parse.Statement) 
 	return t != nil && slices.ContainsFunc(t.Schema().Columns, func(c row.Column) bool { return drafting.CallsFunction(&c) })
 }
 
+// DefaultsNeedTransaction reports whether st is an INSERT that may run a function for a default. It must
+// begin in a transaction, because starting again later would waste sequence values.
+func DefaultsNeedTransaction(c *call.Call, cat *catalog.Catalog, st parse.Statement) bool {
+	in, ok := st.(parse.Insert)
+	if !ok || c.Routines == nil {
+		return false
+	}
+	t := cat.TableNamed(c.NamespaceOf(in.Table), in.Table.Name)
+	return t != nil && mayCall(&in, t)
+}
+
 // WithDefaults returns a call in which the defaults of columns can call users' functions. cat is its catalog.
 func WithDefaults(ctx context.Context, c *call.Call, cat *catalog.Catalog, st parse.Statement) (*call.Call, error) {
 	if c.Routines == nil || !cat.Objects().Any() && !usesCalledDefaults(c, cat, st) {
 		return c, nil
 	}
-	if in, ok := st.(parse.Insert); ok && write.TransactionOf(c) == nil { // starting again later would waste sequence values
-		if t, err := cat.Table(c.NamespaceOf(in.Table), in.Table.Name); err == nil && mayCall(&in, t) {
-			return nil, write.ErrNeedsTransaction
-		}
+	if write.TransactionOf(c) == nil && DefaultsNeedTransaction(c, cat, st) {
+		return nil, write.ErrNeedsTransaction
 	}
 	own := *c
 	own.Defaults = func(column *row.Column) func() (datum.Value, error) {

@@ -55,8 +55,7 @@ func (p Preparer) describe(ctx context.Context, piece parse.Piece, declared []st
 		return nil, err
 	}
 	if x, ok := parsed.Statement.(parse.Execute); ok {
-		d, _, err = p.find(ctx, x.Name)
-		return d, err
+		return p.find(ctx, x.Name)
 	}
 	if d.Params, err = p.paramTypes(ctx, piece, parsed.Statement, declared); err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ func (p Preparer) Prepare(ctx context.Context, x parse.Prepare) ([]string, error
 	if p.Local.Prepared[x.Name] != nil {
 		return nil, problem.New(problem.DuplicateStatement, "prepared statement %q already exists", x.Name)
 	}
-	pieces, err := parse.Split(x.Statement)
+	pieces, err := parse.Split(strings.Clone(x.Statement))
 	if err != nil {
 		return nil, session.Unnumbered(err)
 	}
@@ -46,7 +46,7 @@ func (p Preparer) Prepare(ctx context.Context, x parse.Prepare) ([]string, error
 	if err != nil {
 		return nil, pieces[0].WithOriginalPosition(err)
 	}
-	st.SQL = strings.Clone(x.Statement)
+	st.Piece = pieces[0].WithNormalForm()
 	return st.Params, p.keep(strings.Clone(x.Name), st)
 }
 
@@ -57,7 +57,7 @@ func (p Preparer) keep(name string, st *call.Prepared) error {
 	p.Local.Prepared[name] = st
 	bytes := 0
 	for name, st := range p.Local.Prepared {
-		bytes += len(name) + len(st.SQL) + len(st.Params) + len(st.Columns)
+		bytes += len(name) + len(st.Piece.Original()) + len(st.Params) + len(st.Columns)
 	}
 	if len(p.Local.Prepared) > maxPrepared || bytes > maxPreparedBytes {
 		delete(p.Local.Prepared, name)
@@ -83,25 +83,22 @@ func (p Preparer) Deallocate(name string) error {
 }
 
 // find returns a prepared statement whose description still holds.
-func (p Preparer) find(ctx context.Context, name string) (st *call.Prepared, piece parse.Piece, err error) {
-	if st = p.Local.Prepared[name]; st == nil {
-		return nil, piece, errUnprepared(name)
-	}
-	pieces, err := parse.Split(st.SQL)
-	if err != nil {
-		return nil, piece, err
+func (p Preparer) find(ctx context.Context, name string) (*call.Prepared, error) {
+	st := p.Local.Prepared[name]
+	if st == nil {
+		return nil, errUnprepared(name)
 	}
 	if st.Catalog != weak.Make(p.Catalog(p.engine.Materializer)) || st.Namespace != p.Namespace {
-		now, err := p.describe(ctx, pieces[0], st.Params)
+		now, err := p.describe(ctx, st.Piece, st.Params)
 		if err != nil {
-			return nil, piece, session.Unnumbered(err)
+			return nil, session.Unnumbered(err)
 		}
 		if !slices.Equal(now.Columns, st.Columns) {
-			return nil, piece, errResultChanged
+			return nil, errResultChanged
 		}
 		st.Catalog, st.Namespace = now.Catalog, now.Namespace
 	}
-	return st, pieces[0], nil
+	return st, nil
 }
 
 var errResultChanged = problem.New(problem.Unsupported, "the result columns of the prepared statement have changed").WithHint("prepare it again")
@@ -115,7 +112,7 @@ type Bound struct {
 
 // Bind finds the statement of EXECUTE and evaluates its arguments.
 func (p Preparer) Bind(ctx context.Context, x parse.Execute, out result.Sink) (Bound, error) {
-	st, piece, err := p.find(ctx, x.Name)
+	st, err := p.find(ctx, x.Name)
 	if err != nil {
 		return Bound{}, err
 	}
@@ -133,7 +130,7 @@ func (p Preparer) Bind(ctx context.Context, x parse.Execute, out result.Sink) (B
 			return Bound{}, err
 		}
 	}
-	return Bound{&c, piece, &describedSink{Sink: out, columns: st.Columns}}, nil
+	return Bound{&c, st.Piece, &describedSink{Sink: out, columns: st.Columns}}, nil
 }
 
 // describedSink gives a result the columns that were described, whichever path has produced it. The

@@ -2,7 +2,6 @@ package setting
 
 import (
 	"cmp"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/textsearch"
 )
@@ -48,12 +47,4 @@ func (v *Values) Search() (s Search) {
 		s[i] = v.texts.get(name, "")
 	}
 	return s
-}
-
-// Key identifies s. It is empty for the zero Search.
-func (s Search) Key() string {
-	if s == (Search{}) {
-		return ""
-	}
-	return "\x00" + strings.Join(s[:], " ")
 }

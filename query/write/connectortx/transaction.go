@@ -24,6 +24,7 @@ import (
 type Transaction struct {
 	*write.Interactive
 	block   *session.Block
+	runner  session.Runner
 	call    *call.Call
 	retyper Retyper
 }
@@ -41,7 +42,7 @@ func Begin(ctx context.Context, sessions *session.Manager, retyper Retyper, c *c
 	if err := b.Begin(ctx, c, setting.Modes{}); err != nil {
 		return nil, err
 	}
-	return &Transaction{write.TransactionOf(b.Within(c)), b, c, retyper}, nil
+	return &Transaction{write.TransactionOf(b.Within(c)), b, sessions.Run, c, retyper}, nil
 }
 
 // Exec runs one statement in PostgreSQL's dialect.
@@ -86,7 +87,7 @@ func (x *Transaction) run(ctx context.Context, c *call.Call, sql string, out res
 	if len(pieces) != 1 { // parts of the text may come from another system
 		return problem.New(problem.SyntaxError, "expected one statement, but found %d", len(pieces))
 	}
-	return x.block.Run(identity.NewContext(ctx, c.Caller), c, pieces[0], write.Once{}, out)
+	return x.block.Run(identity.NewContext(ctx, c.Caller), c, pieces[0], x.runner, write.Once{}, out)
 }
 
 // Edit changes the catalog with the mutations that f collects. It may call f several times.
