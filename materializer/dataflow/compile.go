@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -38,7 +39,7 @@ type Program struct {
 
 	Version       int  // of the plan
 	UsesRichTypes bool // see expr.Program.UsesRichTypes
-	CallsRecent   bool // see expr.CallsRecent
+	CallsRecent   bool // see feature.Routines
 }
 
 // operator is a compiled Node. It has either push or drain, unless it is a source.
@@ -203,7 +204,7 @@ func (c *compiler) expression(raw []byte, fields []datum.Field) (p *expr.Program
 		p, err = expr.CompileStored(n, fields)
 	}
 	c.UsesRichTypes = c.UsesRichTypes || err == nil && p.UsesRichTypes()
-	c.CallsRecent = c.CallsRecent || err == nil && p.UsesRecentFunctions()
+	c.CallsRecent = c.CallsRecent || err == nil && p.Since() >= feature.Routines
 	c.err = cmp.Or(c.err, err)
 	return p
 }

@@ -106,13 +106,13 @@ func (g *generator) generation(schema *row.Schema, def parse.ColumnDef) (*row.Ge
 	if t := cmp.Or(def.Type.Elem, &def.Type); t.Kind != datum.Decimal || t.Width == 0 { // a plain NUMERIC must not round
 		n = expr.Cast{X: n, Type: def.Type.Plain()}
 	}
-	p, err := expr.Compile(n, schema.Fields())
+	p, err := expr.Compile(expr.Extend(n), schema.Fields())
 	if err == nil {
 		err = p.Misread()
 	}
 	if problem.Is(err, problem.Unsupported) || problem.Is(err, problem.UnknownFunction) {
 		if l, ok := errors.AsType[*funckind.SelectOnly](err); ok && strings.HasPrefix(l.Name, "pg_") { // the user has not written this name
-			err = problem.New(problem.Unsupported, "the expression has a function or time zone that a generated column does not support")
+			err = problem.New(problem.Unsupported, "the expression has a function that a generated column does not support")
 		}
 		err = problem.As(err).WithHint("a generated column can use the same functions as CHECK, and depends only on its row")
 	}

@@ -198,7 +198,7 @@ func brokenBy(t *catalog.Table, c catalog.Constraint) error {
 // PostgreSQL would give it.
 func (s *statement) constraint(t *catalog.Table, schema *row.Schema, c parse.Check) (catalog.Constraint, error) {
 	k := catalog.Constraint{Name: c.Name, Source: s.source(c.Source)}
-	program, err := expr.Compile(c.Expr, schema.Fields())
+	program, err := expr.Compile(expr.Extend(c.Expr), schema.Fields())
 	if err == nil {
 		err = program.Misread()
 	}

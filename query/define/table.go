@@ -203,6 +203,7 @@ func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
 	if c.Source.HasFunctions() && c.Source.Called && s.Writer.Has(feature.Routines) {
 		return &row.Default{Func: row.Expression, Expr: expr.Encode(expr.Call{Name: pgeval.CalledDefault})}
 	}
+	c.Default = expr.Extend(c.Default)
 	if expr.CallsNamed(c.Default, builtin.SettingFunction, builtin.SessionUserFunction) {
 		return s.sessionDefault(c)
 	}
@@ -250,7 +251,7 @@ func (s *statement) ownDefault(c parse.ColumnDef) (*row.Default, error) {
 	}
 	v, err := expr.Input(meter.DefaultBudget(), expr.ForColumn(expr.Rewrite(c.Default, s.ResolveCast), c.Type))
 	if err != nil && s.Translated {
-		if p, failed := expr.CompileLocal(c.Default, nil); failed == nil { // it may need the session's time zone
+		if p, failed := expr.CompileLocal(expr.Extend(c.Default), nil); failed == nil { // it may need the session's time zone
 			v, err = p.Eval(datum.Values(nil))
 		}
 	}

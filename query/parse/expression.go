@@ -312,8 +312,11 @@ func (t *translator) call(f *pg.FuncCall) (expr.Node, error) {
 	if lower := strings.ToLower(name); inQuery && (f.Over != nil || f.AggWithinGroup || builtin.FunctionKindOf(lower) == funckind.Aggregate) {
 		return t.callTerm(f, lower)
 	}
-	if name == RecordFunction && inQuery && !t.single {
-		return t.recordCall(f)
+	if name == RecordFunction {
+		return t.recordCall(f, inQuery && !t.single)
+	}
+	if lambda := t.lambdaOf(name, f); lambda != nil {
+		return t.each(f.Args[0], lambda)
 	}
 	if f.AggStar || f.AggDistinct || f.AggFilter != nil || f.AggOrder != nil || f.Over != nil || f.AggWithinGroup || f.FuncVariadic {
 		return nil, t.unsupported(f.Location, "aggregate and window functions are not supported here")

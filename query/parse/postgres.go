@@ -32,6 +32,8 @@ func postgresChanges(statement tokens) []change {
 			changes = append(changes, change{t.Start, t.Start, "ARRAY", hiddenNothing})
 		case t.Is("interval"):
 			changes = append(changes, interval(t, statement[i+1:])...)
+		case t.Is("lambda") && last.IsSymbol(",") && statement[i+1:].beginWithVariable():
+			changes = append(changes, change{t.Start, statement[i+2].End, statement[i+1].Text + " =>", hiddenNothing})
 		case t.Is("try_cast") && statement[i+1:].peek().IsSymbol("("):
 			changes = append(changes, change{t.Start, t.End, "CAST", hiddenNothing})
 		case t.isOperator() && (!last.isOperator() || last.End < t.Start):

@@ -128,18 +128,6 @@ func (t *translator) subqueryTerm(s *pg.SubLink) (_ expr.Node, err error) {
 	return t.relational.AddTerm(term), err
 }
 
-// RecordFunction builds the records of PostgreSQL's dialect. In a Relational, its arguments have no names.
-const RecordFunction = "struct_pack"
-
-func (t *translator) recordCall(f *pg.FuncCall) (expr.Node, error) {
-	values := make([]*pg.Node, len(f.Args))
-	for i, arg := range f.Args {
-		values[i] = arg.GetNamedArgExpr().GetArg()
-	}
-	args, err := t.nodes(values)
-	return expr.Call{Name: RecordFunction, Args: args}, err
-}
-
 // Window is an OVER clause.
 type Window struct {
 	Partition []expr.Node

@@ -19,6 +19,8 @@ type translator struct {
 	subquery bool     // a subquery was found, which cannot be translated
 	others   bool     // columns may belong to other tables too: Column{"table.column"}
 
+	variables []string // of the enclosing lambda functions
+
 	policy *PolicyQuery // nil outside of ParsePolicy
 
 	relational *Relational  // collects terms; nil unless a Relational is parsed
@@ -129,6 +131,9 @@ func (t *translator) optional(n *pg.Node) (expr.Node, error) {
 
 // columnRef translates a possibly qualified column name.
 func (t *translator) columnRef(c *pg.ColumnRef) (expr.Node, error) {
+	if v := t.variable(c); v != nil {
+		return v, nil
+	}
 	if t.policy != nil {
 		return t.policyColumn(c)
 	}

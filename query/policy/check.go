@@ -3,6 +3,7 @@ package policy
 import (
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -14,19 +15,32 @@ import (
 
 // Check returns an error if a condition over the rows of t cannot be that of a policy, or if caller,
 // who makes the policy, may not read the tables in its subqueries as a whole. Tables without a
-// schema are in the one called namespace. recent reports that the condition requires feature.Routines.
-func Check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, namespace, sql string) (recent bool, _ error) {
+// schema are in the one called namespace. since is the feature version that it requires.
+func Check(c *catalog.Catalog, caller identity.Caller, t *catalog.Table, namespace, sql string) (since feature.Version, _ error) {
 	read, err := planOf(c, t, namespace, sql, false)
 	if err != nil {
-		return false, err
+		return feature.None, err
 	}
-	return read.query.Recent, (&checker{catalog: c, caller: caller, namespace: namespace}).condition(t, read.condition)
+	k := &checker{catalog: c, caller: caller, namespace: namespace}
+	if read.query.Recent {
+		k.since = feature.Routines
+	}
+	err = k.condition(t, read.condition)
+	return k.since, err
 }
 
 type checker struct {
 	catalog   *catalog.Catalog
 	caller    identity.Caller
 	namespace string
+	since     feature.Version
+}
+
+// note records the feature version that some expressions require.
+func (k *checker) note(all ...expr.Node) {
+	if expr.Since(expr.Array{Elems: all}) >= feature.Conversions {
+		k.since = feature.Conversions
+	}
 }
 
 // condition compiles a condition over the rows of t in which everything that is bound later is a
@@ -35,6 +49,7 @@ func (k *checker) condition(t *catalog.Table, c condition) error {
 	if c.Node == nil {
 		return nil
 	}
+	k.note(c.Node)
 	b := binding{caller: &identity.Caller{}}
 	var failed error
 	n := expr.Rewrite(c.Node, func(n expr.Node) expr.Node {
@@ -90,6 +105,7 @@ func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (da
 			return result, err
 		}
 	}
+	k.note(m.Columns...)
 	for i, column := range m.Columns {
 		a, err := expr.Compile(column, of.Fields())
 		if err != nil {

@@ -54,7 +54,7 @@ func ColumnPart(c row.Column) catalog.KeyPart {
 
 func storedForm(s *row.Schema, n expr.Node) (*expr.Program, []byte, error) {
 	n = s.Respell(n)
-	program, err := expr.Compile(n, s.Fields())
+	program, err := expr.Compile(expr.Extend(n), s.Fields())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -97,7 +97,7 @@ func (p *patcher) evaluate(n expr.Node, old *row.Row, excluded []datum.Value) (v
 		if n, err = p.Fix(p.replaceExcluded(n, excluded)); err != nil {
 			return v, err
 		}
-		program, err := expr.Compile(n, p.table.Fields())
+		program, err := expr.CompileLocal(expr.Extend(n), p.table.Fields())
 		if err != nil {
 			return v, err
 		}

@@ -38,12 +38,15 @@ type patcher struct {
 	source   drafting.Numbers
 
 	calls *conflictCalls // may be nil
+
+	mayExtend bool // it is DO UPDATE in PostgreSQL's dialect, which cannot become a search
+	extends   bool // a value needs extended
 }
 
 // newPatcher checks a SET clause and a condition for a table. With excluded, expressions may use
 // excluded.column.
 func newPatcher(s *statement, t *catalog.Table, sets []parse.Set, where expr.Node, excluded bool) (*patcher, error) {
-	p := &patcher{statement: s, table: t}
+	p := &patcher{statement: s, table: t, mayExtend: excluded && s.Translated}
 	for _, set := range sets {
 		p.keys = excluded && mayMove(t, set.Column)
 		if err := p.add(set, excluded); err != nil {
@@ -137,6 +140,10 @@ func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position i
 		p.budget = meter.DefaultBudget()
 	}
 	program, err := expr.CompileWithin(p.budget, fixed, fields)
+	if p.mayExtend && needsQuery(err) {
+		p.extends = true
+		program, err = expr.CompileWithin(p.budget, extended(fixed), fields)
+	}
 	if err == nil {
 		err = cmp.Or(program.Misread(), p.checkRichTypes(program))
 	}
@@ -158,10 +165,19 @@ func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position i
 	return program, call.At(err, position)
 }
 
+// extended returns an expression of DO UPDATE, whose calls are fixed, with all immutable functions.
+func extended(n expr.Node) expr.Node { return expr.Extend(expr.WithLocalZones(n)) }
+
 // checkRichTypes refuses expressions that some nodes could not apply. UPDATE and DELETE then become searches.
 func (s *statement) checkRichTypes(programs ...*expr.Program) error {
-	if slices.ContainsFunc(programs, (*expr.Program).UsesRecentFunctions) && !s.Writer.Has(feature.Routines) {
-		return problem.New(problem.Unsupported, "this use of a function needs feature version %d on all nodes", feature.Routines)
+	for _, p := range programs {
+		since := p.Since()
+		if p.UsesViewFunctions() {
+			since = max(since, feature.Conversions)
+		}
+		if since != feature.None && !s.Writer.Has(since) {
+			return problem.New(problem.Unsupported, "this use of a function needs feature version %d on all nodes", since)
+		}
 	}
 	if !slices.ContainsFunc(programs, (*expr.Program).UsesRichTypes) || s.Writer.Has(feature.Transactions) {
 		return nil
@@ -205,6 +221,10 @@ func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) 
 		return nil, nil, err
 	}
 	filter, err := expr.CompileWhere(fixed, fields)
+	if excluded && s.Translated && needsQuery(err) {
+		fixed = extended(fixed)
+		filter, err = expr.CompileWhere(fixed, fields)
+	}
 	if err == nil {
 		err = cmp.Or(filter.Misread(), s.checkRichTypes(filter...))
 	}
@@ -227,6 +247,9 @@ func (p *patcher) patch(m mutation.Mutation, row []datum.Value) (_ mutation.Muta
 		n, err := p.FixCalls(p.replaceExcluded(p.values[i], row))
 		if err != nil {
 			return out, err
+		}
+		if p.extends {
+			n = extended(n)
 		}
 		out.Set = append(out.Set, mutation.Assignment{Column: place, Expr: p.programs[i].ToStore(n)})
 	}

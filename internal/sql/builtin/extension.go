@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/funckind"
@@ -27,24 +28,32 @@ type Extension struct {
 	Result datum.Type
 	// CalledOnNull is false if a NULL argument makes the result NULL.
 	CalledOnNull bool
-	// QueryOnly restricts the function to DuckDB and CompileLocal, because replicas could compute
-	// different results.
-	QueryOnly bool
-	// InView, if not nil, replaces the function in expr.CompileInView.
-	InView *Extension
+	Scope        Scope
+	// Pinned, if not nil, replaces a function that reads the node's time zones wherever replicas evaluate
+	// it. It uses the embedded rules.
+	Pinned *Extension
 	// Volatile makes DuckDB call the function, which has no parameters, for each row. If it is also
 	// QueryOnly, it is of kind Random: the node that proposes a write calls it.
 	Volatile bool
-	// Recent marks a function that a stored expression may call only with feature.Routines.
-	Recent bool
-	// Construct, if not empty, names a QueryOnly function in errors.
-	Construct string
+	// Since is the feature version with which a stored expression may call the function, if that is later
+	// than feature.Transactions.
+	Since feature.Version
 
 	Eval Evaluator
 	// Prepare, if not nil, may return a faster replacement for Eval. An argument that is not NULL in
 	// constants has that value in every call.
 	Prepare func(b *meter.Budget, constants []datum.Value) Evaluator
 }
+
+// Scope tells which expressions can call an Extension besides DuckDB and expr.CompileLocal.
+type Scope int
+
+// The scopes.
+const (
+	Everywhere Scope = iota
+	Extended         // views, and those of expr.Extend; a write leaves it to a query if it can
+	QueryOnly        // none, because its result is random or its cost has no bound
+)
 
 // Evaluator computes an Extension. The sizes of the arguments and the result are charged for it, and it
 // must charge b before any work that is not linear in the arguments. It is called concurrently, and
@@ -62,8 +71,8 @@ func Register(fs ...Extension) {
 		if FunctionKindOf(f.Name) != "" {
 			panic("expr: function " + f.Name + " already exists")
 		}
-		entry := &function{call: f.Name, bind: f.bind}
-		if f.Volatile && f.QueryOnly {
+		entry := &function{call: f.Name, bind: f.bind, extension: &f}
+		if f.Volatile && f.Scope == QueryOnly {
 			entry.volatile = &volatile{kind: funckind.Random, value: func(Environment) (datum.Value, error) { return f.Eval(nil, nil) }}
 		}
 		extensions.all, extensions.byName[f.Name] = append(extensions.all, &f), entry
@@ -73,16 +82,32 @@ func Register(fs ...Extension) {
 // Extensions returns the registered functions. The caller must not modify them.
 func Extensions() []*Extension { return extensions.all }
 
-// IsRecent reports whether a name is that of an Extension that is Recent.
-func IsRecent(name string) bool {
-	return slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.Recent && f.Name == name })
+// ordinary describes the functions that are not extensions.
+var ordinary Extension
+
+func extensionOf(name string) *Extension {
+	if f := extensions.byName[name]; f != nil {
+		return f.extension
+	}
+	return &ordinary
 }
 
-// NeedsQuery reports whether a name is that of an Extension or an elementary function that a write cannot
-// evaluate by itself. It omits the conversions of time zones, whose arguments are often constant.
+// Since returns Extension.Since of a function.
+func Since(name string) feature.Version { return extensionOf(name).Since }
+
+// IsZoned reports whether a function reads the rules of time zones.
+func IsZoned(name string) bool { return extensionOf(name).Pinned != nil }
+
+// IsExtended reports whether a function needs expr.Extend.
+func IsExtended(name string) bool {
+	return extensionOf(name).Scope == Extended || extendedFunction(name) != nil
+}
+
+// NeedsQuery reports whether RETURNING and ON CONFLICT should leave a function to a query: its result
+// could differ from that of a query, or its arguments must stay out of the log.
 func NeedsQuery(name string) bool {
-	return elementary(name) != nil ||
-		slices.ContainsFunc(extensions.all, func(f *Extension) bool { return f.QueryOnly && !f.Volatile && f.Construct == "" && f.Name == name })
+	f := extensionOf(name)
+	return elementary(name) != nil || f.Scope != Everywhere && !f.Volatile && f.Pinned == nil
 }
 
 func (f *Extension) accepts(arguments int) bool {
@@ -90,11 +115,12 @@ func (f *Extension) accepts(arguments int) bool {
 }
 
 func (f *Extension) bind(c *operand.Builder, name string, xs []operand.Operand) (operand.Operand, error) {
-	if c.View && f.InView != nil {
-		f, c.Marks.View = f.InView, c.Marks.View || f.QueryOnly
-	}
-	if f.QueryOnly && (!c.Local || f.Volatile) {
-		what := cmp.Or(f.Construct, "function "+name)
+	switch {
+	case f.Scope == Everywhere, c.Local && !f.Volatile:
+	case f.Scope == Extended && c.View:
+		f, c.Marks.View = cmp.Or(f.Pinned, f), true
+	default:
+		what := "function " + name
 		return operand.Operand{}, problem.New(problem.UnknownFunction, "%s is not supported here", what).WithState("0A000").
 			Because(&funckind.SelectOnly{What: what, Name: name, Kind: FunctionKindOf(name)})
 	}
@@ -102,7 +128,7 @@ func (f *Extension) bind(c *operand.Builder, name string, xs []operand.Operand) 
 		return operand.Operand{}, wrongArguments(name, xs)
 	}
 	c.Marks.Rich++
-	c.Marks.Recent = c.Marks.Recent || f.Recent
+	c.Marks.Since = max(c.Marks.Since, f.Since)
 	constants, evals, constant := make([]datum.Value, len(xs)), make([]operand.Func, len(xs)), true
 	for i, x := range xs {
 		x, err := c.ColumnKind(x)

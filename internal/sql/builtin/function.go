@@ -30,6 +30,8 @@ type function struct {
 
 	bind     binder    // nil for a volatile function
 	volatile *volatile // nil if the result depends on the arguments alone
+
+	extension *Extension // nil for a function of this package
 }
 
 // binder binds a call of a function. name is the name that was called, which may be an alias.

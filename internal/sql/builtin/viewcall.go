@@ -20,6 +20,14 @@ func viewFunction(name string, xs []operand.Operand) binder {
 			return datum.IntOf(datum.BigInt, part(v[0].IntervalParts())), nil
 		}, datum.Interval)
 	}
+	if name == "timezone" && len(xs) == 2 && xs[0].Constant && !strings.EqualFold(xs[0].Value.RawString(), "utc") {
+		return atNamedZone
+	}
+	return extendedFunction(name)
+}
+
+// extendedFunction is viewFunction for the functions that no other expression has for any arguments.
+func extendedFunction(name string) binder {
 	switch name {
 	case "to_months":
 		return intervalOf(datum.IntervalOf(1, 0, 0))
@@ -35,10 +43,6 @@ func viewFunction(name string, xs []operand.Operand) binder {
 		return jsonbMerge().Bind
 	case "flatten":
 		return exactly(1, flatten)
-	case "timezone":
-		if len(xs) == 2 && xs[0].Constant && !strings.EqualFold(xs[0].Value.RawString(), "utc") {
-			return atNamedZone
-		}
 	}
 	return elementary(name)
 }

@@ -21,10 +21,6 @@ func (c *compiler) bindAttempt(xs []operand.Operand) (operand.Operand, error) {
 	return builtin.OrNull(x), nil
 }
 
-// lambda is the name of a call that SQL prints as a lambda function of DuckDB. Its arguments are the
-// parameter and the body.
-const lambda = "\x00lambda"
-
 // withoutJoin rewrites x = ANY (list) and its relatives for DuckDB, which would run them as a
 // subquery and allows none within TRY. The comparison with each element gives 2 for true, 1 for NULL
 // and 0 for false. ANY is the greatest of these, and ALL the least.
@@ -36,9 +32,9 @@ func withoutJoin(n Node) Node {
 	}
 	number := func(i int64) Node { return Literal{Value: datum.IntOf(datum.Integer, i)} }
 	yes, no := Literal{Value: datum.BoolOf(true)}, Literal{Value: datum.BoolOf(false)}
-	element := Column{Name: "list element"}
-	rank := Case{Operand: Binary{Op: op, L: b.L, R: element}, Whens: []When{{yes, number(2)}, {no, number(0)}}, Else: number(1)}
-	ranks := Call{Name: "list_transform", Args: []Node{b.R, Call{Name: lambda, Args: []Node{element, rank}}}}
+	const element = "pg_element"
+	rank := Case{Operand: Binary{Op: op, L: b.L, R: Variable(element)}, Whens: []When{{yes, number(2)}, {no, number(0)}}, Else: number(1)}
+	ranks := Each(b.R, element, rank)
 	pick, empty := "list_max", number(0)
 	if all {
 		pick, empty = "list_min", number(2)

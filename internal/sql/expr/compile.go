@@ -87,7 +87,12 @@ func CompileStoredWithin(b *meter.Budget, n Node, fields []datum.Field) (*Progra
 
 // CompileLocal is Compile for an expression that only this node evaluates.
 func CompileLocal(n Node, fields []datum.Field) (*Program, error) {
-	return (&compiler{Builder: operand.Builder{Fields: fields, Local: true, Budget: meter.DefaultBudget()}}).compile(n, false)
+	return CompileLocalWithin(meter.DefaultBudget(), n, fields)
+}
+
+// CompileLocalWithin is CompileLocal, but charges b.
+func CompileLocalWithin(b *meter.Budget, n Node, fields []datum.Field) (*Program, error) {
+	return (&compiler{Builder: operand.Builder{Fields: fields, Local: true, Budget: b}}).compile(n, false)
 }
 
 // CompileStoredLocal is CompileStored for an expression that was first compiled with CompileLocal.

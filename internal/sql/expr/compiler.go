@@ -48,6 +48,9 @@ type compiler struct {
 	depth   int
 	inInput bool // within a call of postgresInput
 	again   bool // the nodes may have been bound before, so their literals are no new input
+
+	scope *variable // the visible variables
+	bound int       // the variables that have values while the current node is evaluated
 }
 
 // bindNode is bind without the limits on depth and cost.

@@ -63,8 +63,8 @@ func appendSQL(dst []byte, n Node) []byte {
 		if n.Name == attempt {
 			return append(appendSQL(append(dst, "TRY("...), Rewrite(n.Args[0], withoutJoin)), ')')
 		}
-		if n.Name == lambda {
-			return appendSQL(append(appendSQL(append(dst, "lambda "...), n.Args[0]), ": "...), n.Args[1])
+		if printed, ok := appendSpecialSQL(dst, n); ok {
+			return printed
 		}
 		dst = append(append(dst, builtin.CallName(n.Name)...), '(')
 		return append(appendSQLs(dst, n.Args), ')')

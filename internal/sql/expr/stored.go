@@ -1,7 +1,7 @@
 package expr
 
 import (
-	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/operand"
@@ -17,7 +17,7 @@ const (
 	asCompiled     = "\x00compiled" // refuses such dates
 	withOwnCasts   = "\x00casts"    // refuses them and sqrt(-1), and uses the casts of datum/owncast.go
 	withExactCasts = "\x00exact"    // uses the rules of datum/exactcast.go; it may enclose one of the others
-	inView         = "\x00view"     // has the functions of CompileInView; it encloses the others
+	inView         = "\x00view"     // has the functions of CompileInView; it encloses the others, or a call
 )
 
 // ToStore returns n, of which p was compiled, as it is to be stored: CompileStored makes a program
@@ -29,7 +29,7 @@ func (f Filter) ToStore(n Node) Node {
 	var all operand.Marks
 	for _, p := range f {
 		all.Dates, all.Casts = all.Dates || p.marks.Dates, all.Casts || p.marks.Casts
-		all.Exact = all.Exact || p.marks.Exact
+		all.Exact, all.View = all.Exact || p.marks.Exact, all.View || p.marks.View
 		all.Documents = append(all.Documents, p.marks.Documents...)
 	}
 	if len(f) == 1 && f[0].marks.Truth { // CompileStored casts only the operands of AND and OR
@@ -60,7 +60,8 @@ func CompileInView(n Node, fields []datum.Field, filter bool) (*Program, error) 
 	return (&compiler{Builder: operand.Builder{Fields: fields, View: true, Budget: meter.DefaultBudget()}}).compile(n, filter)
 }
 
-// UsesViewFunctions reports whether only CompileInView accepts p. Storing it needs feature.Pipelines.
+// UsesViewFunctions reports whether only CompileInView and Extend accept p. A view then needs
+// feature.Pipelines, and any other stored expression feature.Conversions.
 func (p *Program) UsesViewFunctions() bool { return p.marks.View }
 
 // CompileStored is Compile for stored expressions.
@@ -127,15 +128,5 @@ func EncodedWithoutExactCasts(encoded []byte) []byte {
 	return encoded
 }
 
-// CallsRecent reports whether storing n, which may be nil, needs feature.Routines.
-func CallsRecent(n Node) (found bool) {
-	Rewrite(n, func(n Node) Node {
-		call, ok := n.(Call)
-		found = found || ok && builtin.IsRecent(call.Name)
-		return n
-	})
-	return found
-}
-
-// UsesRecentFunctions is CallsRecent for the expression of p.
-func (p *Program) UsesRecentFunctions() bool { return p.marks.Recent }
+// Since returns the feature version that the newest function of p needs in a view.
+func (p *Program) Since() feature.Version { return p.marks.Since }

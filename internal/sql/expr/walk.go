@@ -80,7 +80,10 @@ func (c *compiler) bindCall(n Call) (operand.Operand, error) {
 		c.inInput = true
 		defer func() { c.inInput = false }()
 	}
-	xs, err := c.bindAll(n.Args)
+	if x, ok, err := c.bindSpecial(n); ok {
+		return x, err
+	}
+	xs, err := c.bindArguments(n)
 	if err != nil {
 		return operand.Operand{}, err
 	}
@@ -115,6 +118,9 @@ func (c *compiler) bindArray(n Array) (operand.Operand, error) {
 }
 
 func (c *compiler) bindUnary(n Unary) (operand.Operand, error) {
+	if (n.Op == "IS NULL" || n.Op == "IS NOT NULL") && c.recordOf(n.X) != nil {
+		return operand.ConstantOf(datum.BoolOf(n.Op == "IS NOT NULL"), datum.TypeOfKind(datum.Bool)), nil
+	}
 	x, err := c.bind(n.X)
 	if err != nil {
 		return operand.Operand{}, err

@@ -45,6 +45,9 @@ type Budget struct {
 
 	row  datum.Row
 	read uint64 // bit i%64: column i of row has added to the allowance
+
+	// Variables is the stack of the values that the running expressions have bound.
+	Variables []datum.Value
 }
 
 // NewBudget returns a Budget of which nothing is spent.
@@ -58,7 +61,9 @@ func NewBudget(a Allowance) *Budget {
 func DefaultBudget() *Budget { return NewBudget(AllowanceOf(DefaultSteps)) }
 
 // Reset makes b a Budget of which nothing is spent.
-func (b *Budget) Reset(a Allowance) { *b = Budget{limit: a, shared: a.Steps, room: a.Bytes} }
+func (b *Budget) Reset(a Allowance) {
+	*b = Budget{limit: a, shared: a.Steps, room: a.Bytes, Variables: b.Variables}
+}
 
 // Over begins the next row, and returns it in a form that makes programs charge b. What the
 // previous row has left of its own allowance expires, so the size of one row does not influence

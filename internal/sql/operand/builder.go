@@ -3,6 +3,7 @@ package operand
 import (
 	"cmp"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/calendar"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -20,7 +21,7 @@ type Builder struct {
 	Columns    []int // indexes of the fields that were used so far
 	Stored     bool  // see CompileStored
 	Local      bool  // see CompileLocal
-	View       bool  // see CompileInView
+	View       bool  // see CompileInView and Extend
 	PlainCasts bool  // DuckDB's casts, not those of datum/owncast.go
 	Inexact    bool  // without the rules of datum/exactcast.go
 
@@ -252,7 +253,7 @@ type Marks struct {
 	View  bool // see UsesViewFunctions
 	Rich  int  // see UsesRichTypes
 
-	Recent bool // see UsesRecentFunctions
+	Since feature.Version // see Program.Since
 
 	Documents []*[]datum.Value // see withDocuments
 }

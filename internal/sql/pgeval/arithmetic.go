@@ -19,8 +19,8 @@ func arithmeticFunctions() []builtin.Extension {
 		define("pg_float_domain(DOUBLE, TEXT) DOUBLE", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return v[0], checkDomain(v[1].Str(), v[0].Float())
 		}),
-		forQueriesAndViews(define("pg_positive(BIGINT, TEXT) BIGINT", windowArgument)),
-		shownAs("a floating-point power", forQueriesAndViews(define("pg_float_base(DOUBLE, DOUBLE) DOUBLE", checkedBase))),
+		extended(define("pg_positive(BIGINT, TEXT) BIGINT", windowArgument)),
+		extended(define("pg_float_base(DOUBLE, DOUBLE) DOUBLE", checkedBase)),
 		define("pg_float_round(DOUBLE) DOUBLE", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return datum.FloatOf(datum.Double, math.RoundToEven(v[0].Float())), nil
 		}),

@@ -27,8 +27,8 @@ func castFunctions() []builtin.Extension {
 		define("pg_array_input(TEXT) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return parseCharged(b, v[0].Str(), pgvalue.Builtin(pgvalue.Text).Array(), pgvalue.Style{})
 		}),
-		forQueriesAndViews(define("pg_record_output(LIST) TEXT", recordOutput)),
-		forQueriesAndViews(define("pg_join_pairs(LIST) TEXT", joinPairs)),
+		extended(define("pg_record_output(LIST) TEXT", recordOutput)),
+		extended(define("pg_join_pairs(LIST) TEXT", joinPairs)),
 		define("pg_float_digits(DOUBLE, BOOLEAN) TEXT", floatDigits),
 		define("pg_jsonb_scalar(TEXT, TEXT) TEXT", jsonbScalar),
 		define("pg_round_time(TIME, BIGINT) TIME", roundSeconds),

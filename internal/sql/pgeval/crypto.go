@@ -14,13 +14,13 @@ import (
 )
 
 // The random functions of extensions take results of RandomUUID as their last arguments, so that the
-// engine needs to know only that one as volatile. Those with passwords are only for queries, which keeps
-// their arguments out of the log.
+// engine needs to know only that one as volatile. A write leaves those with passwords to a query,
+// which keeps their arguments out of the log.
 
 func cryptoFunctions() []builtin.Extension {
 	return []builtin.Extension{
 		define("pg_digest(ANY, TEXT) BLOB", namedDigest),
-		queryOnly(define("pg_hmac(ANY, ANY, TEXT) BLOB", namedDigest)),
+		secret(define("pg_hmac(ANY, ANY, TEXT) BLOB", namedDigest)),
 		define("pg_gen_random_bytes(INTEGER, UUID, UUID) BLOB", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			if n := v[0].Int(); n < 1 || n > 1024 {
 				return datum.Value{}, invalid("39000", "Length not in range")
@@ -31,7 +31,7 @@ func cryptoFunctions() []builtin.Extension {
 			salt, err := pgcrypto.Salt(v[0].Str(), int(v[1].Int()), randomBytes(pgcrypto.SaltBytes, v[2]))
 			return datum.TextOf(salt), err
 		}),
-		queryOnly(define("pg_crypt(TEXT, TEXT) TEXT", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+		secret(define("pg_crypt(TEXT, TEXT) TEXT", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			hashed, err := pgcrypto.Crypt(b, v[0].Str(), v[1].Str())
 			return datum.TextOf(hashed), err
 		})),
@@ -41,12 +41,12 @@ func cryptoFunctions() []builtin.Extension {
 		})),
 		queryOnly(define("pg_pgp_sym_decrypt(BLOB, TEXT, TEXT?) TEXT", decrypt(datum.Text))),
 		queryOnly(define("pg_pgp_sym_decrypt_bytea(BLOB, TEXT, TEXT?) BLOB", decrypt(datum.Blob))),
-		queryOnly(define("pg_encrypt(BLOB, BLOB, TEXT, BLOB?) BLOB", withCipher((*pgcrypto.Cipher).Encrypt))),
-		queryOnly(define("pg_decrypt(BLOB, BLOB, TEXT, BLOB?) BLOB", withCipher((*pgcrypto.Cipher).Decrypt))),
+		secret(define("pg_encrypt(BLOB, BLOB, TEXT, BLOB?) BLOB", withCipher((*pgcrypto.Cipher).Encrypt))),
+		secret(define("pg_decrypt(BLOB, BLOB, TEXT, BLOB?) BLOB", withCipher((*pgcrypto.Cipher).Decrypt))),
 		define("pg_armor(BLOB) TEXT", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return datum.TextOf(pgcrypto.Armor([]byte(v[0].Str()))), nil
 		}),
-		queryOnly(define("pg_dearmor(TEXT) BLOB", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+		secret(define("pg_dearmor(TEXT) BLOB", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			data, err := pgcrypto.Dearmor(v[0].Str())
 			return datum.BlobOf(data), err
 		})),

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -57,27 +58,25 @@ func calledOnNull(f builtin.Extension) builtin.Extension {
 func recent(lists ...[]builtin.Extension) []builtin.Extension {
 	all := slices.Concat(lists...)
 	for i := range all {
-		all[i].Recent = true
+		all[i].Since = max(all[i].Since, feature.Routines)
 	}
 	return all
 }
 
 func queryOnly(f builtin.Extension) builtin.Extension {
-	f.QueryOnly = true
+	f.Scope = builtin.QueryOnly
 	return f
 }
 
-// shownAs names a function in errors by what the user has written.
-func shownAs(construct string, f builtin.Extension) builtin.Extension {
-	f.Construct = construct
+func extended(f builtin.Extension) builtin.Extension {
+	f.Scope = builtin.Extended
 	return f
 }
 
-// forQueriesAndViews marks a function that other stored expressions cannot call, because earlier
-// releases could not apply them.
-func forQueriesAndViews(f builtin.Extension) builtin.Extension {
-	f.InView = new(f)
-	return queryOnly(f)
+// secret marks a function that takes a password. Only a definition stores its calls.
+func secret(f builtin.Extension) builtin.Extension {
+	f.Since = feature.Conversions
+	return extended(f)
 }
 
 // invalid returns the error for an argument that PostgreSQL rejects with an SQLSTATE.

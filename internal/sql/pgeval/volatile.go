@@ -29,7 +29,7 @@ func calledDefault(*meter.Budget, []datum.Value) (datum.Value, error) {
 
 func volatileFunctions() []builtin.Extension {
 	return []builtin.Extension{
-		{Name: CalledDefault, Result: datum.Type{Kind: datum.Text}, Volatile: true, QueryOnly: true, Eval: calledDefault},
+		{Name: CalledDefault, Result: datum.Type{Kind: datum.Text}, Volatile: true, Scope: builtin.QueryOnly, Eval: calledDefault},
 		queryOnly(volatile(RandomUUID, datum.UUID, func() datum.Value { return datum.UUIDOf(uuid.New()) })),
 		queryOnly(volatile(Random, datum.Double, func() datum.Value { return datum.FloatOf(datum.Double, rand.Float64()) })),
 		queryOnly(volatile("pg_clock_timestamp", datum.TimestampTZ, func() datum.Value {

@@ -46,11 +46,11 @@ func inUTC(declaration string, eval zonedEvaluator) builtin.Extension {
 }
 
 // withZone defines a function whose argument at the index i names a time zone. eval gets the others.
-// The nodes' time zone databases may differ, so only queries use them. Views use fixed rules.
+// The nodes' time zone databases may differ, so only queries use them. Stored expressions use fixed rules.
 func withZone(declaration string, i int, eval zonedEvaluator) builtin.Extension {
 	f := withRules(declaration, i, eval, pgvalue.Zone)
-	f.Construct, f.InView = "a time zone other than UTC", new(withRules(declaration, i, eval, pgvalue.PinnedZone))
-	return queryOnly(f)
+	f.Pinned = new(withRules(declaration, i, eval, pgvalue.PinnedZone))
+	return extended(f)
 }
 
 func withRules(declaration string, i int, eval zonedEvaluator, find func(string) (*time.Location, error)) builtin.Extension {

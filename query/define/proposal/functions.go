@@ -17,22 +17,33 @@ import (
 
 // requireRecentFunctions refuses definitions with expressions or indexes that some nodes could not evaluate.
 func (s *Definition) requireRecentFunctions(ctx context.Context, all []mutation.Mutation) error {
-	if s.Writer.Has(feature.Routines) || !slices.ContainsFunc(catalogstore.DefinedBy(s.Materializer.Catalog(), all), callsRecent) {
+	if s.Writer.Has(feature.Conversions) {
 		return nil
 	}
-	return s.Writer.Require(ctx, feature.Routines, "a definition with this function or name")
+	var since feature.Version
+	for _, t := range catalogstore.DefinedBy(s.Materializer.Catalog(), all) {
+		if needsRoutines(t) {
+			since = max(since, feature.Routines)
+		}
+		for _, encoded := range encodedExpressions(t) {
+			if n, err := expr.Decode(encoded); err == nil {
+				since = max(since, expr.Since(n))
+			}
+		}
+	}
+	if since == feature.None {
+		return nil
+	}
+	return s.Writer.Require(ctx, since, "a definition with this function or name")
 }
 
-func callsRecent(t *catalog.Table) bool {
+func needsRoutines(t *catalog.Table) bool {
 	for _, g := range t.Derived.Generations() {
 		if p, err := dataflow.Compile(g.Plan); err == nil && p.CallsRecent {
 			return true
 		}
 	}
-	return hasDottedNames(t) || slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted) || slices.ContainsFunc(encodedExpressions(t), func(encoded []byte) bool {
-		n, err := expr.Decode(encoded)
-		return err == nil && expr.CallsRecent(n)
-	})
+	return hasDottedNames(t) || slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted)
 }
 
 func hasDottedNames(t *catalog.Table) bool {

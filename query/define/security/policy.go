@@ -217,9 +217,9 @@ func (s *Definer) putPolicy(ctx context.Context, c *catalog.Catalog, op mutation
 		if part.Empty() {
 			continue
 		}
-		recent, err := policy.Check(c, s.Caller, c.TableByID(p.Table), p.Schema, part.Of(s.Text))
-		if err == nil && recent {
-			err = s.Writer.Require(ctx, feature.Routines, "this subquery in a policy")
+		since, err := policy.Check(c, s.Caller, c.TableByID(p.Table), p.Schema, part.Of(s.Text))
+		if err == nil && since != feature.None {
+			err = s.Writer.Require(ctx, since, "this subquery or function in a policy")
 		}
 		if err != nil {
 			return nil, s.Locate(s.Inner(err, part.Of(s.Text)))

@@ -8,6 +8,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -70,7 +71,7 @@ func (s definer) setDefault(u *catalog.UserType, tree *pg.Node) error {
 	}
 	x.Expr, u.Default = expr.Encode(n), &x
 	if n, err = s.Fix(n); err == nil {
-		_, err = expr.CompileLocal(n, nil)
+		_, err = expr.CompileLocal(expr.Extend(n), nil)
 	}
 	return parse.ExplainSelectOnly(expr.InDefault, s.Text, err)
 }
@@ -80,7 +81,11 @@ func (s definer) addCheck(u *catalog.UserType, k *pg.Constraint) error {
 	if err != nil {
 		return err
 	}
-	program, err := expr.Compile(n, []datum.Field{{Name: catalog.DomainValue, Type: u.Type}})
+	extended := n
+	if s.Writer.Has(feature.Conversions) {
+		extended = expr.Extend(n)
+	}
+	program, err := expr.Compile(extended, []datum.Field{{Name: catalog.DomainValue, Type: u.Type}})
 	if err != nil {
 		return parse.ExplainSelectOnly(expr.InCheck, s.Text, err)
 	}

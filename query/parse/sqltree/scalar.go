@@ -23,6 +23,9 @@ func (c *converter) scalar(n *Node) expr.Node {
 	if n = n.ungrouped(); n == nil {
 		return nil
 	}
+	if n.IsVariable() {
+		return expr.Variable(n.Text)
+	}
 	switch n.Kind {
 	case Constant, String:
 		return c.constant(n)
@@ -46,6 +49,9 @@ func (c *converter) scalar(n *Node) expr.Node {
 	case Case:
 		return c.choice(n)
 	case Call:
+		if lambda := n.Arg(1); lambda.Is(Lambda) {
+			return expr.Each(c.scalar(n.Args[0]), lambda.Text, c.scalar(lambda.Args[0]))
+		}
 		return c.call(n.Text, n.Args)
 	case Field:
 		return c.scalar(n.Args[0])

@@ -14,7 +14,7 @@ import (
 // Write converts a write for parse.Piece.WithTree. It returns nil for other trees, and for a write that has
 // a locking clause or syntax that only DuckDB has, or that the parser would reject.
 func Write(n *Node) (st parse.Statement) {
-	if n == nil || n.Contains(func(n *Node) bool { return n.Kind == Opaque || n.Kind == Lambda || n.Kind == Locking }) {
+	if n == nil || n.Contains(func(n *Node) bool { return n.Kind == Opaque || n.Kind == Locking }) {
 		return nil
 	}
 	head := cmp.Or(n.part(Insert), n.part(Update), n.part(Delete))
@@ -41,7 +41,7 @@ func Write(n *Node) (st parse.Statement) {
 		d.Search, d.Where = c.search(head, n)
 		st = d
 	}
-	if c.err != nil || len(c.current.Terms) > 0 || n.part(OnConflict).Calls(parse.RecordFunction) || n.part(Returning).Calls(parse.RecordFunction) {
+	if c.err != nil || len(c.current.Terms) > 0 {
 		return nil
 	}
 	return st
@@ -50,7 +50,7 @@ func Write(n *Node) (st parse.Statement) {
 // evaluable converts an optional expression. ok is false if only a query can evaluate it.
 func (c *converter) evaluable(n *Node) (_ expr.Node, ok bool) {
 	if n.Contains(func(n *Node) bool {
-		return n.Kind == Query || n.IsCall(parse.RecordFunction, callback.Function, pgeval.RowVersion)
+		return n.Kind == Query || n.IsCall(callback.Function, pgeval.RowVersion)
 	}) {
 		return nil, false
 	}

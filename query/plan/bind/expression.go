@@ -25,7 +25,7 @@ func (b *block) bind(n expr.Node) expr.Node {
 		return b.unpadded(b.resolve(n))
 	}
 	if b.Policy != nil {
-		return expr.Rewrite(n, b.policyColumn)
+		return expr.Extend(expr.Rewrite(n, b.policyColumn))
 	}
 	return b.bindParams(b.unpadded(b.resolve(n)))
 }

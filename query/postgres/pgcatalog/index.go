@@ -96,7 +96,7 @@ func (ix *index) columns() (all []Column) {
 }
 
 func expressionType(t *catalog.Table, n expr.Node) pgvalue.Type {
-	program, err := expr.Compile(n, t.Fields())
+	program, err := expr.Compile(expr.Extend(n), t.Fields())
 	if err != nil {
 		return pgvalue.Builtin(pgvalue.Text)
 	}

@@ -61,7 +61,7 @@ func LocalDefault(c *row.Column, o Options) (local expr.Node) {
 		if _, own := d.assignedIn(o.Zone, n, column); !own.Node.Equal(stored.Node) {
 			tree, err := parse.Expr(own.Node.String())
 			require(err == nil)
-			local = expr.RenameCalls(tree, "random", pgeval.Random)
+			local = expr.Extend(expr.RenameCalls(tree, "random", pgeval.Random))
 		}
 	})
 	return local

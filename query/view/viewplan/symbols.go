@@ -72,6 +72,9 @@ func (st *symbolTable) compileOnly(n expr.Node) *expr.Program {
 	if program.UsesViewFunctions() {
 		st.requireVersion2("one of its functions")
 	}
+	if program.Since() >= feature.Conversions && !st.deep {
+		refuse("one of its functions needs feature version %s, which not all nodes support yet", feature.Conversions)
+	}
 	check(program.Misread())
 	return program
 }

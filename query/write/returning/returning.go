@@ -67,6 +67,9 @@ func (r *Clause) add(s call.Statement, n expr.Node, alias string) error {
 		return err
 	}
 	program, err := expr.CompileWithin(r.budget, fixed, r.fields)
+	if err != nil && s.Translated {
+		program, err = expr.CompileLocalWithin(r.budget, expr.Extend(fixed), r.fields)
+	}
 	if err == nil {
 		err = program.Misread()
 	}
