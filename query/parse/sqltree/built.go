@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -48,6 +49,8 @@ func mapCompared(n *Node, f func(*Node) *Node) *Node {
 	switch op := strings.TrimPrefix(n.Text, "NOT "); {
 	case n.Kind == Field:
 		return n.MapArgs(f)
+	case n.IsCall(hosted.Function): // its arguments name objects
+		return Call.With(n.Text, n.Args[0], n.Args[1].MapArgs(func(arg *Node) *Node { return mapText(arg, f) }))
 	case n.Kind == Escape:
 		return Escape.Of(f(n.Args[0]), n.Args[1])
 	case n.Kind != Infix:
@@ -57,6 +60,18 @@ func mapCompared(n *Node, f func(*Node) *Node) *Node {
 		return Infix.With(n.Text, n.Args[0], f(n.Args[1]))
 	}
 	return n
+}
+
+// mapText applies f to a string within casts to text.
+func mapText(n *Node, f func(*Node) *Node) *Node {
+	inner := n
+	for inner.Is(Cast) && inner.Text == "TEXT" {
+		inner = inner.Args[0]
+	}
+	if inner == n || !inner.Is(String) {
+		return n
+	}
+	return Cast.With(n.Text, f(inner))
 }
 
 var fieldConnectives = map[string]string{"=": "AND", "IS NOT DISTINCT FROM": "AND", "<>": "OR", "IS DISTINCT FROM": "OR"}

@@ -109,7 +109,7 @@ func partNumbers(t *catalog.Table, parts []catalog.KeyPart) []int16 {
 }
 
 func pgIndex(s *snapshot, r *rows) {
-	for _, c := range r.classes("i") {
+	for _, c := range r.indexes() {
 		ix, columns := c.index, c.index.columns()[:len(c.index.parts)]
 		r.add("indexrelid", c.oid, "indrelid", ix.of.oid, "indnatts", len(ix.allParts()), "indnkeyatts", len(columns), "indimmediate", true,
 			"indisvalid", true, "indisready", true, "indislive", true, "indkey", partNumbers(ix.of.table, ix.allParts()),
@@ -132,14 +132,14 @@ func pgIndex(s *snapshot, r *rows) {
 }
 
 func pgIndexes(s *snapshot, r *rows) {
-	for _, c := range r.classes("i") {
+	for _, c := range r.indexes() {
 		r.add("schemaname", s.Schema(c.namespace), "tablename", c.index.of.name, "indexname", c.name,
 			"indexdef", lazy(func() (any, error) { return s.indexDefinition(c, 0, false), nil }))
 	}
 }
 
 func indexStatistics(s *snapshot, r *rows) {
-	for _, c := range r.classes("i") {
+	for _, c := range r.indexes() {
 		r.add("relid", c.index.of.oid, "indexrelid", c.oid, "schemaname", s.Schema(c.namespace), "relname", c.index.of.name, "indexrelname", c.name)
 	}
 }

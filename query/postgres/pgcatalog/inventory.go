@@ -36,7 +36,8 @@ type inventory struct {
 	printed     memo[string] // the results of Restate
 	roles       atomic.Pointer[map[uint32]string]
 	triggered   func() map[uint32]bool // see withTriggers
-	bytes       atomic.Int64           // an estimate
+	owned       func() map[ownerColumn]*catalog.Sequence
+	bytes       atomic.Int64 // an estimate
 }
 
 // loader builds an inventory.
@@ -71,7 +72,7 @@ func (v *View) load(previous *inventory) *inventory {
 	}
 	l.loadEnums()
 	l.loadTypes()
-	l.cron, l.triggered = l.loadCron(), sync.OnceValue(l.inventory.withTriggers)
+	l.cron, l.triggered, l.owned = l.loadCron(), sync.OnceValue(l.inventory.withTriggers), sync.OnceValue(l.inventory.ownedSequences)
 	l.bytes.Store(int64(3 * bytesPerEntry * len(l.objects)))
 	return l.inventory
 }
@@ -123,7 +124,7 @@ func (l loader) reuse(t *catalog.Table) bool {
 	if c == nil || c.table != t || !c.reusable || c.owner != l.ownerOf(c.object) || l.objects[c.oid] != nil ||
 		slices.ContainsFunc(c.indexes, func(ix *class) bool { return l.objects[ix.oid] != nil }) ||
 		slices.ContainsFunc(c.constraints, func(k *constraint) bool {
-			return l.objects[k.oid] != nil || k.kind == "f" && l.Catalog.Target(t, k.key).Table != k.target.Table
+			return l.objects[k.oid] != nil || k.kind == "f" && l.Catalog.TableByID(k.target.Table.ID) != k.target.Table
 		}) {
 		return false
 	}

@@ -82,32 +82,60 @@ func (k *lookupKey) is(oid uint32, name string) bool {
 	return k == nil || either(k.name == "", oid == k.oid, name == k.name)
 }
 
-// concerns reports whether k may mean c, or the table of the index c.
-func (k *lookupKey) concerns(c *class) bool {
-	return k.is(c.oid, c.name) || c.index != nil && k.is(c.index.of.oid, c.index.of.name)
-}
-
-// classes returns the wanted classes whose relkind is one of the given letters.
-func (r *rows) classes(kinds string) []*class {
-	return filtered(r.of.classes, func(c *class) bool { return r.wanted.concerns(c) && strings.Contains(kinds, c.kind) })
+// meant returns the classes that k may mean.
+func (in *inventory) meant(k *lookupKey) []*class {
+	switch {
+	case k == nil:
+		return in.classes
+	case k.name != "":
+		return filtered(in.classes, func(c *class) bool { return c.name == k.name })
+	}
+	c, ok := in.objects[k.oid].(*class)
+	return when(ok, []*class{c})
 }
 
 // allKinds has each relkind.
 const allKinds = "rvmiSc"
 
-// tables returns the wanted classes that are tables in Kalam.
-func (r *rows) tables() []*class {
-	return filtered(r.of.classes, func(c *class) bool { return c.table != nil && r.wanted.concerns(c) })
+// classes returns the wanted classes whose relkind is one of the given letters.
+func (r *rows) classes(kinds string) []*class {
+	return filtered(r.of.meant(r.wanted), func(c *class) bool { return strings.Contains(kinds, c.kind) })
 }
 
-// constraints returns the wanted constraints, and those of the wanted tables.
-func (r *rows) constraints() []*constraint {
-	k := r.wanted
-	if k == nil {
-		return r.of.constraints
+// tables returns the wanted classes that are tables in Kalam.
+func (r *rows) tables() []*class {
+	return filtered(r.of.meant(r.wanted), func(c *class) bool { return c.table != nil })
+}
+
+// indexes returns the wanted indexes, or those of the wanted tables.
+func (r *rows) indexes() (all []*class) {
+	if r.wanted == nil || r.wanted.column == "indexrelid" || r.wanted.column == "indexname" {
+		return r.classes("i")
 	}
-	referenced := k.column == "confrelid" || unqualified(r.key) == "constraint_column_usage"
-	return filtered(r.of.constraints, func(c *constraint) bool {
-		return k.is(c.oid, c.name) || k.concerns(c.of) || referenced && c.kind == "f" && k.is(tableOID(c.target.Table), c.target.Table.Name)
-	})
+	for _, c := range r.tables() {
+		all = append(all, c.indexes...)
+	}
+	return all
+}
+
+// constraints returns the wanted constraints, or those of the wanted tables.
+func (r *rows) constraints() (all []*constraint) {
+	switch k := r.wanted; {
+	case k == nil:
+		return r.of.constraints
+	case k.column == "oid" || k.column == "objoid":
+		c, ok := r.of.objects[k.oid].(*constraint)
+		return when(ok, []*constraint{c})
+	case k.column == "conname" || k.column == "constraint_name":
+		return filtered(r.of.constraints, func(c *constraint) bool { return c.name == k.name })
+	case k.column == "confrelid" || unqualified(r.key) == "constraint_column_usage":
+		return filtered(r.of.constraints, func(c *constraint) bool {
+			t := either(c.kind == "f", c.target.Table, c.of.table)
+			return k.is(tableOID(t), t.Name)
+		})
+	}
+	for _, c := range r.tables() {
+		all = append(all, c.constraints...)
+	}
+	return all
 }

@@ -1,9 +1,13 @@
 package pgcatalog
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
@@ -74,10 +78,23 @@ func serialSequence(s *snapshot, a arguments) (any, error) {
 	if err != nil || c.table == nil {
 		return nil, err
 	}
-	for _, q := range s.Catalog.SequencesOf(c.table) {
-		if q.Column == c.stored(column).ID {
-			return s.Qualified(q.Namespace, q.Name), nil
-		}
+	if q := s.owned()[ownerColumn{c.table.ID, c.stored(column).ID}]; q != nil {
+		return s.Qualified(q.Namespace, q.Name), nil
 	}
 	return nil, nil
+}
+
+// ownerColumn is a column that owns a sequence.
+type ownerColumn struct {
+	table  log.TableID
+	column uint32
+}
+
+// ownedSequences returns the first sequence of each column.
+func (in *inventory) ownedSequences() map[ownerColumn]*catalog.Sequence {
+	all := map[ownerColumn]*catalog.Sequence{}
+	for _, q := range slices.Backward(in.source.Sequences()) {
+		all[ownerColumn{q.Table, q.Column}] = q
+	}
+	return all
 }

@@ -302,16 +302,40 @@ func (a stager) shared(q *query, outer *scope, reader *pg.SelectStmt) *query {
 	return q
 }
 
-// locked makes a locking subquery a step if it is correlated or its statement has WITH. The engine runs any other.
+// locked makes a locking subquery a step, so that the plan of its reader does not depend on its rows.
 func (a stager) locked(q *query, outer *scope) *query {
 	q = a.perOuterRow(q, outer)
-	if q.tail.locking != nil && a.staging.top != nil {
+	if q.tail.locking != nil {
 		var step *Step
 		if q, step = a.lift(q, outer); step != nil {
 			step.When, q.step = Before, step
 		}
 	}
 	return q
+}
+
+// lockedSource is locked for the query of an INSERT. Its constants and parameters stay outside the step,
+// because only their columns give them a type.
+func (a stager) lockedSource(q *query, outer *scope) *query {
+	if q.tail.locking == nil {
+		return q
+	}
+	isGiven := func(x typed) bool { return x.Param != nil || x.Constant != nil || x.Null }
+	rows := a.locked(a.convert(q, func(_ int, x typed) typed {
+		if isGiven(x) {
+			return of(pgvalue.Bool, sqltree.True)
+		}
+		return x
+	}, true), outer)
+	if rows.step == nil {
+		return q
+	}
+	for i, t := range q.targets {
+		if isGiven(t.typed) {
+			rows.targets[i] = t
+		}
+	}
+	return rows
 }
 
 // modifying translates a write in WITH.

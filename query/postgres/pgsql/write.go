@@ -166,7 +166,7 @@ func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	if sel == nil || isPlainValues(sel) {
 		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, a.valueRows(sel.GetValuesLists(), outer), outer)...)
 	} else {
-		q := a.query(sel, &scope{parent: outer})
+		q := stager{a}.lockedSource(a.query(sel, &scope{parent: outer}), outer)
 		columns := w.inserted(st.Cols, len(q.targets))
 		if len(columns) == 0 {
 			clauses = append(clauses, a.withPlaceholder(q).node())
