@@ -34,6 +34,15 @@ func Each(list Node, variable string, body Node) Node {
 	return Call{Name: eachPrefix + variable, Args: []Node{list, body}}
 }
 
+// PartsOfEach is the inverse of Each. It returns zero values for any other node.
+func PartsOfEach(n Node) (list Node, variable string, body Node) {
+	call, _ := n.(Call)
+	if variable, found := strings.CutPrefix(call.Name, eachPrefix); found && len(call.Args) == 2 {
+		return call.Args[0], variable, call.Args[1]
+	}
+	return nil, "", nil
+}
+
 // Variable refers to the innermost enclosing Each with that name.
 func Variable(name string) Node { return Call{Name: variablePrefix + name} }
 

@@ -20,6 +20,18 @@ func Extend(n Node) Node {
 	})
 }
 
+// ExtendsExactly reports whether Extend gives n exactly the results that it has in DuckDB.
+func ExtendsExactly(n Node) bool {
+	exact := true
+	Rewrite(n, func(n Node) Node {
+		if call, ok := n.(Call); ok && (builtin.NeedsQuery(call.Name) || builtin.IsZoned(call.Name) || call.Name == "timezone") {
+			exact = false
+		}
+		return n
+	})
+	return exact
+}
+
 func isExtended(n Call) bool {
 	return strings.HasPrefix(n.Name, eachPrefix) || n.Name == RecordFunction || builtin.IsExtended(n.Name)
 }

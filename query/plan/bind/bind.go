@@ -177,8 +177,11 @@ func (b *binder) program(n expr.Node, filter bool) (*expr.Program, error) {
 		return expr.CompileInView(n, b.Fields, filter)
 	}
 	p, err := expr.CompileInQuery(b.budget, n, b.Fields, filter)
-	if _, lacks := errors.AsType[*funckind.SelectOnly](err); lacks && b.searches {
+	switch _, lacks := errors.AsType[*funckind.SelectOnly](err); {
+	case lacks && b.searches:
 		return expr.CompileInView(n, b.Fields, filter)
+	case lacks && b.Translated && !b.Streams && expr.ExtendsExactly(n):
+		return expr.CompileInQuery(b.budget, expr.Extend(n), b.Fields, filter)
 	}
 	return p, err
 }

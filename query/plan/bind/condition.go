@@ -105,6 +105,8 @@ func (b *binder) bounds(s *plan.Scalar) (all []*plan.Bound, branches [][]*plan.B
 	case expr.Call:
 		if n.Name == textsearch.MatchFunction && len(n.Args) == 2 {
 			all = b.comparison(n.Args[0], "@@", n.Args[1])
+		} else if n.Name == "regexp_matches" && len(n.Args) == 2 && !b.Standing {
+			all = b.nameBounds(n)
 		} else {
 			all = b.networkBounds(n)
 		}

@@ -65,6 +65,11 @@ func (b *block) resolve(n expr.Node) expr.Node {
 		}
 		return b.name(parse.ColumnPath(x))
 	case expr.Call:
+		if b.Translated && !b.Standing {
+			if bound := b.translatedCall(x); bound != nil {
+				return bound
+			}
+		}
 		return b.call(x)
 	case expr.Binary:
 		if b.comparesAge(x) {

@@ -57,14 +57,3 @@ func (b *block) hostedArgument(n expr.Node) expr.Node {
 	}
 	return b.bind(n)
 }
-
-// hostedArray returns the call whose JSON result c converts to a list of texts, or nil.
-func hostedArray(c expr.Call) expr.Node {
-	if c.Name != "json_extract_string" || len(c.Args) != 2 || !isSame(c.Args[1], textOf("$[*]")) {
-		return nil
-	}
-	if call, _ := c.Args[0].(expr.Call); call.Name == hosted.Function {
-		return call
-	}
-	return nil
-}

@@ -94,17 +94,20 @@ func (b *block) addElements() {
 	b.rel.Node = plan.New(&plan.Join{}, b.rel.Node, plan.New(op))
 }
 
-// eachElement binds parse.EachElement. Unless the query lists the elements, it needs a subquery.
+// eachElement binds the test of each element of a list. Unless a stored query lists the elements, it needs a subquery.
 func (b *block) eachElement(list *plan.Scalar, test expr.Node) expr.Node {
-	element, outer := b.elementOf(list), b.current
+	element, outer, effects := b.elementOf(list), b.current, b.effects
 	b.current = plan.Ref(element)
 	test = b.bind(test)
 	b.current = outer
+	if b.effects > effects || b.HasEffects(list) {
+		refuse("it calls a volatile function while it converts the elements of an array")
+	}
 	written := list.Node
 	if cast, ok := written.(expr.Cast); ok && !cast.Try {
 		written = cast.X
 	}
-	if array, ok := written.(expr.Array); ok {
+	if array, ok := written.(expr.Array); ok && b.Stored {
 		return expr.MapChildren(array, func(value expr.Node) expr.Node {
 			return expr.Rewrite(test, func(n expr.Node) expr.Node {
 				b.grow()
