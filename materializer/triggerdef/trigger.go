@@ -179,7 +179,7 @@ func (g *Trigger) Condition(t *catalog.Table, quote func(string) string) string 
 	for _, f := range g.When {
 		sql.WriteString(f.Text)
 		if f.Column > 0 {
-			sql.WriteString(quote(t.Schema().Columns[g.place(t, f.Column)].Name))
+			sql.WriteString(quote(catalog.UnescapedName(t.Schema().Columns[g.place(t, f.Column)].Name)))
 		}
 	}
 	return sql.String()

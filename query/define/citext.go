@@ -6,7 +6,9 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // Keys and indexes have the lower case of a citext column; see write.ColumnPart. The key by which rows are
@@ -32,6 +34,16 @@ func (s *statement) withFoldedKey(st parse.CreateTable) parse.CreateTable {
 func ignoresCase(t *catalog.Table, name string) bool {
 	place, ok := t.Schema().Column(name)
 	return ok && t.Schema().Columns[place].Type.IgnoresCase()
+}
+
+// refolded changes k so that it compares a column as the column's type does, and returns it.
+func refolded(k *catalog.Key, c row.Column) *catalog.Key {
+	for i, p := range k.Parts {
+		if k.IsUnique() && p.Column == c.ID {
+			k.Parts[i].Expr = write.ColumnPart(c).Expr
+		}
+	}
+	return k
 }
 
 // checkFoldedKeys refuses a table in which a unique key does not compare a column as its type does.

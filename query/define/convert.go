@@ -28,7 +28,8 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 	if err != nil || missing != nil {
 		return true // alterTable reports it
 	}
-	return s.canSetType(c, t, action.Name, to) && !narrows(column.Type, to) && !reformats(column.Type, to)
+	return s.canSetType(c, t, action.Name, to) && !narrows(column.Type, to) && !reformats(column.Type, to) &&
+		column.Type.IgnoresCase() == to.IgnoresCase()
 }
 
 // canSetType reports whether a column can get a type without becoming another column.
@@ -64,6 +65,9 @@ func usingOf(a parse.Alteration) expr.Node {
 }
 
 func (p *stepper) converter(t *catalog.Table, a parse.Alteration) (converter, error) {
+	if sql, _ := usingQuery(a); sql != "" {
+		return nil, problem.New(problem.Unsupported, "USING cannot call this function, because the rows of %s are converted when they are read", t.QualifiedName())
+	}
 	n := usingOf(a)
 	compile := func() (*expr.Program, error) {
 		fixed, err := p.Fix(n)
@@ -147,6 +151,9 @@ var errChanged = errors.New("the conversion changes a value")
 // checkUnchanged returns errChanged unless the type only gets wider or gets another length, and every
 // row keeps its value.
 func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place int, a parse.Alteration) error {
+	if sql, _ := usingQuery(a); sql != "" || ignoresCase(t, a.Name) != a.Column.Type.IgnoresCase() {
+		return errChanged
+	}
 	value, err := p.converter(t, a)
 	if a.Column.Type = a.Column.Type.Plain(); err != nil || !p.widens(p.x.Catalog(), t, a) {
 		return cmp.Or(err, errChanged)
@@ -175,10 +182,7 @@ func (p *stepper) rewriteColumn(ctx context.Context, place int, a parse.Alterati
 	t := p.table()
 	patches := p.x.NewSpool() // the new definition may be unable to read the old values
 	defer patches.Close()
-	value, err := p.converter(t, a)
-	if err == nil {
-		err = p.patchRows(ctx, t, place, value, patches.Add)
-	}
+	err := p.convertedRows(ctx, t, place, a, patches.Add)
 	if err != nil {
 		return err
 	}
@@ -224,7 +228,7 @@ func (p *stepper) replaceColumn(ctx context.Context, place int, a parse.Alterati
 	next := p.table().Schema()
 	for i, k := range keys {
 		if k.Table.ID == t.ID {
-			keys[i].Key = ddl.KeyWithColumn(k.Key, old.ID, next.Columns[place].ID)
+			keys[i].Key = refolded(ddl.KeyWithColumn(k.Key, old.ID, next.Columns[place].ID), next.Columns[place])
 		}
 	}
 	p.converted = append(p.converted, old.Name)

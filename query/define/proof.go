@@ -217,9 +217,9 @@ func (s *statement) constraint(t *catalog.Table, schema *row.Schema, c parse.Che
 	}
 	k.Name = t.Name
 	if columns := program.Columns(); c.Column != "" {
-		k.Name += "_" + c.Column
+		k.Name += "_" + catalog.UnescapedName(c.Column)
 	} else if len(columns) == 1 {
-		k.Name += "_" + schema.Columns[columns[0]].Name
+		k.Name += "_" + catalog.UnescapedName(schema.Columns[columns[0]].Name)
 	}
 	k.Name += "_check"
 	return k, nil

@@ -51,3 +51,7 @@ func writtenName(s *expr.Source) string {
 	}
 	return t.Name()
 }
+
+// QueryFunction stands in USING for a query in PostgreSQL's dialect, which is run for each row. Its arguments
+// are the text of the query, and the columns that are its parameters.
+const QueryFunction = "kalam_query"

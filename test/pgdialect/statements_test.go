@@ -62,7 +62,7 @@ func respond(ctx context.Context, c *pgconn.PgConn, sql string, params []string)
 	if r.Err != nil {
 		return pgtest.SQLState(r.Err), r.Err
 	}
-	const userDefined = 16384
+	const userDefined = 16378 // citext, which an extension creates in PostgreSQL
 	var types, rows []string
 	for _, oid := range d.ParamOIDs {
 		types = append(types, fmt.Sprint("$", min(oid, userDefined)))

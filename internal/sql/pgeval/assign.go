@@ -24,7 +24,7 @@ func fittingFunctions() []builtin.Extension {
 	return []builtin.Extension{
 		calledOnNull(define("pg_array_assign_slice(LIST, LIST, INTEGER, INTEGER, TEXT) JSON", func(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			array, err := AssignSlice(b, v)
-			return choose(array.IsNull(), array, elementTexts(flattened(array))), err
+			return elementTexts(flattened(array)), err
 		})),
 		define("pg_fit_interval(INTERVAL, BIGINT) INTERVAL", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return datum.IntervalModifier(v[1].Int()).Fit(v[0])
@@ -50,7 +50,7 @@ func AssignSlice(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	low, high := int(v[2].Int()), choose(strings.Contains(given, "h"), int(v[3].Int()), len(old))
 	switch {
 	case v[1].IsNull():
-		return v[0], nil
+		return datum.ListOf(old), nil
 	case len(old) == 0 && given != "lh":
 		return datum.Value{}, invalid("2202E", "array slice subscript must provide both boundaries")
 	case high < low:

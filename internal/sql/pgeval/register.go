@@ -18,7 +18,7 @@ func init() {
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
 		recent(exactNumericFunctions(), systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
 		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions(), networkFunctions()),
-		recent(jsonPathFunctions(), fittingFunctions()),
+		since(feature.Conversions, jsonPathFunctions(), fittingFunctions()),
 	)...)
 }
 
@@ -56,9 +56,13 @@ func calledOnNull(f builtin.Extension) builtin.Extension {
 
 // recent marks the functions that came with feature.Routines.
 func recent(lists ...[]builtin.Extension) []builtin.Extension {
+	return since(feature.Routines, lists...)
+}
+
+func since(version feature.Version, lists ...[]builtin.Extension) []builtin.Extension {
 	all := slices.Concat(lists...)
 	for i := range all {
-		all[i].Since = max(all[i].Since, feature.Routines)
+		all[i].Since = max(all[i].Since, version)
 	}
 	return all
 }

@@ -59,7 +59,7 @@ func (r *Change) Plan(c *catalog.Catalog) (*catalog.Catalog, error) {
 	if r.Writer.Has(feature.Recovery) && !r.Writer.Has(feature.Routines) {
 		return nil, Obstacle("the cluster has not reached feature version " + feature.Routines.String())
 	}
-	if k := r.Old.AddedPrimaryKey(); k != nil && !k.IsPlain() {
+	if s := r.Next.Schema(); slices.ContainsFunc(s.Key, func(i int) bool { return s.Columns[i].Type.IgnoresCase() }) {
 		return nil, Obstacle("the key has a citext column")
 	}
 	if err := r.checkDependents(c); err != nil {

@@ -68,7 +68,7 @@ func (e *Env) Call(c Call) (Result, error) {
 func sortedByArguments(c Call, given []*sqltree.Node) []Sort {
 	order := slices.Clone(c.Order)
 	for k, by := range order {
-		if i := slices.IndexFunc(given, by.Node.Equal); i >= 0 && oneOf(by.Type, pgvalue.BPChar, pgvalue.Citext) {
+		if i := slices.IndexFunc(given, by.Node.Equal); i >= 0 && by.Type.OID == pgvalue.BPChar {
 			order[k].Expr = c.Args[i]
 		}
 	}

@@ -65,6 +65,11 @@ func foldArguments(c Call) error {
 	for i, x := range c.Args {
 		switch name := c.Name; {
 		case !IgnoresCase(x.Type):
+			for k, by := range c.Order {
+				if IgnoresCase(by.Type) && by.Node.Equal(x.Node) { // PostgreSQL sorts by the argument after its cast
+					c.Order[k].Expr = x
+				}
+			}
 		case name == "count" && c.Distinct, isAmong(name, "@> <@ && array_position array_positions"):
 			c.Args[i] = Folded(x)
 		case c.Distinct && strings.HasSuffix(name, "_agg"), isAmong(name, "array_remove array_replace mode"):

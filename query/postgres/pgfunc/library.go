@@ -14,7 +14,7 @@ func librarySignatures() []Signature {
 		textSignatures(), formatSignatures(), byteaSignatures(), patternSignatures(),
 		clockSignatures(), timeOperators(), timeSignatures(),
 		arraySignatures(), seriesSignatures(), jsonSignatures(), jsonbSignatures(), jsonBuilders(),
-		addressSignatures(), rangeSignatures(), bitSignatures(), compositeSignatures(), citextSignatures(),
+		addressSignatures(), rangeSignatures(), bitSignatures(), compositeSignatures(),
 	)
 }
 

@@ -53,7 +53,7 @@ func (e *Env) overloads(name string) []overload {
 	b.once.Do(func() {
 		b.byName = map[string][]overload{}
 		for _, s := range slices.Concat(arithmeticSignatures(), mathSignatures(), aggregateSignatures(),
-			statisticsSignatures(), searchSignatures(), windowSignatures(), systemSignatures(), librarySignatures()) {
+			statisticsSignatures(), searchSignatures(), windowSignatures(), systemSignatures(), librarySignatures(), citextSignatures()) {
 			o := parseOverload(s)
 			b.byName[o.name] = append(b.byName[o.name], o)
 		}

@@ -34,9 +34,9 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []typeChang
 	if to.Held = to.Held.Grown(d.Grown[name]); old.Type.Held.GrownFrom(to.Held) {
 		to = old.Type
 	}
-	using := d.must(def.Location)(d.env.Assign(d.expr(cmp.Or(def.RawDefault, own), d.scope), pgvalue.Column{Name: name, Type: to}))
+	using := d.using(cmp.Or(def.RawDefault, own), pgvalue.Column{Name: name, Type: to})
 	plain, from := def.RawDefault == nil, old.Type.Held
-	if cast := def.RawDefault.GetTypeCast(); cast != nil && (to.Held.Kind != datum.Text || to.Held.Width == 0) { // a cast truncates texts
+	if cast := def.RawDefault.GetTypeCast(); cast.GetArg().GetColumnRef() != nil && (to.Held.Kind != datum.Text || to.Held.Width == 0) { // a cast truncates texts
 		plain = !to.IsArray() && d.expr(cast.Arg, d.scope).Node.Equal(old.Node) && d.typeName(cast.TypeName).Held.Equal(to.Held)
 	}
 	if text := spelled(using, nil, digits.Stored); text != nil {

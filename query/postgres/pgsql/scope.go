@@ -85,15 +85,12 @@ func (s *scope) seesOuterColumns() bool {
 
 // pick returns the column with a name, or nil.
 func (a *analyzer) pick(columns []*column, name string, at int32) (found *column) {
-	if own := catalog.EscapedName(name); own != name {
-		if c := a.pick(columns, own, at); c != nil { // it hides the system column
-			return c
-		}
-	}
+	isOwn := func(c *column) bool { return !c.hidden && catalog.UnescapedName(c.Name) == name }
+	hides := catalog.IsSystemName(name) && slices.ContainsFunc(columns, isOwn) // a user's column hides the system columns
 	for _, c := range columns {
-		if c.Name == name && found != nil {
+		if matches := hides && isOwn(c) || !hides && c.Name == name; matches && found != nil {
 			a.fail(at, problem.Ambiguous, "column reference %q is ambiguous", name)
-		} else if c.Name == name {
+		} else if matches {
 			found = c
 		}
 	}

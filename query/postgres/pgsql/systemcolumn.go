@@ -2,6 +2,7 @@ package pgsql
 
 import (
 	"slices"
+	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
@@ -68,11 +69,12 @@ func (a ddlTranslator) escapeColumns(n *pg.Node) {
 	if n.GetCreatePolicyStmt() != nil || n.GetAlterPolicyStmt() != nil { // pick finds the columns of its tables
 		return
 	}
-	own := map[string]bool{}
+	own, perUser := map[string]bool{}, false
 	visit(n, func(c *pg.ColumnDef) { own[c.Colname] = true })
 	note := func(schema, name string) {
 		if rel, err := a.Catalog.Relation(schema, name); err == nil {
 			for _, c := range rel.Columns {
+				perUser = perUser || c.Name == catalog.UserColumn
 				if shown := catalog.UnescapedName(c.Name); shown != c.Name {
 					own[shown] = true
 				}
@@ -87,14 +89,19 @@ func (a ddlTranslator) escapeColumns(n *pg.Node) {
 	visit(n, func(r *pg.RangeVar) { note(r.Schemaname, r.Relname) })
 	visit(n, func(o *pg.DefElem) { noteOwner(when(o.Defname == "owned_by", o.Arg)) })
 	noteOwner(n.GetCommentStmt().GetObject())
+	for _, o := range n.GetCreateStmt().GetOptions() {
+		value := o.GetDefElem().Arg
+		perUser = perUser || o.GetDefElem().Defname == "type" && strings.EqualFold(value.GetString_().GetSval()+lastWord(value.GetTypeName().GetNames()), "user")
+	}
 	escape := func(name *string) {
-		if own[*name] {
+		if own[*name] && (*name != catalog.UserColumn || !perUser) { // a user table needs its owners under that name
 			*name = catalog.EscapedName(*name)
 		}
 	}
 	if r := n.GetRenameStmt(); r.GetRenameType() == pg.ObjectType_OBJECT_COLUMN {
 		escape(&r.Subname)
-		r.Newname = catalog.EscapedName(r.Newname)
+		own[r.Newname] = true
+		escape(&r.Newname)
 	}
 	visit(n, func(c *pg.ColumnDef) { escape(&c.Colname) })
 	visit(n, func(c *pg.AlterTableCmd) { escape(&c.Name) })

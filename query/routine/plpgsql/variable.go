@@ -195,9 +195,6 @@ func (a *Activation) replacedSlice(array Value, steps []syntax.Step, value Value
 		}
 		args = append(args, datum.IntOf(datum.Integer, int64(index)))
 	}
-	if args[1].IsNull() {
-		return array
-	}
 	return Value{Type: array.Type, Datum: must(pgeval.AssignSlice(meter.DefaultBudget(), append(args, datum.TextOf(given))))}
 }
 
