@@ -140,5 +140,8 @@ func featurePartitions(t *catalog.Table) (names []storage.PartitionName) {
 	for _, g := range t.Derived.Generations() {
 		names = append(names, statekey.Feature(t.ID, g.Number))
 	}
+	if t.Derived != nil && t.Derived.Frozen != nil {
+		names = append(names, statekey.Feature(t.ID, t.Derived.Frozen.Number))
+	}
 	return names
 }

@@ -169,7 +169,7 @@ func (p *purge) awaitReaders(ctx context.Context, t *catalog.Table) error {
 }
 
 func (p *purge) awaitDerived(ctx context.Context, d *catalog.Table) error {
-	if d.Derived.Previous != nil {
+	if d.Derived.IsSwitching() {
 		return errBuilding(d)
 	}
 	if d.Derived.Next == nil {

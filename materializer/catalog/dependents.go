@@ -34,7 +34,11 @@ func (t *Table) Sources() (all []Source) {
 
 // sourceIDs returns the tables whose changes t receives.
 func (t *Table) sourceIDs() (all []log.TableID) {
-	for _, s := range t.Sources() {
+	sources := t.Sources()
+	if t.Derived != nil && t.Derived.Frozen != nil {
+		sources = append(sources, t.Derived.Frozen.Sources...)
+	}
+	for _, s := range sources {
 		all = append(append(all, s.Table), s.Former...)
 	}
 	return all

@@ -25,9 +25,23 @@ type Derivation struct {
 	// Previous writes the table until it has handed over to Active. It needs feature.Pipelines.
 	Previous *Generation `json:"previous,omitempty"`
 
+	// Frozen is the generation that Active continues FromCommit. It needs feature.Conversions.
+	Frozen *Frozen `json:"frozen,omitempty"`
+
 	// Salt keeps KeyColumn from revealing the keys of source rows.
 	Salt  []byte `json:"salt,omitempty"`
 	Queue *Queue `json:"queue,omitempty"`
+}
+
+// Frozen is a generation of a queue or a stream whose sources have got other types or another key. It only
+// finishes the transactions that precede that change. Nothing depends on it, so it is not among
+// Derivation.Generations.
+type Frozen struct {
+	Generation
+
+	// The schema versions for which it was planned: of its own table, and of each of its Sources.
+	Version        uint32   `json:"version"`
+	SourceVersions []uint32 `json:"source_versions"`
 }
 
 // Generation is one version of the query of a derived table. Each has its own operator state.
@@ -88,11 +102,12 @@ type Expiry struct {
 // Start is the way in which a generation begins to write its table.
 type Start string
 
-// All but FromScratch need feature.Pipelines.
+// All but FromScratch need feature.Pipelines, and FromCommit needs feature.Conversions.
 const (
 	FromScratch  Start = ""         // its result replaces the rows
 	FromNow      Start = "now"      // it adds only the rows that enter its result after the build
 	FromPrevious Start = "previous" // it continues exactly where Derivation.Previous ends
+	FromCommit   Start = "commit"   // it continues Derivation.Frozen with the transaction that has defined it
 )
 
 // Cut selects the rows of a view that were final when its query was replaced.
@@ -158,6 +173,9 @@ func (d *Derivation) Generation(number uint32) *Generation {
 	}
 	return nil
 }
+
+// IsSwitching reports whether the table still has the generation that Active continues.
+func (d *Derivation) IsSwitching() bool { return d.Previous != nil || d.Frozen != nil }
 
 // IsQueue reports whether t was created by CREATE QUEUE.
 func (t *Table) IsQueue() bool { return t.Derived != nil && t.Derived.Queue != nil }

@@ -28,9 +28,9 @@ func (t *tableInput) entryKey(kind int, group, id []byte) []byte {
 	return t.run.briefKey(t.join.operator, kind*hiddenParts+t.side, group, id)
 }
 
-// announce records that the tables include the deltas. They wait for catchUp in the queues of their
-// sources, because converting them needs budget.
-func (r *Run) announce(deltas []delta.Delta) {
+// Announce records that the tables include the deltas, which Submit does for its own. They wait for catchUp
+// in the queues of their sources, because converting them needs budget.
+func (r *Run) Announce(deltas []delta.Delta) {
 	for i := 0; r.tables != nil && i < len(deltas); i++ {
 		if source := r.program.sources[deltas[i].Port]; r.tableOf(source.lookup) != nil && IsLookedUp(deltas[i].ID) {
 			r.queues.push(source.number, deltas[i])

@@ -126,21 +126,26 @@ func (r *Run) Submit(t Transaction) {
 	if !t.Partial {
 		r.lastWhole = r.Received
 	}
-	header := []datum.Value{datum.IntOf(datum.BigInt, t.Time), datum.IntOf(datum.BigInt, t.Index), datum.BoolOf(t.Partial)}
-	if r.extended && t.More || len(t.Horizons) > 0 {
-		header = append(header, datum.BoolOf(t.More))
-	}
-	for _, h := range t.Horizons {
-		header = append(header, datum.IntOf(datum.BigInt, int64(h)))
-	}
 	q := &r.queues.all[inbox]
-	q.back = append(q.back, delta.Delta{Weight: int64(len(t.Deltas)), Values: header})
+	q.back = append(q.back, t.header(r.extended))
 	if r.extended && r.Received == r.started+1 && r.remaining == 0 { // the inbox was empty, so no copy is needed
 		q.front, q.back = q.back, slices.Clip(t.Deltas)
 	} else {
 		q.back = append(q.back, t.Deltas...)
 	}
-	r.announce(t.Deltas)
+	r.Announce(t.Deltas)
+}
+
+// header returns the delta that precedes those of t in the inbox. extended is Progress.Extended.
+func (t *Transaction) header(extended bool) delta.Delta {
+	values := []datum.Value{datum.IntOf(datum.BigInt, t.Time), datum.IntOf(datum.BigInt, t.Index), datum.BoolOf(t.Partial)}
+	if extended && t.More || len(t.Horizons) > 0 {
+		values = append(values, datum.BoolOf(t.More))
+	}
+	for _, h := range t.Horizons {
+		values = append(values, datum.IntOf(datum.BigInt, int64(h)))
+	}
+	return delta.Delta{Weight: int64(len(t.Deltas)), Values: values}
 }
 
 // ErrFailed reports a bug in an operator. The store and the Progress are no longer usable.

@@ -49,7 +49,16 @@ func Activated(t *catalog.Table) *catalog.Table {
 // WithoutPrevious returns t without the generation that has handed over.
 func WithoutPrevious(t *catalog.Table) *catalog.Table {
 	next := withOwnDerivation(t)
-	next.Derived.Previous = nil
+	next.Derived.Previous, next.Derived.Frozen = nil, nil
+	return next
+}
+
+// WithActive returns t with g as its only generation, which is built while readers wait. frozen is the
+// generation that g continues, or nil.
+func WithActive(t *catalog.Table, g *catalog.Generation, frozen *catalog.Frozen) *catalog.Table {
+	next := WithNext(t, g)
+	d := next.Derived
+	d.Active, d.Next, d.Previous, d.Frozen = d.Next, nil, nil, frozen
 	return next
 }
 

@@ -128,7 +128,12 @@ func (u *update) addRow(in *Input, p log.PartitionID, e storage.Entry) (units in
 	if err != nil {
 		return 0, err
 	}
-	u.deltas = append(u.deltas, in.Delta(Origin{Partition: p, Offset: stored.Version, Key: e.Key}, &in.memory.row))
+	d := in.Delta(Origin{Partition: p, Offset: stored.Version, Key: e.Key}, &in.memory.row)
+	if r := u.status.Resumption; r != nil && stored.Version >= r.Cut[in.port][p] { // a deferred transaction has it
+		u.announced = append(u.announced, d)
+	} else {
+		u.deltas = append(u.deltas, d)
+	}
 	u.status.Scanned++
 	return unitsPerRow + int64(len(stored.Raw))/bytesPerUnit, nil
 }

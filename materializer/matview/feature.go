@@ -40,6 +40,7 @@ type view struct {
 	depth       int // greater than that of the views that it reads
 	output      Output
 	generations []*generation
+	frozen      *generation // see catalog.Frozen; nil if there is none
 }
 
 type generation struct {
@@ -48,7 +49,8 @@ type generation struct {
 	program *dataflow.Program
 	inputs  []Input
 
-	followed bool // see IsFollowed
+	followed bool           // see IsFollowed
+	layout   *catalog.Table // the view with the columns for which a frozen generation was planned, or nil
 }
 
 // New returns the plugin that maintains the derived tables in step. It calls wake for a table whose
@@ -141,17 +143,11 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 	v := &view{Table: t, output: NewOutput(t)}
 	f.views[t.ID] = v
 	for _, g := range t.Derived.Generations() {
-		prepared := &generation{Generation: g, state: statekey.Feature(t.ID, g.Number), program: new(dataflow.Program), inputs: Inputs(f.catalog, t, g)}
-		prepared.followed = IsFollowed(f.catalog, t, g)
-		if g.Plan != nil {
-			var err error
-			if prepared.program, err = dataflow.Compile(g.Plan); err != nil {
-				return nil, fmt.Errorf("this release does not understand the plan of %s; if a newer release wrote it, run that one: %w", t.QualifiedName(), err)
-			}
+		prepared, err := f.prepareGeneration(t, g, Inputs(f.catalog, t, g))
+		if err != nil {
+			return nil, err
 		}
-		for i, in := range prepared.inputs {
-			prepared.inputs[i].former = formerTables(f.catalog, in.Table, g.Sources[i])
-			prepared.inputs[i].path = in.pathFor(prepared.program)
+		for _, in := range prepared.inputs {
 			if in.Direct && in.Table.Derived != nil {
 				source, err := f.prepare(in.Table)
 				if err != nil {
@@ -162,7 +158,25 @@ func (f *feature) prepare(t *catalog.Table) (*view, error) {
 		}
 		v.generations = append(v.generations, prepared)
 	}
-	return v, nil
+	if t.Derived.Frozen == nil {
+		return v, nil
+	}
+	return v, f.prepareFrozen(v)
+}
+
+func (f *feature) prepareGeneration(t *catalog.Table, g *catalog.Generation, inputs []Input) (_ *generation, err error) {
+	prepared := &generation{Generation: g, state: statekey.Feature(t.ID, g.Number), program: new(dataflow.Program), inputs: inputs}
+	prepared.followed = IsFollowed(f.catalog, t, g)
+	if g.Plan != nil {
+		if prepared.program, err = dataflow.Compile(g.Plan); err != nil {
+			return nil, fmt.Errorf("this release does not understand the plan of %s; if a newer release wrote it, run that one: %w", t.QualifiedName(), err)
+		}
+	}
+	for i, in := range inputs {
+		inputs[i].former = formerTables(f.catalog, in.Table, g.Sources[i])
+		inputs[i].path = in.pathFor(prepared.program)
+	}
+	return prepared, nil
 }
 
 // Accept implements apply.Feature. Updating a view can schedule the views that read it.
@@ -186,6 +200,11 @@ func (f *feature) forgetChanges() {
 
 // maintain updates all generations of v.
 func (f *feature) maintain(v *view, out log.Appender) error {
+	if v.frozen != nil {
+		if waiting, err := f.resume(v, out); waiting || err != nil {
+			return err
+		}
+	}
 	waits, u := false, &f.update
 	defer u.reset()
 	for _, g := range v.generations {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow/delta"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -19,11 +20,8 @@ func formerTables(c *catalog.Catalog, t *catalog.Table, s catalog.Source) (all [
 	return all
 }
 
-// collectFormer converts the changes of the predecessors of a source to deltas, and returns its own.
-func (u *update) collectFormer(in *Input) (_ []row.Change, err error) {
-	if u.generation.Sources[in.port].Former == nil {
-		return u.feature.changes[in.Table.ID], nil
-	}
+// appendFormer appends the deltas for the changes of the predecessors of a source.
+func (u *update) appendFormer(dst []delta.Delta, in *Input, cursor *Cursor) (_ []delta.Delta, err error) {
 	for _, t := range in.former {
 		changes := u.feature.uncopied(t)
 		if len(changes) == 0 {
@@ -31,12 +29,20 @@ func (u *update) collectFormer(in *Input) (_ []row.Change, err error) {
 		}
 		old := &Input{Table: t, Events: in.Events, port: in.port, places: in.places}
 		for i := range changes {
-			if u.deltas, err = old.AppendChange(u.deltas, &changes[i], &u.status.Cursors[in.port]); err != nil {
+			if dst, err = old.AppendChange(dst, &changes[i], cursor); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return u.feature.uncopied(in.Table), nil
+	return dst, nil
+}
+
+// changesOf returns the changes of a source in the batch that are new to the generation.
+func (u *update) changesOf(in *Input) []row.Change {
+	if u.generation.Sources[in.port].Former == nil {
+		return u.feature.changes[in.Table.ID]
+	}
+	return u.feature.uncopied(in.Table)
 }
 
 // uncopied returns the changes of t in the batch, without the rows of its predecessor. These come first.

@@ -65,7 +65,7 @@ func (in *Input) hasExpired(r datum.Row, now int64) (expired bool) {
 
 // horizons returns dataflow.Transaction.Horizons.
 func (u *update) horizons() (all []dataflow.Horizon, _ error) {
-	if u.generation.Lateness == 0 {
+	if u.generation.Lateness == 0 || u.generation.layout != nil { // see backdated
 		return nil, nil
 	}
 	interleaved := u.generation.Interleaved || u.feature.step.Produced()

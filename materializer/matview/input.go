@@ -23,6 +23,7 @@ type Input struct {
 	places []int   // of the columns; negative for system columns, as in catalog.Source
 	path   *path   // on which a join looks up its rows during apply, or nil
 	memory inputMemory
+	frozen bool // the rows of later schema versions than that of Table do not exist for the generation
 
 	// former has the predecessors of Table, oldest first. The transaction that replaces one can write it.
 	former []*catalog.Table
@@ -37,9 +38,14 @@ type inputMemory struct {
 
 // Inputs returns the sources of a generation of t, according to c.
 func Inputs(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) []Input {
+	return inputsOf(c, t, g, func(port int) *catalog.Table { return c.TableByID(g.Sources[port].Table) })
+}
+
+// inputsOf is Inputs with a function that returns the table of a source, or nil.
+func inputsOf(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation, tableOf func(port int) *catalog.Table) []Input {
 	all := make([]Input, len(g.Sources))
 	for i, s := range g.Sources {
-		source := c.TableByID(s.Table)
+		source := tableOf(i)
 		if source == nil {
 			continue
 		}
@@ -103,6 +109,11 @@ func (in *Input) AppendChange(dst []delta.Delta, c *row.Change, cursor *Cursor) 
 	if !in.hasReceived(c, cursor) {
 		return dst, nil
 	}
+	return in.appendDeltas(dst, c)
+}
+
+// appendDeltas is AppendChange for a row that the generation has.
+func (in *Input) appendDeltas(dst []delta.Delta, c *row.Change) ([]delta.Delta, error) {
 	start := len(dst)
 	for _, side := range [...]struct {
 		raw    []byte

@@ -21,6 +21,7 @@ type sink struct {
 
 	muted   bool // see Status.publishes
 	lastJob *int64
+	layout  *catalog.Table // see generation.layout
 	swept   map[log.PartitionID]*apply.Ordered
 }
 
@@ -47,8 +48,20 @@ func (s *sink) Put(key []byte, values []datum.Value, entered bool) {
 	case t.Kind == catalog.Stream: // the ID begins with the partition of a source row
 		p, stored = p%log.PartitionID(t.Partitions), nil
 	}
+	if s.layout != nil {
+		values = s.converted(values)
+	}
 	s.buf = must(s.AppendRow(s.buf[:0], key, values))
 	s.err = cmp.Or(s.err, s.step.Derive(s.table, p, stored, s.buf, s.out))
+}
+
+// converted returns a row of a frozen generation as it would be read if it had been written in time.
+func (s *sink) converted(values []datum.Value) []datum.Value {
+	r, err := s.table.DecodeRow(must(row.Encode(nil, s.layout.Schema(), values[:len(s.layout.Schema().Columns)])))
+	if err != nil {
+		panic(err) // as in must
+	}
+	return r.Values()
 }
 
 // must stops the view if a result does not have the planned types.

@@ -25,6 +25,9 @@ type Status struct {
 	LastJob int64    // the highest job number of a queue
 	Role    Role
 
+	// Resumption is set while a generation that starts FromCommit is Waiting.
+	Resumption *Resumption
+
 	Followed  bool // IsFollowed according to the leader, which also knows the readers in other Raft groups
 	PausedTTL bool // the ttl removes no rows, because expiry is paused
 
@@ -107,6 +110,9 @@ func (s *Status) read(store *apply.Ordered) error {
 	s.Feeding, s.Role, s.Followed, s.Stopped = bits&1 != 0, Role(bits>>1&3), bits&8 != 0, d.Byte() != 0
 	s.PausedTTL = bits&16 != 0
 	s.FedAt, s.Message = string(d.Bytes()), string(d.Bytes())
+	if bits&32 != 0 {
+		s.Resumption = readResumption(&d)
+	}
 	if d.Bad {
 		return fmt.Errorf("status of a materialized view: %w", row.ErrDamaged)
 	}
@@ -116,8 +122,12 @@ func (s *Status) read(store *apply.Ordered) error {
 func (s *Status) write(store *apply.Ordered) {
 	raw := appendCursors(s.Append(make([]byte, 0, 256)), s.Cursors)
 	raw = appendNumbers(raw, s.Scanned, s.Sequence, s.Refreshed, int64(s.WholeAt), s.LastJob)
-	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1|flag(s.Followed)<<3|flag(s.PausedTTL)<<4, flag(s.Stopped))
-	store.Set(statusKey, codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message))
+	raw = append(raw, flag(s.Feeding)|byte(s.Role)<<1|flag(s.Followed)<<3|flag(s.PausedTTL)<<4|flag(s.Resumption != nil)<<5, flag(s.Stopped))
+	raw = codec.AppendBytes(codec.AppendBytes(raw, s.FedAt), s.Message)
+	if s.Resumption != nil {
+		raw = s.Resumption.append(raw)
+	}
+	store.Set(statusKey, raw)
 }
 
 func flag(b bool) byte {
@@ -139,8 +149,7 @@ func appendCursors(dst []byte, cursors []Cursor) []byte {
 	for _, c := range cursors {
 		bits := flag(c.Done) | flag(c.list != nil)<<1 | flag(c.Horizon != dataflow.NoHorizon)<<2
 		dst = codec.AppendBytes(binary.AppendUvarint(append(dst, bits), uint64(c.Partition)), c.Key)
-		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Next))), c.Next...)
-		dst = appendNumbers(binary.AppendUvarint(dst, uint64(len(c.Until))), c.Until...)
+		dst = appendOffsets(appendOffsets(dst, c.Next), c.Until)
 		if c.list != nil {
 			dst = c.list.append(dst)
 		}
@@ -151,17 +160,22 @@ func appendCursors(dst []byte, cursors []Cursor) []byte {
 	return dst
 }
 
-func readCursors(d *codec.Decoder) []Cursor {
-	offsets := func() (all []log.Offset) {
-		for range d.Count(1) {
-			all = append(all, log.Offset(d.Varint()))
-		}
-		return all
+func appendOffsets(dst []byte, all []log.Offset) []byte {
+	return appendNumbers(binary.AppendUvarint(dst, uint64(len(all))), all...)
+}
+
+func readOffsets(d *codec.Decoder) (all []log.Offset) {
+	for range d.Count(1) {
+		all = append(all, log.Offset(d.Varint()))
 	}
+	return all
+}
+
+func readCursors(d *codec.Decoder) []Cursor {
 	cursors := make([]Cursor, d.Count(5))
 	for i := range cursors {
 		bits := d.Byte()
-		cursors[i] = Cursor{Done: bits&1 != 0, Partition: log.PartitionID(d.Uint16()), Key: d.Bytes(), Next: offsets(), Until: offsets()}
+		cursors[i] = Cursor{Done: bits&1 != 0, Partition: log.PartitionID(d.Uint16()), Key: d.Bytes(), Next: readOffsets(d), Until: readOffsets(d)}
 		if bits&2 != 0 {
 			cursors[i].list = readKeyList(d)
 		}

@@ -148,7 +148,7 @@ func (t *table) read(l located) (d delta.Delta, _ error) {
 		}
 	}
 	stored, _, err := row.DecodeStored(l.state)
-	if err != nil {
+	if err != nil || t.hides(stored.Raw) {
 		return d, err
 	}
 	r, err := t.Table.DecodeRow(stored.Raw)

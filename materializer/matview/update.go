@@ -36,16 +36,17 @@ type update struct {
 	status     Status
 	deltas     []delta.Delta
 	trails     bool // a new horizon needs a transaction
+
+	// These are set only by feature.resume.
+	announced []delta.Delta // changes of the tables that the generation does not process now
+	frozen    *Status       // of the generation that this one continues
 }
 
 // reset makes u zero, but keeps its memory.
 func (u *update) reset() { *u = update{status: Status{Progress: u.status.Reset()}} }
 
 func (u *update) run(out log.Appender) (err error) {
-	s, task := &u.status, u.feature.task
-	if task != nil && (task.table != u.view.ID || task.Generation != u.generation.Number) {
-		task = nil
-	}
+	s, task := &u.status, u.task()
 	if err = s.read(u.store); err != nil || s.Stopped || s.Role == Retired || !s.Started && task == nil {
 		return err
 	}
@@ -63,6 +64,14 @@ func (u *update) run(out log.Appender) (err error) {
 		return u.followHorizons(out)
 	}
 	return u.advance(task, out)
+}
+
+// task returns the task of the batch if it is for the generation, and otherwise nil.
+func (u *update) task() *Task {
+	if k := u.feature.task; k != nil && k.table == u.view.ID && k.Generation == u.generation.Number {
+		return k
+	}
+	return nil
 }
 
 // advance handles the deltas and the task, which may be nil, and stores the status.
@@ -113,16 +122,16 @@ func (u *update) releaseMemory() {
 }
 
 // collect converts the changes of the batch to deltas.
-func (u *update) collect() error {
+func (u *update) collect() (err error) {
 	for i := range u.generation.inputs {
 		in := &u.generation.inputs[i]
 		if !in.Direct {
 			continue
 		}
-		changes, err := u.collectFormer(in)
-		if err != nil {
+		if u.deltas, err = u.appendFormer(u.deltas, in, &u.status.Cursors[i]); err != nil {
 			return err
 		}
+		changes := u.changesOf(in)
 		if err := u.status.Cursors[i].list.follow(in, changes, u.store); err != nil {
 			return err
 		}
@@ -138,8 +147,8 @@ func (u *update) collect() error {
 
 // work applies the task, which may be nil, and runs the dataflow.
 func (u *update) work(task *Task, out log.Appender) error {
-	g, s, entry := u.generation, &u.status, u.feature.step.Entry()
-	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob, muted: s.Role == Waiting}
+	g, s := u.generation, &u.status
+	to := &sink{Output: u.view.output, step: u.feature.step, out: out, lastJob: &s.LastJob, muted: s.Role == Waiting, layout: g.layout}
 	run, budget, submit := g.program.Begin(&s.Progress, u.store, to), g.Budget, u.trails
 	defer run.Release()
 	run.Merges = !u.view.IsQueue() // a row that is in the result only briefly is a job too
@@ -154,22 +163,43 @@ func (u *update) work(task *Task, out log.Appender) error {
 	} else if s.Busy() {
 		budget = 0 // a writer pays for its own changes, and the leader for the backlog
 	}
-	more, err := s.Incomplete(g.Generation, g.inputs, u.feature.step, u.feature.activeStatus)
+	more, err := u.isIncomplete()
 	if err != nil {
 		return err
 	}
-	if submit || len(u.deltas) > 0 || !more && !s.Busy() && s.Unfinished(u.view.Table, g.Generation) {
-		held := more || !s.publishes(u.view.Table, g.Generation)
-		horizons, err := u.horizons()
+	announces := more && u.frozen != nil && (len(u.announced) > 0 || s.Received == 0) // the joins take them from their queues
+	if submit || announces || len(u.deltas) > 0 || !more && !s.Busy() && s.Unfinished(u.view.Table, g.Generation) {
+		t, err := u.transaction(u.deltas, more)
 		if err != nil {
 			return err
 		}
-		run.Submit(dataflow.Transaction{Deltas: u.deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more, Horizons: horizons})
+		run.Submit(u.backdated(t))
 	}
+	run.Announce(u.announced)
 	budget, run.ForInput = u.budget(budget)
 	run.Followed, run.PausedTTL, run.Frontier = u.isFollowed(), s.PausedTTL, g.Frontier
 	err = run.Work(budget, g.Budget*atomicPerBudget)
 	return cmp.Or(to.err, err)
+}
+
+// isIncomplete is Status.Incomplete during apply.
+func (u *update) isIncomplete() (bool, error) {
+	g := u.generation
+	if g.layout != nil {
+		return u.awaitsReplaced(), nil
+	}
+	if u.frozen != nil && u.frozen.Role != Retired {
+		return true, nil
+	}
+	return u.status.Incomplete(g.Generation, g.inputs, u.feature.step, u.feature.activeStatus)
+}
+
+// transaction returns the transaction of the batch.
+func (u *update) transaction(deltas []delta.Delta, more bool) (dataflow.Transaction, error) {
+	entry := u.feature.step.Entry()
+	held := more || !u.status.publishes(u.view.Table, u.generation.Generation)
+	horizons, err := u.horizons()
+	return dataflow.Transaction{Deltas: deltas, Time: entry.Timestamp, Index: int64(entry.Index), Partial: held, More: more, Horizons: horizons}, err
 }
 
 // budget returns the units of work for this batch, and the part of them that its deltas add to base.
@@ -199,7 +229,15 @@ func (s *Status) Unfinished(t *catalog.Table, g *catalog.Generation) bool {
 // Incomplete reports whether the inputs of a generation do not show one moment, so that it must not
 // publish. statusOf returns the status of the active generation of another view.
 func (s *Status) Incomplete(g *catalog.Generation, inputs []Input, spans apply.Spans, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
-	if s.Feeding || !s.Filled(g) || isHeld(spans, inputs) {
+	if s.Feeding || !s.Filled(g) {
+		return true, nil
+	}
+	return awaitsSources(g, inputs, spans, statusOf)
+}
+
+// awaitsSources reports whether a direct source of g is within a large transaction or a publication.
+func awaitsSources(g *catalog.Generation, inputs []Input, spans apply.Spans, statusOf func(*catalog.Table) (Status, error)) (bool, error) {
+	if isHeld(spans, inputs) {
 		return true, nil
 	}
 	for _, in := range inputs {

@@ -55,14 +55,38 @@ func jobOf(t *catalog.Table, key, raw []byte) (job, error) {
 	if r.Column(due+1).Int() < int64(q.Attempts) {
 		j.slot = j.ready
 	}
-	for _, place := range q.OrderedBy {
-		j.group = datum.AppendValue(j.group, datum.Canonical(r.Column(place)))
-	}
-	if j.group != nil {
-		sum := sha256.Sum256(j.group)
-		j.group = sum[:]
-	}
+	j.group = GroupOf(t, &r)
 	return j, nil
+}
+
+// GroupOf identifies the jobs of t that run one after another with the job r. It is nil without ordered_by.
+func GroupOf(t *catalog.Table, r datum.Row) []byte {
+	var group []byte
+	for _, place := range t.Derived.Queue.OrderedBy {
+		v := inOriginalType(r.Column(place), t.Schema().Columns[place].Type, t.Versions[0].Columns[place].Type)
+		group = datum.AppendValue(group, datum.Canonical(v))
+	}
+	if group == nil {
+		return nil
+	}
+	sum := sha256.Sum256(group)
+	return sum[:]
+}
+
+// inOriginalType casts v back if that loses nothing, so that jobs keep their groups when a type changes.
+func inOriginalType(v datum.Value, current, original datum.Type) datum.Value {
+	if current.Plain().Equal(original.Plain()) {
+		return v
+	}
+	before, err := datum.CastTyped(v, current, original.Plain())
+	if err != nil {
+		return v
+	}
+	again, err := datum.CastTyped(before, original, current.Plain())
+	if err != nil || datum.Compare(again, v) != 0 {
+		return v
+	}
+	return before
 }
 
 // dueColumn returns the position of _due, which _attempts follows.

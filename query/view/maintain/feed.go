@@ -91,8 +91,13 @@ func (f *feeder) targets() (ends [][]log.Offset, due bool, err error) {
 				return nil, false, err
 			}
 		}
+		if r := f.status.Resumption; r != nil && !in.Direct && in.Table.Kind == catalog.Stream {
+			copy(ends[i], r.Cut[i])
+			f.meeting = true
+		}
 		if c.Next = slices.Clone(c.Next); c.Next == nil {
-			if c.Next = make([]log.Offset, len(ends[i])); in.Table.Kind != catalog.Stream || f.skipsHistory() {
+			c.Next = make([]log.Offset, len(ends[i]))
+			if in.Table.Kind != catalog.Stream || f.skipsHistory() {
 				copy(c.Next, ends[i])
 			}
 		}

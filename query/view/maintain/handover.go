@@ -82,6 +82,12 @@ func (r *round) followHandover(ctx context.Context) (done bool, err error) {
 		r.prompted = err == nil
 		return true, err
 	}
+	if r.generation == d.Active && d.Frozen != nil && (r.status.Stopped || r.status.Serves()) {
+		if r.status.Busy() { // a change of the catalog may have to wait
+			return false, nil
+		}
+		return true, r.redefine(ctx, ddl.WithoutPrevious(r.table))
+	}
 	if r.generation != d.Previous {
 		return false, nil
 	}

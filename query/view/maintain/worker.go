@@ -163,7 +163,7 @@ func (r *round) needsWork() (bool, error) {
 		}
 	}
 	more, err := s.Incomplete(r.generation, r.inputs, r.view, r.statusOf)
-	return s.Busy() || !more && s.Unfinished(r.table, r.generation) || s.Due() != 0 && r.due() <= r.now(), err
+	return s.Busy() || !more && (s.Resumption != nil || s.Unfinished(r.table, r.generation)) || s.Due() != 0 && r.due() <= r.now(), err
 }
 
 // tick is the minimum time between two tasks that only advance the time.
