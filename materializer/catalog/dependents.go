@@ -116,11 +116,17 @@ func (c *Catalog) PendingBuilds() (all []*Table) {
 		return nil
 	}
 	for _, t := range c.DerivedTables() {
-		if old := c.Committed().TableByID(t.ID); t.Derived.Next != nil && (old == nil || old.Derived.Last != t.Derived.Last) {
+		if t.Derived.Next != nil && c.AwaitsBuild(t) {
 			all = append(all, t)
 		}
 	}
 	return all
+}
+
+// AwaitsBuild reports whether the transaction of c has defined a generation of the derived table t.
+func (c *Catalog) AwaitsBuild(t *Table) bool {
+	old := c.Committed().TableByID(t.ID)
+	return t.Derived.Generation(t.Derived.Last) != nil && (old == nil || old.Derived.Last != t.Derived.Last)
 }
 
 // HiddenDependent replaces the name of a view or queue in a message for a user who may not know it.

@@ -17,10 +17,6 @@ type Substitution struct {
 	KeepsOld bool // as the history of Next
 	// KeepsStaging passes the records of open Kafka transactions to Next. It needs feature.Conversions.
 	KeepsStaging bool
-	// Continued are the derived tables that keep their state. The others are created again.
-	Continued []*catalog.Table
-	// Restart returns the definition with which a materialized view is created again in c.
-	Restart func(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error)
 }
 
 // viewOffsetGap is added to the used offsets of a view, which can advance until the change commits.
@@ -41,23 +37,19 @@ func Succeed(old, next *catalog.Table, p catalog.Predecessor) {
 	next.Predecessors = append(slices.Clip(old.Predecessors), p)
 }
 
-// Substitute drops a table and puts its copy in its place. Privileges, policies, sequences, foreign keys,
-// views and queues pass to it.
+// Substitute drops a table and puts its copy in its place. Privileges, policies, sequences and foreign keys
+// pass to it. No view may name the table meanwhile.
 func (e *Editor) Substitute(s Substitution, now int64) error {
-	for _, t := range s.Continued { // nothing may use a name that is dropped
-		detached := WithGenerations(s.following(t), func(g *catalog.Generation) { g.Uses, g.Outdated = nil, nil })
-		e.check(e.ReplaceTable(detached, now).Apply())
-	}
+	return substituter{e}.switchTables(s, now)
+}
+
+// SubstituteView is Substitute for a materialized view. next is the definition of an empty table.
+func (e *Editor) SubstituteView(old, next *catalog.Table, now int64) error {
 	before := e.Catalog
-	views := before.DependentViews(s.Old.QualifiedName(), nil)
-	err := substituter{e.removeViews(views...)}.switchTables(s, now)
-	for i := len(views) - 1; i >= 0 && err == nil; i-- {
-		err = substituter{e}.restoreView(before, views[i], s, now)
+	if err := e.removeTable(old).Apply(); err != nil {
+		return err
 	}
-	for i := 0; i < len(s.Continued) && err == nil; i++ {
-		err = e.ReplaceTable(s.following(s.Continued[i]), now).Apply()
-	}
-	return err
+	return substituter{e}.createSuccessor(before, old, next, now)
 }
 
 // DropViews drops views of any kind for RestoreView. Each must precede those that it reads.
@@ -68,12 +60,15 @@ func (e *Editor) DropViews(views ...*catalog.StoredView) error {
 // RestoreView creates a view of before again, with its privileges and the objects that depend on it.
 // def is the new definition if it is materialized.
 func (e *Editor) RestoreView(before *catalog.Catalog, v *catalog.StoredView, def *catalog.Table, now int64) error {
-	restart := func(*catalog.Catalog, *catalog.Table) (*catalog.Table, error) { return def, nil }
-	return substituter{e}.restoreView(before, v, Substitution{Restart: restart}, now)
+	if v.Table != nil {
+		return substituter{e}.createSuccessor(before, v.Table, def, now)
+	}
+	e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object())
+	return e.redirectObjects(before, useOf(v), useOf(v)).Apply()
 }
 
-// following returns a derived table that reads the copy instead of the old table.
-func (s Substitution) following(t *catalog.Table) *catalog.Table {
+// Following returns a derived table that keeps its state, and reads the copy instead of the old table.
+func (s Substitution) Following(t *catalog.Table) *catalog.Table {
 	return WithGenerations(t, func(g *catalog.Generation) {
 		g.Sources = slices.Clone(g.Sources)
 		for i, source := range g.Sources {
@@ -114,22 +109,14 @@ func (e substituter) switchTables(s Substitution, now int64) error {
 	return e.changeSequencesOf(old, func(q *catalog.Sequence) { q.Table = next.ID })
 }
 
-// restoreView creates a view of before again.
-func (e substituter) restoreView(before *catalog.Catalog, v *catalog.StoredView, s Substitution, now int64) error {
-	if v.Table == nil {
-		e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object())
-		return e.redirectObjects(before, useOf(v), useOf(v)).Apply()
-	}
-	def, err := s.Restart(e.Catalog, v.Table)
-	if err != nil {
-		return err
-	}
-	def.Group = before.GroupOf(log.Partition{Table: v.Table.ID})
+// createSuccessor creates def in place of the materialized view old of before.
+func (e substituter) createSuccessor(before *catalog.Catalog, old, def *catalog.Table, now int64) error {
+	def.Group = before.GroupOf(log.Partition{Table: old.ID})
 	t, _, err := e.CreateTable(def, now)
 	if err != nil {
 		return err
 	}
-	return e.inherit(before, v.Table, t, now)
+	return e.inherit(before, old, t, now)
 }
 
 // inherit gives next the rights that old has in before. A successor also gets its age and former names,

@@ -157,7 +157,7 @@ func (s *statement) applyAnywhere(ctx context.Context, c *catalog.Catalog, t *ca
 	}
 	r := rekey.Change{Old: t, Next: ddl.StoredByHiddenKey(t)}
 	defer s.beginRekey(ctx, &r)()
-	planned, err := r.Plan(c)
+	planned, err := r.Plan(ctx, c)
 	if err != nil {
 		return none, refuseKeyChange(t, err)
 	}

@@ -59,7 +59,7 @@ func checkBuilt(committed *catalog.Catalog, t *catalog.Table) error {
 	switch old := committed.TableByID(t.ID); {
 	case t.IsNew():
 		done = "created"
-	case t.IsPrivate() && !t.AppendsResults() && t.Derived.Next != nil && old != nil && old.Derived.Last < t.Derived.Last:
+	case t.IsPrivate() && !t.AppendsResults() && old != nil && old.Derived.Last < t.Derived.Last && t.Derived.Generation(t.Derived.Last) != nil:
 		done = "refreshed or replaced"
 	default:
 		return nil

@@ -3,6 +3,7 @@ package derived
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,7 +68,7 @@ func (s *Definer) awaitBuilt(ctx context.Context, name parse.TableName) (sum res
 // AwaitBuilds waits for the views and queues that a committed transaction has defined in its catalog c.
 // It reports a failure as a warning, because the commit has succeeded.
 func (s *Definer) AwaitBuilds(ctx context.Context, c *catalog.Catalog) (warnings []string) {
-	return s.awaitAll(ctx, c.PendingBuilds())
+	return s.awaitAll(ctx, slices.DeleteFunc(c.DerivedTables(), func(t *catalog.Table) bool { return !c.AwaitsBuild(t) }))
 }
 
 func (s *Definer) awaitAll(ctx context.Context, tables []*catalog.Table) (warnings []string) {
@@ -100,7 +101,7 @@ func (s *Definer) awaitGeneration(ctx context.Context, t *catalog.Table) (warnin
 			return true, cmp.Or(err, s.buildFailure(t, g, &status))
 		}
 		busy, err := s.Materializer.Readiness().IsRescheduling(t)
-		built = status.Serves() && t.Derived.Previous == nil && !busy
+		built = status.Serves() && !t.Derived.IsSwitching() && !busy
 		return built, err
 	})
 	if !built {

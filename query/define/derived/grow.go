@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
@@ -67,7 +68,7 @@ func (d *derivation) resultTypes(ctx context.Context) (types []datum.Type, err e
 		return d.planned.Types, err
 	}
 	at := *d.Call
-	at.Namespace = g.Home
+	at.Caller, at.Namespace = identity.Root, g.Home // the caller need not have access to the view
 	plan, err := d.Reads.PlanStored(ctx, &at, d.catalog, d.catalog.RefreshedQuery(d.old, g))
 	if err != nil {
 		return nil, err

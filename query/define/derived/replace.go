@@ -87,7 +87,7 @@ func checkReplaceable(c *catalog.Catalog, t *catalog.Table) error {
 	if p := authorize.CheckReplaceable(c, t); p != nil {
 		return p
 	}
-	if t.Derived.Previous != nil {
+	if t.Derived.IsSwitching() {
 		return problem.New(problem.InvalidDefinition, "%s is still switching to its new query", t.QualifiedName()).WithReason(problem.Incomplete).
 			WithHint("system.materialized_views shows the progress")
 	}
@@ -179,17 +179,22 @@ func (d *derivation) continueAppending() error {
 	return err
 }
 
-// checkResumable returns an error unless the sources suffice to compute the state of a stream or a queue.
+// checkResumable returns an error unless a stream or a queue can continue with another query.
 func (d *derivation) checkResumable(status *matview.Status) error {
+	if same, err := dataflow.SameSchedule(d.old.Derived.Active, &d.generation); err != nil || !same {
+		return cmp.Or(err, unforced(d.old, "another condition on now() would skip or repeat the jobs between their old and new times"))
+	}
+	return d.checkRecomputable(status)
+}
+
+// checkRecomputable returns an error unless the sources suffice to compute the state of a stream or a queue.
+func (d *derivation) checkRecomputable(status *matview.Status) error {
 	t, g := d.old, &d.generation
-	if d.Queue && status.Watermark.Late > 0 && !dataflow.IsStateless(g.Plan) {
-		return unforced(t, "the new query would count the late events that %s has dropped, and could skip jobs of open windows", t.QualifiedName())
-	}
-	if same, err := dataflow.SameSchedule(t.Derived.Active, g); err != nil || !same {
-		return cmp.Or(err, unforced(t, "another condition on now() would skip or repeat the jobs between their old and new times"))
-	}
 	if dataflow.IsStateless(g.Plan) {
 		return nil
+	}
+	if d.Queue && status.Watermark.Late > 0 {
+		return unforced(t, "the new query would count the late events that %s has dropped, and could skip jobs of open windows", t.QualifiedName())
 	}
 	err := d.checkLossless(t)
 	if problem.Is(err, problem.InvalidDefinition) && dataflow.IsPerEvent(g) {

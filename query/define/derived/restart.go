@@ -1,11 +1,15 @@
 package derived
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // CanRestart reports whether the derived table t can be created again with the same rows.
@@ -23,7 +27,7 @@ func (s *Definer) CanRestart(c *catalog.Catalog, t *catalog.Table) bool {
 	return checkReplaceable(c, t) == nil && (t.Derived.Active == nil || s.checkLossless(t) == nil)
 }
 
-// Restart implements ddl.Substitution.Restart for a view that CanRestart accepts. The view keeps its key if that is still unique.
+// Restart returns the definition with which a view that CanRestart accepts is created again. The view keeps its key if that is still unique.
 func (s *Definer) Restart(c *catalog.Catalog, t *catalog.Table) (_ *catalog.Table, err error) {
 	d := s.restate(c, t)
 	d.table = ddl.Renewed(t)
@@ -50,9 +54,22 @@ func (s *Definer) Restart(c *catalog.Catalog, t *catalog.Table) (_ *catalog.Tabl
 func (d *derivation) hideKey() {
 	s := d.table.Schema()
 	d.addHiddenKey(s)
-	s.Columns[len(s.Key)-1].ID = uint32(len(s.Columns))
+	s.Columns[len(s.Key)-1].ID = 1 + slices.MaxFunc(s.Columns, func(a, b row.Column) int { return cmp.Compare(a.ID, b.ID) }).ID
 	d.old = d.old.Copy()
 	d.old.Versions = d.table.Versions
+}
+
+// Succeed makes next, a new definition, the successor of the view old.
+func (s *Definer) Succeed(old, next *catalog.Table) (err error) {
+	var ends []log.Offset
+	if !old.IsNew() {
+		if ends, err = old.Ends(s.Materializer.VisibleEnd); err != nil {
+			return err
+		}
+	}
+	at := s.Log.Position().Part(s.Log.GroupOf(log.Partition{Table: old.ID})).Index
+	ddl.SucceedView(old, next, ends, at, max(s.Now, s.Log.Time()))
+	return nil
 }
 
 // AwaitRestarts waits for the views that depend on t. It skips those that another statement replaces.

@@ -59,7 +59,9 @@ func (r *Change) succeed(c *catalog.Catalog, s *ddl.Substitution, now int64) err
 	}
 	p, changes := catalog.Predecessor{Until: now}, changesUpTo(r.Old, ends)
 	inherited, committed := r.Old.Predecessor().Copied != nil, changes-sum(r.pending)
-	needed := inherited || !r.Old.IsNew() && r.Transaction() != nil && len(s.Continued) > 0 // for the writes of the transaction
+	readers := c.Readers(r.Old.ID)
+	drains := slices.ContainsFunc(readers, func(t *catalog.Table) bool { return t.AppendsResults() && !r.continues(c, t) }) // see catalog.Frozen
+	needed := inherited || !r.Old.IsNew() && (drains || r.Transaction() != nil && len(readers) > len(r.rebuilt(c)))         // for the writes of the transaction
 	s.KeepsStaging = r.Writer.Has(feature.Conversions)
 	needed = needed || s.KeepsStaging && !r.Old.IsNew() && c.StagingOf(r.Old) != nil // staged records have its columns
 	if needed || committed > 0 && !identity.IsTemporary(r.Old.Namespace) {

@@ -23,8 +23,6 @@ type Obstacle string
 
 func (o Obstacle) Error() string { return string(o) }
 
-const errView = Obstacle("it has a materialized view that you cannot create again with the same rows")
-
 // ObstacleOf returns the Obstacle in err, or "".
 func ObstacleOf(err error) Obstacle {
 	o, _ := errors.AsType[Obstacle](err)
@@ -68,18 +66,11 @@ func (r *Change) checkDependents(c *catalog.Catalog) error {
 	if err := authorize.For(c, r.Caller).RequireOwner(r.Old.Object()); err != nil {
 		return err
 	}
-	_, views := r.readers(c)
-	isLost := func(t *catalog.Table) bool { // only the owner of the table decides whether it keeps an added key
-		return !r.CanRestart(c, t) || !r.Old.KeyAdded && authorize.For(c, r.Caller).RequireOwner(t.Object()) != nil
-	}
+	views := r.rebuilt(c)
 	switch {
 	case slices.ContainsFunc(r.Next.Checks, func(k catalog.Constraint) bool { return k.Guard != nil }),
 		slices.ContainsFunc(r.Next.Keys, func(k *catalog.Key) bool { return k.Guard != nil }):
 		return Obstacle("another statement is altering it")
-	case slices.ContainsFunc(views, (*catalog.Table).IsQueue):
-		return Obstacle("a queue depends on its key or is still being built")
-	case slices.ContainsFunc(views, isLost):
-		return errView
 	case r.Old.HasHiddenKey() && c.UsesHiddenKey(r.Old):
 		return Obstacle("a constraint, index, view or policy uses _key")
 	case r.Lossless && r.Transaction() != nil && slices.ContainsFunc(views, func(t *catalog.Table) bool { return !t.IsNew() }):

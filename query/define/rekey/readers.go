@@ -1,14 +1,13 @@
 package rekey
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
-	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
@@ -17,33 +16,42 @@ import (
 
 // This file decides what happens to the materialized views and queues of the table.
 
-// readers returns the derived tables that continue with their state, and those that must be created again.
-func (r *Change) readers(c *catalog.Catalog) (continued, restarted []*catalog.Table) {
-	dropped := []string{r.Old.QualifiedName()}
-	for _, v := range slices.Backward(c.DependentViews(dropped[0], nil)) {
-		uses := func(name string) bool {
-			_, ok := v.UseOf(name)
-			return ok
-		}
-		switch {
-		case !slices.ContainsFunc(dropped, uses):
-		case v.Table == nil:
-			dropped = append(dropped, v.QualifiedName())
-		case r.continues(c, v.Table, restarted):
-			continued = append(continued, v.Table)
+// withReaders calls substitute, and makes all that reads the table follow its copy.
+func (r *Change) withReaders(ctx context.Context, d *ddl.Editor, s ddl.Substitution, substitute func() error) error {
+	before := d.Catalog
+	readers := before.DependentViews(r.Old.QualifiedName(), nil)
+	slices.Reverse(readers)
+	if err := r.SetAside(ctx, d, readers); err != nil {
+		return err
+	}
+	err := substitute()
+	for i := 0; i < len(readers) && err == nil; i++ {
+		switch v, t := readers[i], readers[i].Table; {
+		case t == nil:
+			err = d.CreateView(v, true, v.Created).Apply()
+		case r.continues(before, t) && hasSources(d.Catalog, s.Following(t)):
+			err = d.ReplaceTable(s.Following(t), r.Now).Apply()
 		default:
-			dropped, restarted = append(dropped, v.QualifiedName()), append(restarted, v.Table)
+			err = r.Rebind(ctx, before, d, t, cmp.Or(t.Derived.Next, t.Derived.Active).Query)
 		}
 	}
-	return continued, restarted
+	return err
+}
+
+func hasSources(c *catalog.Catalog, t *catalog.Table) bool {
+	return !slices.ContainsFunc(t.Sources(), func(s catalog.Source) bool { return c.TableByID(s.Table) == nil })
+}
+
+// rebuilt returns the materialized views of the table that must be computed again.
+func (r *Change) rebuilt(c *catalog.Catalog) []*catalog.Table {
+	return slices.DeleteFunc(c.Readers(r.Old.ID), func(t *catalog.Table) bool { return t.AppendsResults() || r.continues(c, t) })
 }
 
 // continues reports whether the state of a derived table is also valid for the copy.
-func (r *Change) continues(c *catalog.Catalog, t *catalog.Table, restarted []*catalog.Table) bool {
+func (r *Change) continues(c *catalog.Catalog, t *catalog.Table) bool {
 	for _, g := range t.Derived.Generations() {
 		for port, s := range g.Sources {
-			if slices.ContainsFunc(restarted, func(o *catalog.Table) bool { return o.ID == s.Table }) ||
-				s.Table == r.Old.ID && (!r.ignoresKey(t, g, port) || !r.hasAllRows(c, t, g)) {
+			if s.Table == r.Old.ID && (!r.ignoresKey(t, g, port) || !r.hasAllRows(c, t, g)) {
 				return false
 			}
 		}
@@ -55,6 +63,9 @@ func (r *Change) continues(c *catalog.Catalog, t *catalog.Table, restarted []*ca
 func (r *Change) hasAllRows(c *catalog.Catalog, t *catalog.Table, g *catalog.Generation) bool {
 	if t.IsNew() {
 		return true
+	}
+	if c.AwaitsBuild(t) && g.Number == t.Derived.Last { // it has no state yet
+		return false
 	}
 	s, err := r.Materializer.Readiness().ViewStatus(t, g)
 	return err == nil && (s.Stopped || s.Filled(g) && c.GroupOf(log.Partition{Table: t.ID}) == c.GroupOf(log.Partition{Table: r.Old.ID}))
@@ -100,25 +111,4 @@ func keyUseOf(n *flowplan.Node, port int, readsKey bool) (use keyUse) {
 
 func keepsRows(a flowplan.Aggregate) bool {
 	return !slices.Contains([]string{"count", "sum", "avg"}, a.Func)
-}
-
-// restart implements ddl.Substitution.Restart.
-func (r *Change) restart(c *catalog.Catalog, view *catalog.Table) (*catalog.Table, error) {
-	def, err := r.Restart(c, view)
-	if p := problem.As(err); p != nil {
-		if authorize.For(r.Catalog(r.Materializer), r.Caller).RequireOwner(view.Object()) != nil {
-			return nil, errView
-		}
-		err = problem.New(p.Code, "materialized view %s cannot be created again: %s", view.QualifiedName(), p.Message)
-	}
-	if err != nil {
-		return nil, err
-	}
-	ends, err := r.endsOf(view)
-	if err != nil {
-		return nil, err
-	}
-	at := r.Log.Position().Part(c.GroupOf(log.Partition{Table: view.ID})).Index
-	ddl.SucceedView(view, def, ends, at, clock.Micros(r.Clock))
-	return def, nil
 }

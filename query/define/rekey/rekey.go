@@ -54,7 +54,7 @@ type Change struct {
 }
 
 // Plan returns the catalog that the change would make of c, or an Obstacle.
-func (r *Change) Plan(c *catalog.Catalog) (*catalog.Catalog, error) {
+func (r *Change) Plan(ctx context.Context, c *catalog.Catalog) (*catalog.Catalog, error) {
 	// The copy has fields that need feature.Routines. Before feature.Recovery it has no history, and lacks them.
 	if r.Writer.Has(feature.Recovery) && !r.Writer.Has(feature.Routines) {
 		return nil, Obstacle("the cluster has not reached feature version " + feature.Routines.String())
@@ -68,14 +68,14 @@ func (r *Change) Plan(c *catalog.Catalog) (*catalog.Catalog, error) {
 	d := ddl.Edit(c)
 	err := r.create(d)
 	if err == nil {
-		err = r.substitute(d)
+		err = r.substitute(ctx, d)
 	}
 	return d.Catalog, asObstacle(err)
 }
 
 // Run replaces the table, whose definition is from c. After an Obstacle, the table is unchanged.
 func (r *Change) Run(ctx context.Context, c *catalog.Catalog) (sum result.Summary, err error) {
-	if _, err := r.Plan(c); err != nil {
+	if _, err := r.Plan(ctx, c); err != nil {
 		return sum, err
 	}
 	warning := r.warning(c)
@@ -103,8 +103,8 @@ func (r *Change) warning(c *catalog.Catalog) string {
 		return text + "its history and its Kafka topic start again"
 	}
 	text += "its Kafka topic repeats all rows with their new keys"
-	if _, restarted := r.readers(c); restarted != nil {
-		text += ", and materialized views that depend on the key are created again"
+	if len(r.rebuilt(c)) > 0 {
+		text += ", and materialized views that depend on the key are computed again"
 	}
 	return text
 }
@@ -209,7 +209,7 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 		if err := d.Add(nil, r.checkDependents(d.Catalog)).Add(nil, r.checkUnwritten()).Err(); err != nil {
 			return err
 		}
-		return asObstacle(r.substitute(d))
+		return asObstacle(r.substitute(ctx, d))
 	})
 	if r.Whole {
 		once, change = r.Once, r.Audited(change)
@@ -217,17 +217,16 @@ func (r *Change) finish(ctx context.Context) (none log.Position, _ error) {
 	return r.Propose(ctx, once, log.ProposeOptions{}, r.expecting(change))
 }
 
-func (r *Change) substitute(d *ddl.Editor) error {
+func (r *Change) substitute(ctx context.Context, d *ddl.Editor) error {
 	hidden, next := d.Catalog.TableByID(r.hidden.ID), r.Next.Copy()
 	if hidden == nil {
 		return restart.ErrCatalogChanged
 	}
 	next.ID, next.Name, next.Revision, next.Created, next.FormerNames = hidden.ID, hidden.Name, hidden.Revision, hidden.Created, nil
 	next.FirstOffset = hidden.FirstOffset
-	s, now := ddl.Substitution{Old: r.Old, Next: next, Restart: r.restart}, clock.Micros(r.Clock)
-	s.Continued, _ = r.readers(d.Catalog)
+	s, now := ddl.Substitution{Old: r.Old, Next: next}, clock.Micros(r.Clock)
 	if err := r.succeed(d.Catalog, &s, now); err != nil {
 		return err
 	}
-	return d.Substitute(s, now)
+	return r.withReaders(ctx, d, s, func() error { return d.Substitute(s, now) })
 }

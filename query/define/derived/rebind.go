@@ -1,0 +1,320 @@
+package derived
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/matview"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/parse"
+)
+
+// This file makes views and queues follow a source that gets other types or another primary key. A view with
+// a key is computed again. A queue or a stream keeps its rows, and continues catalog.FromCommit.
+
+// SetAside makes views and queues cease to name their sources, so that these can change. readers must include
+// all readers of each materialized view in it. The caller must store the plain views again, and Rebind the others.
+func (s *Definer) SetAside(ctx context.Context, d *ddl.Editor, readers []*catalog.StoredView) error {
+	for _, v := range readers {
+		if v.Table == nil {
+			plain := *cmp.Or(d.Catalog.StoredView(v.Namespace, v.Name), v)
+			plain.Uses = nil
+			d.CreateView(&plain, true, plain.Created)
+			continue
+		}
+		if err := s.awaitSwitch(ctx, v.Table); err != nil {
+			return err
+		}
+		d.ReplaceTable(ddl.WithGenerations(v.Table, func(g *catalog.Generation) { g.Uses, g.Outdated, g.Sources = nil, nil, nil }), s.Now)
+	}
+	return d.Apply()
+}
+
+// awaitSwitch waits until the committed active generation of t no longer needs the one that it continues.
+func (s *Definer) awaitSwitch(ctx context.Context, t *catalog.Table) error {
+	if t.IsNew() || !t.Derived.IsSwitching() {
+		return nil
+	}
+	return s.awaitView(ctx, t.ID, func(t *catalog.Table) (bool, error) {
+		if !t.Derived.IsSwitching() {
+			return true, nil
+		}
+		status, err := s.Materializer.Readiness().ViewStatus(t, t.Derived.Active)
+		return status.Stopped || status.Serves(), err
+	})
+}
+
+// rebinding gives a view or queue a generation for its changed sources.
+type rebinding struct {
+	*derivation
+	before    *catalog.Catalog
+	edit      *ddl.Editor
+	committed *catalog.Table // the view as other transactions see it, or nil
+	changes   []columnChange
+}
+
+// Rebind follows SetAside and the change of the sources. t is the definition in before, and query is its
+// newest query for the catalog of d. Each table must be rebound after those that it reads.
+func (s *Definer) Rebind(ctx context.Context, before *catalog.Catalog, d *ddl.Editor, t *catalog.Table, query string) error {
+	if err := d.Apply(); err != nil {
+		return err
+	}
+	if isRefreshing(t) { // the new generation overtakes it
+		t = ddl.WithNext(t, nil)
+	}
+	b := &rebinding{derivation: s.restate(d.Catalog, t), before: before, edit: d, committed: before.Committed().TableByID(t.ID)}
+	changed, err := b.plan(ctx, query)
+	switch {
+	case err != nil:
+		return b.explain(err)
+	case !changed:
+		return d.ReplaceTable(ddl.WithGenerations(t, b.adoptText), s.Now).Apply()
+	case t.Derived.Next != nil && t.Derived.Active != nil:
+		return errBeingBuilt(t)
+	case t.AppendsResults():
+		return b.resume(ctx)
+	}
+	return b.rebuild(ctx)
+}
+
+// plan plans the query, and reports whether the view needs another generation.
+func (b *rebinding) plan(ctx context.Context, query string) (changed bool, _ error) {
+	g := &b.generation
+	if err := b.findUserColumn(ctx); err != nil {
+		return false, err
+	}
+	previous, _ := b.planStored(b.before) // a view with refresh has no plan
+	if err := b.setQuery(ctx, query); err != nil {
+		return false, err
+	}
+	types, err := b.resultTypes(ctx)
+	if err != nil {
+		return false, err
+	}
+	if len(types) != len(b.columns) {
+		return false, problem.New(problem.InvalidDefinition, "its query would have other columns")
+	}
+	if g.Refresh > 0 {
+		b.compareTypes(nil, types)
+		return b.changes != nil, nil
+	}
+	changed = !reflect.DeepEqual(previous.Sources, b.planned.Sources) || !dataflow.SamePlan(previous.Plan, b.planned.Plan)
+	b.storePlan()
+	b.compareTypes(previous.Types, types)
+	return changed || b.changes != nil, nil
+}
+
+// asRoot returns the call with which a stored query is planned, because the caller need not have access to it.
+func (b *rebinding) asRoot() *call.Call {
+	root := *b.Call
+	root.Caller, root.Namespace = identity.Root, b.generation.Home
+	return &root
+}
+
+// findUserColumn sets Generation.UserColumn of an incremental view that has not stored it.
+func (b *rebinding) findUserColumn(ctx context.Context) error {
+	g := &b.generation
+	if b.old.Kind != catalog.User || g.Refresh > 0 || g.Views != nil {
+		return nil
+	}
+	for g.UserColumn = range b.columns { // only the right order gives the stored plan
+		planned, err := b.planStored(b.before)
+		if err == nil && dataflow.SamePlan(planned.Plan, g.Plan) {
+			return nil
+		}
+	}
+	plan, err := b.Reads.PlanStored(ctx, b.asRoot(), b.catalog, b.catalog.RefreshedQuery(b.old, g))
+	if err != nil {
+		return err
+	}
+	shown, err := b.Reads.Columns(ctx, b.asRoot(), plan)
+	g.UserColumn = max(0, slices.IndexFunc(shown, func(c catalog.ViewColumn) bool { return c.Name == catalog.UserColumn }))
+	return err
+}
+
+// setQuery sets the text of the generation, and what it uses. Further sources need the usual privileges.
+func (b *rebinding) setQuery(ctx context.Context, query string) error {
+	g := &b.generation
+	old := Reach(b.before, g)
+	if query != g.Query {
+		plan, err := b.Reads.PlanView(ctx, b.asRoot(), b.catalog, parse.Select{Text: query})
+		if err != nil {
+			return err
+		}
+		g.Query, g.Uses = query, plan.Uses
+	}
+	now := Reach(b.catalog, g)
+	if bytes.Equal(g.Views, old.DigestViews()) {
+		g.Views = now.DigestViews()
+	}
+	isNew := func(t *catalog.Table) bool {
+		return !slices.ContainsFunc(old.Tables, func(o *catalog.Table) bool { return t.QualifiedName() == o.QualifiedName() })
+	}
+	if !slices.ContainsFunc(now.Tables, isNew) {
+		return nil
+	}
+	if g.Refresh > 0 {
+		return b.protect(now)
+	}
+	return cmp.Or(b.mayMaintain(now), b.protect(now))
+}
+
+// adoptText gives the newest query to a generation whose plan is still valid.
+func (b *rebinding) adoptText(g *catalog.Generation) {
+	if next := &b.generation; g.Number == next.Number {
+		g.Query, g.Uses, g.Views = next.Query, next.Uses, next.Views
+	}
+}
+
+// rebuild makes a view with a key compute its rows again.
+func (b *rebinding) rebuild(ctx context.Context) error {
+	if err := cmp.Or(b.requireVersion(ctx), b.checkRebuildable()); err != nil {
+		return err
+	}
+	keepsKey := b.keepsKey()
+	renews := !keepsKey || slices.ContainsFunc(b.changes, b.reencodesKey)
+	if renews || b.renamesRows() {
+		if reader := appendingReader(b.before, b.old); reader != nil {
+			return b.errUntraceable(reader, "the rows of its source get other keys")
+		}
+	}
+	if renews {
+		return b.renew(keepsKey)
+	}
+	t, err := b.retype()
+	if err != nil {
+		return b.explain(err)
+	}
+	next := ddl.WithActive(t, &b.generation, nil)
+	if b.old.Derived.Active == nil {
+		next = ddl.WithNext(t, &b.generation)
+	}
+	return b.explain(cmp.Or(CheckUniqueIndexes(next), b.edit.ReplaceTable(next, b.Now).Apply()))
+}
+
+func (b *rebinding) requireVersion(ctx context.Context) error {
+	version := feature.Recovery
+	if b.changes != nil || b.old.AppendsResults() {
+		version = feature.Conversions
+	}
+	return b.Writer.Require(ctx, version, "changing a source of a "+b.old.Noun())
+}
+
+// checkRebuildable returns an error unless the sources still have what the rows of the view came from.
+func (b *rebinding) checkRebuildable() error {
+	if b.committed == nil || b.committed.Derived.Active == nil {
+		return nil
+	}
+	f, err := matview.ReadFinality(b.before.Committed(), b.committed, b.Materializer.Readiness().ViewStatus)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(b.asExpired(b.checkReproducible(b.committed, f)), f.KeepWatermark(&b.generation))
+}
+
+// keepsKey reports whether the key of the view is still one.
+func (b *rebinding) keepsKey() bool {
+	key := visibleKey(b.old.Schema())
+	if key == nil {
+		return true
+	}
+	_, err := b.declaredKey(key)
+	return err == nil && !slices.ContainsFunc(b.changes, func(c columnChange) bool { return b.old.Schema().IsKey(c.place) && !c.canBeKey() })
+}
+
+// renamesRows reports whether the rows of a view that keeps its table may get other keys.
+func (b *rebinding) renamesRows() bool {
+	if visibleKey(b.old.Schema()) != nil {
+		return slices.ContainsFunc(b.changes, func(c columnChange) bool { return b.old.Schema().IsKey(c.place) && c.using != nil })
+	}
+	replaced := func(s catalog.Source) bool {
+		return b.before.TableByID(s.Table) == nil || b.before.TableByID(s.Table).FilledBy != 0
+	}
+	return !dataflow.IsStateless(b.generation.Plan) || slices.ContainsFunc(b.generation.Sources, replaced)
+}
+
+// appendingReader returns a queue or a stream that would take a row of the view t with another key for a new
+// one, or nil. A hidden key is computed from those of the sources.
+func appendingReader(c *catalog.Catalog, t *catalog.Table) (found *catalog.Table) {
+	for _, reader := range c.Readers(t.ID) {
+		switch {
+		case reader.Derived.Active == nil:
+		case reader.AppendsResults():
+			return reader
+		case visibleKey(reader.Schema()) == nil:
+			found = cmp.Or(found, appendingReader(c, reader))
+		}
+	}
+	return found
+}
+
+// renew replaces the table of a view whose rows cannot be stored by their present key.
+func (b *rebinding) renew(keepsKey bool) error {
+	old := b.edit.Catalog.TableByID(b.old.ID)
+	b.table = ddl.Renewed(b.old)
+	b.table.Derived = &catalog.Derivation{Spans: true, Salt: b.old.Derived.Salt}
+	for _, c := range b.changes {
+		c.define(&b.table.Schema().Columns[c.place])
+	}
+	if !keepsKey {
+		b.hideKey()
+	}
+	next := ddl.WithNext(b.table, &b.generation)
+	if err := CheckUniqueIndexes(next); err != nil {
+		return b.explain(err)
+	}
+	if err := b.Succeed(old, next); err != nil {
+		return err
+	}
+	return b.explain(b.edit.SubstituteView(old, next, b.Now))
+}
+
+// explain words an error of the new plan. Only the owner of the view learns the cause, which can quote its query.
+func (b *rebinding) explain(err error) error {
+	p := problem.As(err)
+	if p == nil || p.Code == problem.VersionConflict {
+		return err
+	}
+	why := p.Message
+	if authorize.For(b.before, b.Caller).RequireOwner(b.old.Object()) != nil {
+		why = hiddenCause
+	}
+	return b.refusal(b.old, "cannot follow this change: %s", why).WithHint("replace or drop the %s first", b.old.Noun())
+}
+
+// refusal is catalog.StoredView.Prevents, but names t only to a caller who may know it.
+func (b *rebinding) refusal(t *catalog.Table, format string, args ...any) *problem.Error {
+	if !authorize.For(b.before, b.Caller).Sees(t) {
+		return problem.New(problem.DependentObjects, format, args...).WithPrefix(catalog.HiddenDependent + " ")
+	}
+	return t.AsView().Prevents(format, args...)
+}
+
+// asExpired converts the refusal of a rebuild, which CREATE OR REPLACE could force.
+func (b *rebinding) asExpired(err error) error {
+	if !problem.Is(err, problem.InvalidDefinition) {
+		return err
+	}
+	return b.refusal(b.old, "cannot follow this change, because it depends on rows that have expired or are final").
+		WithHint("drop the %s first; CREATE TABLE ... AS can keep its rows", b.old.Noun())
+}
+
+// errUntraceable refuses a change after which the queue or stream t would lose or repeat rows.
+func (b *rebinding) errUntraceable(t *catalog.Table, why string) error {
+	return b.refusal(t, "cannot follow this change without losing or repeating rows: %s", why).
+		WithHint("make the change in another way, or drop the %s first", t.Noun())
+}
+
+// sameType reports whether a column of one type holds the values of the other as they are.
+func sameType(a, b datum.Type) bool { return a.Plain().Equal(b.Plain()) }

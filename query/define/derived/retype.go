@@ -1,0 +1,181 @@
+package derived
+
+import (
+	"slices"
+
+	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/dataflow"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/materializer/validate"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// This file changes the columns of a view or queue that follows a type change.
+
+// columnChange is the new definition of a column of a view or queue.
+type columnChange struct {
+	place    int // in the schema
+	to       datum.Type
+	spelling string
+	trimmed  bool
+	using    expr.Node // converts the existing values; nil for a cast
+}
+
+func (c columnChange) define(column *row.Column) {
+	column.Type, column.Spelling, column.Trimmed = c.to, c.spelling, c.trimmed
+}
+
+func (c columnChange) canBeKey() bool { return row.CanBeKey(c.to.Kind) }
+
+// reencodesKey reports whether c changes the stored form of the view's key.
+func (b *rebinding) reencodesKey(c columnChange) bool {
+	s := b.old.Schema()
+	return s.IsKey(c.place) && !validate.KeepsKeys(s.Columns[c.place].Type, c.to)
+}
+
+// sourceChange is a column that the new plan reads, and whose type or values have changed.
+type sourceChange struct {
+	port, input int // its position in the sources of the generation
+	table       *catalog.Table
+	old, next   row.Column
+}
+
+func (b *rebinding) sourceChanges() (all []sourceChange) {
+	for port, s := range b.generation.Sources {
+		t := b.catalog.TableByID(s.Table)
+		old := b.before.TableNamed(t.Namespace, t.Name)
+		for input, id := range s.Columns {
+			if id < 0 || old == nil {
+				continue
+			}
+			next := t.Schema().Columns[t.Schema().ColumnByID(uint32(id))]
+			for _, c := range old.Schema().Columns {
+				if c.Number() == next.Number() && (c.ID != next.ID || !sameType(c.Type, next.Type)) {
+					all = append(all, sourceChange{port, input, t, c, next})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// conversion returns the stored conversion of a column that was replaced, or nil.
+func (c *sourceChange) conversion() *row.Conversion {
+	if i := row.ConvertedAt(c.table.Versions, c.next.ID); i > 0 && c.old.ID != c.next.ID {
+		return c.table.Versions[i].Conversion
+	}
+	return nil
+}
+
+// usingFor returns the conversion for a copy of the column with a name, or nil if it also reads other columns.
+func (c *sourceChange) usingFor(name string) expr.Node {
+	stored := c.conversion()
+	if stored == nil {
+		return nil
+	}
+	n, err := expr.Decode(stored.Expr)
+	if err != nil {
+		return nil
+	}
+	preceding := c.table.Versions[row.ConvertedAt(c.table.Versions, c.next.ID)-1]
+	if slices.ContainsFunc(preceding.PlacesIn(n), func(place int) bool { return preceding.Columns[place].ID != c.old.ID }) {
+		return nil
+	}
+	return expr.Rename(preceding.Respell(n), c.old.Name, name)
+}
+
+// compareTypes sets b.changes. previous has the planned types before the change, if they are known. A column
+// that copies one of a source gets its declared type and its conversion.
+func (b *rebinding) compareTypes(previous, types []datum.Type) {
+	copies := map[int]sourceChange{}
+	if program, err := dataflow.Compile(b.generation.Plan); err == nil {
+		for _, source := range b.sourceChanges() {
+			for _, i := range program.CopiesOf(source.port, source.input) {
+				copies[i] = source
+			}
+		}
+	}
+	for i, column := range b.columns {
+		c := columnChange{place: b.old.Schema().ColumnByID(column.ID), to: types[i]}
+		source, isCopy := copies[i]
+		switch {
+		case c.place < 0: // only the next generation has it
+			continue
+		case isCopy:
+			c.copyFrom(&source, column.Name)
+		case sameType(column.Type, c.to), previous != nil && sameType(previous[i], c.to):
+			continue
+		case c.to.Base().Kind == datum.Decimal && column.Spelling == "numeric":
+			c.spelling = column.Spelling
+		}
+		if c.using != nil || !sameType(column.Type, c.to) {
+			b.changes = append(b.changes, c)
+		}
+	}
+}
+
+func (c *columnChange) copyFrom(source *sourceChange, name string) {
+	c.using = source.usingFor(name)
+	switch declared := source.next.Type.WithoutDomain(); {
+	case declared.HasAlias():
+		c.to = declared
+	case source.next.Spelling == "bpchar":
+		c.spelling, c.trimmed = source.next.Spelling, source.next.Trimmed
+	case resultcolumn.IsBareNumeric(declared):
+		c.spelling = "numeric"
+	}
+}
+
+// retype applies b.changes to the table of the view, and returns its definition.
+func (b *rebinding) retype() (*catalog.Table, error) {
+	for _, c := range b.changes {
+		if err := b.retypeColumn(b.edit.Catalog.TableByID(b.old.ID), c); err != nil {
+			return nil, err
+		}
+	}
+	return b.edit.Catalog.TableByID(b.old.ID), nil
+}
+
+func (b *rebinding) retypeColumn(t *catalog.Table, c columnChange) error {
+	column := t.Schema().Columns[c.place]
+	if !column.Type.Kind.IsInteger() || !c.to.Kind.IsInteger() { // a condition could get another meaning
+		if err := policy.CheckColumn(b.edit.Catalog, t, column.Name, false); err != nil {
+			return err
+		}
+	}
+	a := ddl.Alter(t)
+	a.Stepwise, a.KeepsScales = true, b.Writer.Has(feature.Safeguards)
+	widens := (c.using == nil || t.Schema().IsKey(c.place)) && a.SetType(column.Name, c.to) == nil && validate.Replacement(t, withNextRevision(a.Table())) == nil
+	if !widens {
+		if err := b.edit.ReplaceColumn(t, c.place, c.to, c.conversionIn(t), b.Now); err != nil {
+			return err
+		}
+		a = ddl.Alter(b.edit.Catalog.TableByID(t.ID))
+	}
+	a.SetSpelling(column.Name, c.spelling, c.trimmed)
+	return b.edit.ReplaceTable(a.Table(), b.Now).Apply()
+}
+
+func withNextRevision(t *catalog.Table) *catalog.Table {
+	t.Revision++
+	return t
+}
+
+// conversionIn returns the conversion of the existing rows of t, or nil if the types have no cast. No rows
+// are checked, so it may fail for some.
+func (c columnChange) conversionIn(t *catalog.Table) *row.Conversion {
+	if c.using != nil {
+		return &row.Conversion{Expr: expr.Encode(c.using), Trims: c.trimmed, Partial: true}
+	}
+	n := expr.Cast{X: expr.Column{Name: t.Schema().Columns[c.place].Name}, Type: c.to.Plain()}
+	program, err := expr.CompileLocal(n, t.Fields())
+	if err != nil {
+		return nil
+	}
+	return &row.Conversion{Expr: expr.Encode(program.ToStore(n)), Trims: c.trimmed, Partial: true}
+}
