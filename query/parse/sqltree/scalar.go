@@ -49,7 +49,7 @@ func (c *converter) scalar(n *Node) expr.Node {
 	case Case:
 		return c.choice(n)
 	case Call:
-		if lambda := n.Arg(1); lambda.Is(Lambda) {
+		if lambda := n.Arg(1); lambda.Is(Lambda) && n.Text == "list_transform" {
 			return expr.Each(c.scalar(n.Args[0]), lambda.Text, c.scalar(lambda.Args[0]))
 		}
 		return c.call(n.Text, n.Args)

@@ -28,16 +28,7 @@ func aggregateSignatures() []Signature {
 	o.aggregate("sum", "float8", "(T) T", "sum$($1$)")
 	o.aggregate("avg", floatTypes, "(T) float8", "avg$($1$)")
 	o.emitAggregate("sum", "int8 numeric", "(T) numeric", func(e *Env, c Call) (Expr, error) { return exactSum(e, c), nil })
-	o.emitAggregate("avg", integerTypes+" numeric", "(T) numeric", func(e *Env, c Call) (Expr, error) {
-		if c.Distinct && IsVolatile(c.Args[0]) {
-			return Expr{}, notSupported("a volatile function in avg(DISTINCT)")
-		}
-		scale := computedScale
-		if t := c.Args[0].Type; t.OID == pgvalue.Int8 {
-			scale = maxDigits - wholeDigits(t)
-		}
-		return computeAtScale(scale, "div", exactSum(e, c), countOf(e, c)), nil
-	})
+	o.emitAggregate("avg", integerTypes+" numeric", "(T) numeric", exactAverage)
 	o.emitAggregate("sum avg", "interval", "(T) T", sumOfIntervals)
 	o.emitAggregate("min max", numberTypes+" oid xid8 uuid text bpchar date time timetz timestamp timestamptz interval inet anyarray anyenum", "(T) T",
 		func(e *Env, c Call) (Expr, error) {
@@ -71,20 +62,42 @@ func exactSum(e *Env, c Call) Expr {
 	return sum
 }
 
-// checkSeveralSums refuses the calls that cannot be computed from sums of different expressions.
-func checkSeveralSums(c Call) error {
-	if c.Distinct || IsVolatile(c.Args[0]) {
-		return notSupported("DISTINCT or a volatile function in %s(%s)", c.Name, c.Args[0].Type)
+func exactAverage(e *Env, c Call) (Expr, error) {
+	if c.Distinct && IsVolatile(c.Args[0]) {
+		return overList(e, c, exactAverage)
 	}
-	return nil
+	scale := computedScale
+	if t := c.Args[0].Type; t.OID == pgvalue.Int8 {
+		scale = maxDigits - wholeDigits(t)
+	}
+	return computeAtScale(scale, "div", exactSum(e, c), countOf(e, c)), nil
+}
+
+// needsList reports whether sums of different expressions of the argument would see different values.
+func needsList(c Call) bool { return c.Distinct || IsVolatile(c.Args[0]) }
+
+// overList translates an aggregate that consists of several, so that all read one list of the values.
+func overList(e *Env, c Call, translate func(*Env, Call) (Expr, error)) (Expr, error) {
+	values := e.fillTemplate("array_agg$($1$)", c)
+	x, err := translate(e, Call{Name: c.Name, Args: []Expr{{Node: LambdaItem, Type: c.Args[0].Type}}})
+	x.Node = x.Node.Replace(func(n *sqltree.Node) *sqltree.Node {
+		if !n.Is(sqltree.Aggregate) {
+			return nil
+		}
+		return sqltree.Call.With("list_aggregate", Transform(values, n.Arg(0).Arg(0)), sqltree.String.With(n.Text))
+	})
+	return x, err
 }
 
 func sumOfIntervals(e *Env, c Call) (Expr, error) {
+	if needsList(c) {
+		return overList(e, c, sumOfIntervals)
+	}
 	sum := exprOf(pgvalue.Interval, e.fillTemplate("(to_months(CAST(sum$(year($1) * 12 + month($1)$) AS INTEGER)) + "+
 		"to_days(CAST(sum$(day($1)$) AS INTEGER)) + "+
 		"to_microseconds(CAST(sum$((hour($1) * 60 + minute($1)) * 60000000 + microsecond($1)$) AS BIGINT)))", c))
-	if err := checkSeveralSums(c); err != nil || c.Name == "sum" {
-		return sum, err
+	if c.Name == "sum" {
+		return sum, nil
 	}
 	return e.Operator("/", sum, countOf(e, c))
 }
@@ -107,6 +120,9 @@ func statisticsSignatures() []Signature {
 }
 
 func exactSpread(e *Env, c Call) (Expr, error) {
+	if needsList(c) {
+		return overList(e, c, exactSpread)
+	}
 	x, err := e.Coerce(c.Args[0], pgvalue.Builtin(pgvalue.Numeric), Implicit)
 	squares, name, correction := c, "stddev", Expr{Node: sqltree.Int(1)}
 	squares.Args = []Expr{numericProduct(x, x)}
@@ -116,7 +132,7 @@ func exactSpread(e *Env, c Call) (Expr, error) {
 	if strings.HasSuffix(c.Name, "_pop") {
 		correction.Node = sqltree.Int(0)
 	}
-	return computeNumeric(name, countOf(e, c), exactSum(e, c), exactSum(e, squares), correction), cmp.Or(err, checkSeveralSums(c))
+	return computeNumeric(name, countOf(e, c), exactSum(e, c), exactSum(e, squares), correction), err
 }
 
 func checkedFraction(n *sqltree.Node) *sqltree.Node {
@@ -135,21 +151,32 @@ func orderedSet(_ *Env, c Call) (Expr, error) {
 // percentileInputs replaces the arguments of a percentile with the checked fraction, the list of the
 // sorted values and their number.
 func percentileInputs(e *Env, c Call, fraction *sqltree.Node) Call {
-	c.Filter = sqltree.Fill("$1 AND $2 IS NOT NULL", cmp.Or(c.Filter, sqltree.True), c.Args[1].Node)
-	list := e.fillTemplate("array_agg$($2$)", c)
+	var list *sqltree.Node
+	if x := c.Args[1]; IsVolatile(x) { // an aggregate would evaluate it again for its order and its filter
+		order := sqltree.String.With(map[bool]string{false: "ASC", true: "DESC"}[c.Order[0].Desc])
+		c.Args, c.Order = []Expr{x}, nil
+		present := sqltree.Lambda.With(LambdaItem.Text, sqltree.Fill("$1 IS NOT NULL", LambdaItem))
+		list = sqltree.Fill("list_sort(list_filter($1, $2), $3)", e.fillTemplate("array_agg$($1$)", c), present, order)
+	} else {
+		c.Filter = sqltree.Fill("$1 AND $2 IS NOT NULL", cmp.Or(c.Filter, sqltree.True), x.Node)
+		list = e.fillTemplate("array_agg$($2$)", c)
+	}
 	return Call{Args: []Expr{{Node: checkedFraction(fraction)}, {Node: list}, {Node: sqltree.Call.With("len", list)}}}
 }
 
 // discretePercentile computes the position itself, because DuckDB rounds it differently.
 func discretePercentile(e *Env, c Call) (Expr, error) {
 	const template = "list_extract($2, CASE WHEN $1 = 0 THEN 1 ELSE CAST(ceil($1 * $3) AS BIGINT) END)"
-	fraction, err := c.Args[0], checkRepeats("$1 $1 $2 $2", c)
+	fraction := c.Args[0]
+	if x := c.Args[1]; IsVolatile(x) && Ordered(x).Node != x.Node {
+		return x, notSupported("percentile_disc of a volatile value of type %s", x.Type)
+	}
 	if !fraction.Type.IsArray() {
-		return Expr{Node: e.fillTemplate(template, percentileInputs(e, c, fraction.Node))}, err
+		return Expr{Node: e.fillTemplate(template, percentileInputs(e, c, fraction.Node))}, nil
 	}
 	inputs := percentileInputs(e, c, LambdaItem)
 	all := mapElements(fraction, Expr{Node: e.fillTemplate(template, inputs), Type: c.Args[1].Type})
-	return Expr{Node: sqltree.Fill("(CASE WHEN $1 > 0 THEN $2 END)", inputs.Args[2].Node, all.Node)}, err
+	return Expr{Node: sqltree.Fill("(CASE WHEN $1 > 0 THEN $2 END)", inputs.Args[2].Node, all.Node)}, nil
 }
 
 func intervalPercentile(e *Env, c Call) (Expr, error) {
@@ -160,7 +187,7 @@ func intervalPercentile(e *Env, c Call) (Expr, error) {
 		distance = "pg_interval_add(" + high + ", pg_interval_neg(" + low + "))"
 		template = "pg_interval_add(" + low + ", pg_interval_mul(" + distance + ", " + at + " - floor" + at + "))"
 	)
-	return Expr{Node: e.fillTemplate(template, percentileInputs(e, c, c.Args[0].Node))}, checkRepeats(template, c)
+	return Expr{Node: e.fillTemplate(template, percentileInputs(e, c, c.Args[0].Node))}, nil
 }
 
 func windowSignatures() []Signature {

@@ -3,7 +3,6 @@ package pgfunc
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -60,7 +59,7 @@ func (e *Env) Call(c Call) (Result, error) {
 	if r.Kind == SetReturning && r.Set == nil {
 		r.Set = []SetColumn{{Column: pgvalue.Column{Type: r.Type}, List: r.Node}}
 	}
-	return r, checkRepeats(o.Template, c)
+	return r, nil
 }
 
 // sortedByArguments returns the order of a DISTINCT aggregate, whose keys must be among its arguments. A
@@ -119,16 +118,6 @@ func checkClauses(c Call, kind Kind) error {
 	return problem.New(problem.TypeMismatch, "%s %s", c.Name, message).WithState("42809")
 }
 
-// checkRepeats refuses a volatile argument that a template would evaluate more than once.
-func checkRepeats(template string, c Call) error {
-	for i, x := range c.Args {
-		if strings.Count(template, "$"+strconv.Itoa(i+1)) > 1 && IsVolatile(x) {
-			return notSupported("a volatile function in argument %d of %s", i+1, c.Name)
-		}
-	}
-	return nil
-}
-
 // fillTemplate returns the expression of a template for a call.
 func (e *Env) fillTemplate(template string, c Call) *sqltree.Node {
 	args := Nodes(c.Args)
@@ -138,6 +127,8 @@ func (e *Env) fillTemplate(template string, c Call) *sqltree.Node {
 			return c.aggregate(n.Text, n.Args[0])
 		case n.Is(sqltree.Hole) && n.Text == "z":
 			return e.zoneName()
+		case n.Is(sqltree.Call) && len(n.Args) == 0: // each call of a volatile function needs a node of its own
+			return sqltree.Call.With(n.Text)
 		}
 		return n.Filled(args)
 	})

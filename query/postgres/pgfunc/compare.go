@@ -188,12 +188,9 @@ func (e *Env) Quantified(op string, x, array Expr, all bool) (_ Expr, err error)
 		x.Node.Is(sqltree.Path) && list.Is(sqltree.Array) && len(list.Args) > 0 {
 		return matchesAny(x.Node, list.Args), nil
 	}
-	switch {
-	case isComparisonOperator(op):
+	if isComparisonOperator(op) {
 		x, item, err = e.Comparands(op, x, item)
-	case IsVolatile(x):
-		err = notSupported("a volatile function before %s ANY or ALL", op)
-	default:
+	} else {
 		if item, err = e.Operator(op, x, item); err == nil && item.Type.OID != pgvalue.Bool {
 			err = problem.New(problem.TypeMismatch, "op ANY/ALL (array) requires operator to yield boolean").WithState("42809")
 		}

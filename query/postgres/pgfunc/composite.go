@@ -89,7 +89,7 @@ func (e *Env) repack(x Expr, to pgvalue.Type, c Context) (Expr, error) {
 		return x, err
 	}
 	y.Node = sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN $2 END)", x.Node, y.Node)
-	return y, checkRepeats("$1 $1", Call{Name: "a cast to " + to.String(), Args: []Expr{x}})
+	return e.Once(y), nil
 }
 
 // inStyle calls a function of composite values that depends on the session's settings.

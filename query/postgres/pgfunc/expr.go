@@ -61,6 +61,8 @@ type Env struct {
 	Grouped bool
 	// Constrain adds the checks of a domain to a value of its base type.
 	Constrain func(x Expr, domain pgvalue.TypeName) Expr
+	// Once makes an expression evaluate each volatile operand only once, however often it has that node.
+	Once func(Expr) Expr
 	// Functions returns further overloads of a name, which depend on the catalog or the session.
 	Functions func(name string) []Signature
 }

@@ -37,7 +37,7 @@ func (e *Env) spell(template string, c Call) (Result, error) {
 		open = "("
 	}
 	template = strings.NewReplacer("$Z(", open, "$n", c.Name).Replace(template)
-	return Result{Expr: Expr{Node: e.fillTemplate(template, c)}}, checkRepeats(template, c)
+	return Result{Expr: Expr{Node: e.fillTemplate(template, c)}}, nil
 }
 
 // spelled returns the emitter of a template for spell. The defaults are those of the last parameters,

@@ -103,7 +103,7 @@ func seriesSignatures() []Signature {
 		return Result{Set: []SetColumn{
 			setColumn("x", baseOf(array.Type), array.Node),
 			setColumn("n", pgvalue.Builtin(pgvalue.Int4), sqltree.Fill("CAST(generate_series(1, len($1)) AS INTEGER[])", array.Node)),
-		}}, checkRepeats("$1 $1", c)
+		}}, nil
 	}))
 	o.set("generate_series", "int4 int8", "(T, T) T", nativeSeries("$*"))
 	o.set("generate_series", "int4 int8", "(T, T, T) T", nativeSeries("$1, $2, pg_series_step($3)"))

@@ -51,7 +51,7 @@ func jsonMembers(function, container string, t pgvalue.Type) emitter {
 			return Result{Set: []SetColumn{values}}, nil
 		}
 		keys := setColumn("key", pgvalue.Builtin(pgvalue.Text), e.fillTemplate(objectKeys, c))
-		return Result{Set: []SetColumn{keys, values}}, checkRepeats("$1 $1", c)
+		return Result{Set: []SetColumn{keys, values}}, nil
 	}
 }
 

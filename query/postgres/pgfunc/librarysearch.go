@@ -36,7 +36,7 @@ func tsvectorSignatures() []Signature {
 			t, list := pgvalue.Named(column[1]), sqltree.Call.With("pg_tsvector_column", c.Args[0].Node, sqltree.String.With(column[0]))
 			r.Set = append(r.Set, SetColumn{Column: pgvalue.Column{Name: column[0], Type: t}, List: castAs(list, t.Array()).Node})
 		}
-		return r, checkRepeats("$1 $1", c)
+		return r, nil
 	})
 	return o
 }

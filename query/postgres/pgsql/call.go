@@ -46,18 +46,20 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	case name == "enum_range" && len(f.Args) == 1:
 		return pgfunc.Result{Expr: a.enumRange(a.expr(f.Args[0], s).Type, f.Location)}
 	}
-	r := caller{a}.choose(f, a.arguments(f, s), users, s)
+	c := a.arguments(f, s)
+	r := caller{a}.choose(f, c, users, s)
+	if r.Kind == pgfunc.Aggregate && s.sets && (pgfunc.IsVolatile(r.Expr) || r.Node.HasEffects()) {
+		if has(s.volatile, r.Node) { // DuckDB would compute it once, unless a condition that always holds sets it apart
+			c.Filter = sqltree.Chain("AND", c.Filter, sqltree.Fill("random() < $1", sqltree.Int(len(s.volatile))))
+			r = caller{a}.choose(f, c, users, s)
+		}
+		s.volatile = append(s.volatile, r.Expr)
+	}
 	if r.Kind == pgfunc.Aggregate || r.Kind == pgfunc.Window {
 		s.aggregated = append(s.aggregated, r.Expr)
 	}
 	for _, c := range r.Set {
 		a.noteOrigin(&pg.Node{Node: &pg.Node_FuncCall{FuncCall: f}}, c.List)
-	}
-	if r.Kind == pgfunc.Aggregate && s.sets && (pgfunc.IsVolatile(r.Expr) || r.Node.HasEffects()) {
-		if has(s.volatile, r.Node) { // DuckDB would compute it once
-			a.unsupported(f.Location, "repeating an aggregate of a volatile function")
-		}
-		s.volatile = append(s.volatile, r.Expr)
 	}
 	if s.clause != "" && f.Over != nil {
 		a.invalid(f.Location, "42P20", "window functions are not allowed in %s", s.clause)

@@ -45,8 +45,7 @@ func (a *analyzer) constrain(x typed, name pgvalue.TypeName) typed {
 	if tests == nil {
 		return x
 	}
-	a.checkRepeatable(x, -1)
-	return typed{Node: onlyIf(sqltree.Chain("AND", tests...), x.Node), Type: x.Type}
+	return a.env.Once(typed{Node: onlyIf(sqltree.Chain("AND", tests...), x.Node), Type: x.Type})
 }
 
 func (a *analyzer) domainCondition(sql string, x typed) *sqltree.Node {

@@ -32,7 +32,7 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 		return a.intercept(n, s)
 	}
 	x := a.node(n, s)
-	if a.staging.effects {
+	if a.staging.effects || a.staging.volatile {
 		x = caller{a}.once(x, location(n))
 	}
 	a.noteOrigin(n, x.Node)
@@ -208,7 +208,6 @@ func (a *analyzer) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
 	var operand typed
 	if c.Arg != nil {
 		operand = a.known(a.expr(c.Arg, s))
-		a.checkRepeatable(operand, c.Location)
 	}
 	for _, n := range c.Args {
 		w := n.GetCaseWhen()
@@ -231,13 +230,6 @@ func (a *analyzer) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
 	}
 	otherwise := when(c.Defresult != nil, sqltree.Else.Of(results[0].Node))
 	return typed{Node: sqltree.Group.Of(sqltree.Case.Of(append(tests, otherwise)...)), Type: results[0].Type}
-}
-
-// checkRepeatable refuses an operand that the translation would evaluate several times with different results.
-func (a *analyzer) checkRepeatable(x typed, at int32) {
-	if pgfunc.IsVolatile(x) {
-		a.check(at, problem.New(problem.Unsupported, "a volatile function is not supported in this operand").WithHint("compute it in a subquery"))
-	}
 }
 
 func (a *analyzer) checkCollation(name []*pg.Node, at int32) {

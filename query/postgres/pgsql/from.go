@@ -249,9 +249,6 @@ func (a fromTranslator) functionItem(r *pg.RangeFunction, s *scope) from {
 	var last pgfunc.Result
 	for _, n := range calls {
 		last = a.asSet(n, s)
-		if r.Ordinality && last.Set[0].List.HasEffects() {
-			a.unsupported(location(n), "WITH ORDINALITY for this volatile call")
-		}
 		for _, c := range last.Set {
 			name := cmp.Or(c.Name, when(len(calls) == 1, r.Alias.GetAliasname()), columnName(n))
 			q.targets = append(q.targets, target{typed: typed{Node: sqltree.Call.With("unnest", guarded(c.List)), Type: c.Type}, name: name})
@@ -263,6 +260,7 @@ func (a fromTranslator) functionItem(r *pg.RangeFunction, s *scope) from {
 		q.targets = append(q.targets, target{typed: of(pgvalue.Int8, numbers), name: "ordinality"})
 	}
 	q.where = when(hasInterval(used()), perRow)
+	q = layers(a).withSharedArguments(q)
 	composite := slices.ContainsFunc(q.targets, func(t target) bool { return t.Type.IsComposite() }) && len(last.Set) == 1
 	if composite {
 		q, last.Table = a.expandComposites(q), nil

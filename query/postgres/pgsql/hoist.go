@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/sql/builtin"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -110,8 +111,13 @@ func (h *hoisting) moveCondition(outer *query) {
 func needsQuery(n *sqltree.Node) bool {
 	return n.Contains(func(n *sqltree.Node) bool {
 		return n.Is(sqltree.Query) || n.Is(sqltree.Lambda) || n.Is(sqltree.Call) && builtin.NeedsQuery(n.Text) ||
-			n.IsCall(callback.Function, duck.HostFunction, parse.RecordFunction)
+			n.IsCall(callback.Function, duck.HostFunction, parse.RecordFunction, "random")
 	})
+}
+
+// differsByRow reports whether RETURNING has a function that a write would call once for all its rows.
+func differsByRow(n *sqltree.Node) bool {
+	return n.Calls(pgeval.RandomUUID, "uuid_v7", "pg_clock_timestamp")
 }
 
 // returned is a RETURNING clause that a query evaluates on the rows of its write.

@@ -44,7 +44,9 @@ func (a orderTranslator) withTies(st *pg.SelectStmt, q *query) *query {
 	if q.tail.locking != nil {
 		a.unsupported(-1, "WITH TIES with a locking clause")
 	}
-	a.checkRepeatable(typed{Node: sqltree.List.Of(count, offset)}, -1)
+	if pgfunc.IsVolatile(typed{Node: sqltree.List.Of(count, offset)}) {
+		a.unsupported(-1, "WITH TIES with a volatile count or offset")
+	}
 	ranked := a.withKeyColumns(q)
 	keys := each(ranked.order[:len(st.SortClause)], func(by pgfunc.Sort) *sqltree.Node { return by.Apply(pgfunc.Ordered(by.Expr).Node) })
 	rank, err := a.env.Call(pgfunc.Call{Name: "rank", Over: sqltree.Window.With("", sqltree.OrderBy.Of(keys...))})

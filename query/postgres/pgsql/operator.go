@@ -26,9 +26,7 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	case pg.A_Expr_Kind_AEXPR_NOT_DISTINCT:
 		return a.compare("IS NOT DISTINCT FROM", a.operands(e.Lexpr, s), a.operands(e.Rexpr, s), e.Location)
 	case pg.A_Expr_Kind_AEXPR_NULLIF:
-		x := a.expr(e.Lexpr, s)
-		a.checkRepeatable(x, e.Location)
-		return must(a.env.NullIf(x, a.expr(e.Rexpr, s)))
+		return must(a.env.NullIf(a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
 	case pg.A_Expr_Kind_AEXPR_IN:
 		return a.in(op, e, s)
 	case pg.A_Expr_Kind_AEXPR_BETWEEN, pg.A_Expr_Kind_AEXPR_NOT_BETWEEN, pg.A_Expr_Kind_AEXPR_BETWEEN_SYM, pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
@@ -116,9 +114,6 @@ func tuple(fields []*sqltree.Node) *sqltree.Node {
 func (a operatorTranslator) between(words string, e *pg.A_Expr, s *scope) typed {
 	x, bounds := a.operands(e.Lexpr, s), e.Rexpr.GetList().Items
 	low, high := a.operands(bounds[0], s), a.operands(bounds[1], s)
-	for _, field := range x {
-		a.checkRepeatable(field, e.Location)
-	}
 	within := func(low, high []typed) *sqltree.Node {
 		return sqltree.Fill("($1 AND $2)", a.compare(">=", x, low, e.Location).Node, a.compare("<=", x, high, e.Location).Node)
 	}
@@ -138,9 +133,6 @@ func (a operatorTranslator) in(op string, e *pg.A_Expr, s *scope) typed {
 		if x, ok := a.inList(left[0], list, e.Location); ok {
 			return truth(sqltree.Infix.With(when(op == "<>", "NOT ")+"IN", x.Node, sqltree.Group.Of(pgfunc.Nodes(list)...)))
 		}
-	}
-	for _, x := range left {
-		a.checkRepeatable(x, e.Location)
 	}
 	tests := each(items, func(item []typed) *sqltree.Node { return a.compare("=", left, item, e.Location).Node })
 	return truth(negatedIf(op == "<>", sqltree.Group.Of(sqltree.Chain("OR", tests...))))

@@ -71,6 +71,7 @@ func (a caller) choose(f *pg.FuncCall, c pgfunc.Call, users bool, s *scope) pgfu
 	}
 	r, err := a.env.Call(c)
 	a.check(f.Location, err)
+	a.staging.volatile = a.staging.volatile || pgfunc.IsVolatile(r.Expr)
 	return r
 }
 
@@ -142,42 +143,9 @@ func (a caller) sequence(name string, args []typed, s *scope) typed {
 	if a.ordered || a.Embedding != nil && len(args) > 0 && args[0].Constant == nil { // a variable needs search_path
 		return a.callback(callback.Builtin.Of(name), pgvalue.Named(cmp.Or(when(name == serialSequence, "text"), "int8")), pgfunc.Nodes(args)...)
 	}
+	a.staging.volatile = true
 	a.staging.ordersCalls, a.staging.skipsSequence = true, a.staging.skipsSequence || s.branch.conditional
 	return of(pgvalue.Int8, sqltree.Call.With(name, pgfunc.Nodes(args)...))
-}
-
-// once makes the translation of an operator evaluate each operand with effects only once.
-func (a caller) once(x typed, at int32) typed {
-	seen := map[*sqltree.Node]bool{}
-	var repeated *sqltree.Node
-	if !x.Node.Contains(func(n *sqltree.Node) bool {
-		repeated, seen[n] = cmp.Or(when(seen[n] && n.HasEffects(), n), repeatedByEngine(n)), true
-		return repeated != nil
-	}) {
-		return x
-	}
-	name := sqltree.Word.With(a.names.add("pg_once"))
-	body := x.Node.Replace(func(n *sqltree.Node) *sqltree.Node { return when(n == repeated, name) })
-	if body.Contains(isQueryOrAggregate) {
-		a.check(at, problem.New(problem.Unsupported, "a volatile function is not supported in this operand").WithHint("compute it in a subquery"))
-	}
-	body = a.once(typed{Node: body}, at).Node
-	return typed{Node: sqltree.Fill("list_extract(list_transform(ARRAY[$1], $2), 1)", repeated, sqltree.Lambda.With(name.Text, body)), Type: x.Type}
-}
-
-// repeatedByEngine returns an operand of n that calls a volatile routine and that the engine would repeat,
-// as DuckDB's macros do. It returns nil if there is none.
-func repeatedByEngine(n *sqltree.Node) *sqltree.Node {
-	operands := when(n.IsCall("nullif", "sqrt", "ln", "log", "log10"), n.Args)
-	if n.Is(sqltree.Infix) && isComparison(n.Text) && n.Args[0].Is(sqltree.Group) && len(n.Args[0].Args) > 1 { // rows
-		operands = slices.Concat(n.Args[0].Args, n.Args[1].Args)
-	}
-	for _, x := range operands {
-		if x.Contains(func(n *sqltree.Node) bool { return strings.HasPrefix(n.Target(), string(callback.Volatile)) }) {
-			return x
-		}
-	}
-	return nil
 }
 
 func isQueryOrAggregate(n *sqltree.Node) bool { return n.Is(sqltree.Query) || n.Is(sqltree.Aggregate) }

@@ -31,6 +31,7 @@ type scope struct {
 	windowCalls int
 	unnests     bool    // the select list has a set-returning function
 	volatile    []typed // its aggregates of volatile functions
+	windowKeys  []typed // the volatile items in the ORDER BY of its windows
 	aggregated  []typed // all its aggregates and window functions
 }
 

@@ -71,11 +71,16 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	q.tail = orderTranslator{a}.limit(st, s)
 	orderTranslator{a}.sortByDistinctKeys(q)
 	q.tail.locking = a.locking(st.LockingClause, s)
+	whole := q
+	q = layers{a}.split(q, s)
 	if hasTies(st) {
 		return orderTranslator{a}.withTies(st, q)
 	}
 	if s.unnests && len(q.order) > 0 && !q.distinct && len(st.LockingClause) == 0 {
 		return orderTranslator{a}.sortedStably(q)
+	}
+	if q != whole {
+		return q
 	}
 	return stager{a}.effectsLast(q, s)
 }

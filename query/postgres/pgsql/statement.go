@@ -159,7 +159,7 @@ func newAnalyzer(text string, o Options) *analyzer {
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
-	a.env.Constrain = a.constrain
+	a.env.Constrain, a.env.Once = a.constrain, func(x typed) typed { return caller{a}.once(x, -1) }
 	return a
 }
 
@@ -274,6 +274,9 @@ func (a *analyzer) statement(n *pg.Node) string {
 // result makes q the source of the statement's result.
 func (a *analyzer) result(q *query) *query {
 	q = numerics{a}.result(a.convert(q, embedder{a}.output, true))
+	if a.Standing { // the driver pads the rows of other queries
+		q = a.convert(q, func(_ int, x typed) typed { return pgfunc.Padded(x) }, true)
+	}
 	if a.JSONAsText {
 		q = a.convert(q, jsonAsText, true)
 	}

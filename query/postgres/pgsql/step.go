@@ -59,7 +59,7 @@ type staging struct {
 	view      *ViewWrite // likewise
 
 	calls, effects, transacts bool
-	stable                    bool
+	stable, volatile          bool // volatile is about built-in functions
 	builtins                  []string
 	ordersCalls               bool // the translation would differ with Options.ordered
 	skipsSequence             bool // a sequence function is in a branch

@@ -36,7 +36,9 @@ func (a orderTranslator) window(w *pg.WindowDef, s *scope) *sqltree.Node {
 	s.windows = nil // a window must not refer to itself
 	sorts := a.sortList(order, s)
 	for _, by := range sorts {
-		a.checkRepeatable(by.Expr, w.Location) // DuckDB refuses it
+		if pgfunc.IsVolatile(by.Expr) {
+			s.windowKeys = append(s.windowKeys, by.Expr)
+		}
 		if by.Node.Contains(perRow.Equal) {
 			a.unsupported(w.Location, "ordering a window by a subquery that refers to an outer interval")
 		}

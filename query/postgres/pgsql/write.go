@@ -295,7 +295,7 @@ func (w writer) returning(list []*pg.Node) *sqltree.Node {
 		return nil
 	}
 	q := &query{targets: w.returnedTargets(list)}
-	if w.staging.enclosing != nil || w.staging.allowed && needsQuery(q.selectList()) {
+	if w.staging.enclosing != nil || w.staging.allowed && (needsQuery(q.selectList()) || differsByRow(q.selectList())) {
 		return sqltree.Returning.Of(stager{w.analyzer}.returnedInputs(q.targets, w.scope).selectList())
 	}
 	return sqltree.Returning.Of(w.result(q).selectList())
