@@ -87,7 +87,8 @@ func TestPreparedStatementFollowsChanges(t *testing.T) {
 	root.exec(`CREATE USER ann; CREATE SCHEMA a; CREATE SCHEMA b;
 		CREATE TABLE a.t (id int PRIMARY KEY, v int, at timestamptz DEFAULT '2026-01-01 23:00Z'); INSERT INTO a.t VALUES (1, 10);
 		CREATE TABLE b.t (LIKE a.t INCLUDING ALL); INSERT INTO b.t VALUES (1, 20);
-		GRANT USAGE, CREATE ON SCHEMA a, b TO ann; GRANT SELECT, UPDATE ON a.t, b.t TO ann`)
+		GRANT USAGE ON SCHEMA a, b TO ann; GRANT TEMPORARY ON DATABASE kalam TO ann;
+		GRANT SELECT, UPDATE ON a.t, b.t TO ann`)
 	ann.exec("SET search_path = a")
 	read, write := ann.prepare("SELECT v, at::date FROM t WHERE id = $1"), ann.prepare("UPDATE t SET v = v WHERE id = $1 RETURNING v")
 	for _, step := range []struct {
@@ -213,7 +214,7 @@ func TestNeedsAreKnownBeforehand(t *testing.T) {
 		{"DO 'BEGIN PERFORM note(); END'", 1, 0},
 		{"NOTIFY channel", 0, 0},
 		{"TRUNCATE plain", 0, 0},
-		{"INSERT INTO plain SELECT v FROM calling", 1, 1},
+		{"INSERT INTO plain SELECT v FROM calling", 1, 2}, // for a transaction, and for the handler
 	} {
 		for _, postgres := range []bool{false, true} {
 			c.exec("DELETE FROM t; INSERT INTO t VALUES (1); DELETE FROM plain; INSERT INTO plain VALUES (1); DELETE FROM trail")
@@ -222,7 +223,7 @@ func TestNeedsAreKnownBeforehand(t *testing.T) {
 				t.Fatalf("%s: %v", step.sql, err)
 			}
 			got := restarts()
-			if calls := c.exec("SELECT count(*) FROM trail"); calls != fmt.Sprint(step.calls) || got[restart.Method] != step.restarts || len(got) > step.restarts {
+			if calls := c.exec("SELECT count(*) FROM trail"); calls != fmt.Sprint(step.calls) || got[restart.Method] != step.restarts || len(got) > min(1, step.restarts) {
 				t.Errorf("%s (PostgreSQL's dialect: %v): %s calls and the restarts %v, want %d and %d", step.sql, postgres, calls, got, step.calls, step.restarts)
 			}
 		}

@@ -27,77 +27,83 @@ import (
 	"kalamlog.dev/kalam/query/session/isolation"
 )
 
-// Call holds what all statements of a request share. It is immutable.
+// Call is the context of a statement. It is immutable: a part that needs other values makes a copy.
 type Call struct {
-	Caller    identity.Caller
-	Params    []datum.Value  // of $1, $2, ...
-	Now       int64          // microseconds: what now() gives
-	Namespace string         // of names without one
-	Session   *cache.Session // of the client's connection; nil: there is none
-	Quota     duck.Quota     // of each query
-	IDs       *drafting.IDs
-	Drawn     *drafting.Drawn // the sequence values of the session, which statements change
-	CatchUp   *log.CatchUp    // a write waits for it before it reads any table
-	Restarts  *restart.Loop   // may be nil
-	// Definitions is the interactive transaction of the call, or nil.
-	Definitions Definitions
-	// Isolation is nil at the isolation level READ COMMITTED.
-	Isolation *isolation.Transaction
-	// Snapshot is nil unless DuckDB reads all tables by time travel.
-	Snapshot *Snapshot
-	// Types has the committed enums that casts may name. It may be nil.
-	Types Definitions
-	// Actor is who runs the statement for Caller with EXECUTE AS, or nil.
-	Actor *identity.Caller
+	// These fields describe the request and its session.
+
+	Caller     identity.Caller
+	Actor      *identity.Caller // who runs the statement for Caller with EXECUTE AS, or nil
+	Params     []datum.Value    // of $1, $2, ...
+	Now        int64            // microseconds: what now() gives
+	Namespace  string           // of names without one
+	Describe   bool             // the statements are described instead of run
+	Timeout    time.Duration    // of the request; 0: none
+	Quota      duck.Quota       // of each query
+	UserMemory size.Bytes       // see query.Request
+	Session    *cache.Session   // of the client's connection; nil: there is none
+	Local      *Local           // nil for the server's own queries
+	Drawn      *drafting.Drawn  // the sequence values of the session, which statements change
+	OnNotice   func(Notice)     // may be nil
 	// Renewed waits for CatchUp and returns the user as of then; see Renew. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
 
-	// Received is the time of the request if Now is that of its transaction, and otherwise 0.
-	Received int64
+	// These are the services of the engine.
 
+	IDs      *drafting.IDs
+	Types    Definitions   // has the committed enums that casts may name; may be nil
+	Routines Routines      // nil for the server's own queries
+	Restarts *restart.Loop // may be nil
+
+	// These determine what the statement reads.
+
+	CatchUp     *log.CatchUp           // a write waits for it before it reads any table
+	Definitions Definitions            // the interactive transaction, or nil
+	Block       Block                  // of that transaction, or nil
+	Isolation   *isolation.Transaction // nil at the isolation level READ COMMITTED
+	Snapshot    *Snapshot              // nil unless DuckDB reads all tables by time travel
+	Received    int64                  // the time of the request if Now is that of its transaction, and otherwise 0
+
+	// These concern the dialect.
+
+	Postgres     bool                            // the statements have yet to be translated from PostgreSQL's dialect
+	Native       bool                            // Postgres is set only because the statement has no form in Kalam's dialect
+	Translated   bool                            // the statement was translated, and has PostgreSQL's meaning
+	Enclosed     bool                            // the statement is within EXECUTE AS, whose translation leaves it as it is
+	ParamTypes   []uint32                        // see query.Request
+	LiteralStyle *pgvalue.Style                  // likewise
+	Grown        map[string]datum.Type           // see pgsql.Options
+	Host         func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
+	Defaults     row.LocalDefaults               // nil in Kalam's dialect
+	Translation
+
+	Execution
+}
+
+// Execution is the part of a Call that belongs to one run of a statement or routine.
+type Execution struct {
+	Frame Frame // the running routine, or nil
 	// InStoredRoutine is true within a function, procedure or trigger, but not within DO alone.
 	InStoredRoutine bool
 	// Trial makes Routines return ErrNotPure instead of doing anything but computing values.
-	Trial bool
-
-	UserMemory size.Bytes // see query.Request
-
-	Local    *Local        // nil for the server's own queries
-	Timeout  time.Duration // of the request; 0: none
-	Describe bool          // the statements are described instead of run
-
-	Postgres     bool                  // the statements have yet to be translated from PostgreSQL's dialect
-	Native       bool                  // Postgres is set only because the statement has no form in Kalam's dialect
-	Translated   bool                  // the statement was translated, and has PostgreSQL's meaning
-	Enclosed     bool                  // the statement is within EXECUTE AS, whose translation leaves it as it is
-	Built        *parse.Built          // the query of a translated SELECT, or nil
-	ParamTypes   []uint32              // see query.Request
-	Grown        map[string]datum.Type // see pgsql.Options
-	Unscaled     []int                 // see pgsql.Statement
-	Chars        map[int]row.Char      // see pgsql.Statement
-	Aliases      map[int]datum.Type    // likewise
-	Unlogged     bool                  // likewise
-	LiteralStyle *pgvalue.Style        // see query.Request
-
-	Host func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
-
-	Defaults row.LocalDefaults // nil in Kalam's dialect
-
-	Routines Routines     // nil for the server's own queries
-	OnNotice func(Notice) // may be nil
-	// Block is the *session.Block of an interactive transaction, and Frame the running routine, as
-	// package routine defines it. Both may be nil.
-	Block, Frame any
-	Relations    []Relation       // that the statement may name
-	Calls        callback.Handler // nil unless the statement is known to need one
-	Whole        *Whole           // likewise
+	Trial     bool
+	Relations []Relation       // that the statement may name
+	Calls     callback.Handler // nil unless the statement is known to need one
+	Whole     *Whole           // likewise
 	// Frozen, if not nil, has the changes from before the statement, or before the one that calls its
 	// STABLE function.
-	Frozen *access.Pending
+	Frozen   *access.Pending
+	Usage    *Usage    // may be nil
+	Progress *Progress // may be nil
+}
 
-	Usage *Usage // of the running statement; may be nil
-	// Progress is that of the running statement. It may be nil.
-	Progress *Progress
+// Translation has what the text of a translated statement cannot express. It is part of the prepared statement.
+type Translation struct {
+	Built *parse.Built // the query of a SELECT, or nil
+	// See pgsql.Statement for these.
+	Unscaled []int
+	Chars    map[int]row.Char
+	Aliases  map[int]datum.Type
+	Unlogged bool
 }
 
 // Statement is one statement of a call. It is immutable, small and passed by value.

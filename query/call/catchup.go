@@ -15,8 +15,10 @@ func (c *Call) Announce(s groupscope.State, piece parse.Piece) {
 		return
 	}
 	schemas := []string{c.Namespace, c.Caller.Name}
+	var known *groupscope.Cache
 	if c.Local != nil {
+		known = &c.Local.scopes
 		schemas = append(append(schemas, c.Local.Temporary), c.Local.Settings.Path(c.Namespace)...)
 	}
-	c.CatchUp.Limit(groupscope.OfStatement(s, piece, schemas))
+	c.CatchUp.Limit(groupscope.OfStatement(s, known, piece, schemas))
 }

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/query/routine/cursor"
 	"kalamlog.dev/kalam/query/session/notify"
 	"kalamlog.dev/kalam/query/session/setting"
@@ -18,14 +19,13 @@ import (
 // Local is what a statement leaves for the later ones of its session, or of its request if there is no
 // session. It is not safe for concurrent use.
 type Local struct {
-	Settings setting.State
-	Prepared map[string]*Prepared
-	Drawn    drafting.Drawn
-	Cursors  cursor.Set
-	Advisory *lock.Advisory // nil before the first lock
-	Notices  []string       // see Call.Notice
-	// Functions is a cache of package invoke.
-	Functions any
+	Settings  setting.State
+	Prepared  map[string]*Prepared
+	Drawn     drafting.Drawn
+	Cursors   cursor.Set
+	Advisory  *lock.Advisory // nil before the first lock
+	Notices   []string       // see Call.Notice
+	Functions FunctionCache  // may be nil
 	// ProcessID is the result of pg_backend_pid.
 	ProcessID uint32
 	// TriggerDepth is the number of trigger functions that are running.
@@ -35,12 +35,26 @@ type Local struct {
 	// Feeds marks the transaction of a connector, which may write the tables that follow it.
 	Feeds bool
 
-	// Session is the *session.Session. Without one, it and the following fields are zero.
-	Session      any
+	scopes groupscope.Cache
+
+	// Without a session, these fields are zero.
+	Session      Session
 	Temporary    string // the schema of temporary objects, which need not exist
 	DropAtCommit []log.TableID
 	Maintenance  bool             // it may change only roles; see session.MaintenanceDatabase
 	Listener     *notify.Listener // nil without a connection
+}
+
+// Session is implemented by *session.Session.
+type Session interface {
+	// Publish shows the current settings to other goroutines.
+	Publish()
+}
+
+// FunctionCache has the functions that package invoke has resolved for a session.
+type FunctionCache interface {
+	// IsFor reports whether they were resolved in c.
+	IsFor(c *catalog.Catalog) bool
 }
 
 // ReadOnly reports whether the current statement must not change data.

@@ -31,6 +31,18 @@ type Routines interface {
 	Check(ctx context.Context, c *Call, f *catalog.Object) error
 }
 
+// Frame is a running routine.
+type Frame interface {
+	// Reserve charges the memory that it shares with its callers. A negative number releases bytes.
+	Reserve(bytes int) error
+}
+
+// Block is implemented by *session.Block.
+type Block interface {
+	// IsImplicit reports whether the transaction consists of one statement.
+	IsImplicit() bool
+}
+
 // ErrNotPure ends a Call.Trial that needs a table, a savepoint, a cursor or the client. The routine has
 // had no effect, so the caller can run it again.
 var ErrNotPure = errors.New("call: the routine does more than compute values")
@@ -81,10 +93,11 @@ func (c *Call) Notice(n Notice) {
 // Nested returns the call for the statements of a routine, without what belongs to c's own statement.
 func (c *Call) Nested() *Call {
 	n := &Call{
-		Caller: c.Caller, Actor: c.Actor, Renewed: c.Renewed, InStoredRoutine: c.InStoredRoutine, Postgres: true,
+		Caller: c.Caller, Actor: c.Actor, Renewed: c.Renewed, Postgres: true,
 		Now: c.Now, Received: cmp.Or(c.Received, c.Now), Namespace: c.Namespace, Session: c.Session, Local: c.Local, Drawn: c.Drawn, IDs: c.IDs, Types: c.Types,
 		CatchUp: c.CatchUp, Definitions: c.Definitions, Isolation: c.Isolation, Block: c.Block, Routines: c.Routines, OnNotice: c.OnNotice,
-		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Usage: c.Usage, Progress: c.Progress, Restarts: c.Restarts,
+		Quota: c.Quota, UserMemory: c.UserMemory, Timeout: c.Timeout, Restarts: c.Restarts,
+		Execution: Execution{InStoredRoutine: c.InStoredRoutine, Usage: c.Usage, Progress: c.Progress},
 	}
 	n.Caller.Maintains, n.Caller.Behalf.NamesUser = false, false
 	if n.Local == nil {

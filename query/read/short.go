@@ -240,6 +240,8 @@ func (v *variant) namingText(query string) string {
 
 // describeEmpty returns the columns of a query. Unlike Describe, it loads no table into DuckDB.
 func (e *Engine) describeEmpty(ctx context.Context, st call.Statement, p *Plan) (columns []result.Column, err error) {
+	st.Call = new(*st.Call)
+	st.Calls = nil // the handler would take the description for another execution
 	r := duck.Read{Caller: st.Caller, Catalog: p.catalog, Text: p.sql, Now: &st.Now, Enums: slices.Clip(p.enums), Quota: st.Quota.Within(e.PerQuery), Host: st.Host}
 	for _, t := range p.Tables {
 		r.Enums = append(r.Enums, t.Enums()...)

@@ -40,7 +40,8 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 
 func (p *processor) part(st *translation) invoke.Part {
 	return func(ctx context.Context, c *call.Call, out result.Sink) error {
-		if c.Built = st.built; st.View != nil {
+		c.Built = st.extra.Built
+		if st.View != nil {
 			return p.writeView(ctx, c, st, out)
 		}
 		return p.runTranslated(ctx, c, st, out)

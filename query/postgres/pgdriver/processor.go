@@ -123,9 +123,8 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 		}
 	}
 	c := *p.Call
-	c.Host, c.Translated, c.Built, c.Unscaled, c.Chars = p.host, true, st.built, st.Unscaled, st.Chars
-	c.Unlogged, c.Enclosed = st.Unlogged, false
-	if c.Aliases = st.Aliases; len(c.Aliases) > 0 {
+	c.Host, c.Translated, c.Enclosed, c.Translation = p.host, true, false, st.extra
+	if len(c.Aliases) > 0 {
 		if err := p.driver.Writer.Require(ctx, feature.Routines, "a column of this type"); err != nil {
 			return err
 		}

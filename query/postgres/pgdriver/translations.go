@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
@@ -23,7 +24,7 @@ import (
 type translation struct {
 	*pgsql.Statement
 	native  *read.Statement // SQL, with its plan
-	built   *parse.Built    // of a query
+	extra   call.Translation
 	columns []result.Column
 	needs   write.Needs    // besides those of native
 	steps   []*translation // of Steps
@@ -56,13 +57,14 @@ func prepared(st *pgsql.Statement) (*translation, error) {
 	}
 	t := &translation{Statement: st, columns: postgresColumns(st.Columns)}
 	t.needs.Transaction = st.Procedure != nil || st.Calls && (st.Transacts || slices.ContainsFunc(st.Builtins, invoke.BuiltinWrites))
+	t.extra = call.Translation{Unscaled: st.Unscaled, Chars: st.Chars, Aliases: st.Aliases, Unlogged: st.Unlogged}
 	var piece parse.Piece
 	if len(pieces) > 0 {
 		piece = pieces[0].WithNormalForm().WithTree(cmp.Or(st.Write, st.Query), sqltree.Write(st.Write))
 	}
 	t.native = read.NewStatement(piece)
 	if st.Query != nil {
-		t.built = sqltree.Built(st.Query, piece.Text()[st.QueryAt:])
+		t.extra.Built = sqltree.Built(st.Query, piece.Text()[st.QueryAt:])
 	}
 	for _, s := range st.Steps {
 		step, err := prepared(&pgsql.Statement{SQL: cmp.Or(s.Query, s.Write).String(), Query: s.Query, Write: s.Write, View: s.View, Analyzed: true})

@@ -33,11 +33,12 @@ func All() log.GroupSet { return log.AllGroups }
 // Catalog is the scope of a statement that reads only definitions and privileges.
 func Catalog() log.GroupSet { return log.CatalogGroup }
 
-// OfStatement returns the scope of a statement whose unqualified names are in one of the schemas.
-func OfStatement(s State, piece parse.Piece, schemas []string) Scope {
+// OfStatement returns the scope of a statement whose unqualified names are in one of the schemas. known
+// may be nil.
+func OfStatement(s State, known *Cache, piece parse.Piece, schemas []string) Scope {
 	switch piece.FirstWord() {
 	case "select", "insert", "update", "delete", "merge", "with", "values", "table", "from", "take", "copy", "explain", "call", "prepare", "execute", "":
-		return scope(s, func(w *walk) { w.text(piece.Text(), schemas...) })
+		return scope(s, func(w *walk) { known.walk(w, piece.Text(), schemas) })
 	case "begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release",
 		"set", "reset", "show", "discard", "deallocate", "notify", "unlisten":
 		return Catalog
@@ -67,8 +68,11 @@ func scope(s State, start func(*walk)) Scope {
 		mu.Lock()
 		defer mu.Unlock()
 		if c := s.Catalog(); c != last.catalog {
-			last = walk{state: s, catalog: c, seen: map[any]bool{}}
+			last = walk{catalog: c, seen: map[any]bool{}}
 			start(&last)
+		}
+		if last.describes {
+			return last.groups | s.OutdatedGroups()
 		}
 		return last.groups
 	}
@@ -76,10 +80,15 @@ func scope(s State, start func(*walk)) Scope {
 
 // walk collects the groups of relations and of everything that they depend on.
 type walk struct {
-	state   State
 	catalog *catalog.Catalog
 	seen    map[any]bool // tables, views and calls
-	groups  log.GroupSet
+	reach
+}
+
+// reach is the result of a walk.
+type reach struct {
+	groups    log.GroupSet
+	describes bool // it includes PostgreSQL's catalog, which shows the indexes that are ready
 }
 
 // maxName is the length in bytes at which PostgreSQL's dialect truncates an identifier.
@@ -107,8 +116,8 @@ func (w *walk) text(sql string, path ...string) {
 	slices.Sort(schemas)
 	schemas = slices.Compact(schemas)
 	for name := range names {
-		if strings.HasPrefix(name, "pg_") || name == "information_schema" { // they show which indexes are ready
-			w.groups |= w.state.OutdatedGroups()
+		if strings.HasPrefix(name, "pg_") || name == "information_schema" {
+			w.describes = true
 		}
 		for _, schema := range schemas {
 			w.relation(schema, name)

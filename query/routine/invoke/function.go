@@ -36,14 +36,17 @@ type functionCache struct {
 	bySubject map[string]*function
 }
 
+// IsFor implements call.FunctionCache.
+func (c *functionCache) IsFor(cat *catalog.Catalog) bool { return c.catalog.Value() == cat }
+
 // knownFunctions returns the functions of earlier statements, to which s adds its own.
 func (s *Statement) knownFunctions() map[string]*function {
 	const most = 64
-	current, caller := weak.Make(s.Call.Catalog(s.Writes.Materializer)), s.Call.Caller
+	current, caller := s.Call.Catalog(s.Writes.Materializer), s.Call.Caller
 	caller.Login.Settings, caller.Behalf = nil, identity.Behalf{}
 	c, _ := s.Call.Local.Functions.(*functionCache)
-	if c == nil || c.catalog != current || c.caller != caller || len(c.bySubject) > most {
-		c = &functionCache{current, caller, map[string]*function{}}
+	if c == nil || !c.IsFor(current) || c.caller != caller || len(c.bySubject) > most {
+		c = &functionCache{weak.Make(current), caller, map[string]*function{}}
 		s.Call.Local.Functions = c
 	}
 	return c.bySubject
@@ -76,7 +79,7 @@ func (e *execution) function(subject string) (f *function, err error) {
 	if err := f.resolveTypes(r, view); err != nil {
 		return nil, err
 	}
-	if c, ok := e.Call.Local.Functions.(*functionCache); ok && c.catalog.Value() != view.Catalog { // a rollback may restore the earlier one
+	if c := e.Call.Local.Functions; c != nil && !c.IsFor(view.Catalog) { // a rollback may restore the earlier one
 		e.Call.Local.Functions = nil
 	}
 	e.functions[subject] = f
@@ -153,9 +156,6 @@ func (f *function) checkDigits(row []datum.Value) error {
 	return nil
 }
 
-// budget is the memory that a running routine shares with its callers; see call.Call.Frame.
-type budget interface{ Reserve(bytes int) error }
-
 // invoke runs a function.
 func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _ error) {
 	c := &h.shared
@@ -165,7 +165,7 @@ func (h *handler) invoke(f *function, values []datum.Value) (none datum.Value, _
 	}
 	var all []datum.Value
 	room, reserved := c.RowLimit(), 0
-	caller, nested := c.Frame.(budget)
+	caller, nested := c.Frame, c.Frame != nil
 	if nested {
 		defer func() { _ = caller.Reserve(-reserved) }() // a release cannot fail
 	}
