@@ -78,7 +78,11 @@ var dependents = []dependent{
 		},
 	},
 	{
-		name: "materialized view", sql: "CREATE MATERIALIZED VIEW $s.totals AS SELECT $usercode % 1 AS bucket, sum($e) AS total FROM $t WHERE id < 9 GROUP BY $usercode % 1",
+		name: "materialized view",
+		create: func(x *trial) error {
+			_, err := x.run(x.inlining(), "CREATE MATERIALIZED VIEW $s.totals AS SELECT $usercode % 1 AS bucket, sum($e) AS total FROM $t WHERE id < 9 GROUP BY $usercode % 1")
+			return err
+		},
 		verify: func(x *trial) error { return x.expectRows(x.sum(), "SELECT total::float8 FROM $s.totals") },
 	},
 	{
@@ -100,12 +104,16 @@ var dependents = []dependent{
 	{name: "named live query", create: subscribe, verify: resume},
 }
 
-func subscribe(x *trial) error {
-	q := url.Values{"sql": {x.expand("SELECT id, n, $e AS e FROM $t WHERE id = 3 AND n > 0")}, "dialect": {x.dialect.defines}}
-	if x.calls { // only that dialect inlines functions
-		q.Set("dialect", "postgres")
+// inlining returns the dialect of a standing query. Only PostgreSQL's lets it call functions.
+func (x *trial) inlining() string {
+	if x.calls {
+		return "postgres"
 	}
-	_, err := x.poll(q)
+	return x.dialect.defines
+}
+
+func subscribe(x *trial) error {
+	_, err := x.poll(url.Values{"sql": {x.expand("SELECT id, n, $e AS e FROM $t WHERE id = 3 AND n > 0")}, "dialect": {x.inlining()}})
 	return err
 }
 

@@ -138,7 +138,10 @@ func (x *trial) prepare(all []dependent) error {
 	if x.calls {
 		sql += "CREATE " + function + ";"
 	}
-	sql += fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1); GRANT SELECT ON $t TO ann;", columns, x.kind.key, x.kind.name)
+	if err := x.exec(sql); err != nil { // a request is parsed before its first statement runs
+		return err
+	}
+	sql = fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1); GRANT SELECT ON $t TO ann;", columns, x.kind.key, x.kind.name)
 	err := x.exec(sql + insertion(1, 1) + ";" + insertion(2, 5) + definitions)
 	for _, d := range all {
 		if err == nil && d.create != nil {
