@@ -218,9 +218,10 @@ func appendArrowWide(to array.Builder, v datum.Value) error {
 // appendArrowDecimal also accepts the values of integer columns wider than 64 bits. Each value
 // arrives in the smallest type that holds it.
 func appendArrowDecimal(b *array.Decimal128Builder, v datum.Value) error {
+	t, _ := b.Type().(*arrow.Decimal128Type)
 	switch k := v.Kind(); {
-	case k == datum.Decimal:
-		if t, _ := b.Type().(*arrow.Decimal128Type); int32(v.Scale()) != t.Scale { // the result of a routine
+	case k == datum.Decimal, k == datum.Text && t.Scale > 0:
+		if int32(v.Scale()) != t.Scale { // a numeric of PostgreSQL's dialect, which has its own scale
 			var err error
 			if v, err = datum.CastValue(v, datum.DecimalType(uint8(t.Precision), uint8(t.Scale))); err != nil {
 				return err

@@ -144,6 +144,8 @@ func resultType(sqlType string) datum.Type {
 // resultValue converts v to the type of its column. A value of an unsupported type becomes text.
 func resultValue(v datum.Value, t datum.Type) (datum.Value, error) {
 	switch {
+	case v.Kind() == datum.Decimal && t.Kind == datum.Decimal && v.Scale() != t.Scale: // it has its own scale
+		return datum.CastValue(v, t)
 	case v.IsNull() || v.Kind() == t.Kind && t.Kind != datum.List:
 		return v, nil
 	case t.Kind == datum.Text:

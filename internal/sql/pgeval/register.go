@@ -18,7 +18,7 @@ func init() {
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
 		recent(exactNumericFunctions(), systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
 		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions(), networkFunctions()),
-		since(feature.Conversions, jsonPathFunctions(), fittingFunctions()),
+		since(feature.Conversions, longFunctions(), jsonPathFunctions(), fittingFunctions()),
 	)...)
 }
 

@@ -92,6 +92,13 @@ func (st Style) AppendBinary(dst []byte, v datum.Value, t *Type) (_ []byte, err 
 	if isKeyed(t.OID) {
 		return st.appendBinaryKeyed(dst, string(st.AppendText(nil, v, t)), t)
 	}
+	if t.OID == Numeric && v.Kind() == datum.Text { // no DECIMAL holds it
+		text, err := LongNumeric(v)
+		if err != nil {
+			return dst, err
+		}
+		return appendBinaryDigits(dst, []byte(text), 0), nil
+	}
 	if v.Kind() != t.Held.Kind {
 		if v, err = st.ParseText(string(st.AppendText(nil, v, t)), *t); err != nil {
 			if isOID(t) {

@@ -211,8 +211,13 @@ const (
 
 func appendBinaryNumeric(dst []byte, v datum.Value, t *Type) []byte {
 	var buffer [maxDigits + 4]byte
-	var all [maxDigits/4 + 3]uint16
-	text, sign := appendNumeric(buffer[:0], v, t.Held.Width == 1 && t.Held.Alias == nil), 0
+	return appendBinaryDigits(dst, appendNumeric(buffer[:0], v, t.Held.Width == 1 && t.Held.Alias == nil), t.MissingZeros())
+}
+
+// appendBinaryDigits converts a number without an exponent, and overwrites its text.
+func appendBinaryDigits(dst, text []byte, missingZeros int) []byte {
+	all, sign := make([]uint16, 0, maxDigits/4+3), 0
+	all = append(all, make([]uint16, len(text)/4+2)...)
 	if text[0] == '-' {
 		text, sign = text[1:], numericNegative
 	}
@@ -221,14 +226,14 @@ func appendBinaryNumeric(dst []byte, v datum.Value, t *Type) []byte {
 		i += -len(whole) & 3
 		all[i/4] += uint16(c-'0') * [...]uint16{1000, 100, 10, 1}[i%4]
 	}
-	groups, weight := all[:], (len(whole)-1)/4
+	groups, weight := all, (len(whole)-1)/4
 	for len(groups) > 0 && groups[len(groups)-1] == 0 {
 		groups = groups[:len(groups)-1]
 	}
 	for len(groups) > 0 && groups[0] == 0 {
 		groups, weight = groups[1:], weight-1
 	}
-	for _, word := range [...]int{len(groups), weight, sign, len(fraction) + t.MissingZeros()} {
+	for _, word := range [...]int{len(groups), weight, sign, len(fraction) + missingZeros} {
 		dst = network.AppendUint16(dst, uint16(word))
 	}
 	for _, group := range groups {
@@ -276,6 +281,9 @@ func (t Type) HasOwnScale() bool { return t.OID == Numeric && t.Held.Width == ow
 
 // Hold converts a value of another kind to that of t.
 func (t Type) Hold(v datum.Value) (datum.Value, error) {
+	if t.OID == Numeric && v.Kind() == datum.JSONB {
+		return t.holdLong(v)
+	}
 	if t.HasOwnScale() {
 		return parseNumeric(v.String())
 	}

@@ -1,5 +1,8 @@
 // Package digits keeps the translation of a numeric from rounding a value that is stored or passed on.
 //
+// Exact gives the arithmetic of queries and writes PostgreSQL's digits. The rest of the package also works
+// in definitions, and on the replicas of earlier releases.
+//
 // A DECIMAL expression has one scale for all rows. A number that brings its own, such as the result of a
 // function or a cast from jsonb, must therefore be cast before a query can compute with it, and so must
 // a long product. These casts are marked as sqltree.Node.Implied. A consumer that takes any scale

@@ -36,6 +36,7 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 		x = caller{a}.once(x, location(n))
 	}
 	a.noteOrigin(n, x.Node)
+	numerics{a}.note(x)
 	limitGrowth(a, x, n)
 	return x
 }

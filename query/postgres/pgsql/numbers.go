@@ -7,7 +7,9 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
@@ -16,8 +18,47 @@ import (
 // numerics applies package digits wherever a number leaves a query: to a column, a routine or the client.
 type numerics struct{ *analyzer }
 
+func newExact(o Options) digits.Exact {
+	return digits.Exact{
+		Writes:     !o.LacksCurrentUser, // the same feature version
+		IsVolatile: func(n *sqltree.Node) bool { return pgfunc.IsVolatile(typed{Node: n}) },
+		IsIndexed: func(namespace, name string) bool {
+			t := o.Catalog.Catalog.TableNamed(namespace, name)
+			return t != nil && (slices.ContainsFunc(t.Keys, isInexactKey) ||
+				slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return isInexactKey(t.Declaration(ix)) }))
+		},
+	}
+}
+
+func isInexactKey(k *catalog.Key) bool {
+	return isInexact(k.Where) || slices.ContainsFunc(k.Parts, func(p catalog.KeyPart) bool { return isInexact(p.Expr) })
+}
+
+// isInexact reports whether an optional stored expression may round a number.
+func isInexact(encoded []byte) (found bool) {
+	if root, err := expr.Decode(encoded); err == nil {
+		expr.Rewrite(root, func(n expr.Node) expr.Node {
+			call, _ := n.(expr.Call)
+			found = found || digits.IsInexact(call.Name)
+			return n
+		})
+	}
+	return found
+}
+
+// isExact reports whether digits.Exact applies. Definitions and live queries have columns of fixed types.
+func (a numerics) isExact() bool { return !a.defines && !a.stores && !a.Standing }
+
+// note is digits.Exact.Note for a value of any type.
+func (a numerics) note(x typed) {
+	if a.isExact() {
+		a.staging.exact.Note(x.Node, x.Type)
+	}
+}
+
 // link is digits.Guard.Link for a value of any type.
 func (a numerics) link(reference typed, sources ...*sqltree.Node) {
+	a.note(reference)
 	if reference.Type.Held.Base().Kind == datum.Decimal {
 		a.staging.guard.Link(reference.Node, sources...)
 	}
@@ -26,14 +67,16 @@ func (a numerics) link(reference typed, sources ...*sqltree.Node) {
 // stored returns x, which has been converted for a column, in a form that the translation does not round.
 // q is the query that has x in its select list, or nil.
 func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
-	isExact := func(t datum.Type) bool { return t.Kind == datum.Decimal && t.Width != 0 }
-	if !a.ExactNumbers || !column.Held.Contains(isExact) {
-		return x
+	refusesDigits := func(t datum.Type) bool { return t.Kind == datum.Decimal && t.Width != 0 }
+	if a.ExactNumbers && column.Held.Contains(refusesDigits) {
+		if text := spelled(x, q, digits.Stored); text != nil {
+			x = of(pgvalue.Text, text)
+		}
+		a.staging.guard.Store(x.Node, cmp.Or(int(column.Held.Base().Scale), datum.FineScale))
 	}
-	if text := spelled(x, q, digits.Stored); text != nil {
-		x = of(pgvalue.Text, text)
+	if a.isExact() && x.Type.OID == pgvalue.Numeric && column.OID == pgvalue.Numeric && !isFixed(x) {
+		x.Node = a.staging.exact.Store(x.Node, column)
 	}
-	a.staging.guard.Store(x.Node, cmp.Or(int(column.Held.Base().Scale), datum.FineScale))
 	return x
 }
 
@@ -63,9 +106,9 @@ func spelled(x typed, q *query, spell func(*sqltree.Node) *sqltree.Node) *sqltre
 
 // result makes q return the numbers that have their own scales as text, which the driver parses.
 func (a numerics) result(q *query) *query {
-	spell := digits.Returned
+	spell, returns := digits.Returned, digits.AllColumns
 	if a.Embedding != nil || a.out.Procedure != nil {
-		spell = digits.Passed
+		spell, returns = digits.Passed, digits.SetColumns
 	}
 	q = a.convert(q, func(_ int, x typed) typed {
 		if text := spelled(x, q, spell); text != nil && !a.stores {
@@ -76,10 +119,9 @@ func (a numerics) result(q *query) *query {
 		}
 		return x
 	}, true)
-	if q.operation == nil || a.stores || a.Standing {
-		return q
-	}
-	return a.withAllDigits(q)
+	a.widen(q.operation, 0)
+	a.staging.exact.Returns = returns
+	return q
 }
 
 // argument returns the value that a callback passes to a routine. A number has the scale with which it

@@ -173,7 +173,7 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	if folds && (op != "UNION" || self != nil && self.referenced) {
 		a.unsupported(-1, "citext in this "+op)
 	}
-	q.operation = &setOperation{op + when(st.All || folds, " ALL"), left, right, st.Larg.Op == st.Op}
+	q.operation = &setOperation{operator: op + when(st.All || folds, " ALL"), left: left, right: right, chained: st.Larg.Op == st.Op}
 	q.set = a.combined(q.operation, q.targets)
 	if len(st.LockingClause) > 0 {
 		a.unsupported(-1, "a locking clause with "+op)

@@ -1,8 +1,6 @@
 package pgsql
 
 import (
-	"slices"
-
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
@@ -13,6 +11,13 @@ type setOperation struct {
 	operator    string
 	left, right *query
 	chained     bool // left needs no parentheses if it is a set operation
+	narrowed    []narrowing
+}
+
+// narrowing is the cast of a number to a common type that has fewer integer digits.
+type narrowing struct {
+	cast   *sqltree.Node
+	digits int // of the number
 }
 
 // combined converts the operands of o to the types of targets, and combines them.
@@ -20,8 +25,11 @@ func (a *analyzer) combined(o *setOperation, targets []target) *sqltree.Node {
 	term := func(t *query, chained bool) *sqltree.Node {
 		t = a.convert(t, func(i int, x typed) typed {
 			x = a.coerce(x, targets[i].Type, pgfunc.Implicit, -1)
-			if !a.release04 {
-				x = pgfunc.Covered(x, targets[i].Type)
+			if covered := pgfunc.Covered(x, targets[i].Type); !a.release04 && covered.Node != x.Node {
+				if x.Type.OID == pgvalue.Numeric {
+					o.narrowed = append(o.narrowed, narrowing{covered.Node, int(x.Type.Held.Precision - x.Type.Held.Scale)})
+				}
+				x = covered
 			}
 			return pgfunc.Unpadded(x)
 		}, false)
@@ -30,67 +38,25 @@ func (a *analyzer) combined(o *setOperation, targets []target) *sqltree.Node {
 		}
 		return t.nested()
 	}
-	return sqltree.Set.With(o.operator, term(o.left, o.chained), term(o.right, false))
+	set := sqltree.Set.With(o.operator, term(o.left, o.chained), term(o.right, false))
+	numerics{a}.widen(o, plainDigits)
+	return set
 }
 
-// mayExceed reports whether a column of q, or of one of its operands, has more integer digits than t.
-func (q *query) mayExceed(i int, t pgvalue.Type) bool {
-	x, o := q.targets[i].typed, q.operation
-	return x.Type.OID == pgvalue.Numeric && pgfunc.Covered(x, t).Node != x.Node || o != nil && (o.left.mayExceed(i, t) || o.right.mayExceed(i, t))
-}
+// plainDigits is the number of integer digits that a plain numeric column can have.
+const plainDigits = 28
 
-// withAllDigits makes a set operation return the plain numerics as text that its common type might not hold.
-func (a numerics) withAllDigits(q *query) *query {
-	wide := map[int]pgvalue.Type{}
-	for i, t := range q.targets {
-		if t.Type.OID == pgvalue.Numeric && t.Type.Held.Width != 0 && q.mayExceed(i, t.Type) {
-			wide[i] = t.Type
+// widen lifts the limit of the common type from those operands of a set operation that have more than some
+// integer digits. It makes the operation slower, so the rows of a subquery need more than plainDigits.
+func (a numerics) widen(o *setOperation, least int) {
+	if o == nil || !a.isExact() {
+		return
+	}
+	for _, c := range o.narrowed {
+		if c.digits > least {
+			a.staging.exact.Widen(c.cast)
 		}
 	}
-	if len(wide) == 0 {
-		return q
-	}
-	outer := a.wrap(a.asTexts(&query{with: q.with, set: q.set, operation: q.operation, targets: q.targets}, wide))
-	for _, by := range q.order {
-		i := slices.IndexFunc(q.targets, func(t target) bool { return t.Node.Equal(by.Node) })
-		keys := []typed{outer.targets[i].typed}
-		if _, isText := wide[i]; isText { // the integer part, and the fraction with its sign
-			keys = []typed{
-				of(pgvalue.Numeric, sqltree.Cast.With("DECIMAL(38,0)", sqltree.Fill("split_part($1, '.', 1)", keys[0].Node))),
-				of(pgvalue.Numeric, sqltree.Cast.With("DECIMAL(38,37)", sqltree.Fill("regexp_replace($1, '[0-9]+', '0')", keys[0].Node))),
-			}
-		}
-		for _, by.Expr = range keys {
-			outer.order = append(outer.order, by)
-		}
-	}
-	for i, t := range wide {
-		outer.targets[i].Type = t.WithOwnScale()
-	}
-	outer.tail = q.tail
-	return outer
-}
-
-// asTexts converts some numeric columns of q to texts that are equal if the numbers are.
-func (a numerics) asTexts(q *query, columns map[int]pgvalue.Type) *query {
-	text := pgvalue.Builtin(pgvalue.Text)
-	if q.operation == nil || len(q.order) > 0 {
-		return a.convert(q, func(i int, x typed) typed {
-			t, ok := columns[i]
-			if !ok {
-				return x
-			}
-			trimmed, err := a.env.Call(pgfunc.Call{Name: "trim_scale", Args: []typed{a.coerce(x, t, pgfunc.Implicit, -1)}})
-			a.check(-1, err)
-			return a.coerce(trimmed.Expr, text, pgfunc.Explicit, -1)
-		}, false)
-	}
-	out, o := *q, *q.operation
-	out.targets = slices.Clone(q.targets)
-	for i := range columns {
-		out.targets[i].Type = text
-	}
-	o.left, o.right = a.asTexts(o.left, columns), a.asTexts(o.right, columns)
-	out.operation, out.set = &o, a.combined(&o, out.targets)
-	return &out
+	a.widen(o.left.operation, least)
+	a.widen(o.right.operation, least)
 }

@@ -65,6 +65,7 @@ type staging struct {
 	skipsSequence             bool // a sequence function is in a branch
 
 	guard digits.Guard
+	exact digits.Exact
 
 	embedded bool // the statement belongs to a routine
 	perUser  int  // counts the relations with the rows of users that it reads
@@ -87,7 +88,7 @@ func (g *staging) begin(n *pg.Node, o Options) {
 		}
 		return false
 	})
-	g.standing = o.Standing
+	g.standing, g.exact = o.Standing, newExact(o)
 }
 
 func (g *staging) noteHome(f *pg.FuncCall, r *pgfunc.RoutineCall) {
@@ -129,7 +130,7 @@ func (g *staging) final(tree *sqltree.Node) *sqltree.Node {
 			queries[s.Name] = &s.Query
 		}
 	}
-	return evalorder.Apply(tree, queries)
+	return g.exact.Apply(evalorder.Apply(tree, queries))
 }
 
 func locks(query *sqltree.Node) bool {

@@ -1,0 +1,200 @@
+package digits
+
+import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse/sqltree"
+)
+
+// Delivery tells which columns of a result can be long numbers.
+type Delivery int
+
+// The deliveries.
+const (
+	NoColumns  Delivery = iota
+	SetColumns          // those of a set operation, whose common type may not hold them
+	AllColumns
+)
+
+// Exact rewrites a query or a write so that its arithmetic has PostgreSQL's digits.
+//
+// The translation rounds a quotient, a root or a long product to the scale of a DECIMAL. Exact computes it
+// as a long number instead, which has its own scale (see pgeval), and so all that is derived from it. It
+// rounds only where the number reaches a construct that it does not know, such as an array or the argument
+// of a routine. A statement without such operations is not changed.
+//
+// An expression is always rewritten in the same way, so it still matches its key in GROUP BY.
+type Exact struct {
+	// IsVolatile reports whether evaluating an expression again may give another value.
+	IsVolatile func(*sqltree.Node) bool
+	// IsIndexed reports whether an index of a table has an expression that IsInexact.
+	IsIndexed func(namespace, table string) bool
+	// Writes tells that all replicas can evaluate long numbers. Otherwise only queries are rewritten.
+	Writes bool
+	// Returns applies to the next call of Apply.
+	Returns Delivery
+
+	needed  bool
+	numbers []number
+	types   map[string]pgvalue.Type // of the numbers, by their text; filled by Apply
+	widened map[*sqltree.Node]bool
+}
+
+type number struct {
+	node *sqltree.Node
+	of   pgvalue.Type
+}
+
+// IsInexact reports whether the translation may round the result of a function.
+func IsInexact(function string) bool {
+	switch name, ok := strings.CutPrefix(function, "pg_numeric_"); name {
+	case "mul", "div", "sqrt", "exp", "ln", "log", "power", "variance", "stddev":
+		return ok
+	}
+	return false
+}
+
+func isInexactCast(n *sqltree.Node) bool {
+	return n.Is(sqltree.Cast) && n.Args[0].Is(sqltree.Call) && IsInexact(n.Args[0].Text)
+}
+
+// Note records the type of an expression.
+func (e *Exact) Note(n *sqltree.Node, t pgvalue.Type) {
+	if t.OID == pgvalue.Numeric {
+		e.numbers, e.needed = append(e.numbers, number{n, t}), e.needed || isInexactCast(n)
+	}
+}
+
+// Widen records a cast to the common type of a set operation, which must not limit its operand.
+func (e *Exact) Widen(cast *sqltree.Node) {
+	if e.widened == nil {
+		e.widened = map[*sqltree.Node]bool{}
+	}
+	e.widened[cast], e.needed = true, true
+}
+
+// storeMarker is the name of a call that Apply removes. Its arguments are a value, the declared scale of
+// its column or -1, and whether that column refuses the digits that it cannot hold.
+const storeMarker = "pg_long_stored"
+
+// Store marks the value of a numeric column, so that only the column rounds it. Apply must follow.
+func (e *Exact) Store(n *sqltree.Node, column pgvalue.Type) *sqltree.Node {
+	if !e.needed || !e.Writes {
+		return n
+	}
+	return sqltree.Call.With(storeMarker, n, sqltree.Int(declaredScale(column)), sqltree.Bool(column.Held.Width != 0))
+}
+
+// declaredScale returns -1 if t has none.
+func declaredScale(t pgvalue.Type) int {
+	switch {
+	case t.Held.Alias != nil:
+		return int(t.Held.Scale) + t.MissingZeros()
+	case t.Held.Width != 0:
+		return -1
+	}
+	return int(t.Held.Scale)
+}
+
+// Apply rewrites a whole query or write, which may be nil.
+func (e *Exact) Apply(tree *sqltree.Node) *sqltree.Node {
+	returns := e.Returns
+	e.Returns = NoColumns
+	if !e.needed || tree == nil || isWrite(tree) && !e.Writes {
+		return tree
+	}
+	if e.types == nil {
+		e.types = map[string]pgvalue.Type{}
+	}
+	for _, x := range e.numbers {
+		e.types[ungrouped(x.node).String()] = x.of
+	}
+	e.numbers = nil
+	r := &rewriter{
+		Exact: e, forms: map[*sqltree.Node]form{}, estimates: map[*sqltree.Node][]int{},
+		relations: map[string]*relation{}, grouped: map[string]bool{},
+	}
+	r.declare(tree)
+	var columns []int
+	if returns == AllColumns || returns == SetColumns && clause(tree, sqltree.Set) != nil {
+		columns = r.columns(tree)
+	}
+	return withoutUnusedTwins(r.delivered(tree, columns, r.fixed))
+}
+
+// rewriter has the state of one call of Apply.
+type rewriter struct {
+	*Exact
+	forms     map[*sqltree.Node]form
+	estimates map[*sqltree.Node][]int // the results of columns
+	relations map[string]*relation    // by alias
+	grouped   map[string]bool         // the aliases of the columns in GROUP BY
+	indexed   bool                    // a table of the statement IsIndexed
+}
+
+// typeOf returns the DECIMAL in which the translation holds a number, and whether that is known. The other
+// passes may have changed the text of n.
+func (r *rewriter) typeOf(n *sqltree.Node) (_ datum.Type, known bool) {
+	const usualScale = 20
+	if n = ungrouped(n); n.Is(sqltree.Cast) {
+		t, err := datum.ParseType(n.Text)
+		return t, err == nil && t.Kind == datum.Decimal
+	}
+	if t, ok := r.types[n.String()]; ok {
+		return t.Held.Plain(), true
+	}
+	return datum.DecimalType(maxDigits, usualScale), false
+}
+
+// scaleOf returns the least scale that PostgreSQL gives the values of n.
+func (r *rewriter) scaleOf(n *sqltree.Node) (scale int) {
+	n = ungrouped(n)
+	if t, ok := r.types[n.String()]; ok && declaredScale(t) >= 0 {
+		return declaredScale(t)
+	}
+	var inputs []*sqltree.Node
+	switch {
+	case n.Is(sqltree.Constant):
+		_, fraction, _ := strings.Cut(n.Text, ".")
+		return len(fraction)
+	case n.Is(sqltree.Path):
+		if from, i := r.column(n); from != nil {
+			inputs = itemsAt(from.query, i)
+		}
+	case n.Is(sqltree.Query):
+		inputs = itemsAt(n, 0)
+	case n.Is(sqltree.Infix) && n.Text == "*":
+		return r.scaleOf(n.Args[0]) + r.scaleOf(n.Args[1])
+	case n.Is(sqltree.When):
+		inputs = n.Args[1:]
+	case n.Is(sqltree.Filter), n.Is(sqltree.Over), n.IsCall("abs", "nullif"):
+		inputs = n.Args[:1]
+	case n.Is(sqltree.Aggregate) && (n.Text == "sum" || passesArgument(n.Text)):
+		inputs = clause(n, sqltree.List).Args[:1]
+	case n.Implied, n.Is(sqltree.Infix), n.Is(sqltree.Prefix), n.Is(sqltree.Case), n.Is(sqltree.Else), n.IsCall("coalesce", "greatest", "least"):
+		inputs = n.Args
+	}
+	for _, x := range inputs {
+		scale = max(scale, r.scaleOf(x))
+	}
+	return scale
+}
+
+func ungrouped(n *sqltree.Node) *sqltree.Node {
+	for n.Is(sqltree.Group) && len(n.Args) == 1 {
+		n = n.Args[0]
+	}
+	return n
+}
+
+// clause returns the first argument of a kind, or nil.
+func clause(n *sqltree.Node, k sqltree.Kind) *sqltree.Node {
+	for i := 0; n.Arg(i) != nil; i++ {
+		if n.Args[i].Is(k) {
+			return n.Args[i]
+		}
+	}
+	return nil
+}
