@@ -11,12 +11,15 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/seed"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
+	"kalamlog.dev/kalam/subscribe"
 )
 
 // TestPositions evaluates each expression of testdata/scalars.txt in each position of
 // testdata/positions.txt, and compares the value with that of a SELECT in PostgreSQL. The first file
-// records which cells are refused. KALAM_URL names another server, such as one of an earlier release.
+// records which cells are refused. KALAM_URL names another server, such as one of an earlier release,
+// and KALAM_COUNT sets how many expressions share a statement.
 func TestPositions(t *testing.T) {
 	for _, zone := range []string{"UTC", "Europe/Paris"} {
 		t.Run(zone, func(t *testing.T) {
@@ -24,7 +27,10 @@ func TestPositions(t *testing.T) {
 			if url := os.Getenv("KALAM_URL"); url != "" {
 				m.kalam = pgtest.ConnectTo(t, url)
 			} else {
-				m.kalam = startServer(t).connect()
+				s := startServer(t)
+				s.must(s.live.Close())
+				s.live = subscribe.New(subscribe.Options{Log: s.engine.Log, Materializer: s.engine.Materializer, Select: s.engine.Select, Evaluate: s.engine.Evaluate})
+				m.kalam = s.connect()
 			}
 			m.prepare(zone)
 			positions := readPositions(t)
@@ -196,7 +202,7 @@ func (m *matrix) check(p position) {
 			m.t.Errorf("%s: %s is recorded as refused, but gives %q, %v", p.name, s.text, got, err)
 		}
 	}
-	for batch := range slices.Chunk(working, 64) {
+	for batch := range slices.Chunk(working, seed.Count(m.t, 64)) {
 		m.expect(p, batch)
 	}
 }

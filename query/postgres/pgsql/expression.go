@@ -181,12 +181,27 @@ func (a *analyzer) choice(n *pg.Node, args []*pg.Node, s *scope) typed {
 		if xs[0].Type.Name != nil {
 			a.unsupported(location(n), ownName(n)+" of composite values")
 		}
+		if xs[0].Type.OID == pgvalue.Interval && !a.release04 && !slices.ContainsFunc(args, func(n *pg.Node) bool { return n.GetColumnRef() != nil }) {
+			return extremeInterval(n.GetMinMaxExpr().Op, xs)
+		}
 		if ignoresCase(xs[0]) {
 			return extreme(n.GetMinMaxExpr().Op, xs)
 		}
 		xs = each(xs, pgfunc.Ordered)
 	}
 	return typed{Node: sqltree.Call.With(ownName(n), pgfunc.Nodes(xs)...), Type: xs[0].Type}
+}
+
+// extremeInterval translates GREATEST or LEAST of computed intervals, of which DuckDB's functions take 25
+// hours for less than a day.
+func extremeInterval(op pg.MinMaxOp, xs []typed) typed {
+	holds := []string{"($1 < $2) IS NOT TRUE", "($1 > $2) IS NOT TRUE"}[op-pg.MinMaxOp_IS_GREATEST]
+	branches := make([]*sqltree.Node, len(xs))
+	for i, x := range xs {
+		tests := each(xs[i+1:], func(later typed) *sqltree.Node { return sqltree.Fill(holds, x.Node, later.Node) })
+		branches[i] = sqltree.When.Of(sqltree.Chain("AND", append(tests, sqltree.Fill("$1 IS NOT NULL", x.Node))...), x.Node)
+	}
+	return typed{Node: sqltree.Group.Of(sqltree.Case.Of(branches...)), Type: xs[0].Type}
 }
 
 // castEach applies the cast of a CASE to its results if they are exact numbers. The value is the same, but
