@@ -45,6 +45,8 @@ func forumValue(kind string, rows int, random *rand.Rand) string {
 		return "User" + upTo(users) + "@example.com"
 	case "lower-email":
 		return "user" + upTo(users) + "@example.com"
+	case "model":
+		return "model_" + upTo(300) // as in catalog/schema.sql
 	case "word":
 		return "w" + upTo(posts/10)
 	case "time":

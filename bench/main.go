@@ -179,6 +179,8 @@ func (b *bench) measurements() []measurement {
 		{"oltp-triggers", "statements on many rows with row triggers, beside PostgreSQL", b.oltpWork("triggers", (*oltpRun).loadTriggers, (*oltpRun).triggers)},
 		{"oltp-sysbench", "sysbench, read-only and read-write, beside PostgreSQL", b.oltpWork("sysbench", (*oltpRun).loadSysbench, (*oltpRun).sysbench)},
 		{"oltp-search", "text searches, beside PostgreSQL", b.oltpWork("search", (*oltpRun).loadSQL, (*oltpRun).forum)},
+		{"oltp-catalog", "catalog queries of ORMs among 300 tables, beside PostgreSQL", b.oltpWork("catalog", (*oltpRun).loadSQL, (*oltpRun).forum)},
+		{"oltp-jobs", "job claims and workflow steps, beside PostgreSQL", b.oltpWork("jobs", (*oltpRun).loadSQL, (*oltpRun).forum)},
 		{"oltp-tpcc", "a mix of transactions like TPC-C, beside PostgreSQL", b.oltpWork("tpcc", (*oltpRun).loadSQL, (*oltpRun).tpcc)},
 		{"large", "statements that write a whole table: time, memory and another writer, beside PostgreSQL", b.large},
 		{"dump", "pg_restore and pg_dump, beside PostgreSQL", b.dump},

@@ -1,0 +1,1 @@
+INSERT INTO model_1 (name) VALUES ('row :from');
