@@ -1,49 +1,43 @@
 package read
 
 import (
-	"context"
+	"slices"
 
-	"kalamlog.dev/kalam/internal/sql/builtin"
-	"kalamlog.dev/kalam/internal/sql/funckind"
-	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/postgres/catalogmemo"
-	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/hosted"
 )
 
-// hostedRelations returns the relations of a query whose result follows from PostgreSQL's catalog alone.
-// It returns nil for any other query.
-func (p *Plan) hostedRelations() (names []string) {
-	if len(p.readings) == 0 || p.clock || p.calls || p.volatile != "" || len(p.enums) > 0 {
-		return nil
+// hostedRelation returns a relation of PostgreSQL's catalog, or nil.
+func (p *Plan) hostedRelation(name string) *hosted.Relation {
+	if c := p.reader.computed[hosted.Namespace+"."+name]; c != nil {
+		return c.Hosted()
 	}
-	for _, r := range p.readings {
-		if r.computed == nil || r.computed.Hosted == nil {
-			return nil
-		}
-		names = append(names, r.computed.Name)
-	}
-	for t := range parse.Tokens(p.sql) {
-		if builtin.FunctionKindOf(t.Text) == funckind.Caller {
-			return nil
-		}
-	}
-	return names
+	return nil
 }
 
-// fromMemo is FromDuckDB, but may reuse the result of a query on PostgreSQL's catalog.
-func (e *Engine) fromMemo(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
-	relations := p.hostedRelations()
-	if relations == nil || st.Host == nil || st.Describe {
-		return e.FromDuckDB(ctx, st, p, changes, out)
+// Migration tools query PostgreSQL's catalog between their definitions. The plans of such queries depend
+// on no definition, so they are cached even within a transaction that has a private catalog.
+
+// readsOnlyHosted reports whether p is a query that names no other objects than hosted relations.
+func (p *Prepared) readsOnlyHosted() bool {
+	return p.Query != nil && len(p.Query.enums) == 0 &&
+		!slices.ContainsFunc(p.Query.readings, func(r reading) bool { return r.computed == nil || r.computed.Hosted == nil })
+}
+
+// findHosted is find for a private catalog. It returns nil unless readsOnlyHosted holds.
+func (c *PlanCache) findHosted(k planKey) *Prepared {
+	k.private = false
+	if p, ok := c.plans.Get(k); ok && p.readsOnlyHosted() {
+		c.Counts.Hits.Add(1)
+		return p
 	}
-	q := catalogmemo.Query{User: st.Caller.Name, SQL: p.sql, Params: p.given(st.Params), Relations: relations, Host: st.Host(ctx)}
-	sum := result.Summary{Position: e.Log.Position(), PlanCache: st.PlanCache}
-	return e.Plans.hosted.Answer(q, out, sum, func(host duck.Host, out result.Sink) error {
-		st.Call = new(*st.Call)
-		st.Host = func(context.Context) duck.Host { return host }
-		return e.FromDuckDB(ctx, st, p, changes, out)
-	})
+	return nil
+}
+
+// within returns the plan for another catalog. readsOnlyHosted must hold.
+func (p *Prepared) within(c *catalog.Catalog) *Prepared {
+	q := new(*p.Query)
+	q.planner = new(*q.planner)
+	q.planner.catalog, q.planner.plan = c, q
+	return &Prepared{Parsed: p.Parsed, Query: q, spots: p.spots, literals: p.literals}
 }

@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/postgres/catalogmemo"
 )
 
 // maxCachedText is the largest size of a statement that is cached, in bytes. Longer ones are mostly
@@ -30,7 +29,7 @@ type planKey struct {
 	// and would tell others what was sent
 	user     string
 	watches  bool   // the caller does over the server, and reads its tables whole
-	private  bool   // the plan is for uncommitted definitions, and is never cached
+	private  bool   // the plan is for uncommitted definitions, and is not cached under this key
 	composed string // not empty for the query of a write; see PlanSearch
 	reader   *reader
 }
@@ -69,7 +68,6 @@ type PlanCache struct {
 	Counts cache.Counts
 	plans  simplelru.LRUCache[planKey, *Prepared]
 	clears atomic.Int64
-	hosted *catalogmemo.Memo
 }
 
 func newPlanCache(size int) (*PlanCache, error) {
@@ -77,7 +75,7 @@ func newPlanCache(size int) (*PlanCache, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create plan cache: %w", err)
 	}
-	return &PlanCache{hosted: catalogmemo.New(), plans: plans}, nil
+	return &PlanCache{plans: plans}, nil
 }
 
 // find returns the plan for a key. It removes the plan instead if the catalog has other definitions

@@ -35,6 +35,14 @@ func (e *Engine) Prepare(ctx context.Context, c *call.Call, piece parse.Piece) (
 	catalog := c.Catalog(e.Materializer)
 	key, normal := keyOf(r, c, piece)
 	key.private = catalog.IsPrivate()
+	if key.private && c.Translated {
+		if p := e.Plans.findHosted(key); p != nil {
+			if p, err = p.at(piece, normal, catalog.Version()); err != nil {
+				return nil, true, err
+			}
+			return p.within(catalog), true, nil
+		}
+	}
 	if p, ok := e.Plans.find(key, c, catalog); ok {
 		p, err = p.at(piece, normal, catalog.Version())
 		return p, true, err
@@ -58,7 +66,12 @@ func (e *Engine) Prepare(ctx context.Context, c *call.Call, piece parse.Piece) (
 		return nil, false, call.Statement{Text: parsed.Text}.Inner(err, sel.Text)
 	}
 	p.current(c.Tables(catalog)) // called because it registers the tables with the session
-	if p.fits(normal) {
+	switch {
+	case !p.fits(normal):
+	case key.private && c.Translated && p.readsOnlyHosted():
+		key.private = false
+		e.Plans.keep(key, p.within(catalog.Committed()))
+	default:
 		e.Plans.keep(key, p)
 	}
 	return p, false, nil
@@ -183,7 +196,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, p *Plan, changes
 	}
 	e.Statements.WithLabelValues("duckdb").Inc()
 	st.Usage.Read("duckdb", 0)
-	return e.fromMemo(ctx, st, p, changes, out)
+	return e.FromDuckDB(ctx, st, p, changes, out)
 }
 
 // checkRequest checks the privileges and the parameters with which a plan is to run.

@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
-	"kalamlog.dev/kalam/query/call/hosted"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
@@ -211,14 +210,6 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 		v.findColumns(q)
 	}
 	return v
-}
-
-// hostedRelation returns a relation of PostgreSQL's catalog, or nil.
-func (p *Plan) hostedRelation(name string) *hosted.Relation {
-	if c := p.reader.computed[hosted.Namespace+"."+name]; c != nil {
-		return c.Hosted()
-	}
-	return nil
 }
 
 func (p *Plan) parseView(v *catalog.StoredView) (*parse.Relational, error) {

@@ -122,6 +122,23 @@ func TestClaimsArePlannedOnce(t *testing.T) {
 	}
 }
 
+func TestMigrationPlansCatalogQueriesOnce(t *testing.T) {
+	c := connect(t, startKalam(t))
+	const hits = "SELECT hits FROM system.caches WHERE cache LIKE '%plan%'"
+	columnsOf := func(table string) string {
+		return "SELECT attname FROM pg_attribute WHERE attrelid = '" + table + "'::regclass AND attnum > 0"
+	}
+	expect(t, c, "BEGIN; CREATE TABLE a (x int); "+columnsOf("a"), "[[x]]")
+	expect(t, c, "CREATE TABLE b (y int)", "[]")
+	before := valueOf(t, c, hits)
+	expect(t, c, columnsOf("b"), "[[y]]")
+	if after := valueOf(t, c, hits); after == before {
+		t.Errorf("the plan cache still has %s hits", after)
+	}
+	expect(t, c, "SET LOCAL enable_indexscan = off; "+columnsOf("b"), "[[y]]")
+	expect(t, c, "ROLLBACK; CREATE TABLE b (z int); SET enable_indexscan = off; "+columnsOf("b"), "[[z]]")
+}
+
 // Sessions share what they have read from the catalog only if they would see the same.
 func TestCatalogIsCachedByViewpoint(t *testing.T) {
 	url := startKalam(t)

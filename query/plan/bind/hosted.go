@@ -49,11 +49,16 @@ func (b *block) hostedCall(c expr.Call) expr.Node {
 	return n
 }
 
-// hostedArgument keeps a literal text out of the plan, which then serves the names of all objects.
+// hostedArgument keeps a literal text out of the plan, which then serves the names of all objects. An
+// array is passed as JSON.
 func (b *block) hostedArgument(n expr.Node) expr.Node {
 	cast, _ := n.(expr.Cast)
 	if p, ok := cast.X.(expr.Param); ok && isText(cast.Type) && b.valueOf(p).Kind() == datum.Text {
 		return b.slot(p)
+	}
+	if array, _ := cast.X.(expr.Call); array.Name == "to_json" {
+		cast.X = callOf("to_jsonb", array.Args...)
+		return b.bind(cast)
 	}
 	return b.bind(n)
 }

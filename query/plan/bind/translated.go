@@ -2,6 +2,7 @@ package bind
 
 import (
 	"regexp"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -18,8 +19,8 @@ func (b *block) translatedCall(c expr.Call) expr.Node {
 	case c.Name == "range" && len(c.Args) == 2: // it excludes its end
 		last := expr.Binary{Op: "-", L: c.Args[1], R: expr.Literal{Value: datum.IntOf(datum.BigInt, 1)}}
 		return b.series(expr.Call{Name: c.Name, Args: []expr.Node{c.Args[0], last}})
-	case c.Name == "json_extract_string" && len(c.Args) == 2 && isCall(c.Args[0], hosted.Function) && isSame(c.Args[1], textOf("$[*]")):
-		return expr.Cast{X: castTo(datum.JSON, b.resolve(c.Args[0])), Type: listOf(datum.Type{Kind: datum.Text})}
+	case c.Name == "json_extract_string" && len(c.Args) == 2 && isCall(c.Args[0], hosted.Function):
+		return b.hostedList(c.Args[0], c.Args[1])
 	case c.Name == "list_extract" && len(c.Args) == 2:
 		return b.guardedSubquery(c.Args[0])
 	case variable == parse.ElementName && (b.current != nil || calls(body, hosted.Function)): // an expression cannot call the catalog
@@ -28,6 +29,21 @@ func (b *block) translatedCall(c expr.Call) expr.Node {
 		return b.current
 	}
 	return nil
+}
+
+// hostedList binds the array that a catalog function returns as JSON, or a column of its rows. It returns
+// nil unless the path begins with $[*].
+func (b *block) hostedList(call, path expr.Node) expr.Node {
+	text, _ := path.(expr.Literal)
+	column, ok := strings.CutPrefix(text.Value.String(), "$[*]")
+	if !ok {
+		return nil
+	}
+	elements := expr.Cast{X: castTo(datum.JSON, b.resolve(call)), Type: listOf(datum.Type{Kind: datum.Text})}
+	if column == "" {
+		return elements
+	}
+	return expr.Each(elements, parse.ElementName, callOf("json_extract_string", expr.Variable(parse.ElementName), textOf("$"+column)))
 }
 
 // guardedSubquery binds the subquery within the wrapper that parse.ParseMaintained describes, or returns
