@@ -74,7 +74,7 @@ func (t CopyTable) run(ctx context.Context, p *processor, _ parse.Piece, out res
 		table = sqlquote.Ident(t.Schema) + "." + table
 	}
 	for i, c := range columns {
-		names[i] = sqlquote.Ident(c.Name)
+		names[i] = sqlquote.Ident(c.Name) + " AS " + sqlquote.Ident(catalog.UnescapedName(c.Name))
 	}
 	if stored := p.visibleCatalog().TableNamed(r.Namespace, r.Name); stored != nil && stored.Kind == catalog.Events {
 		table += " ORDER BY _offset" // in which they can be appended again
@@ -119,8 +119,8 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 		return t.copyJobs(ctx, p, columns, out)
 	}
 	insert := parse.Insert{Table: parse.TableName{Namespace: r.Namespace, Name: r.Name}, ColumnPositions: make([]int, len(columns)), OverridesSystem: true}
-	for _, c := range columns {
-		insert.Columns = append(insert.Columns, c.Name)
+	for i, c := range columns {
+		insert.Columns, columns[i].Name = append(insert.Columns, c.Name), catalog.UnescapedName(c.Name)
 	}
 	c, terms := *p.Call, p.terms
 	c.Host, c.Translated, c.Defaults = p.host, true, p.localDefaults()

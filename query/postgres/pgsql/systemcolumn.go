@@ -113,12 +113,12 @@ func (a ddlTranslator) escapeColumns(n *pg.Node) {
 	})
 }
 
-// withEscapedNames gives the columns of a new relation their stored names. In a view, the name of a system
-// column keeps its meaning unless it is that of a user's column.
+// withEscapedNames gives the columns of a new relation their stored names. In a plain view, the name of a
+// system column keeps its meaning unless it is that of a user's column.
 func (a ddlTranslator) withEscapedNames(q *query) *query {
 	escapes := func(t target) bool {
 		isOwn := t.column != nil && catalog.UnescapedName(t.column.field) != t.column.field
-		return catalog.IsSystemName(t.name) && (isOwn || a.staging.allowed && t.name != catalog.UserColumn)
+		return catalog.IsSystemName(t.name) && (isOwn || (a.staging.allowed || a.materializes) && t.name != catalog.UserColumn)
 	}
 	places := each(q.targets, escapes)
 	if q.set != nil && slices.Contains(places, true) {

@@ -40,7 +40,10 @@ func (d *definer) using(n *pg.Node, to pgvalue.Column) (x typed) {
 			list = append(list, "$"+strconv.Itoa(len(inputs))+"::"+d.Catalog.CastType(c.Type, c.Type.Modifier())+" AS "+quote(c.Name))
 		}
 	}
-	sql := "SELECT (" + parenthesized(n) + ")::" + d.Catalog.CastType(pgfunc.Unmodified(to.Type), -1) +
-		" FROM (SELECT " + strings.Join(list, ", ") + ") " + quote(s.sources[0].name)
+	casts := "::" + d.Catalog.CastType(pgfunc.Unmodified(to.Type), -1)
+	if to.Type.IsKeyed() { // the column stores its text
+		casts += "::text" + when(to.Type.IsArray(), "[]")
+	}
+	sql := "SELECT (" + parenthesized(n) + ")" + casts + " FROM (SELECT " + strings.Join(list, ", ") + ") " + quote(s.sources[0].name)
 	return typed{Node: sqltree.Call.With(parse.QueryFunction, append([]*sqltree.Node{sqltree.String.With(sql)}, inputs...)...), Type: to.Type}
 }
