@@ -24,7 +24,7 @@ func newMetrics(r prometheus.Registerer, m *Materializer, now clock.Clock) *metr
 	f.Register(newViewCollector(m, now))
 	addIdempotencyMetrics(f, m, now)
 	f.GaugeFunc("dropped_tables", "Dropped tables that keep their data for UNDROP.", func() float64 {
-		return float64(len(slices.DeleteFunc(m.Catalog().DroppedTables(), (*catalog.Table).IsReplaced)))
+		return float64(len(slices.DeleteFunc(m.Catalog().DroppedTables(), func(t *catalog.Table) bool { return t.IsReplaced() || t.Derived != nil })))
 	})
 	return &metrics{
 		applied:  f.Counter("batches_applied_total", "Batches that were applied."),

@@ -1,6 +1,9 @@
 package catalog
 
 import (
+	"cmp"
+
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/rights"
 )
@@ -30,10 +33,42 @@ type Drop struct {
 	Policies     []*rights.Policy `json:"policies,omitempty"`
 	PolicyInputs []PolicyInput    `json:"policy_inputs,omitempty"`
 
-	// Roles has the creation time of each role in Grants and Policies, because names can be reused.
+	// These need feature.Conversions. Emptied is like WithSchema for a schema that cannot be dropped.
+	Dependents *Dependents `json:"dependents,omitempty"`
+	Emptied    bool        `json:"emptied,omitempty"`
+
+	// Roles has the creation time of each role that the record names, because names can be reused.
 	Roles map[string]int64 `json:"roles,omitempty"`
 	// Restricted is a digest of the roles that are limited to some columns, including all members.
 	Restricted []byte `json:"restricted,omitempty"`
+}
+
+// Dependents has what CASCADE has dropped because it depended on a table. The first table of a dropped schema
+// also has the rest of that schema.
+type Dependents struct {
+	Views    []DroppedView   `json:"views,omitempty"` // each after those that it reads
+	Objects  []*Object       `json:"objects,omitempty"`
+	Policies []DroppedPolicy `json:"policies,omitempty"` // of tables that were not dropped
+	Enums    []*datum.Enum   `json:"enums,omitempty"`
+}
+
+// AllViews returns d.Views. d may be nil.
+func (d *Dependents) AllViews() []DroppedView { return cmp.Or(d, new(Dependents)).Views }
+
+// AllObjects returns d.Objects. d may be nil.
+func (d *Dependents) AllObjects() []*Object { return cmp.Or(d, new(Dependents)).Objects }
+
+// DroppedView is a plain view, or else a materialized view or a queue among Catalog.DroppedTables.
+type DroppedView struct {
+	View   *StoredView   `json:"view,omitempty"`
+	Table  log.TableID   `json:"table,omitempty"`
+	Inputs []PolicyInput `json:"inputs,omitempty"`
+}
+
+// DroppedPolicy is a policy that read a dropped table.
+type DroppedPolicy struct {
+	*rights.Policy
+	Inputs []PolicyInput `json:"inputs,omitempty"`
 }
 
 // Referrer is a foreign key of another table that referenced a dropped table.
@@ -42,7 +77,7 @@ type Referrer struct {
 	Key   *Key        `json:"key"`
 }
 
-// PolicyInput is the table or column to which a name in a policy resolves.
+// PolicyInput is the table or column to which a name in a policy or a view resolves.
 type PolicyInput struct {
 	Table  log.TableID `json:"table"`
 	Column uint32      `json:"column,omitempty"` // ID

@@ -62,6 +62,15 @@ func WithActive(t *catalog.Table, g *catalog.Generation, frozen *catalog.Frozen)
 	return next
 }
 
+// Freeze returns the active generation of t, whose sources are those in c, for WithActive.
+func Freeze(c *catalog.Catalog, t *catalog.Table) *catalog.Frozen {
+	f := &catalog.Frozen{Generation: *t.Derived.Active, Version: t.Schema().Version}
+	for _, s := range f.Sources {
+		f.SourceVersions = append(f.SourceVersions, c.TableByID(s.Table).Schema().Version)
+	}
+	return f
+}
+
 // WithGenerations returns t with shallow copies of its generations, to which change was applied.
 func WithGenerations(t *catalog.Table, change func(*catalog.Generation)) *catalog.Table {
 	next := withOwnDerivation(t)

@@ -29,10 +29,19 @@ func (e *Editor) KeepTable(t *catalog.Table, d catalog.Drop) *Editor {
 }
 
 // ClearDropped deletes the data of the dropped tables for which unwanted returns true, and of their
-// predecessors. It skips those that are restored first.
+// predecessors. A view or queue goes with the first table that lists it. It skips those that are restored first.
 func (e *Editor) ClearDropped(unwanted func(*catalog.Table) bool) *Editor {
-	for _, t := range e.Catalog.DroppedTables() {
+	all, cleared := e.Catalog.DroppedTables(), map[log.TableID]bool{}
+	for _, t := range all {
 		if latest := e.Catalog.Latest(t); latest == nil || unwanted(t) || latest != t && latest.Dropped != nil && unwanted(latest) {
+			cleared[t.ID] = true
+			for _, v := range t.Dropped.Dependents.AllViews() {
+				cleared[v.Table] = true
+			}
+		}
+	}
+	for _, t := range all {
+		if cleared[t.ID] {
 			e.removeDropped(t.ID).ifExists()
 		}
 	}

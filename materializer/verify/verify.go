@@ -55,8 +55,7 @@ func Tables(ctx context.Context, v *materializer.View, h History, progress io.Wr
 		note := ""
 		if t.Dropped != nil {
 			note = " (dropped)"
-		}
-		if t.IsMaterialized() {
+		} else if t.IsMaterialized() {
 			if note, more, err = verifyView(ctx, v, h, t); err != nil {
 				return rows, diffs, fmt.Errorf("recompute %s: %w", t.QualifiedName(), err)
 			}

@@ -48,8 +48,19 @@ func (d *droppedCopies) includes(c *catalog.Catalog, t *catalog.Table) bool {
 	if t.IsReplaced() {
 		return !d.spared && d.purged.HasHadID(t.ID)
 	}
+	if t.Derived != nil { // whoever owns it
+		return (d.matched.Load() || !d.searches) && d.mayShow(c, t)
+	}
 	namesake := t.Name == d.purged.Name || slices.ContainsFunc(t.FormerNames, func(n catalog.FormerName) bool { return n.Name == d.purged.Name })
 	return undo.Owns(c, d.caller, t) && (d.matched.Load() || !d.searches || namesake)
+}
+
+// mayShow reports whether a dropped view or queue can have values from the purged table.
+func (d *droppedCopies) mayShow(c *catalog.Catalog, t *catalog.Table) bool {
+	return t.Sources() == nil || slices.ContainsFunc(t.Sources(), func(s catalog.Source) bool {
+		source := c.StoredTable(s.Table)
+		return d.purged.HasHadID(s.Table) || source == nil || source.Derived != nil
+	})
 }
 
 // warnings names the caller's dropped tables, and says which are erased.
@@ -60,7 +71,7 @@ func (d *droppedCopies) warnings(c *catalog.Catalog) (all []string) {
 		case t.Dropped.Successor == d.purged.ID && !d.spared:
 			all = append(all, "the purge also erases the history from before the last change of the primary key; "+
 				"Kafka consumers that have not read all of it get OFFSET_OUT_OF_RANGE")
-		case t.IsReplaced():
+		case t.IsReplaced(), t.Derived != nil:
 		case d.includes(c, t):
 			erased = append(erased, t.QualifiedName())
 		case undo.Owns(c, d.caller, t):

@@ -52,11 +52,7 @@ func (b *rebinding) frozen() *catalog.Frozen {
 	if b.isPending() {
 		return b.old.Derived.Frozen
 	}
-	f := &catalog.Frozen{Generation: *b.old.Derived.Active, Version: b.old.Schema().Version}
-	for _, s := range f.Sources {
-		f.SourceVersions = append(f.SourceVersions, b.before.TableByID(s.Table).Schema().Version)
-	}
-	return f
+	return ddl.Freeze(b.before, b.old)
 }
 
 // checkState returns an error unless the sources suffice to compute the state again.

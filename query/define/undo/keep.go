@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -46,7 +47,14 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		if err := after.Apply(); err != nil {
 			return nil, err
 		}
-		d.KeepTable(t, s.record(c, after.Catalog, t, !schemas[t.Namespace]))
+		record := s.record(c, after.Catalog, t, !schemas[t.Namespace])
+		d.KeepTable(t, record)
+		for _, v := range record.Dependents.AllViews() {
+			if view := c.TableByID(v.Table); view != nil && !kept[int64(v.Table)] {
+				d.KeepTable(view, s.record(c, after.Catalog, view, false))
+				kept[int64(v.Table)] = true
+			}
+		}
 		kept[int64(t.ID)], schemas[t.Namespace] = true, true
 		// Its open Kafka transactions can commit after a restore. Otherwise the flusher drops the topic.
 		if topic := c.StagingOf(t); topic != nil && s.Writer.Has(feature.Conversions) && after.Catalog.HasNamespace(topic.Namespace) {
@@ -84,9 +92,18 @@ func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table, first bool)
 	if d.WithSchema {
 		d.SchemaGroup = c.GroupOfSchema(t.Namespace)
 	}
+	if t.Derived == nil && s.Writer.Has(feature.Conversions) {
+		d.Emptied = !d.WithSchema && parse.CommandOf(s.Text).Tag == "DROP SCHEMA"
+		d.Dependents = dependentsOf(c, after, t, first && (d.WithSchema || d.Emptied))
+	}
+	for _, v := range d.Dependents.AllViews() {
+		if v.View != nil {
+			d.Grants = append(d.Grants, r.GrantsOn(v.View.Object())...)
+		}
+	}
 	for _, q := range c.Sequences() {
 		used := slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool { return column.Sequence() == q.ID })
-		if q.Table == t.ID || (used || first) && q.Table == 0 && q.Namespace == t.Namespace && d.WithSchema {
+		if q.Table == t.ID || (used || first) && q.Table == 0 && q.Namespace == t.Namespace && (d.WithSchema || d.Emptied) {
 			d.Sequences, d.Grants = append(d.Sequences, q), append(d.Grants, r.GrantsOn(q.Object())...)
 		}
 	}

@@ -30,6 +30,19 @@ func rolesIn(r *rights.Rights, d *catalog.Drop) map[string]int64 {
 	for _, p := range d.Policies {
 		names = append(names, p.To...)
 	}
+	if all := d.Dependents; all != nil {
+		for _, p := range all.Policies {
+			names = append(names, p.To...)
+		}
+		for _, o := range all.Objects {
+			names = append(names, o.Roles()...)
+		}
+		for _, v := range all.Views {
+			if v.View != nil {
+				names = append(names, v.View.Owner)
+			}
+		}
+	}
 	created := map[string]int64{}
 	for _, name := range names {
 		if role := r.Role(name); role != nil && !rights.IsPredefined(name) {
@@ -68,11 +81,16 @@ func restrictedRoles(r *rights.Rights, t *catalog.Table) []byte {
 }
 
 // Owns reports whether a caller may see, restore and clear a dropped table. The owner of its schema
-// must have been that at the drop, and still be it.
+// must have been that at the drop, and still be it. A view or queue only follows the tables that it reads.
 func Owns(c *catalog.Catalog, caller *identity.Caller, t *catalog.Table) bool {
-	if t.IsReplaced() {
-		return false
-	}
+	return !t.IsReplaced() && t.Derived == nil && ownedBy(c, caller, t)
+}
+
+func isOwnership(g *rights.Grant, t *catalog.Table) bool {
+	return g.Access&identity.Own != 0 && g.On() == t.Object()
+}
+
+func ownedBy(c *catalog.Catalog, caller *identity.Caller, t *catalog.Table) bool {
 	if scope := caller.Login.Scope; !scope.Covers(t.Namespace) || scope != nil && scope.Access != 0 && scope.Access&identity.Own == 0 {
 		return false
 	}
@@ -189,18 +207,23 @@ func (r *restore) grants(t target) error {
 // policies restores the policies of t for the roles that still exist.
 func (r *restore) policies(t target) error {
 	for _, old := range t.Dropped.Policies {
-		p := *old
-		p.To = slices.DeleteFunc(slices.Clone(p.To), func(role string) bool { return !survives(r.before, t.Table, role) })
-		if p.Restrictive && len(p.To) < len(old.To) { // the former members of the role are unknown
-			p.To, r.narrowed = nil, append(r.narrowed, t.ID)
-			r.warnf("policy %q of %s now restricts everybody, because one of its roles was dropped", p.Name, t.QualifiedName())
-		} else if len(p.To) == 0 && len(old.To) > 0 { // an empty list would mean everybody
-			p.To = []string{rights.Root}
-			r.warnf("policy %q of %s now applies only to root, because its roles were dropped", p.Name, t.QualifiedName())
-		}
-		r.edit.PutPolicy(&p)
+		r.edit.PutPolicy(r.withSurvivors(t, t.Table, old))
 	}
 	return nil
+}
+
+// withSurvivors returns a policy on a table, from the record of t, for the roles that still exist.
+func (r *restore) withSurvivors(t target, on *catalog.Table, old *rights.Policy) *rights.Policy {
+	p := *old
+	p.To = slices.DeleteFunc(slices.Clone(p.To), func(role string) bool { return !survives(r.before, t.Table, role) })
+	if p.Restrictive && len(p.To) < len(old.To) { // the former members of the role are unknown
+		p.To, r.narrowed = nil, append(r.narrowed, on.ID)
+		r.warnf("policy %q of %s now restricts everybody, because one of its roles was dropped", p.Name, on.QualifiedName())
+	} else if len(p.To) == 0 && len(old.To) > 0 { // an empty list would mean everybody
+		p.To = []string{rights.Root}
+		r.warnf("policy %q of %s now applies only to root, because its roles were dropped", p.Name, on.QualifiedName())
+	}
+	return &p
 }
 
 // closeOutdated removes all policies of the tables in which one has changed its meaning. Closing a table

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -34,6 +35,9 @@ type restore struct {
 	targets  []target
 	narrowed []log.TableID // whose policies now hide rows from further users
 	checks   []string      // the ALTER TABLE statements that follow, because they read rows
+
+	views     []string // the qualified names of the restored views and queues
+	restricts bool     // a table that is in use has got a policy
 }
 
 // Tables runs UNDROP TABLE and UNDROP SCHEMA.
@@ -53,8 +57,13 @@ func (s *Undoer) Tables(ctx context.Context, st parse.UndropTables) (result.Summ
 	if err != nil {
 		return sum, err
 	}
+	if r.restricts {
+		if err := s.Writer.Revoke(ctx, s.Log.AwaitLeases); err != nil {
+			return sum, err
+		}
+	}
 	sum.Position = sum.Position.Max(r.checkKeys(ctx))
-	if st.Schema != "" {
+	if st.Schema != "" && !s.Writer.Has(feature.Conversions) {
 		s.warnf("any views, queues, topics and unused types of schema %q are not restored", st.Schema)
 	}
 	sum.Warnings = s.warnings
@@ -73,7 +82,7 @@ func (r *restore) choose(st parse.UndropTables) error {
 		}
 	}
 	for _, t := range r.owned(r.before) {
-		if t.Namespace == st.Schema && t.Dropped.WithSchema && (r.targets == nil || r.targets[0].Dropped.At == t.Dropped.At) {
+		if t.Namespace == st.Schema && (t.Dropped.WithSchema || t.Dropped.Emptied) && (r.targets == nil || r.targets[0].Dropped.At == t.Dropped.At) {
 			r.targets = append(r.targets, target{t, t.Namespace, t.Name})
 		}
 	}
@@ -93,14 +102,32 @@ func (r *restore) plan(ctx context.Context) error {
 		c, names := r.edit.Catalog, topicname.Claimant{Definition: r.Definition}
 		return r.edit.Add(names.Claim(ctx, c, r.current(t), c.OwnerOf(r.current(t).Object()))).Err()
 	}
-	for _, step := range []func(target) error{r.admit, r.schema, r.enums, r.sequences, r.table, r.grants, r.policies, r.keys, r.objects, claim} {
+	if err := r.forEach(r.admit, r.schema, r.types, r.enums, r.sequences, r.table); err != nil {
+		return err
+	}
+	derived, err := r.dependents()
+	if err != nil {
+		return err
+	}
+	r.targets = append(r.targets, derived...)
+	if err := r.forEach(r.grants, r.policies, r.keys, r.objects, claim); err != nil {
+		return err
+	}
+	if err := r.closeOutdated(); err != nil {
+		return err
+	}
+	return r.forEach(r.readingPolicies)
+}
+
+func (r *restore) forEach(steps ...func(target) error) error {
+	for _, step := range steps {
 		for _, t := range r.targets {
 			if err := cmp.Or(step(t), r.edit.Apply()); err != nil {
 				return err
 			}
 		}
 	}
-	return r.closeOutdated()
+	return nil
 }
 
 // current returns the restored definition of t.

@@ -1,8 +1,9 @@
 // Package undo runs UNDROP, SHOW DROPPED and CLEAR DROPPED.
 //
 // DROP TABLE removes a table from the catalog as if it were gone, and adds a record that keeps its data
-// from being deleted (catalog.Drop). Nothing else knows the record, so anything that it names can change
-// or disappear. A restore therefore checks each reference again, and omits what would give more access.
+// from being deleted (catalog.Drop). The record also has what CASCADE has dropped; materialized views and
+// queues are kept like tables. Nothing else knows the record, so anything that it names can change or
+// disappear. A restore therefore checks each reference again, and omits what would give more access.
 //
 // Columns and rows need no record. They are read from the old rows of changes, and are written again by
 // an ordinary transaction.

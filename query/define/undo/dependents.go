@@ -1,0 +1,109 @@
+package undo
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
+	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/policy"
+)
+
+// This file records what CASCADE drops with a table. What depends on several tables is in the record of each,
+// and returns with the last of them.
+
+// dependentsOf returns what depends on t in c, and is missing from after. With wholeSchema, it adds all else
+// that the schema of t has lost.
+func dependentsOf(c, after *catalog.Catalog, t *catalog.Table, wholeSchema bool) *catalog.Dependents {
+	all := new(catalog.Dependents)
+	views, objects := c.DependentViews(t.QualifiedName(), nil), ddl.Users(c, catalog.Use{Table: t.ID})
+	if wholeSchema {
+		for _, v := range c.Dependents() {
+			if v.Namespace == t.Namespace && !slices.Contains(views, v) {
+				views = append(c.DependentViews(v.QualifiedName(), views), v)
+			}
+		}
+		all.Enums = slices.DeleteFunc(c.EnumsIn(t.Namespace), func(e *datum.Enum) bool { return after.Enum(e.Namespace, e.Name) != nil })
+		for _, e := range all.Enums {
+			objects = append(objects, ddl.Users(c, catalog.EnumUse(e))...)
+		}
+		for _, o := range c.Objects().In(t.Namespace) {
+			objects = slices.Concat(objects, []*catalog.Object{o}, ddl.Users(c, catalog.Use{Object: o.ID}))
+		}
+	}
+	for _, v := range slices.Backward(views) {
+		if identity.IsTemporary(v.Namespace) || v.Table != nil && !canKeep(v.Table) {
+			continue
+		}
+		all.Views = append(all.Views, droppedView(c, v))
+		objects = append(objects, ddl.Users(c, c.UseNamed(v.Namespace, v.Name))...)
+		if v.Table == nil {
+			objects = append(objects, c.Objects().OnView(v)...)
+		}
+	}
+	for _, o := range objects {
+		kept := o.Table != 0 && after.TableByID(o.Table) == nil // in the record of its own table
+		if !kept && !identity.IsTemporary(o.Namespace) && after.Objects().ByID(o.ID) == nil && !slices.Contains(all.Objects, o) {
+			all.Objects = append(all.Objects, o)
+		}
+	}
+	for _, p := range policy.Dependents(c, t.ID) {
+		if after.TableByID(p.Table) != nil {
+			all.Policies = append(all.Policies, catalog.DroppedPolicy{Policy: p, Inputs: policyInputs(c, p)})
+		}
+	}
+	if len(all.Views)+len(all.Objects)+len(all.Policies)+len(all.Enums) == 0 {
+		return nil
+	}
+	return all
+}
+
+// canKeep reports whether a materialized view or a queue has rows to keep.
+func canKeep(t *catalog.Table) bool { return !t.IsNew() && t.Derived.Active != nil }
+
+func droppedView(c *catalog.Catalog, v *catalog.StoredView) catalog.DroppedView {
+	if v.Table != nil {
+		return catalog.DroppedView{Table: v.Table.ID, Inputs: inputsOf(c, v)}
+	}
+	return catalog.DroppedView{View: v, Inputs: inputsOf(c, v)}
+}
+
+// policyInputs is policy.Inputs for one policy, which c need not have.
+func policyInputs(c *catalog.Catalog, p *rights.Policy) []catalog.PolicyInput {
+	alone := *p
+	alone.To = nil // its roles may be gone
+	d := ddl.Edit(c).RemovePolicies(p.Table).PutPolicy(&alone)
+	if d.Apply() != nil {
+		return nil
+	}
+	return policy.Inputs(d.Catalog, c.TableByID(p.Table))
+}
+
+// inputsOf returns what the names in the query of v resolve to. A name that does not resolve has a zero element.
+func inputsOf(c *catalog.Catalog, v *catalog.StoredView) (all []catalog.PolicyInput) {
+	for _, u := range v.Uses {
+		t := c.TableNamed(u.Namespace, u.Name)
+		if below := c.StoredView(u.Namespace, u.Name); below != nil {
+			digest := sha256.Sum256([]byte(below.Owner + "\x00" + below.Query))
+			all = append(all, catalog.PolicyInput{Type: hex.EncodeToString(digest[:])})
+			continue
+		}
+		if t == nil {
+			all = append(all, catalog.PolicyInput{})
+			continue
+		}
+		all = append(all, catalog.PolicyInput{Table: t.ID})
+		for _, name := range u.Columns {
+			input := catalog.PolicyInput{Table: t.ID}
+			if place, ok := t.Schema().Column(name); ok {
+				input.Column, input.Type = t.Schema().Columns[place].ID, t.Schema().Columns[place].Type.String()
+			}
+			all = append(all, input)
+		}
+	}
+	return all
+}
