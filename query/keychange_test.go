@@ -117,14 +117,16 @@ func TestAddedKeyRenumbersALoad(t *testing.T) {
 	}, "small", "large", "groups")
 }
 
-func TestKeyChangeEndsTheHistoryOfARestartedView(t *testing.T) {
+func TestKeyChangeEndsTheHistoryOnlyOfAViewThatLosesItsKey(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
 	s.exec(`CREATE TABLE t (id INT, v INT); ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO t VALUES (1, 2);
-		CREATE MATERIALIZED VIEW m AS SELECT v, max(id) AS top FROM t GROUP BY v`)
+		CREATE MATERIALIZED VIEW m AS SELECT id, v FROM t; CREATE MATERIALIZED VIEW grouped AS SELECT v, max(id) AS top FROM t GROUP BY v`)
 	past := func() string { return fmt.Sprintf("SELECT * FROM m AS OF POSITION '%s'", s.log.Position()) }
 	before := past()
-	s.exec("ALTER TABLE t DROP CONSTRAINT t_pkey")
+	s.exec("ALTER TABLE t DROP CONSTRAINT t_pkey; INSERT INTO t VALUES (3, 2)")
+	s.expectRows(strings.Replace(before, " m ", " grouped ", 1), "2 | 1\n")
+	s.expectRows("SELECT * FROM grouped", "2 | 3\n")
 	if _, err := s.run(before); !problem.Is(err, problem.Trimmed) {
 		t.Errorf("the lost history gives %v", err)
 	}

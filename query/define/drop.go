@@ -49,7 +49,8 @@ func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutatio
 	if err != nil {
 		return nil, call.At(err, st.Table.Position)
 	}
-	if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) {
+	listed := s.Translated && t.IsQueue() && st.Noun == "materialized view" // as in pg_class
+	if t.Noun() != cmp.Or(st.Noun, "table") && (st.Noun != "topic" || t.Topic == nil) && !listed {
 		return nil, s.WithState(proposal.ErrWrongDrop(t), proposal.WrongObjectType)
 	}
 	d := ddl.Edit(c)

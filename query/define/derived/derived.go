@@ -36,6 +36,7 @@ func (s *Definer) derive(ctx context.Context, st parse.CreateDerived) (_ *deriva
 	if st.Empty && !s.Translated {
 		return nil, problem.New(problem.Unsupported, "WITH NO DATA is not supported for a materialized view").At(1)
 	}
+	st = asDumpedQueue(st)
 	cat, name := s.Catalog(s.Materializer), st.Table.Table
 	if err := s.MayCreateIn(cat, s.NamespaceOf(name)); err != nil {
 		return nil, err
@@ -157,6 +158,8 @@ func (s *Definer) Rebuild(ctx context.Context, st parse.Rebuild) (result.Summary
 			edit := ddl.Edit(c)
 			_, err := s.replan(ctx, c, edit, t)
 			return edit.Add(nil, err).Result()
+		case t.Kind == catalog.Stream && s.Translated: // it is current, and a dump ends with this statement
+			return nil, nil
 		case t.Kind == catalog.Stream:
 			return nil, problem.New(problem.Unsupported, "%s is a stream, so its rows cannot be replaced", t.QualifiedName()).
 				WithHint("CREATE OR REPLACE MATERIALIZED VIEW changes the query for its later rows")

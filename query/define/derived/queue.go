@@ -18,6 +18,14 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
+// asDumpedQueue returns CREATE QUEUE if st is the materialized view by which pg_dump stands for a queue.
+func asDumpedQueue(st parse.CreateDerived) parse.CreateDerived {
+	if i := slices.IndexFunc(st.Table.Options, func(o parse.Option) bool { return o.Name == "type" && o.Value == "queue" }); i >= 0 && !st.Queue {
+		st.Queue, st.Table.Options = true, slices.Delete(slices.Clone(st.Table.Options), i, i+1)
+	}
+	return st
+}
+
 // shapeQueue defines the columns of a new queue.
 func (d *derivation) shapeQueue() (err error) {
 	t := d.table
@@ -40,7 +48,7 @@ func (d *derivation) defineQueue(ctx context.Context) error {
 	if d.Table.Key != nil {
 		return problem.New(problem.InvalidDefinition, "the primary key of a queue is %s", catalog.JobColumn)
 	}
-	if d.queue.FromNow {
+	if d.queue.FromNow || d.Empty {
 		d.generation.Start = catalog.FromNow
 		if err := d.Writer.Require(ctx, feature.Pipelines, "start = 'now'"); err != nil {
 			return err

@@ -89,7 +89,7 @@ func (s *snapshot) grantsOn(all map[string]identity.Access, o rights.Object, mas
 
 // granted returns the privileges on a class by role. In Kalam, those on its schema apply too.
 func (s *snapshot) granted(c *class) map[string]identity.Access {
-	mask := either(c.query != nil, identity.Select, identity.Select|identity.Write)
+	mask := either(c.query != nil && !s.dumpsAsQueue(c.table), identity.Select, identity.Select|identity.Write)
 	inherited := s.grantsOn(nil, rights.Object{Schema: c.object.Schema}, either(c.sequence != nil, identity.Select|identity.Insert, mask))
 	return s.grantsOn(inherited, c.object, mask)
 }
@@ -121,11 +121,11 @@ func acl(granted map[string]identity.Access, possible, owner string) (all []stri
 	return all
 }
 
-// omitsGrants reports whether a dump must not contain the privileges on c. pg_dump omits topics and
-// queues, and the policies of a materialized view, which its grantees would then read in full.
+// omitsGrants reports whether a dump must not contain the privileges on c. pg_dump omits topics,
+// and the policies of a materialized view, which its grantees would then read in full.
 func (s *snapshot) omitsGrants(c *class) bool {
 	t := c.table
-	return s.Dumping && t != nil && (t.Topic != nil || t.IsQueue() || t.Derived != nil && s.Catalog.HasRowSecurity(t))
+	return s.Dumping && t != nil && (t.Topic != nil || t.IsQueue() && !s.dumpsAsQueue(t) || t.Derived != nil && s.Catalog.HasRowSecurity(t))
 }
 
 func (s *snapshot) classACL(c *class) []string {

@@ -18,7 +18,7 @@ func pgClass(s *snapshot, r *rows) {
 		r.add("oid", c.oid, "relname", c.name, "relnamespace", s.schemaOID(c.namespace), "relowner", RoleOID(c.owner), "relkind", c.kind,
 			"relam", either(heap, heapOID, c.index.methodOID()), "relfilenode", when(c.kind != "v", c.oid), "reltuples", -1,
 			"relhasindex", len(c.indexes) > 0, "relpersistence", s.persistence(c), "relchecks", c.checks,
-			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", true, "relreplident", either(heap, "d", "n"),
+			"relhasrules", c.query != nil, "relhastriggers", triggered[c.oid], "relispopulated", !s.dumpsAsQueue(c.table), "relreplident", either(heap, "d", "n"),
 			"reltype", s.rowTypeOID(c), "relacl", lazy(func() (any, error) { return s.classACL(c), nil }),
 			"relnatts", lazyOf(s.lastColumn, c))
 		if c.index != nil {
@@ -76,6 +76,9 @@ func (in *inventory) withTriggers() map[uint32]bool {
 
 // options returns the WITH options that differ from their defaults, and the storage parameters.
 func (s *snapshot) options(t *catalog.Table) (all []string) {
+	if s.dumpsAsQueue(t) {
+		all = append(all, "type=queue")
+	}
 	for _, option := range when(!s.HidesOptions, dump.Options(t)) {
 		name, value, _ := strings.Cut(option, " = ")
 		if value[0] == '\'' {

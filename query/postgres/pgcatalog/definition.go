@@ -154,5 +154,8 @@ func (s *snapshot) viewDefinition(c *class) (any, error) {
 	if c.table == nil || c.table.Kind != catalog.User { // otherwise the query also has _user
 		d.Columns = each(s.columnsOf(c), func(a Column) pgvalue.Column { return a.Column })
 	}
+	if c.table != nil && c.table.IsQueue() { // the query lacks the columns of a job
+		d.Columns = d.Columns[:len(c.table.QueryColumns())]
+	}
 	return s.printed.get(key, func() string { return " " + s.Restate(d) + ";" }), nil
 }

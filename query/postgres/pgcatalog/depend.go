@@ -23,6 +23,7 @@ func (r *rows) depends(from, on address, kind string) {
 
 func pgDepend(s *snapshot, r *rows) {
 	s.triggerDependencies(r)
+	s.queueDependencies(r)
 	s.cron.dependencies(s, r)
 	for _, c := range s.classes {
 		if c.builtin == nil && c.index == nil {
@@ -75,7 +76,7 @@ func (s *snapshot) classDependencies(r *rows, c *class) {
 			r.depends(c.address(0), owner.address(columnNumber(owner.table.Schema(), q.Column)), either(q.Identity, "i", "a"))
 		}
 	}
-	if t := c.table; t != nil && (t.Topic != nil || t.IsQueue()) {
+	if t := c.table; t != nil && (t.Topic != nil || t.IsQueue() && !s.dumpsAsQueue(t)) {
 		r.depends(c.address(0), address{"pg_extension", extensionOID, 0}, "e")
 	}
 }

@@ -91,8 +91,8 @@ func (v *View) ExtensionQualifier(extension string) string {
 	return ""
 }
 
-// pgExtension shows pg_dump a further extension that owns topics and queues, so that it does not turn
-// them into tables and materialized views.
+// pgExtension shows pg_dump a further extension that owns topics, so that it does not turn them into
+// tables. Without the options of tables, it also owns the queues.
 func pgExtension(s *snapshot, r *rows) {
 	if s.Dumping {
 		r.add("oid", extensionOID, "extname", Database, "extowner", rootOID, "extnamespace", catalogSchemaOID, "extversion", "1.0")

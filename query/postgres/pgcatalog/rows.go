@@ -33,7 +33,7 @@ type standardName struct{ schema, name string }
 
 // generators fill the relations whose rows follow from the catalog and the viewpoint, and are cached.
 var generators = map[string]func(*snapshot, *rows){
-	"pg_db_role_setting": pgDBRoleSetting,
+	"pg_db_role_setting": pgDBRoleSetting, "pg_event_trigger": pgEventTrigger,
 
 	"pg_am": pgAm, "pg_attrdef": pgAttrdef, "pg_attribute": pgAttribute, "pg_auth_members": pgAuthMembers, "pg_authid": pgRoles,
 	"pg_class": pgClass, "pg_collation": pgCollation, "pg_constraint": pgConstraint, "pg_database": pgDatabase, "pg_depend": pgDepend,

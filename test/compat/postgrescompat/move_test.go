@@ -82,6 +82,32 @@ func TestDumpOfAViewThatGroupsByAKey(t *testing.T) {
 	s.equal(again.psql("TABLE v"), s.psql("TABLE v"))
 }
 
+func TestDumpHasQueuesAndStreams(t *testing.T) {
+	t.Parallel()
+	s := startKalam(t)
+	s.native(`CREATE TABLE orders (id INT PRIMARY KEY, customer INT); CREATE TABLE customers (id INT PRIMARY KEY, email TEXT);
+		CREATE TABLE clicks (n INT) WITH (type = 'stream'); CREATE MATERIALIZED VIEW large AS SELECT n FROM clicks WHERE n > 1;
+		CREATE QUEUE mails WITH (lease = '1 hour', ordered_by = 'email') AS SELECT o.id, c.email FROM orders o JOIN customers c ON c.id = o.customer;
+		CREATE QUEUE alerts WITH (start = 'now') AS SELECT n FROM large; CREATE VIEW waiting AS SELECT count(*) AS n FROM mails;
+		INSERT INTO customers VALUES (1, 'a'); INSERT INTO orders VALUES (1, 1); INSERT INTO clicks VALUES (1), (2)`)
+	for name, command := range map[string]string{
+		"psql":          `pg_dump "$SOURCE" | psql -Xq -v ON_ERROR_STOP=1 "$TARGET"`,
+		"psql -1":       `pg_dump "$SOURCE" | psql -1 -Xq -v ON_ERROR_STOP=1 "$TARGET"`,
+		"twice":         `for i in 1 2; do pg_dump --clean --if-exists "$SOURCE" | psql -Xq -v ON_ERROR_STOP=1 "$TARGET"; done`,
+		"pg_restore -j": `d=$(mktemp -d); pg_dump -Fc -f "$d/dump" "$SOURCE"; pg_restore -e -j 3 -d "$TARGET" "$d/dump"; rm -r "$d"`,
+	} {
+		s.step(name, func(s *server) {
+			again := startKalam(s.t)
+			again.runWithSource(s, command)
+			again.psql("INSERT INTO orders VALUES (2, 1); INSERT INTO clicks VALUES (3)")
+			s.equal(again.psql("SELECT id, email FROM mails; SELECT n FROM alerts; SELECT sum(n) FROM large; TABLE waiting"),
+				s.psql("SELECT 2, 'a'; SELECT 3; SELECT 5; SELECT 1"))
+			s.equal(again.psql("SELECT reloptions FROM pg_class WHERE relname = 'mails'"), s.psql("SELECT reloptions FROM pg_class WHERE relname = 'mails'"))
+		})
+	}
+	startPostgres(t).runWithSource(s, `PGOPTIONS='-c kalam.table_options=off' pg_dump -O -x -T waiting "$SOURCE" | psql -Xq -v ON_ERROR_STOP=1 "$TARGET"`)
+}
+
 func TestLargeRewrites(t *testing.T) {
 	t.Parallel()
 	original, s := startPostgres(t), startKalamWith(t, smallSpill)
