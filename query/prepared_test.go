@@ -103,7 +103,7 @@ func TestPreparedStatementFollowsChanges(t *testing.T) {
 		{root, "ALTER TABLE b.t ALTER v TYPE text USING v || '!'", "20! | 2026-01-02", "20!", ""},
 		{root, "CREATE POLICY p ON b.t USING (id > 1); ALTER TABLE b.t ENABLE ROW LEVEL SECURITY", "", "", ""},
 		{root, "ALTER POLICY p ON b.t USING (true)", "20! | 2026-01-02", "20!", ""},
-		{root, "REVOKE ALL ON b.t FROM ann", "", "", problem.Forbidden},
+		{root, "REVOKE SELECT ON b.t FROM ann", "", "", problem.Forbidden},
 		{ann, "BEGIN; CREATE TEMP TABLE t AS SELECT 1 AS id, 30 AS v, date '2000-01-01' AS at", "30 | 2000-01-01", "30", ""},
 		{ann, "ROLLBACK; SET search_path = a", "10 | 2026-01-02", "10", ""},
 		{root, "CLEAR CACHE", "10 | 2026-01-02", "10", ""},

@@ -4,9 +4,11 @@ package pgerror
 
 import (
 	"fmt"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call/errorclass"
 )
 
 // completionUnknown replaces 57014, which drivers take to mean that the statement had no effect.
@@ -19,6 +21,9 @@ func Translate(p *problem.Error) *problem.Error {
 		return &q
 	}
 	q.Message = message(p)
+	if strings.HasPrefix(errorclass.SQLState(p), "22") { // a data exception concerns a value, wherever it is
+		q.Schema, q.Table = "", ""
+	}
 	if q.Table == "" { // PostgreSQL names a column only together with its table
 		q.Column = ""
 	}
