@@ -34,6 +34,7 @@ import (
 	"kalamlog.dev/kalam/materializer/sequence"
 	"kalamlog.dev/kalam/query/admin"
 	"kalamlog.dev/kalam/query/admin/topic"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/define"
@@ -43,6 +44,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/read/atleast"
 	"kalamlog.dev/kalam/query/routine"
@@ -280,7 +282,8 @@ func New(o Options) (*Engine, error) {
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,
 		CheckSharding: o.CheckSharding, CheckOwnPassword: o.CheckOwnPassword,
 		PlaceBySchema: o.PlaceBySchema, KeepHiddenKey: o.KeepHiddenKey, Undo: o.Undo,
-		IsEndUser: func(c *identity.Caller) bool { return e.sqlSessions.IsEndUser(c) }, // connect sets sqlSessions
+		IsEndUser:   func(c *identity.Caller) bool { return e.sqlSessions.IsEndUser(c) }, // connect sets sqlSessions
+		Translation: func(c *call.Call) (pgsql.Options, func() error) { return e.postgres.DefinitionOptions(c) },
 	})
 	e.connect()
 	e.routines = routine.New(e.postgres, f)

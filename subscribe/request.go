@@ -68,9 +68,10 @@ type Request struct {
 
 	withheld bool // authorizeStart has replaced From with a position that causes a reset
 
-	key      string   // of the row that Name or ID refers to; set by Registry.resolve
-	mark     tag.Mark // as stored when the subscription begins
-	atStored bool     // it resumes at the stored position, not at one from the client
+	key      string              // of the row that Name or ID refers to; set by Registry.resolve
+	renamed  stored.QueryOptions // of that row, for its Written and Vacated
+	mark     tag.Mark            // as stored when the subscription begins
+	atStored bool                // it resumes at the stored position, not at one from the client
 }
 
 // check rejects options that are invalid or mutually exclusive.

@@ -425,7 +425,7 @@ func (a *Alteration) renameInGenerated(name, to string) error {
 	return nil
 }
 
-// DropExpression makes the generated column at place an ordinary one, which keeps its values.
-func (a *Alteration) DropExpression(place int) {
-	a.schema.Columns[place].Generated, a.columns = nil, true
+// SetExpression sets the expression of the column at place. With nil, it becomes an ordinary one. Both keep its values.
+func (a *Alteration) SetExpression(place int, g *row.Generation) {
+	a.schema.Columns[place].Generated, a.columns = g, true
 }

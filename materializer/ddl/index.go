@@ -1,6 +1,8 @@
 package ddl
 
 import (
+	"bytes"
+	"reflect"
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -124,6 +126,31 @@ func (a *Alteration) ownIndexes() []*catalog.Index {
 		a.table.Indexes[i] = new(*ix)
 	}
 	return a.table.Indexes
+}
+
+// RemoveIndex removes an index that PutIndex will add again.
+func (a *Alteration) RemoveIndex(name string) {
+	a.table.Indexes = slices.DeleteFunc(a.ownIndexes(), func(ix *catalog.Index) bool { return ix.Name == name })
+}
+
+// PutIndex adds a declared index, or replaces the one with its name. It is built again unless that has the same
+// expressions. computes is as in DeclareIndex.
+func (a *Alteration) PutIndex(ix catalog.Index, computes bool) {
+	all := a.ownIndexes()
+	i := slices.IndexFunc(all, func(o *catalog.Index) bool { return o.Name == ix.Name })
+	if i >= 0 && bytes.Equal(all[i].Declared.Where, ix.Declared.Where) && reflect.DeepEqual(all[i].Declared.Parts, ix.Declared.Parts) {
+		all[i].Declared = ix.Declared
+		return
+	}
+	a.RemoveIndex(ix.Name)
+	t, next := a.Table(), &ix
+	ix.Computed, ix.Partial, ix.Further, ix.Inverted = false, false, 0, nil
+	if computes {
+		next = t.WithComputation(ix)
+	}
+	a.table.LastIndex++
+	next.ID, next.Ready = a.table.LastIndex, t.IsNew() || next.IsUnused()
+	a.table.Indexes = append(a.table.Indexes, next)
 }
 
 // RenameIndex renames an index, a unique key or the primary key, which must exist.

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // NewObjectID returns an unused ID. It is pseudorandom, so that a dropped object's ID is not reused.
@@ -163,10 +164,10 @@ func CheckRename(c *catalog.Catalog, u catalog.Use) error {
 	return nil
 }
 
-// checkColumnUsers returns an error if next drops or retypes a column of old on which an object depends.
+// checkColumnUsers returns an error if next drops a column of old on which an object depends.
 func checkColumnUsers(c *catalog.Catalog, old, next *catalog.Table) error {
 	for _, column := range old.Schema().Columns {
-		if i := next.Schema().ColumnByID(column.ID); i >= 0 && (next.Schema().Columns[i].Type.HoldsAs(column.Type) || old.HasGrownTo(column.Type, next.Schema().Columns[i].Type)) {
+		if slices.ContainsFunc(next.Schema().Columns, func(c row.Column) bool { return c.Number() == column.Number() }) {
 			continue
 		}
 		if users := c.Objects().Using(catalog.Use{Table: old.ID, Column: column.Number()}); len(users) > 0 {

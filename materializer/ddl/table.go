@@ -203,7 +203,7 @@ func renamed(t *catalog.Table, name string, now int64) *catalog.Table {
 
 // rename replaces t with a definition that has another qualified name.
 func (e *Editor) rename(t, next *catalog.Table, now int64) *Editor {
-	e.check(checkAlterable(t, next), CheckRename(e.Catalog, catalog.Use{Table: t.ID}))
+	e.check(checkAlterable(t, next))
 	if e.Catalog.HasName(next.Namespace, next.Name) {
 		return e.check(problem.New(problem.DuplicateTable, "table %s already exists", next.QualifiedName()))
 	}

@@ -88,5 +88,5 @@ func (e *Editor) RenameView(v *catalog.StoredView, namespace, name string) error
 		return problem.New(problem.DuplicateTable, "%s already exists", next.QualifiedName())
 	}
 	e.CreateView(&next, true, v.Created).copyGrants(e.Catalog.Rights().GrantsOn(v.Object()), next.Object())
-	return e.check(CheckRename(e.Catalog, useOf(v))).ReplaceUse(useOf(v), useOf(&next)).DropView(v, false).Apply()
+	return e.ReplaceUse(useOf(v), useOf(&next)).DropView(v, false).Apply()
 }

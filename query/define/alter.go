@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/write"
@@ -97,9 +98,7 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 			return nil, call.At(err, st.Table.Position)
 		}
 		a := &alteration{statement: s, Alteration: ddl.Alter(t), guards: p.keyGuards(t), fills: fills}
-		all, err := s.views().FollowColumn(ctx, t, st.Actions[0], func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-			return a.applyAll(ctx, c, t, st.Actions, p)
-		})(c)
+		all, err := a.applyRenaming(ctx, c, t, st.Actions, p)
 		warnings = a.warnings
 		return all, cmp.Or(err, s.engine.options.Require(ctx, a.Options()))
 	})
@@ -119,6 +118,18 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 	return result.Summary{Position: position, Warnings: warnings}, rejection.WithDetail(s.Catalog(s.Materializer), s.Caller, err)
 }
 
+// applyRenaming is applyAll, and makes the dependents follow if the action is RENAME COLUMN.
+func (a *alteration) applyRenaming(ctx context.Context, c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration, p *proofs) ([]mutation.Mutation, error) {
+	if actions[0].Kind != parse.RenameColumn {
+		return a.applyAll(ctx, c, t, actions, p)
+	}
+	d, name := ddl.Edit(c), catalog.ViewUse{Namespace: t.Namespace, Name: t.Name}
+	rename := rebind.Rename{Old: name, Next: name, From: t.Schema().Spelling(actions[0].Name), To: actions[0].To}
+	warnings, err := a.binder().Rename(ctx, d, rename, func() error { return d.Add(a.applyAll(ctx, d.Catalog, t, actions, p)).Apply() })
+	a.warnings = append(a.warnings, warnings...)
+	return d.Add(nil, call.At(err, actions[0].Position)).Result()
+}
+
 // applyAll returns the mutations that apply actions to t. It returns errUnproven if they are valid,
 // but p has yet to check the existing rows.
 func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration, p *proofs) ([]mutation.Mutation, error) {
@@ -136,15 +147,15 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 		}
 	}
 	mayBeEmpty := a.Translated && a.Writer.Has(feature.Routines) || len(a.Schema().Columns) >= len(t.Schema().Columns)
-	if err := cmp.Or(checkHasColumns(a.Schema(), mayBeEmpty), a.followDomains(ctx, c)); err != nil {
+	if err := cmp.Or(checkHasColumns(a.Schema(), mayBeEmpty), a.followDomains(ctx, c), a.bindParts(c, t, actions)); err != nil {
 		return nil, err
 	}
 	// An invalid definition is refused before any row is read. The checks below may still change it.
-	if err := ddl.Edit(c).ReplaceTable(a.Table(), a.Now).Err(); err != nil {
-		return nil, err
+	trial := ddl.Edit(c)
+	if !a.rebinds && len(rebind.Retyped(t, a.Schema()).Columns) > 0 {
+		trial = withoutReaders(c, t)
 	}
-	views, err := a.views().FollowTableChange(ctx, c, t, a.Schema())
-	if err := cmp.Or(err, a.checkTranslations(c, t)); err != nil {
+	if err := cmp.Or(trial.ReplaceTable(a.Table(), a.Now).Err(), a.views().CheckTableChange(ctx, c, t, a.Schema())); err != nil {
 		return nil, err
 	}
 	d := ddl.Edit(c)
@@ -156,15 +167,17 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 		a.warnings = append(a.warnings, derived.ProtectDependents(a.Definition, d, t)...)
 		a.warnings = append(a.warnings, a.forceWarnings(c)...)
 	}
-	if err := d.Add(views, nil).Err(); err != nil {
-		return nil, err
-	}
-	a.recheckRetyped(c, t)
-	d.Add(a.settle(c, t, p))
-	if err := renameInPolicies(d, c, t, actions[0]); err != nil {
-		return nil, err
-	}
-	return d.Result()
+	a.recheckRetyped(c)
+	var unproven error
+	err := a.withReaders(ctx, d, t, func() error {
+		all, err := a.settle(d.Catalog, t, p)
+		if errors.Is(err, errUnproven) { // the readers may refuse the change before any row is read
+			unproven = err
+			all, err = ddl.Edit(d.Catalog).ReplaceTable(a.Table(), a.Now).Result()
+		}
+		return d.Add(all, err).Err()
+	})
+	return d.Add(nil, cmp.Or(err, unproven)).Result()
 }
 
 // settle returns the mutations that store the altered table and build its new keys, or errUnproven.
@@ -177,13 +190,12 @@ func (a *alteration) settle(c *catalog.Catalog, t *catalog.Table, p *proofs) ([]
 	if err = cmp.Or(err, unproven); err != nil {
 		return nil, err
 	}
-	all, err := a.generated.replaceTable(a)
+	all, err := a.generated.replaceTable(c, a)
 	return append(all, builds...), err
 }
 
-// recheckRetyped has the proven constraints of t checked again if a column that they name gets
-// another type. Those that the caller may not prove become NOT VALID.
-func (a *alteration) recheckRetyped(c *catalog.Catalog, t *catalog.Table) {
+// recheckRetyped has the proven constraints checked again if a column that they name gets another type.
+func (a *alteration) recheckRetyped(c *catalog.Catalog) {
 	for _, k := range a.Table().Checks {
 		if k.Unproven || k.NotNull != "" {
 			continue
@@ -191,11 +203,18 @@ func (a *alteration) recheckRetyped(c *catalog.Catalog, t *catalog.Table) {
 		if unaltered, err := a.Unaltered(k); err != nil || bytes.Equal(unaltered, k.Expr) {
 			continue
 		}
-		if authorize.For(c, a.Caller).ShowsAllRows(t) {
-			a.unproven = append(a.unproven, k.Name)
-		} else if stored, err := a.FindCheck(k.Name); err == nil {
-			stored.Unproven = true
-		}
+		a.recheck(c, k.Name)
+	}
+}
+
+// recheck has a proven constraint checked again. If the caller may not prove it, it becomes NOT VALID.
+func (a *alteration) recheck(c *catalog.Catalog, name string) {
+	stored, _ := a.FindCheck(name) // the table has it
+	switch {
+	case !authorize.For(c, a.Caller).ShowsAllRows(c.TableByID(a.Table().ID)):
+		stored.Unproven = true
+	case !slices.Contains(a.unproven, name):
+		a.unproven = append(a.unproven, name)
 	}
 }
 
@@ -209,21 +228,6 @@ func checkPolicies(c *catalog.Catalog, t *catalog.Table, action parse.Alteration
 	default:
 		return nil
 	}
-}
-
-// renameInPolicies makes the policies of c follow an action on t that d has, if it is RENAME COLUMN.
-func renameInPolicies(d *ddl.Editor, c *catalog.Catalog, t *catalog.Table, action parse.Alteration) error {
-	if action.Kind != parse.RenameColumn {
-		return nil
-	}
-	if err := d.Apply(); err != nil {
-		return err
-	}
-	changed, err := policy.Rename{Before: c, After: d.Catalog, Table: t.ID, From: t.Schema().Spelling(action.Name), To: action.To}.Policies()
-	for _, p := range changed {
-		d.ReplacePolicy(p)
-	}
-	return call.At(err, action.Position)
 }
 
 // alteration applies the actions of an ALTER TABLE to a definition.

@@ -35,7 +35,7 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 // canSetType reports whether a column can get a type without becoming another column.
 func (s *statement) canSetType(c *catalog.Catalog, t *catalog.Table, name string, to datum.Type) bool {
 	a := ddl.Alter(t)
-	return a.SetType(name, to) == nil && ddl.Edit(c).ReplaceTable(a.Table(), s.Now).Err() == nil
+	return a.SetType(name, to) == nil && withoutReaders(c, t).ReplaceTable(a.Table(), s.Now).Err() == nil
 }
 
 func narrows(from, to datum.Type) bool {
@@ -107,11 +107,6 @@ func (p *stepper) convert(ctx context.Context, a parse.Alteration) error {
 	}
 	if a.Column.Type, err = p.columnType(a.Column.Type); err != nil {
 		return err
-	}
-	if !t.Schema().Columns[place].Type.Plain().Equal(a.Column.Type.Plain()) {
-		if err := p.checkTranslationsOf(p.x.Catalog(), t, place); err != nil {
-			return err
-		}
 	}
 	if isAppendOnly(t) {
 		return p.convertAppended(ctx, place, a)
@@ -217,7 +212,10 @@ func (p *stepper) replaceColumn(ctx context.Context, place int, a parse.Alterati
 	}
 	if err := p.step(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
-		return cmp.Or(policy.CheckColumn(c, t, old.Name, false), d.ReplaceColumn(p.table(), place, a.Column.Type, stored, p.Now),
+		if stored == nil { // a policy would take the unknown past values for NULL
+			d.Add(nil, policy.CheckColumn(c, t, old.Name, false))
+		}
+		return cmp.Or(d.Err(), d.ReplaceColumn(p.table(), place, a.Column.Type, stored, p.Now),
 			p.engine.Reads.CheckColumnChange(ctx, c, t.Namespace, t.Name, []string{old.Name}))
 	}); err != nil {
 		return err

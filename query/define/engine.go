@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/define/plainview"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/define/security"
 	"kalamlog.dev/kalam/query/define/topicname"
 	"kalamlog.dev/kalam/query/define/undo"
@@ -54,6 +55,8 @@ type Options struct {
 	CheckOwnPassword func(caller *identity.Caller, password string) error
 	// IsEndUser is that of session.Manager.
 	IsEndUser func(*identity.Caller) bool
+	// Translation is for the definitions that are bound again.
+	Translation rebind.Translation
 }
 
 // Engine runs the statements that change the catalog. In the background it builds indexes, and
@@ -88,10 +91,13 @@ func (e *Engine) Close() {
 type statement struct {
 	*proposal.Definition
 	engine *Engine
+
+	rebinds bool               // a stepper adapts the dependents of the columns whose types change
+	parts   []rebind.Dependent // that ALTER TABLE stores for it
 }
 
 func (e *Engine) begin(of call.Statement, once write.Once) *statement {
-	return &statement{e.proposer.Begin(of, once), e}
+	return &statement{Definition: e.proposer.Begin(of, once), engine: e}
 }
 
 // Begin returns the Definition for a statement that another package plans.
@@ -128,7 +134,7 @@ func (s *statement) derived() *derived.Definer {
 }
 
 func (s *statement) views() *plainview.Definer {
-	return &plainview.Definer{Definition: s.Definition, Reads: s.engine.Reads, Derived: s.derived()}
+	return &plainview.Definer{Definition: s.Definition, Reads: s.engine.Reads, Derived: s.derived(), Binder: s.binder()}
 }
 
 func (s *statement) topicNames() *topicname.Claimant {

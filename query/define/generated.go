@@ -234,7 +234,7 @@ func (g *generator) alterGenerated(ctx context.Context, a *alteration, action pa
 		d, err := g.createSequence(c, *action.Column.Sequence)
 		return cmp.Or(err, a.SetDefault(c.Name, d))
 	case kind == parse.DropExpression && c.Generated != nil:
-		a.DropExpression(place)
+		a.SetExpression(place, nil)
 	case kind == parse.DropIdentity && c.Identity() != "":
 		return a.SetDefault(c.Name, nil)
 	case kind == parse.SetIdentity && c.Identity() != "":
@@ -251,9 +251,9 @@ func (g *generator) alterGenerated(ctx context.Context, a *alteration, action pa
 }
 
 // replaceTable returns the mutations of a proven alteration, with those of its sequences.
-func (g *generator) replaceTable(a *alteration) ([]mutation.Mutation, error) {
+func (g *generator) replaceTable(c *catalog.Catalog, a *alteration) ([]mutation.Mutation, error) {
 	_ = a.DropCheck(emptyCheck) // usually there is none
-	c, s := g.Catalog, a.Schema()
+	s := a.Schema()
 	a.SyncPrimaryIndex(true)
 	orphans := slices.DeleteFunc(c.SequencesOf(g.table), func(q *catalog.Sequence) bool {
 		i := s.ColumnByID(q.Column)

@@ -109,11 +109,16 @@ func (a *alteration) addKey(c *catalog.Catalog, st parse.Key) (err error) {
 	} else {
 		a.matchPadding(c, t, &k)
 	}
+	a.putUnbuilt(k)
+	return nil
+}
+
+// putUnbuilt adds a key that lacks the existing rows.
+func (a *alteration) putUnbuilt(k catalog.Key) {
 	if i := slices.IndexFunc(a.guards, func(g *catalog.Key) bool { return guards(*g, k) }); i >= 0 {
 		k.ID = a.guards[i].ID
 	}
 	a.unbuilt = append(a.unbuilt, a.PutKey(k).ID)
-	return nil
 }
 
 // preparePrimaryKey makes the columns of a key NOT NULL if it is to become the primary key.

@@ -13,9 +13,9 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/define/topicname"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/policy"
 )
 
 // renameRelation runs RENAME TO. As in PostgreSQL, ALTER TABLE also renames views, sequences and indexes.
@@ -24,7 +24,7 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 	if st.Noun == "" && s.Catalog(s.Materializer).Sequence(namespace, name) != nil {
 		return s.engine.AlterSequence(ctx, s.Statement, s.Once, parse.AlterSequence{Sequence: st.Table, Options: parse.SequenceOptions{Name: parse.TableName{Name: to}}})
 	}
-	old, next := catalog.ViewUse{Namespace: namespace, Name: name}, catalog.ViewUse{Namespace: namespace, Name: to}
+	rename := rebind.Rename{Old: catalog.ViewUse{Namespace: namespace, Name: name}, Next: catalog.ViewUse{Namespace: namespace, Name: to}}
 	var warnings []string
 	sum, err := s.Edit(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
@@ -36,13 +36,15 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 			err = problem.New(problem.UnknownTable, "index %q does not exist in schema %q", name, namespace)
 		case v != nil:
 			if err = authorize.For(c, s.Caller).RequireOwner(v.Object()); err == nil {
-				return s.views().FollowRename(ctx, d, old, next, func() error { return d.RenameView(v, namespace, to) })
+				_, err = s.binder().Rename(ctx, d, rename, func() error { return d.RenameView(v, namespace, to) })
+				return err
 			}
 		case err == nil && st.Noun == "view":
 			err = problem.New(problem.Unsupported, "%s is not a view", t.QualifiedName()).WithState(proposal.WrongObjectType)
 		case err == nil:
 			warnings = topicname.RenameWarnings(c, t)
-			return s.views().FollowRename(ctx, d, old, next, func() error { return s.renameTable(ctx, d, t, to) })
+			_, err = s.binder().Rename(ctx, d, rename, func() error { return s.renameTable(ctx, d, t, to) })
+			return err
 		}
 		if st.IfExists && proposal.IsUnknownTable(err) {
 			return nil
@@ -54,9 +56,6 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 }
 
 func (s *statement) renameTable(ctx context.Context, d *ddl.Editor, t *catalog.Table, to string) error {
-	if err := policy.CheckRename(d.Catalog, t); err != nil {
-		return err
-	}
 	if (s.Translated || t.KeyAdded) && t.HasStoredPrimaryKey() && validate.Keyable(t) == nil && s.Writer.Has(feature.Transactions) {
 		a := ddl.Alter(t)
 		a.NamePrimaryKey(t.PrimaryKeyName())

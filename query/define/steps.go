@@ -40,7 +40,7 @@ type stepper struct {
 func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 	t, err := s.OwnTable(c, st.Table)
 	if err == nil && isAppendOnly(t) {
-		return slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return s.convertsAppended(c, t, a) })
+		return slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return s.convertsAppended(c, t, a) || s.retypesInSteps(c, t, a) })
 	}
 	return err == nil && validate.Keyable(t) == nil && slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool {
 		if a.Kind == parse.DropColumn && a.Cascade {
@@ -48,7 +48,7 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 				return true
 			}
 		}
-		return a.Using != nil || s.dropsPolicies(c, t, a) || s.mayHideKey(t) && dropsStoredKey(t, a) ||
+		return a.Using != nil || s.retypesInSteps(c, t, a) || s.dropsPolicies(c, t, a) || s.mayHideKey(t) && dropsStoredKey(t, a) ||
 			s.Translated && (addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
 	})
 }
@@ -86,8 +86,17 @@ func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st par
 	if err == nil {
 		err = p.x.Freeze(ctx, c, t)
 	}
-	for i := 0; err == nil && i < len(st.Actions); i++ {
-		err = call.At(p.apply(ctx, st.Actions[i]), st.Actions[i].Position)
+	for rest := st.Actions; err == nil && len(rest) > 0; {
+		count := 0
+		for count < len(rest) && rest[count].Kind == parse.SetType {
+			count++
+		}
+		if count > 0 {
+			err = p.retype(ctx, rest[:count])
+		} else {
+			err = call.At(p.apply(ctx, rest[0]), rest[0].Position)
+		}
+		rest = rest[max(count, 1):]
 	}
 	return result.Summary{Warnings: p.warnings}, rejection.WithDetail(p.x.Catalog(), s.Caller, err)
 }

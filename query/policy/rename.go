@@ -15,23 +15,32 @@ import (
 	"kalamlog.dev/kalam/query/plan/bind"
 )
 
-// Rename is the change of a column's name.
+// Rename is the change of the name of a table, or of one of its columns.
 type Rename struct {
 	Before, After *catalog.Catalog
 	Table         log.TableID
-	From, To      string // as the schemas spell them
+	From, To      string // the column, as the schemas spell it; empty if the table is renamed
 }
 
 // Policies returns new versions of the policies whose texts must change to keep their meaning. Only
 // names are edited, and Created stays, so a policy of an earlier release keeps the rules of that release.
-func (r Rename) Policies() (changed []*rights.Policy, _ error) {
+// inSource renames in the source that a translated condition may have recorded.
+func (r Rename) Policies(inSource func(p *rights.Policy, condition string) (string, error)) (changed []*rights.Policy, _ error) {
 	for _, t := range r.Before.AllTables() {
 		for _, p := range r.Before.Rights().Policies(t.ID) {
 			using, usingFollows := r.condition(p, p.Using)
 			check, checkFollows := r.condition(p, p.Check)
 			if !usingFollows || !checkFollows {
-				return nil, depends(r.Before, p, "its condition would have another meaning with the name %q", r.To).
+				return nil, depends(r.Before, p, "its condition would have another meaning with the name %q", cmp.Or(r.To, r.After.TableByID(r.Table).Name)).
 					WithHint("give each table in the policy's subqueries an alias of its own, and qualify the columns")
+			}
+			if using != p.Using || check != p.Check || r.From == "" && t.ID == r.Table {
+				var errUsing, errCheck error
+				using, errUsing = inSource(p, using)
+				check, errCheck = inSource(p, check)
+				if err := cmp.Or(errUsing, errCheck); err != nil {
+					return nil, err
+				}
 			}
 			if using != p.Using || check != p.Check {
 				next := *p
@@ -50,12 +59,15 @@ func (r Rename) condition(p *rights.Policy, sql string) (string, bool) {
 		return sql, true
 	}
 	before, err := planOf(r.Before, r.Before.TableByID(p.Table), p.Schema, sql, true)
-	if err != nil || !slices.ContainsFunc(before.names, r.affects) {
+	if err != nil || !slices.ContainsFunc(before.names, r.affects) && !slices.ContainsFunc(before.sources, r.moves) {
 		return sql, true
 	}
 	sameColumn := func(a, b bind.Name) bool { return a.Column == b.Column }
 	for _, explicit := range []bool{false, true} {
 		text := r.rewrite(sql, before, explicit)
+		if r.From == "" {
+			text = r.retarget(sql, before)
+		}
 		after, err := planOf(r.After, r.After.TableByID(p.Table), p.Schema, text, true)
 		if err == nil && slices.EqualFunc(before.names, after.names, sameColumn) {
 			return text, true
@@ -65,6 +77,40 @@ func (r Rename) condition(p *rights.Policy, sql string) (string, bool) {
 }
 
 func (r Rename) renames(n bind.Name) bool { return n.Source.Table.ID == r.Table && n.Name == r.From }
+
+// moves reports whether a subquery reads the table, and that is renamed.
+func (r Rename) moves(s *bind.Source) bool { return r.From == "" && s.Table.ID == r.Table }
+
+// retarget returns sql, whose plan is c, with the new name of the table. The old one becomes an alias.
+func (r Rename) retarget(sql string, c planned) string {
+	old, next := r.Before.TableByID(r.Table), r.After.TableByID(r.Table)
+	type edit struct {
+		end  int
+		with string
+	}
+	edits := map[int]edit{} // by their offsets in sql
+	for _, s := range c.sources {
+		if !r.moves(s) {
+			continue
+		}
+		at := c.offsetIn(sql, s.Written.Table.Position)
+		e := edit{lastOfPath(sql, at).End, sqlquote.Qualified(next.Namespace, next.Name)}
+		if after := parse.TokenAt(sql, e.end); !after.Is("as") && (after.Name() == "" || !strings.EqualFold(after.Name(), s.Written.Alias)) {
+			e.with += " AS " + sqlquote.Ident(old.Name)
+		}
+		edits[at] = e
+	}
+	for _, n := range c.names {
+		at := c.offsetIn(sql, n.Position)
+		if path, starts, _ := parse.QualifiedName(sql, at); len(path) == 3 && r.moves(n.Source) && slices.Contains(c.sources, n.Source) {
+			edits[at] = edit{end: starts[1]} // an alias has no schema
+		}
+	}
+	for _, at := range slices.Backward(slices.Sorted(maps.Keys(edits))) {
+		sql = sql[:at] + edits[at].with + sql[edits[at].end:]
+	}
+	return sql
+}
 
 // affects reports whether n is the renamed column, or could be mistaken for it afterwards.
 func (r Rename) affects(n bind.Name) bool {

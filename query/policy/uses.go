@@ -86,8 +86,8 @@ func Inputs(c *catalog.Catalog, t *catalog.Table) (all []catalog.PolicyInput) {
 	return all
 }
 
-// CheckColumn returns an error if a policy forbids that a column of t is dropped or gets another
-// type, or, with added, that t gets it.
+// CheckColumn returns an error if a policy forbids that a column of t is dropped or loses its past
+// values, or, with added, that t gets it.
 func CheckColumn(c *catalog.Catalog, t *catalog.Table, column string, added bool) error {
 	for _, u := range uses(c, t.ID) {
 		if u.free != added || !strings.EqualFold(u.column, column) {
@@ -123,17 +123,6 @@ func CheckTable(c *catalog.Catalog, t *catalog.Table, dropped ...log.TableID) er
 	return nil
 }
 
-// CheckRename returns an error if a subquery of a policy reads t, even one of its own policies. The
-// subquery would read the next table that gets the name.
-func CheckRename(c *catalog.Catalog, t *catalog.Table) error {
-	for _, u := range uses(c, t.ID) {
-		if u.column == "" {
-			return depends(c, u.policy, "it reads %s", t.QualifiedName())
-		}
-	}
-	return nil
-}
-
 func depends(c *catalog.Catalog, p *rights.Policy, format string, args ...any) *problem.Error {
 	of := c.TableByID(p.Table)
 	return problem.New(problem.DependentObjects, "policy %q of %s depends on it: "+format, append([]any{p.Name, of.QualifiedName()}, args...)...).
@@ -142,16 +131,6 @@ func depends(c *catalog.Catalog, p *rights.Policy, format string, args ...any) *
 
 // Translated begins a condition that was translated from PostgreSQL's dialect.
 const Translated = "/* PostgreSQL */ "
-
-// CheckTranslated returns an error if a translated policy, which has casts for its type, uses a column.
-func CheckTranslated(c *catalog.Catalog, t *catalog.Table, column string) error {
-	for _, u := range uses(c, t.ID) {
-		if !u.free && strings.EqualFold(u.column, column) && strings.Contains(u.policy.Using+u.policy.Check, Translated) {
-			return depends(c, u.policy, "it was written in PostgreSQL's dialect for the type of column %q of %s", column, t.QualifiedName())
-		}
-	}
-	return nil
-}
 
 // Reading returns the policies that use a column of t.
 func Reading(c *catalog.Catalog, t *catalog.Table, column string) (all []*rights.Policy) {

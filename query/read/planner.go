@@ -39,8 +39,7 @@ type planner struct {
 	reads    map[*references.Table]*columnReads
 	narrowed bool // columns are hidden from this view or one in it; see laterColumns
 
-	short   *shortPlans
-	assumed []TypeChange // see FollowTypes
+	short *shortPlans
 }
 
 // numberParameters renumbers the parameters of a query that does not use all parameters of the

@@ -34,11 +34,10 @@ func (p *planner) laterColumns(r *references.Table, namespace, name string, colu
 	return later
 }
 
-// resolveAsCreated is resolve without the later columns, and with the assumed types.
+// resolveAsCreated is resolve without the later columns.
 func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at *moment, namespace, name string) (string, []scan, error) {
 	later := p.laterColumns(r, namespace, name, p.allColumnNames(namespace, name))
-	clauses := p.assumedTypes(namespace, name, later)
-	if len(later) == 0 && clauses == "" {
+	if len(later) == 0 {
 		return p.resolve(ctx, r, at, namespace, name)
 	}
 	// A condition with such a name is about a column of another table.
@@ -49,10 +48,8 @@ func (p *planner) resolveAsCreated(ctx context.Context, r *references.Table, at 
 	for i, c := range later {
 		later[i] = sqlquote.Ident(c)
 	}
-	if len(later) > 0 {
-		p.narrowed, clauses = true, " EXCLUDE ("+strings.Join(later, ", ")+")"+clauses
-	}
-	before := "(SELECT *" + clauses + " FROM "
+	p.narrowed = true
+	before := "(SELECT * EXCLUDE (" + strings.Join(later, ", ") + ") FROM "
 	return before + sql + ")", shifted(scans, len(before)), err
 }
 

@@ -27,7 +27,7 @@ func KeyParts(t *catalog.Table, nodes []expr.Node, condition expr.Node) (parts [
 				continue
 			}
 		}
-		_, encoded, err := storedForm(s, n)
+		_, encoded, err := StoredForm(s, n)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -36,7 +36,7 @@ func KeyParts(t *catalog.Table, nodes []expr.Node, condition expr.Node) (parts [
 	if condition == nil {
 		return parts, nil, nil
 	}
-	program, where, err := storedForm(s, condition)
+	program, where, err := StoredForm(s, condition)
 	if err == nil && program.Type().Kind != datum.Bool {
 		err = problem.New(problem.TypeMismatch, "WHERE takes a condition, not %s", program.Type())
 	}
@@ -52,7 +52,8 @@ func ColumnPart(c row.Column) catalog.KeyPart {
 	return part
 }
 
-func storedForm(s *row.Schema, n expr.Node) (*expr.Program, []byte, error) {
+// StoredForm compiles an expression of a key or an index, and returns its encoding too.
+func StoredForm(s *row.Schema, n expr.Node) (*expr.Program, []byte, error) {
 	n = s.Respell(n)
 	program, err := expr.Compile(expr.Extend(n), s.Fields())
 	if err != nil {

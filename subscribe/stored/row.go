@@ -146,6 +146,11 @@ type QueryOptions struct {
 
 	Translated bool   `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
 	Source     string `json:"source,omitempty"`     // the original text, if the translation has inlined functions
+
+	// A rename changes the text of a named query. Written is then the client's text, and Vacated has the
+	// former names of its tables and views.
+	Written string      `json:"written,omitempty"`
+	Vacated [][2]string `json:"vacated,omitempty"`
 }
 
 func (o QueryOptions) encode() []byte {
@@ -167,7 +172,12 @@ func decodeOptions(raw string) (QueryOptions, error) {
 
 // Matches reports whether r stores the query with the given text, namespace and parameters.
 func (r *Row) Matches(sql, namespace string, params []datum.Value) bool {
-	return strings.TrimSpace(sql) == strings.TrimSpace(r.SQL) && namespace == r.Options.Namespace && reflect.DeepEqual(encodeParams(params), r.Options.Params)
+	return (strings.TrimSpace(sql) == strings.TrimSpace(r.SQL) || r.WasWritten(sql)) && namespace == r.Options.Namespace && reflect.DeepEqual(encodeParams(params), r.Options.Params)
+}
+
+// WasWritten reports whether sql is the text that the query had before a rename.
+func (r *Row) WasWritten(sql string) bool {
+	return r.Options.Written != "" && strings.TrimSpace(sql) == strings.TrimSpace(r.Options.Written)
 }
 
 func encodeParams(params []datum.Value) (encoded [][]byte) {

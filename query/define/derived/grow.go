@@ -14,12 +14,10 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/dataflow/flowplan"
 	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 )
 
-// This file adapts views and queues to a source whose plain NUMERIC column has grown, or whose
-// column of numbers has another type.
+// This file adapts views and queues to a source whose plain NUMERIC column has grown.
 
 // Regrowth is a view or queue whose query was planned for the new scale.
 type Regrowth struct {
@@ -86,23 +84,16 @@ func (d *derivation) resultTypes(ctx context.Context) (types []datum.Type, err e
 }
 
 // Continued returns the definition with which a table that HasNoState keeps its rows. It is valid while
-// no change of its source is in progress. With widens, the types must be wider. Otherwise, the caller must
-// check that the values fit.
-func (r Regrowth) Continued(widens bool) (*catalog.Table, error) {
+// no change of its source is in progress. The caller must check that the values fit.
+func (r Regrowth) Continued() (*catalog.Table, error) {
 	t, planned := r.d.old, &r.d.planned
 	old, a := t.Derived.Active, ddl.Alter(t)
 	for place, to := range r.Types {
 		ordered := t.IsQueue() && slices.Contains(t.Derived.Queue.OrderedBy, place)
-		var err error
-		switch c := t.Schema().Columns[place]; {
-		case widens && validate.Widening(c.Name, c.Type, to, ordered || t.Schema().IsKey(place)) == nil:
-			err = a.SetType(c.Name, to)
-		case widens, ordered, t.Schema().IsKey(place), !to.FinerThan(c.Type):
-			err = errNotAdaptable(t)
-		default:
-			err = a.Grow(place, to)
+		if ordered || t.Schema().IsKey(place) || !to.FinerThan(t.Schema().Columns[place].Type) {
+			return nil, errNotAdaptable(t)
 		}
-		if err != nil {
+		if err := a.Grow(place, to); err != nil {
 			return nil, err
 		}
 	}

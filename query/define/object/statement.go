@@ -60,14 +60,8 @@ type Statement struct {
 	CreateTemporarySchema Action
 
 	Summary result.Summary
-	Revokes bool // it may withdraw a privilege
-	Then    []Sequel
-}
-
-// Sequel is a statement that must follow another in its transaction.
-type Sequel struct {
-	SQL   string
-	Owner string // with whose privileges it runs; empty for the caller
+	Revokes bool     // it may withdraw a privilege
+	Then    []Action // that must follow it in its transaction
 }
 
 // Plan returns the action for a statement, or nil if it does not define an object.

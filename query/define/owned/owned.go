@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/cron"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/routine/routinedef"
@@ -105,7 +106,7 @@ func (s *statement) add(c *catalog.Catalog, role string) error {
 }
 
 func (s *statement) then(words ...string) {
-	s.Then = append(s.Then, object.Sequel{SQL: strings.Join(words, " ")})
+	s.Then = append(s.Then, func(ctx context.Context) error { return s.Run(ctx, strings.Join(words, " "), new(result.Buffer)) })
 }
 
 func (s *statement) reassign(c *catalog.Catalog, owner string) error {

@@ -1,5 +1,5 @@
 // Package plainview defines plain views. It also keeps the meaning of stored queries when the tables
-// and views that they read are renamed or altered.
+// and views that they read gain or lose columns.
 package plainview
 
 import (
@@ -7,19 +7,17 @@ import (
 	"context"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
@@ -30,6 +28,7 @@ type Definer struct {
 	*proposal.Definition
 	Reads   *read.Engine
 	Derived *derived.Definer // for the materialized views and queues that read a replaced view
+	Binder  *rebind.Binder   // for the plain views that do
 }
 
 // Create checks the query as if it ran now, and stores its text.
@@ -48,9 +47,11 @@ func (s *Definer) Create(ctx context.Context, st parse.CreateView) (result.Summa
 	if err := setOptions(def, st.Options); err != nil {
 		return result.Summary{}, err
 	}
-	var retyped []read.TypeChange
+	var retyped rebind.Change
 	if old := cat.StoredView(home, st.View.Name); old != nil && st.Replace && authorize.For(cat, s.Caller).RequireOwner(old.Object()) == nil {
-		retyped = s.retypedColumns(ctx, cat, old, def)
+		if retyped, err = s.retypedColumns(ctx, cat, old, def); err != nil {
+			return result.Summary{}, err
+		}
 	}
 	var followers derived.Followers
 	sum, err := s.Edit(ctx, func(d *ddl.Editor) (err error) {
@@ -76,23 +77,29 @@ func (s *Definer) put(d *ddl.Editor, v *catalog.StoredView, replace bool, positi
 }
 
 // replace stores next in place of the view of the same name, and adapts its readers.
-func (s *Definer) replace(ctx context.Context, d *ddl.Editor, next *catalog.StoredView, retyped []read.TypeChange, position int) (none derived.Followers, _ error) {
+func (s *Definer) replace(ctx context.Context, d *ddl.Editor, next *catalog.StoredView, retyped rebind.Change, position int) (none derived.Followers, _ error) {
 	c := d.Catalog
 	old := c.StoredView(next.Namespace, next.Name)
 	if err := authorize.For(c, s.Caller).RequireOwner(old.Object()); err != nil {
 		return none, err
 	}
 	before, after := old.ColumnNames(), next.ColumnNames()
-	if all := derived.Inlining(c, old); all != nil && (retyped != nil || len(after) < len(before) || !slices.Equal(before, after[:len(before)])) {
-		return none, all[0].Dependent().Prevents("depends on the names, order and types of the columns of %s", old.QualifiedName()).
+	if all := derived.Inlining(c, old); all != nil && (len(after) < len(before) || !slices.Equal(before, after[:len(before)])) {
+		return none, all[0].Dependent().Prevents("depends on the names and the order of the columns of %s", old.QualifiedName()).
 			WithHint("add columns only at the end")
 	}
-	readers, err := s.followViewChange(ctx, c, old, next, retyped)
+	err := cmp.Or(s.Reads.CheckColumnChange(ctx, c, old.Namespace, old.Name, movedColumns(old, next)), s.Reads.CheckColumnOrder(ctx, c, old, next))
 	next.Owner, next.Comment = old.Owner, old.Comment
 	if err := cmp.Or(err, s.put(d, next, true, position)); err != nil {
 		return none, err
 	}
-	d.Add(readers, nil)
+	if len(retyped.Columns) > 0 {
+		binder := *s.Binder
+		binder.Derived = nil
+		if err := binder.Rebind(ctx, c, retyped, rebind.In(d)); err != nil {
+			return none, err
+		}
+	}
 	if old.Query == next.Query && old.Home == next.Home && len(before) == len(after) {
 		return none, nil
 	}
@@ -104,21 +111,9 @@ func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st par
 	if err != nil {
 		return nil, err
 	}
-	shown, err := s.Reads.Columns(ctx, s.Call, plan)
+	shown, err := rebind.ViewColumns(ctx, s.Definition, s.Reads, plan, st.Query.Text)
 	if err != nil {
 		return nil, err
-	}
-	if one := parse.PlainQuery(st.Query.Text); one != nil {
-		if t, err := c.Table(s.NamespaceOf(one.From.Table), one.From.Table.Name); err == nil {
-			keepDeclared(shown, one.Items, t.Schema())
-		}
-	}
-	for i := range shown {
-		char, ok := s.CharColumns()[i]
-		shown[i].Char, shown[i].Width, shown[i].Aliased = ok, char.Width, cmp.Or(shown[i].Aliased, s.AliasedColumn(i))
-		if slices.Contains(s.Unscaled, i) && s.Writer.Has(feature.Routines) {
-			shown[i].Width = 1
-		}
 	}
 	columns, err := resultcolumn.Named(shown, st.Columns)
 	if err != nil {
@@ -132,22 +127,6 @@ func (s *Definer) viewDefinition(ctx context.Context, c *catalog.Catalog, st par
 		Namespace: s.NamespaceOf(st.View), Name: st.View.Name, Query: st.Query.Text, Home: s.Namespace,
 		Columns: columns, Uses: plan.Uses, Owner: owner,
 	}, nil
-}
-
-// keepDeclared gives those columns of a query that are plain columns of its table the types that
-// they are declared with there: VARCHAR(5), not TEXT.
-func keepDeclared(shown []catalog.ViewColumn, items []parse.SelectItem, s *row.Schema) {
-	types := resultcolumn.DeclaredTypes(items, s)
-	for i := range shown {
-		switch {
-		case len(types) != len(shown) || types[i].Kind == datum.Null:
-		case parse.IsGrownNumeric(types[i]): // NUMERIC would stand for the initial scale
-		case types[i].WithoutDomain().HasAlias():
-			shown[i].Aliased = new(types[i].WithoutDomain())
-		default:
-			shown[i].Type = types[i].WithoutDomain().Declared()
-		}
-	}
 }
 
 // DropView returns the mutations of DROP VIEW.

@@ -15,11 +15,9 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/define/object"
-	"kalamlog.dev/kalam/query/define/plainview"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/define/topicname"
-	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/read"
 )
 
 // nouns has the kinds of relations that a statement can name. ALTER TABLE applies to all of them.
@@ -28,8 +26,8 @@ var nouns = map[pg.ObjectType]string{
 	pg.ObjectType_OBJECT_MATVIEW: "materialized view", pg.ObjectType_OBJECT_SEQUENCE: "sequence",
 }
 
-// Kind returns the statement. reads rewrites the queries of dependent views.
-func Kind(reads *read.Engine) object.Kind {
+// Kind returns the statement. binder returns what makes the dependents follow it.
+func Kind(binder func(*proposal.Definition) *rebind.Binder) object.Kind {
 	return object.Kind{Define: func(s *object.Statement, n *pg.Node) object.Action {
 		st := n.GetAlterObjectSchemaStmt()
 		if nouns[st.GetObjectType()] == "" {
@@ -37,7 +35,7 @@ func Kind(reads *read.Engine) object.Kind {
 		}
 		return func(ctx context.Context) error {
 			return s.Edit(ctx, func(d *ddl.Editor) error {
-				return (&move{Statement: s, st: st, edit: d, views: &plainview.Definer{Definition: s.Definition, Reads: reads}}).run(ctx)
+				return (&move{Statement: s, st: st, edit: d, binder: binder(s.Definition)}).run(ctx)
 			})
 		}
 	}}
@@ -46,9 +44,9 @@ func Kind(reads *read.Engine) object.Kind {
 // move is one attempt to plan the statement.
 type move struct {
 	*object.Statement
-	st    *pg.AlterObjectSchemaStmt
-	edit  *ddl.Editor
-	views *plainview.Definer
+	st     *pg.AlterObjectSchemaStmt
+	edit   *ddl.Editor
+	binder *rebind.Binder
 
 	old, next catalog.ViewUse
 }
@@ -70,7 +68,7 @@ func (m *move) run(ctx context.Context) error {
 		return m.sequence(*q)
 	case v != nil:
 		return m.apply("view", v.Object(), func() error {
-			return m.views.FollowRename(ctx, m.edit, m.old, m.next, func() error { return m.edit.RenameView(v, m.next.Namespace, v.Name) })
+			return m.rename(ctx, func() error { return m.edit.RenameView(v, m.next.Namespace, v.Name) })
 		})
 	case t != nil && t.ID >= catalog.FirstUserTable:
 		return m.table(ctx, t)
@@ -109,6 +107,11 @@ func (m *move) apply(noun string, on rights.Object, change func() error) error {
 	return change()
 }
 
+func (m *move) rename(ctx context.Context, apply func() error) error {
+	_, err := m.binder.Rename(ctx, m.edit, rebind.Rename{Old: m.old, Next: m.next}, apply)
+	return err
+}
+
 func isForRows(g *rights.Grant) bool {
 	return g.Access&identity.Own == 0 && g.Access&(identity.Select|identity.Write) != 0
 }
@@ -135,11 +138,11 @@ func (m *move) table(ctx context.Context, t *catalog.Table) error {
 		moved := t.Copy()
 		moved.Namespace = m.next.Namespace
 		claims, err := (&topicname.Claimant{Definition: m.Definition}).Claim(ctx, c, moved, c.OwnerOf(t.Object()))
-		if err = cmp.Or(policy.CheckRename(c, t), err); err != nil {
+		if err != nil {
 			return err
 		}
 		m.Summary.Warnings = append(m.Summary.Warnings, topicname.RenameWarnings(c, t)...)
-		return m.views.FollowRename(ctx, m.edit, m.old, m.next, func() error {
+		return m.rename(ctx, func() error {
 			return m.edit.Add(claims, nil).MoveTable(t, m.next.Namespace, m.Now)
 		})
 	})

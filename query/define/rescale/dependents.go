@@ -88,10 +88,6 @@ func (f *follower) followPolicies(ctx context.Context, t *catalog.Table, column 
 	g, before := f.Grower, f.before
 	return f.edit(ctx, func(d *ddl.Editor) error {
 		for _, p := range policy.Reading(before, t, column) {
-			if f.retypes && !strings.Contains(p.Using+p.Check, policy.Translated) { // it has no casts for the old type
-				d.ReplacePolicy(p)
-				continue
-			}
 			standalone, exact := policy.Standalone(before, p)
 			next := *p
 			next.Using, next.Check = standalone.Using, standalone.Check

@@ -9,8 +9,6 @@
 // Waiting for them would deadlock, because they may need the same change. Instead, it checks their commits
 // in the log, and its own commit expects that there are no further ones. Apply converts the rows of the
 // transactions that are still open.
-//
-// Retype adapts the readers of a column in the same way when a subscription changes its type.
 package rescale
 
 import (

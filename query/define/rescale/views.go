@@ -25,15 +25,12 @@ type follower struct {
 	changed map[string][]string         // the columns with new types, by table or view
 	dropped map[string]*catalog.Catalog // the last catalog that had a view
 
-	detached map[string]bool // by setAside
-	retypes  bool            // the column has not grown, but has another type
-
 	continued []*catalog.Table
 	columns   []bounded // of continued
 }
 
 func newFollower(g Grower, before *catalog.Catalog) *follower {
-	return &follower{Grower: g, before: before, changed: map[string][]string{}, dropped: map[string]*catalog.Catalog{}, detached: map[string]bool{}}
+	return &follower{Grower: g, before: before, changed: map[string][]string{}, dropped: map[string]*catalog.Catalog{}}
 }
 
 func (f *follower) follow(ctx context.Context, t *catalog.Table, column string) error {
@@ -55,7 +52,7 @@ func (f *follower) follow(ctx context.Context, t *catalog.Table, column string) 
 }
 
 func (f *follower) affects(v *catalog.StoredView) bool {
-	return f.dropped[v.QualifiedName()] != nil || f.detached[v.QualifiedName()] || slices.ContainsFunc(v.Uses, func(u catalog.ViewUse) bool {
+	return f.dropped[v.QualifiedName()] != nil || slices.ContainsFunc(v.Uses, func(u catalog.ViewUse) bool {
 		changed := f.changed[u.String()]
 		inlined := v.Table != nil && changed != nil && f.before.StoredView(u.Namespace, u.Name) != nil
 		return inlined || slices.ContainsFunc(u.Columns, func(name string) bool { return slices.Contains(changed, name) })
@@ -132,9 +129,7 @@ func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) erro
 	var columns []bounded
 	for place, to := range r.Types {
 		f.changed[name] = append(f.changed[name], t.Schema().Columns[place].Name)
-		if !f.retypes {
-			columns = append(columns, bounded{t, place, roomOf(to)})
-		}
+		columns = append(columns, bounded{t, place, roomOf(to)})
 	}
 	if continues {
 		return f.keep(ctx, t, r, columns)
@@ -144,7 +139,7 @@ func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) erro
 
 // keep gives t the new plan and types, and leaves its rows as they are.
 func (f *follower) keep(ctx context.Context, t *catalog.Table, r derived.Regrowth, columns []bounded) error {
-	next, err := r.Continued(f.retypes)
+	next, err := r.Continued()
 	if err == nil && t.Derived.Active.Refresh == 0 {
 		err = f.Materializer.Readiness().AwaitView(ctx, t)
 	}

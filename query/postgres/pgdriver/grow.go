@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -38,10 +39,11 @@ func (d *Driver) GrowIn(ctx context.Context, c *call.Call, x *write.Interactive,
 	return p.explainObstacle(p.grower(x, x, rescale.Checked{}).Grow(ctx, n), n)
 }
 
-// Retype is rescale.Grower.Retype in x, whose caller must be root.
-func (d *Driver) Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error {
-	p := &processor{driver: d, Call: c}
-	return p.grower(x, x, rescale.Checked{}).Retype(ctx, table, column, alter)
+// Relabel makes the readers of a column follow renamed labels in x, whose caller must be root.
+func (d *Driver) Relabel(ctx context.Context, c *call.Call, x *write.Interactive, l *rebind.Label) error {
+	root := &processor{driver: d, Call: (&processor{driver: d, Call: c}).rootCall(x)}
+	root.Namespace, root.Host = c.Namespace, root.host
+	return d.Definitions.Rebind(ctx, d.Definitions.Begin(call.Statement{Call: root.Call}, write.Once{}), x.Catalog(), rebind.Change{Label: l})
 }
 
 // grow changes a column for x. It does so in x only if another transaction would have to wait for x, or

@@ -32,10 +32,10 @@ func (d *Driver) objectKinds() []object.Kind {
 		database.Kind(),
 		function.Kind(),
 		extension.Kind(),
-		callsite.Kind(),
+		callsite.Kind(d.Definitions.Rebind),
 		triggers.Kind(),
 		owned.Kind(),
-		relocate.Kind(d.Reads),
+		relocate.Kind(d.Definitions.Binder),
 	}
 }
 
@@ -99,16 +99,6 @@ func (p *processor) runPart(ctx context.Context, sql string, out result.Sink) er
 	return p.driver.Run(ctx, &c, pieces[0], nil, write.Terms{Transaction: p.terms.Transaction}, out)
 }
 
-func (p *processor) runSequel(ctx context.Context, s object.Sequel) (err error) {
-	own := *p
-	if s.Owner != "" && s.Owner != p.Caller.Name {
-		if own.Call, err = p.AsOwner(p.Catalog(p.driver.Materializer).Rights(), s.Owner); err != nil {
-			return err
-		}
-	}
-	return own.runPart(ctx, s.SQL, new(result.Buffer))
-}
-
 // runDefinition returns when the change applies to the statements of all nodes, or leaves that to COMMIT.
 func (p *processor) runDefinition(ctx context.Context, s *object.Statement, action object.Action) (err error) {
 	defer func() { p.driver.NoteRefusal(s.Statement, nil, err) }()
@@ -119,7 +109,7 @@ func (p *processor) runDefinition(ctx context.Context, s *object.Statement, acti
 		err = x.Attempt(ctx, func() error {
 			err := action(ctx)
 			for i := 0; err == nil && i < len(s.Then); i++ {
-				err = p.runSequel(ctx, s.Then[i])
+				err = s.Then[i](ctx)
 			}
 			return err
 		})

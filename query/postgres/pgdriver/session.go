@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
@@ -92,8 +93,18 @@ func (p *processor) checkInlined(piece parse.Piece) error {
 	if err != nil || tree.GetCreateTableAsStmt().GetObjtype() == pg.ObjectType_OBJECT_TABLE {
 		return err
 	}
+	return p.refuseInlined(tree.GetCreateTableAsStmt() == nil)
+}
+
+// DefinitionOptions implements rebind.Translation.
+func (d *Driver) DefinitionOptions(c *call.Call) (_ pgsql.Options, check func() error) {
+	p := &processor{driver: d, Call: c}
+	return p.options(c.Catalog(d.Materializer)), func() error { return p.refuseInlined(true) }
+}
+
+func (p *processor) refuseInlined(allowsCustom bool) error {
 	for _, name := range p.inlined {
-		if !setting.IsCustom(name) || tree.GetCreateTableAsStmt() != nil {
+		if !setting.IsCustom(name) || !allowsCustom {
 			return problem.New(problem.Unsupported, "this definition cannot read %s, which depends on the session", name).
 				WithHint("policies, defaults and plain views can use current_user, jwt('claim') and custom settings such as app.tenant")
 		}

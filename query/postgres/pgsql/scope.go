@@ -136,14 +136,22 @@ func (a *analyzer) findColumn(ref *pg.ColumnRef, s *scope) *column {
 	table, name := qualified(ref.Fields)
 	if table != "" {
 		src, in := a.qualifier(ref, s)
-		return in.use(pickInFrom(a, from{sources: []*source{src}, columns: src.columns}, name, ref.Location))
+		return a.noteColumn(ref, in.use(pickInFrom(a, from{sources: []*source{src}, columns: src.columns}, name, ref.Location)))
 	}
 	for ; s != nil; s = s.parent {
 		if c := pickInFrom(a, s.from, name, ref.Location); c != nil {
-			return s.use(c)
+			return a.noteColumn(ref, s.use(c))
 		}
 	}
 	return nil
+}
+
+// noteColumn records in Options.resolved that ref names c, and returns c.
+func (o *Options) noteColumn(ref *pg.ColumnRef, c *column) *column {
+	if o.resolved != nil && c != nil && ref.Location >= 0 {
+		o.resolved[ref.Location] = c
+	}
+	return c
 }
 
 func (s *scope) use(c *column) *column {

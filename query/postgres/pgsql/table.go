@@ -154,7 +154,7 @@ func (d *definer) alterTable(s *pg.AlterTableStmt) {
 		return
 	}
 	d.useColumnsOf(s.Relation)
-	var changes []typeChange
+	var retyped []string
 	s.Cmds = inPasses(s)
 	for _, n := range s.Cmds {
 		switch c := n.GetAlterTableCmd(); c.Subtype {
@@ -165,12 +165,12 @@ func (d *definer) alterTable(s *pg.AlterTableStmt) {
 				c.Def = d.columnDefault(c.Def, c.Name)
 			}
 		case pg.AlterTableType_AT_AlterColumnType:
-			changes = append(changes, d.changeType(c.Name, c.Def.GetColumnDef(), changes))
+			d.changeType(c.Name, c.Def.GetColumnDef(), retyped)
+			retyped = append(retyped, c.Name)
 		default:
 			d.element(c.Def)
 		}
 	}
-	d.adaptToTypes(s, changes)
 }
 
 func (d *definer) addColumn(s *pg.AlterTableStmt, c *pg.AlterTableCmd) {

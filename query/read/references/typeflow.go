@@ -12,14 +12,12 @@ import (
 
 // Retyped is a column that is about to get another type.
 type Retyped struct {
-	Column  string
-	In      func(*Table) bool // reports whether a table is that of the column
-	Numeric bool              // its values compare and add up alike in both types
+	Column string
+	In     func(*Table) bool // reports whether a table is that of the column
 }
 
 // Affects reports whether a query may get another meaning from the new type. It does not if the query
-// only returns, counts or groups the values, or tests them for NULL. Numeric values may also be
-// compared, sorted and used in arithmetic.
+// only returns, counts or groups the values, or tests them for NULL.
 func (r Retyped) Affects(ctx context.Context, db *duck.DB, query string) (bool, error) {
 	shape, root, err := analyze(ctx, db, query)
 	if err != nil {
@@ -65,7 +63,7 @@ func (f *typeFlow) isCarrier(name string) bool {
 // operands to the new type of the view's column, unless it compares them.
 func (f *typeFlow) result(n map[string]any) {
 	appends := n["setop_type"] == "UNION" && n["setop_all"] == true && len(objects(n["modifiers"])) == 0
-	if n["type"] != "SET_OPERATION_NODE" || !appends && !f.Numeric {
+	if n["type"] != "SET_OPERATION_NODE" || !appends {
 		f.carries(n)
 		return
 	}
@@ -101,7 +99,7 @@ func (f *typeFlow) members(n map[string]any, except ...string) (carries bool) {
 func (f *typeFlow) clause(n map[string]any) bool {
 	kind, _ := n["type"].(string)
 	f.affectIf(kind == "PIVOT" || kind == "SHOW_REF" || len(texts(n["column_name_alias"]))+len(texts(n["aliases"])) > 0)
-	f.affectIf(!f.Numeric && (n["ref_type"] == "NATURAL" || slices.ContainsFunc(texts(n["using_columns"]), f.isCarrier)))
+	f.affectIf(n["ref_type"] == "NATURAL" || slices.ContainsFunc(texts(n["using_columns"]), f.isCarrier))
 	f.carries(n["cte_map"])
 	if kind == "SELECT_NODE" {
 		return f.selectNode(n)
@@ -132,14 +130,8 @@ func (f *typeFlow) selectNode(n map[string]any) bool {
 			}
 		}
 	}
-	f.affectIf(sorts && !f.Numeric)
+	f.affectIf(sorts)
 	return slices.Contains(items, true)
-}
-
-// numericOperations are the functions and node types whose results do not depend on the numeric type.
-var numericOperations = []string{
-	"+", "-", "*", "/", "abs", "avg", "greatest", "least", "max", "min", "nullif", "round", "sum",
-	"dense_rank", "lag", "lead", "rank", "row_number", "CASE_EXPR", "OPERATOR_COALESCE",
 }
 
 func (f *typeFlow) expression(n map[string]any) bool {
@@ -167,10 +159,10 @@ func (f *typeFlow) expression(n map[string]any) bool {
 		operation == "count" && n["class"] == "FUNCTION" && n["filter"] == nil:
 		return false
 	case strings.HasPrefix(operation, "COMPARE_"), n["subquery_type"] == "ANY":
-		f.affectIf(!f.Numeric)
+		f.affected = true
 		return false
 	}
-	f.affectIf(n["subquery_type"] != "SCALAR" && (!f.Numeric || !slices.Contains(numericOperations, operation)))
+	f.affectIf(n["subquery_type"] != "SCALAR")
 	return true
 }
 

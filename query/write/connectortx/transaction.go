@@ -9,11 +9,11 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/session/setting"
@@ -26,23 +26,23 @@ type Transaction struct {
 	block   *session.Block
 	runner  session.Runner
 	call    *call.Call
-	retyper Retyper
+	adapter Adapter
 }
 
-// Retyper implements Transaction.Retype and Transaction.Grow.
-type Retyper interface {
+// Adapter implements Transaction.Relabel and Transaction.Grow.
+type Adapter interface {
 	GrowIn(ctx context.Context, c *call.Call, x *write.Interactive, cause *problem.Error) error
-	Retype(ctx context.Context, c *call.Call, x *write.Interactive, table log.TableID, column string, alter func() error) error
+	Relabel(ctx context.Context, c *call.Call, x *write.Interactive, l *rebind.Label) error
 }
 
 // Begin starts a transaction. The caller of c must be root.
-func Begin(ctx context.Context, sessions *session.Manager, retyper Retyper, c *call.Call) (*Transaction, error) {
+func Begin(ctx context.Context, sessions *session.Manager, adapter Adapter, c *call.Call) (*Transaction, error) {
 	c.Local.Feeds = true
 	b := sessions.NewBlock(c.Local)
 	if err := b.Begin(ctx, c, setting.Modes{}); err != nil {
 		return nil, err
 	}
-	return &Transaction{write.TransactionOf(b.Within(c)), b, sessions.Run, c, retyper}, nil
+	return &Transaction{write.TransactionOf(b.Within(c)), b, sessions.Run, c, adapter}, nil
 }
 
 // Exec runs one statement in PostgreSQL's dialect.
@@ -97,15 +97,14 @@ func (x *Transaction) Edit(ctx context.Context, f func(*ddl.Editor) error) error
 	})
 }
 
-// Retype calls alter, which gives a column of numbers another such type, and adapts the views, queues and
-// policies that read it.
-func (x *Transaction) Retype(ctx context.Context, table log.TableID, column string, alter func() error) error {
-	return x.retyper.Retype(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, table, column, alter)
+// Relabel makes the views, queues and policies that name labels of a column use their new names.
+func (x *Transaction) Relabel(ctx context.Context, l *rebind.Label) error {
+	return x.adapter.Relabel(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, l)
 }
 
 // Grow gives a plain numeric column the decimal places whose lack an error reports. The error must name the table.
 func (x *Transaction) Grow(ctx context.Context, cause *problem.Error) error {
-	return x.retyper.GrowIn(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, cause)
+	return x.adapter.GrowIn(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, cause)
 }
 
 // Progress returns the step of a large write. It may be called concurrently with the other methods.

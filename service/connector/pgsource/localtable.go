@@ -110,9 +110,6 @@ func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) err
 	if err != nil {
 		return err
 	}
-	if err := checkRenamedLabels(d.x.Catalog(), before, old, next); err != nil {
-		return err
-	}
 	readers := readersOf(d.x.Catalog(), before, old, func(was *column) bool {
 		now := next.columnNumbered(was.Number)
 		return now == nil || now.Local != was.Local
@@ -129,6 +126,9 @@ func (d *definer) alter(ctx context.Context, old, next *table, emptied bool) err
 	}
 	if err == nil {
 		err = d.addColumns(ctx, old, next)
+	}
+	if err == nil {
+		err = d.followRenamedLabels(ctx, old, next)
 	}
 	if err == nil && rekeys && next.Key != nil {
 		err = d.run(ctx, next, "ADD PRIMARY KEY ("+joined(next.keyNames(), localIdent)+")")
@@ -217,9 +217,6 @@ func (d *definer) retype(ctx context.Context, t *table, was, c *column, emptied 
 			return err
 		}
 		return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to+" USING "+name+"::text::"+to)
-	}
-	if isNumber(was.Local) && isNumber(c.Local) { // among other types, a policy could get another meaning
-		return d.x.Retype(ctx, t.Local, localName(c.Name), convert)
 	}
 	err = d.atomically(ctx, convert)
 	if emptied && connector.IsFinal(err) && !problem.Is(err, problem.DependentObjects) && d.run(ctx, t, "DROP COLUMN "+name) == nil {

@@ -168,9 +168,3 @@ func familyOf(local string) string {
 	name, _, _ := strings.Cut(local, "(")
 	return name
 }
-
-// isNumber reports whether a local type is a number.
-func isNumber(local string) bool {
-	name, _, _ := strings.Cut(local, "(")
-	return !strings.HasSuffix(local, "[]") && slices.Contains([]string{"smallint", "integer", "bigint", "numeric", "real", "double precision"}, name)
-}

@@ -1,0 +1,257 @@
+package pgsql
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	pg "github.com/pganalyze/pg_query_go/v6"
+
+	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// Rename edits texts in PostgreSQL's dialect so that they keep their meaning when a relation or one of its
+// columns gets another name. The columns of their results keep their names.
+type Rename struct {
+	Before, After Options
+	Old, Next     catalog.ViewUse // equal if a column is renamed
+	From, To      string          // the column; empty if the relation is renamed
+}
+
+var errNotRenamed = problem.New(problem.Unsupported, "it cannot be expressed with the new name")
+
+// Statement returns a query or a write after the rename.
+func (r Rename) Statement(sql string) (renamed string, _ error) {
+	if !succeeds(func() { renamed = deparsed(r.tree(sql)) }) {
+		return "", errNotRenamed
+	}
+	return renamed, nil
+}
+
+// View returns the stored query of v after the rename, or "" unless it has a valid source. next is v in After.
+func (r Rename) View(v, next *catalog.StoredView) (query string) {
+	source, form, ok := recordedSource(v, r.Before)
+	if !ok {
+		return ""
+	}
+	if source, err := r.Statement(source); err == nil {
+		r.After.narrowColumns, r.After.release04 = form.narrowColumns, form.release04
+		query, _, _ = translateView(next, source, r.After) // it is empty after an error
+	}
+	return query
+}
+
+// Policy returns a stored condition of a policy on t with the source that it has after the rename. Only
+// conditions with inlined functions record one.
+func (r Rename) Policy(t *catalog.Table, stored string) (string, error) {
+	source, functions := InlinedSource(stored)
+	if source == "" {
+		return stored, nil
+	}
+	next := source
+	if !succeeds(func() { next = parenthesized(r.condition(t, source)) }) {
+		return "", errNotRenamed
+	}
+	return strings.Replace(stored, quoteSource(source+functions), quoteSource(next+functions), 1), nil
+}
+
+func (r Rename) condition(t *catalog.Table, source string) *pg.Node {
+	sql := "SELECT " + source + " FROM " + quote(t.Namespace) + "." + quote(t.Name)
+	if r.From != "" {
+		tree := r.tree(sql)
+		require(tree.GetSelectStmt().FromClause[0].GetRangeVar() != nil)
+		return firstItem(tree)
+	}
+	tree, columns := queryTree(sql), resolveColumns(sql, r.Before)
+	own := tree.GetSelectStmt().FromClause[0].GetRangeVar()
+	visit(tree, func(ref *pg.ColumnRef) { // the table of a policy cannot have an alias
+		if c := columns[ref.Location]; r.isOld(own) && len(ref.Fields) > 1 && c != nil && c.of != nil && c.of.location == own.Location {
+			ref.Fields = each([]string{r.After.Catalog.Schema(r.Next.Namespace), r.Next.Name, c.Name}, pg.MakeStrNode)
+		}
+	})
+	r.renameRelation(firstItem(tree))
+	return firstItem(tree)
+}
+
+// tree returns the renamed statement. It panics if it cannot.
+func (r Rename) tree(sql string) *pg.Node {
+	parsed := func() *pg.Node {
+		tree, err := Parse(sql)
+		require(err == nil && tree != nil && !readsHistory(tree))
+		return tree
+	}
+	tree := parsed()
+	if r.From == "" {
+		r.renameRelation(tree)
+		return tree
+	}
+	before := resolveColumns(sql, r.Before)
+	for _, qualified := range []bool{false, true} {
+		r.renameColumn(tree, before, qualified)
+		if !isNatural(tree) && succeeds(func() { require(r.sameColumns(before, resolveColumns(deparsed(tree), r.After))) }) {
+			return tree
+		}
+		tree = parsed()
+	}
+	r.keepOldName(tree)
+	require(len(resolveColumns(deparsed(tree), r.After)) >= len(before))
+	return tree
+}
+
+func isNatural(tree *pg.Node) (found bool) {
+	visit(tree, func(j *pg.JoinExpr) { found = found || j.IsNatural })
+	return found
+}
+
+// resolveColumns returns the columns that a statement names, by the locations of the references.
+func resolveColumns(sql string, o Options) map[int32]*column {
+	o.resolved = map[int32]*column{}
+	if o.Embedding != nil {
+		o.Embedding = new(*o.Embedding)
+	}
+	_, err := Translate(sql, o)
+	require(err == nil)
+	return o.resolved
+}
+
+// sameColumns reports whether two results of resolveColumns have the same columns in the same order.
+func (r Rename) sameColumns(before, after map[int32]*column) bool {
+	identities := func(columns map[int32]*column) []string {
+		return each(slices.Sorted(maps.Keys(columns)), func(at int32) string {
+			c := columns[at]
+			if c.of == nil {
+				return when(c.Name != r.From && c.Name != r.To, c.Name)
+			}
+			return c.of.name + "." + strconv.Itoa(slices.Index(c.of.columns, c))
+		})
+	}
+	return slices.Equal(identities(before), identities(after))
+}
+
+func (r Rename) isOld(v *pg.RangeVar) bool {
+	return v.GetRelname() == r.Old.Name && r.Before.Catalog.Find(v.Schemaname, v.Relname) == r.Old.Namespace
+}
+
+// references returns the names of the relation in a tree. It removes its schema from the names of columns,
+// which could not refer to an alias otherwise.
+func (r Rename) references(tree *pg.Node) (all []*pg.RangeVar) {
+	shadowed, locked := false, map[*pg.RangeVar]bool{}
+	visit(tree, func(c *pg.CommonTableExpr) { shadowed = shadowed || c.Ctename == r.Old.Name })
+	visit(tree, func(c *pg.LockingClause) { visit(c, func(v *pg.RangeVar) { locked[v] = true }) })
+	visit(tree, func(v *pg.RangeVar) {
+		if r.isOld(v) && !locked[v] && (v.Schemaname != "" || !shadowed) {
+			all = append(all, v)
+		}
+	})
+	visit(tree, func(ref *pg.ColumnRef) {
+		if names := words(ref.Fields); len(names) == 3 && names[1] == r.Old.Name && r.Before.Catalog.Namespace(names[0]) == r.Old.Namespace {
+			ref.Fields = ref.Fields[1:]
+		}
+	})
+	return all
+}
+
+// renameRelation makes the old name an alias if either name occurs elsewhere in the tree.
+func (r Rename) renameRelation(tree *pg.Node) {
+	all, schema, needsAlias := r.references(tree), r.After.Catalog.Schema(r.Next.Namespace), false
+	isEither := func(name string) bool { return name == r.Old.Name || name == r.Next.Name }
+	visit(tree, func(ref *pg.ColumnRef) { needsAlias = needsAlias || slices.ContainsFunc(words(ref.Fields), isEither) })
+	visit(tree, func(a *pg.Alias) { needsAlias = needsAlias || isEither(a.Aliasname) })
+	visit(tree, func(v *pg.RangeVar) { needsAlias = needsAlias || isEither(v.Relname) && !slices.Contains(all, v) })
+	for _, v := range all {
+		if needsAlias && v.Alias == nil && r.Old.Name != r.Next.Name {
+			v.Alias = &pg.Alias{Aliasname: r.Old.Name}
+		}
+		v.Schemaname, v.Relname = schema, r.Next.Name
+	}
+	visit(tree, func(t *pg.TypeName) { // its row type
+		if given, name := qualified(t.Names); given != "" && r.isOld(&pg.RangeVar{Schemaname: given, Relname: name}) {
+			t.Names = each([]string{schema, r.Next.Name}, pg.MakeStrNode)
+		}
+	})
+}
+
+// renameColumn replaces the references to the column. With qualify, it also qualifies them, and those that
+// the new name could capture.
+func (r Rename) renameColumn(tree *pg.Node, columns map[int32]*column, qualify bool) {
+	names := map[*pg.ResTarget]string{}
+	keepNames := func(items []*pg.Node) {
+		for _, n := range items {
+			if t := n.GetResTarget(); t.Name == "" && !isStar(t.Val.GetColumnRef().GetFields()) {
+				names[t] = columnName(t.Val)
+			}
+		}
+	}
+	visit(tree, func(n *pg.Node) {
+		keepNames(slices.Concat(n.GetInsertStmt().GetReturningList(), n.GetUpdateStmt().GetReturningList(), n.GetDeleteStmt().GetReturningList()))
+		r.renameTargets(n, columns)
+	})
+	visit(tree, func(s *pg.SelectStmt) { keepNames(s.TargetList) })
+	visit(tree, func(ref *pg.ColumnRef) {
+		c := columns[ref.Location]
+		if c == nil || c.of == nil {
+			return
+		}
+		if c.of.relation.String() == r.Old.String() && c.field == r.From && c.Name == r.From {
+			ref.Fields[len(ref.Fields)-1] = pg.MakeStrNode(r.To)
+		}
+		if qualify && len(ref.Fields) == 1 && lastWord(ref.Fields) == r.To && c.of.name != "" {
+			ref.Fields = slices.Insert(ref.Fields, 0, pg.MakeStrNode(c.of.name))
+		}
+	})
+	for t, name := range names {
+		t.Name = when(columnName(t.Val) != name, name)
+	}
+}
+
+// renameTargets renames the column where n, if it is a write to the relation, names it without FROM.
+func (r Rename) renameTargets(n *pg.Node, columns map[int32]*column) {
+	insert, update, merge := n.GetInsertStmt(), n.GetUpdateStmt(), n.GetMergeStmt()
+	if !r.isOld(cmp.Or(insert.GetRelation(), update.GetRelation(), merge.GetRelation())) {
+		return
+	}
+	conflict := insert.GetOnConflictClause()
+	targets := slices.Concat(insert.GetCols(), conflict.GetTargetList(), update.GetTargetList())
+	for _, clause := range merge.GetMergeWhenClauses() {
+		targets = append(targets, clause.GetMergeWhenClause().TargetList...)
+	}
+	for _, target := range targets {
+		if t := target.GetResTarget(); t.Name == r.From {
+			t.Name = r.To
+		}
+	}
+	if conflict == nil {
+		return
+	}
+	visit(conflict, func(e *pg.IndexElem) { e.Name = cmp.Or(when(e.Name == r.From, r.To), e.Name) })
+	visit(conflict, func(ref *pg.ColumnRef) {
+		if c := columns[ref.Location]; c != nil && c.of == nil && c.Name == r.From { // of EXCLUDED, or of the index
+			ref.Fields[len(ref.Fields)-1] = pg.MakeStrNode(r.To)
+		}
+	})
+}
+
+// keepOldName replaces the relation with a subquery in which the column has its old name. That works for
+// stars and for joins by name, but not for the target of a write.
+func (r Rename) keepOldName(tree *pg.Node) {
+	all, named, whole := r.references(tree), map[string]bool{r.From: true}, isNatural(tree) || contains[*pg.A_Star](tree)
+	visit(tree, func(s *pg.String) { named[s.Sval] = true })
+	visit(tree, func(a *pg.Alias) { whole = whole || a.Colnames != nil })
+	relation, err := r.Before.Catalog.Relation(r.Old.Namespace, r.Old.Name)
+	require(err == nil)
+	var items []string
+	for _, c := range relation.Columns {
+		if named[c.Name] || whole && !c.Hidden {
+			items = append(items, when(c.Name == r.From, quote(r.To)+" AS ")+quote(c.Name))
+		}
+	}
+	visit(tree, func(n *pg.Node) {
+		if v := n.GetRangeVar(); slices.Contains(all, v) {
+			query := queryTree("SELECT " + strings.Join(items, ", ") + " FROM " + quote(r.Before.Catalog.Schema(r.Old.Namespace)) + "." + quote(r.Old.Name))
+			n.Node = &pg.Node_RangeSubselect{RangeSubselect: &pg.RangeSubselect{Subquery: query, Alias: cmp.Or(v.Alias, &pg.Alias{Aliasname: v.Relname})}}
+		}
+	})
+}
