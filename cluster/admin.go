@@ -273,10 +273,10 @@ func (c *Cluster) removeReplica(ctx context.Context, q wire.ClusterChange, lost 
 // prepareRemoval runs the checks for the removal of m, and moves its leaders to another voter.
 func (c *Cluster) prepareRemoval(ctx context.Context, members log.Members, m log.Member, lost, acceptLoss bool) error {
 	node := m.Replica.Node()
-	states, err := c.checkNodes(ctx, members, node, lost)
+	states, err := c.checker().checkNodes(ctx, members, node, lost)
 	if err == nil && !acceptLoss {
-		if err = c.checkCopies(ctx, members, m, states); err == nil {
-			states, err = c.checkNodes(ctx, members, node, lost) // reading the files takes time
+		if err = c.checker().checkCopies(ctx, members, m, states); err == nil {
+			states, err = c.checker().checkNodes(ctx, members, node, lost) // reading the files takes time
 		}
 	}
 	if err != nil {
@@ -309,7 +309,7 @@ func (c *Cluster) Replace(ctx context.Context, q wire.ClusterChange) error {
 		return unknownNode(node)
 	} else if !known { // a first member that has never registered
 		row = Node{ID: node, Replica: m.Replica, State: invited, Target: m.Target, Raft: c.o.Book.All()[m.Target]}
-		if _, err := c.checkNodes(ctx, members, node, true); err != nil {
+		if _, err := c.checker().checkNodes(ctx, members, node, true); err != nil {
 			return err
 		}
 		// Without a row, a repeated command would not know the node once its replica is removed.

@@ -32,11 +32,16 @@ func (c *Cluster) answering(ctx context.Context, members log.Members) map[log.No
 	return states
 }
 
+// checker verifies the data of nodes, and that the cluster can do without one of them.
+type checker struct{ cluster *Cluster }
+
+func (c *Cluster) checker() checker { return checker{c} }
+
 // checkNodes refuses to remove node if the majority would be lost, if node runs although it is said
 // to be lost, or if this node may have no room to record the change. It returns the states of the
 // members that answer.
-func (c *Cluster) checkNodes(ctx context.Context, members log.Members, node log.NodeID, lost bool) (map[log.NodeID]State, error) {
-	states := c.answering(ctx, members)
+func (k checker) checkNodes(ctx context.Context, members log.Members, node log.NodeID, lost bool) (map[log.NodeID]State, error) {
+	states := k.cluster.answering(ctx, members)
 	if _, runs := states[node]; runs && lost {
 		if m, _ := members.Of(node); m.Leaving {
 			return nil, errPartial(m)
@@ -46,8 +51,8 @@ func (c *Cluster) checkNodes(ctx context.Context, members log.Members, node log.
 	if err := checkMajority(members, node, states); err != nil {
 		return nil, err
 	}
-	if c.o.Log.DiskFull() {
-		return nil, errFull(c.o.Identity.Node).WithHint("free space on it, or give the --url of another node")
+	if k.cluster.o.Log.DiskFull() {
+		return nil, errFull(k.cluster.o.Identity.Node).WithHint("free space on it, or give the --url of another node")
 	}
 	return states, nil
 }
@@ -88,34 +93,34 @@ func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]S
 
 // checkFiles refuses to remove node if none of the other voters that are ready has an intact copy
 // of a data file.
-func (c *Cluster) checkFiles(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
-	named, _, err := c.files.compare()
+func (k checker) checkFiles(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+	named, _, err := k.cluster.files.compare()
 	if err != nil {
 		return err
 	}
 	alone := filesOf(named)
 	for _, m := range members.List {
 		if m.Voter && m.Replica.Node() != node && states[m.Replica.Node()].Ready {
-			if missing, err := c.files.missingOn(ctx, m, alone); err == nil {
+			if missing, err := k.cluster.files.missingOn(ctx, m, alone); err == nil {
 				alone = missing
 			}
 		}
 	}
 	if m, ok := members.Of(node); ok && states[node].Ready {
-		if missing, err := c.files.missingOn(ctx, m, alone); err == nil { // lost already
+		if missing, err := k.cluster.files.missingOn(ctx, m, alone); err == nil { // lost already
 			alone = slices.DeleteFunc(alone, among(missing))
 		}
 	}
 	if len(alone) == 0 {
 		return nil
 	}
-	if named, _, err = c.files.compare(); err != nil { // files may have been merged meanwhile
+	if named, _, err = k.cluster.files.compare(); err != nil { // files may have been merged meanwhile
 		return err
 	}
 	if alone = slices.DeleteFunc(alone, not(among(filesOf(named)))); len(alone) == 0 {
 		return nil
 	}
-	return problem.New(problem.BadRequest, "node %d may have the only copy of %s", node, describeFiles(c.o.State, alone)).
+	return problem.New(problem.BadRequest, "node %d may have the only copy of %s", node, describeFiles(k.cluster.o.State, alone)).
 		WithHint("keep it running while the others fetch the files, and try again; if it is lost, --accept-data-loss gives up the rows in these files")
 }
 
@@ -178,35 +183,35 @@ type checkRequest struct {
 }
 
 // serveCheck returns why this node's replica is not known to be complete and intact, or "".
-func (c *Cluster) serveCheck(ctx context.Context, q checkRequest) (string, error) {
+func (k checker) serveCheck(ctx context.Context, q checkRequest) (string, error) {
 	within, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
-	if _, err := c.o.Log.Barrier(within); err != nil {
+	if _, err := k.cluster.o.Log.Barrier(within); err != nil {
 		return "it has not caught up: " + err.Error(), nil
 	}
-	err := c.o.Log.CheckRaftLog(ctx)
+	err := k.cluster.o.Log.CheckRaftLog(ctx)
 	if err == nil {
-		err = CheckStored(ctx, c.o.State, c.o.Log.Check, c.o.Logger)
+		err = CheckStored(ctx, k.cluster.o.State, k.cluster.o.Log.Check, k.cluster.o.Logger)
 	}
 	if q.DataFiles && ctx.Err() == nil {
-		err = errors.Join(err, c.files.checkAll(ctx))
+		err = errors.Join(err, k.cluster.files.checkAll(ctx))
 	}
 	if err == nil || ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	c.o.Logger.Error("the check of this node's data has failed", "error", err)
+	k.cluster.o.Logger.Error("the check of this node's data has failed", "error", err)
 	return strings.ReplaceAll(err.Error(), "\n", "; "), nil
 }
 
 // checkReplicas refuses to remove node unless one of the other voters has an intact replica. Parts
 // of several do not count, because a replica is sent whole.
-func (c *Cluster) checkReplicas(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+func (k checker) checkReplicas(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
 	var faults []string
 	for _, m := range members.List {
 		if !m.Voter || m.Replica.Node() == node || !states[m.Replica.Node()].Ready {
 			continue
 		}
-		fault, err := c.faultOf(ctx, m, checkRequest{})
+		fault, err := k.faultOf(ctx, m, checkRequest{})
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -236,7 +241,7 @@ func (c *Cluster) CheckData(ctx context.Context, nodes []uint64) ([]string, erro
 			continue // removed meanwhile
 		}
 		checks.Go(func() {
-			if fault, err := c.faultOf(ctx, m, checkRequest{DataFiles: true}); err != nil {
+			if fault, err := c.checker().faultOf(ctx, m, checkRequest{DataFiles: true}); err != nil {
 				faults[i] = fmt.Sprintf("the files of node %d were not checked: %v", node, withoutCall(err))
 			} else if fault != "" {
 				faults[i] = fmt.Sprintf("node %d: %s", node, fault)
@@ -248,35 +253,35 @@ func (c *Cluster) CheckData(ctx context.Context, nodes []uint64) ([]string, erro
 }
 
 // faultOf returns the answer of a member to serveCheck.
-func (c *Cluster) faultOf(ctx context.Context, m log.Member, q checkRequest) (fault string, err error) {
-	if m.Replica == c.o.Identity.Replica {
-		return c.serveCheck(ctx, q)
+func (k checker) faultOf(ctx context.Context, m log.Member, q checkRequest) (fault string, err error) {
+	if m.Replica == k.cluster.o.Identity.Replica {
+		return k.serveCheck(ctx, q)
 	}
-	err = c.caller.callLong(ctx, m.Target, pathCheck, q, &fault)
+	err = k.cluster.caller.callLong(ctx, m.Target, pathCheck, q, &fault)
 	return fault, err
 }
 
 // isEmpty reports whether a member is known to have no data: it has never run, or it answers from
 // an empty data directory.
-func (c *Cluster) isEmpty(ctx context.Context, m log.Member) bool {
-	row, known, err := c.node(m.Replica.Node())
+func (k checker) isEmpty(ctx context.Context, m log.Member) bool {
+	row, known, err := k.cluster.node(m.Replica.Node())
 	if err == nil && known && row.Replica == m.Replica && row.State == invited && !m.Voter {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var st State
-	return c.ask(ctx, Node{Target: m.Target}, &st) == nil && st.Node == m.Replica.Node() && st.Replica == 0
+	return k.cluster.ask(ctx, Node{Target: m.Target}, &st) == nil && st.Node == m.Replica.Node() && st.Replica == 0
 }
 
 // checkCopies refuses to remove m if it may have the only intact copy of anything.
-func (c *Cluster) checkCopies(ctx context.Context, members log.Members, m log.Member, states map[log.NodeID]State) error {
+func (k checker) checkCopies(ctx context.Context, members log.Members, m log.Member, states map[log.NodeID]State) error {
 	node := m.Replica.Node()
-	if _, hasData := states[node]; !hasData && c.isEmpty(ctx, m) {
+	if _, hasData := states[node]; !hasData && k.isEmpty(ctx, m) {
 		return nil
 	}
-	if err := c.checkReplicas(ctx, members, node, states); err != nil {
+	if err := k.checkReplicas(ctx, members, node, states); err != nil {
 		return err
 	}
-	return c.checkFiles(ctx, members, node, states)
+	return k.checkFiles(ctx, members, node, states)
 }

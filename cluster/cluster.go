@@ -31,7 +31,15 @@ import (
 	"kalamlog.dev/kalam/materializer/sequence"
 )
 
-// Log is what the cluster needs of the log: *log.Log.
+// LogOf returns the Log for l.
+func LogOf(l *log.Log) Log {
+	return struct {
+		*log.Log
+		*log.Membership
+	}{l, l.Membership()}
+}
+
+// Log is what the cluster needs of the log and its membership.
 type Log interface {
 	Members(ctx context.Context) (log.Members, error)
 	AddMember(ctx context.Context, of log.Members, r log.ReplicaID) error
@@ -182,7 +190,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 			c.startPromotion(ctx, life)
 		}
 	}
-	c.startRaising(ctx, life)
+	c.raiser().startRaising(ctx, life)
 	return nil
 }
 
@@ -255,7 +263,7 @@ func (c *Cluster) name(ctx context.Context) (string, error) {
 		[]datum.Value{datum.TextOf(catalog.ClusterProperty), datum.TextOf(uuid.NewString())})
 	if err == nil {
 		m.Miss = mutation.Skip
-		err = c.writeWithFirstVersion(ctx, m)
+		err = c.raiser().writeWithFirstVersion(ctx, m)
 	}
 	if err != nil {
 		return "", fmt.Errorf("name the cluster: %w", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // listedLog is a log of node 1 that lists a second voter and a read replica.
-type listedLog struct{ *log.Log }
+type listedLog struct{ Log }
 
 func (listedLog) Members(context.Context) (log.Members, error) {
 	return log.Members{List: []log.Member{{Replica: 1, Voter: true}, {Replica: 2, Voter: true}, {Replica: 3}}}, nil
@@ -21,7 +21,7 @@ func TestDrainIsRecordedForOneClusterAndMember(t *testing.T) {
 	t.Parallel()
 	l, m := openState(t)
 	features := feature.NewState(feature.Options{})
-	c := &Cluster{o: Options{Identity: log.Identity{Node: 1}, Log: listedLog{l}, State: m, Writer: materializer.NewWriter(l), Features: features}}
+	c := &Cluster{o: Options{Identity: log.Identity{Node: 1}, Log: listedLog{LogOf(l)}, State: m, Writer: materializer.NewWriter(l), Features: features}}
 	c.id.Store(new("original"))
 	refused := func(err error, want string) {
 		t.Helper()

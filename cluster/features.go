@@ -33,71 +33,76 @@ func (c *Cluster) Require(ctx context.Context, v feature.Version, what string) e
 	return c.o.Features.Require(ctx, v, what)
 }
 
+// raiser agrees on the feature version with the other nodes.
+type raiser struct{ cluster *Cluster }
+
+func (c *Cluster) raiser() raiser { return raiser{c} }
+
 // startRaising raises the cluster's version as far as this node supports it. A node without peers
 // does so before it returns, others as soon as all members allow it or until life ends.
-func (c *Cluster) startRaising(ctx, life context.Context) {
-	c.o.Features.SetRaiser(c.raise)
+func (u raiser) startRaising(ctx, life context.Context) {
+	u.cluster.o.Features.SetRaiser(u.raise)
 	attempt := func(ctx context.Context) (done bool) {
-		if r := c.o.Features.Range(); r.Min < r.Max {
-			if _, err := c.raise(ctx, r.Max); err != nil {
-				c.o.Logger.Debug("the feature version was not raised", "error", err)
+		if r := u.cluster.o.Features.Range(); r.Min < r.Max {
+			if _, err := u.raise(ctx, r.Max); err != nil {
+				u.cluster.o.Logger.Debug("the feature version was not raised", "error", err)
 			}
 		}
-		r := c.o.Features.Range()
+		r := u.cluster.o.Features.Range()
 		return r.Min == r.Max
 	}
-	if c.o.Net == nil && c.o.Log.Leads() && attempt(ctx) {
+	if u.cluster.o.Net == nil && u.cluster.o.Log.Leads() && attempt(ctx) {
 		return
 	}
-	loop := leader.Loop{Leads: c.o.Log.Leads, Step: attempt, Interval: -1, RetryInterval: raiseEvery}
-	c.owned.Go(func() { loop.Run(life) })
+	loop := leader.Loop{Leads: u.cluster.o.Log.Leads, Step: attempt, Interval: -1, RetryInterval: raiseEvery}
+	u.cluster.owned.Go(func() { loop.Run(life) })
 }
 
 // raise implements feature.Raiser. It raises the version to the highest one that all members
 // support. Each member stores that version first: otherwise one could be restarted with an older
 // release on a Raft log that already has entries of the new version.
-func (c *Cluster) raise(ctx context.Context, want feature.Version) (obstacles string, err error) {
-	members, err := c.o.Log.Members(ctx)
-	if err != nil || c.o.Features.Active() >= want {
+func (u raiser) raise(ctx context.Context, want feature.Version) (obstacles string, err error) {
+	members, err := u.cluster.o.Log.Members(ctx)
+	if err != nil || u.cluster.o.Features.Active() >= want {
 		return "", err
 	}
-	common, obstacles := c.askFeatures(ctx, members, feature.None, want)
-	if common <= c.o.Features.Active() {
+	common, obstacles := u.askFeatures(ctx, members, feature.None, want)
+	if common <= u.cluster.o.Features.Active() {
 		return obstacles, nil
 	}
-	if stored, failed := c.askFeatures(ctx, members, common, common); stored < common {
+	if stored, failed := u.askFeatures(ctx, members, common, common); stored < common {
 		return failed, nil
 	}
-	err = c.writeVersion(ctx, common)
+	err = u.writeVersion(ctx, common)
 	if err != nil && !problem.Is(err, problem.VersionConflict) { // another node has raised it further
 		return "", fmt.Errorf("raise the feature version: %w", err)
 	}
-	c.o.Logger.Info("the cluster's feature version has risen", "feature_version", uint32(c.o.Features.Active()))
+	u.cluster.o.Logger.Info("the cluster's feature version has risen", "feature_version", uint32(u.cluster.o.Features.Active()))
 	return obstacles, nil
 }
 
 // writeVersion sets the cluster's version, in one batch with others.
-func (c *Cluster) writeVersion(ctx context.Context, v feature.Version, others ...mutation.Mutation) error {
-	m, err := c.table(catalog.SystemCluster).RowMutation(mutation.Upsert,
+func (u raiser) writeVersion(ctx context.Context, v feature.Version, others ...mutation.Mutation) error {
+	m, err := u.cluster.table(catalog.SystemCluster).RowMutation(mutation.Upsert,
 		[]datum.Value{datum.TextOf(materializer.FeatureProperty), datum.TextOf(v.String())})
 	if err != nil {
 		return err
 	}
-	return c.write(ctx, append(others, m)...)
+	return u.cluster.write(ctx, append(others, m)...)
 }
 
 // writeWithFirstVersion writes the first row of a new cluster. A node that founds a cluster alone
 // has nobody to ask, and sets the version in the same batch.
-func (c *Cluster) writeWithFirstVersion(ctx context.Context, m mutation.Mutation) error {
-	if len(c.o.Identity.Members) != 1 {
-		return c.write(ctx, m)
+func (u raiser) writeWithFirstVersion(ctx context.Context, m mutation.Mutation) error {
+	if len(u.cluster.o.Identity.Members) != 1 {
+		return u.cluster.write(ctx, m)
 	}
-	return c.writeVersion(ctx, c.o.Features.Range().Max, m)
+	return u.writeVersion(ctx, u.cluster.o.Features.Range().Max, m)
 }
 
 // askFeatures has every member store a version, which may be feature.None. It returns the highest
 // version that all of them support, and describes those that do not support want.
-func (c *Cluster) askFeatures(ctx context.Context, members log.Members, store, want feature.Version) (common feature.Version, obstacles string) {
+func (u raiser) askFeatures(ctx context.Context, members log.Members, store, want feature.Version) (common feature.Version, obstacles string) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	supported := make([]feature.Version, len(members.List))
@@ -105,7 +110,7 @@ func (c *Cluster) askFeatures(ctx context.Context, members log.Members, store, w
 	var wg sync.WaitGroup
 	for i, m := range members.List {
 		wg.Go(func() {
-			r, err := c.featuresOf(ctx, m, store)
+			r, err := u.featuresOf(ctx, m, store)
 			if err != nil {
 				reasons[i] = fmt.Sprintf("node %d has not confirmed that it supports version %d (%v)", m.Replica.Node(), want, withoutCall(err))
 			} else if supported[i] = r.Max; r.Max < want {
@@ -117,14 +122,14 @@ func (c *Cluster) askFeatures(ctx context.Context, members log.Members, store, w
 	return slices.Min(supported), strings.Join(slices.DeleteFunc(reasons, func(s string) bool { return s == "" }), "; ")
 }
 
-func (c *Cluster) featuresOf(ctx context.Context, m log.Member, store feature.Version) (r feature.Range, err error) {
+func (u raiser) featuresOf(ctx context.Context, m log.Member, store feature.Version) (r feature.Range, err error) {
 	switch {
-	case m.Replica.Node() == c.o.Identity.Node:
-		return c.serveFeatures(ctx, store)
-	case c.o.Net == nil:
+	case m.Replica.Node() == u.cluster.o.Identity.Node:
+		return u.serveFeatures(ctx, store)
+	case u.cluster.o.Net == nil:
 		return r, errors.New("this node has no listener for peers")
 	}
-	err = c.caller.call(ctx, m.Target, pathFeatures, store, &r)
+	err = u.cluster.caller.call(ctx, m.Target, pathFeatures, store, &r)
 	return r, err
 }
 
@@ -137,6 +142,6 @@ func withoutCall(err error) error {
 }
 
 // serveFeatures answers pathFeatures.
-func (c *Cluster) serveFeatures(_ context.Context, store feature.Version) (feature.Range, error) {
-	return c.o.Features.Range(), c.o.Features.Prepare(store)
+func (u raiser) serveFeatures(_ context.Context, store feature.Version) (feature.Range, error) {
+	return u.cluster.o.Features.Range(), u.cluster.o.Features.Prepare(store)
 }

@@ -62,7 +62,7 @@ func TestFlushReportsAnUnfinishedRemoval(t *testing.T) {
 func TestRemovedNodesAreNotBrokers(t *testing.T) {
 	t.Parallel()
 	l, m := openState(t)
-	c := &Cluster{o: Options{Log: removingLog{l, time.Now().Add(time.Hour)}, State: m, Writer: materializer.NewWriter(l)}}
+	c := &Cluster{o: Options{Log: removingLog{LogOf(l), time.Now().Add(time.Hour)}, State: m, Writer: materializer.NewWriter(l)}}
 	nodes := []Node{{ID: 1, Kafka: "a:1"}, {ID: 2, Kafka: "b:1"}, {ID: 3, Kafka: "c:1"}}
 	for _, n := range nodes {
 		if err := c.put(t.Context(), n, useReserve); err != nil {

@@ -20,7 +20,7 @@ import (
 // failingSteps is a log with a list of members of its own, and a writer. One step fails, counted
 // from the removal of a member.
 type failingSteps struct {
-	*log.Log
+	Log
 	writer     Writer
 	list       []log.Member
 	disconnect context.CancelFunc // called at the removal
@@ -101,7 +101,7 @@ func TestInterruptedRemovalIsCompleted(t *testing.T) {
 		{c.Remove, 3, "node 2 has been removed, but may still be listed", 0},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		f := &failingSteps{Log: l, writer: materializer.NewWriter(l), list: []log.Member{{Replica: 2}}, disconnect: cancel, fail: one.fail}
+		f := &failingSteps{Log: LogOf(l), writer: materializer.NewWriter(l), list: []log.Member{{Replica: 2}}, disconnect: cancel, fail: one.fail}
 		c.o.Log, c.o.Writer = f, f
 		q := wire.ClusterChange{Node: 2, AcceptDataLoss: true}
 		p := problem.As(one.command(ctx, q))

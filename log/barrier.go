@@ -39,7 +39,7 @@ func (g *group) positionAt(i Index) Position {
 
 // Wait returns when Position covers p. Its error is ctx's, or tells that the log has ended.
 func (l *Log) Wait(ctx context.Context, p Position) error {
-	if err := l.learnOf(ctx, p); err != nil {
+	if err := l.growth.learnOf(ctx, p); err != nil {
 		return err
 	}
 	for part := range p.All() {
@@ -57,7 +57,7 @@ const reachTimeout = 10 * time.Second
 // ends. Its error is a *problem.Error: PositionInvalid if p lies beyond the end or is from another
 // log, Trimmed if p is Lost, Timeout if a group does not answer.
 func (l *Log) Reach(ctx context.Context, p Position) error {
-	if err := errors.Join(l.learnOf(ctx, p), l.Lost(p)); err != nil {
+	if err := errors.Join(l.growth.learnOf(ctx, p), l.Lost(p)); err != nil {
 		return err
 	}
 	behind := l.groups().behind(p)

@@ -31,7 +31,7 @@ func TestBarrierOnANodeThatKeepsLagging(t *testing.T) {
 	fold := &laggingFold{Fold: o.Fold}
 	o.Fold = fold
 	logs := openNodes(t, c.options(1), c.options(2), o)
-	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
+	if err := logs[0].Membership().TransferLeader(testContext(t), firstGroup, 1); err != nil {
 		t.Fatal(err)
 	}
 	fold.delay.Store(int64(logs[2].groups()[0].answerTime() * 5 / 4))
@@ -78,7 +78,7 @@ func TestRequestsToAClosedReplica(t *testing.T) {
 	closeNodes(t, l)
 	_, got["Barrier"] = l.Barrier(ctx)
 	_, got["Members"] = l.Members(ctx)
-	got["TransferLeader"] = l.TransferLeader(ctx, firstGroup, 2)
+	got["TransferLeader"] = l.Membership().TransferLeader(ctx, firstGroup, 2)
 	for name, err := range got {
 		if !problem.Is(err, problem.ShuttingDown) {
 			t.Errorf("%s: %v", name, err)

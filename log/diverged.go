@@ -19,7 +19,7 @@ func (l *Log) MarkDiverged(reason string) {
 		return
 	}
 	o := &l.options
-	err := datadir.UpdateIdentity(o.FS, o.Dir, l.identity(), func(id *Identity) { id.Diverged = reason })
+	err := datadir.UpdateIdentity(o.FS, o.Dir, l.growth.identity(), func(id *Identity) { id.Diverged = reason })
 	if err != nil {
 		l.failure.Fail(fmt.Errorf("record that this replica has diverged (%s): %w", reason, err))
 		return

@@ -25,7 +25,7 @@ func TestDivergedReplicaOnlyVotesForItsRemoval(t *testing.T) {
 	writeTo(t, healthy, 1)
 	catchUp(t, logs...)
 
-	replica := diverged.identity().Replica
+	replica := diverged.growth.identity().Replica
 	conflicting := &raftpb.Message{Type: raftpb.Replicate, ShardID: 1, To: uint64(replica), Term: math.MaxInt64, LogIndex: 1, LogTerm: math.MaxInt64}
 	eventually(t, "the last entry is saved as committed", func() bool { return !diverged.groups()[0].admits(conflicting) })
 	if _, err := diverged.Propose(testContext(t), batchOf(write{Partition{Table: 1}, "x"})); err == nil || !errors.Is(diverged.Err(), ErrDiverged) {
@@ -54,7 +54,7 @@ func TestDivergedReplicaOnlyVotesForItsRemoval(t *testing.T) {
 	defer func() { stop(errStopped); <-opened }()
 	eventually(t, "the replica is removed", func() bool {
 		members, err := healthy.Members(testContext(t))
-		return err == nil && healthy.RemoveMember(testContext(t), members, replica) == nil
+		return err == nil && healthy.Membership().RemoveMember(testContext(t), members, replica) == nil
 	})
 	stop(errStopped)
 	<-opened

@@ -100,7 +100,7 @@ func openLoaded(t *testing.T) []*loadedNode {
 	for i, l := range logs {
 		nodes[i].Log = l
 	}
-	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
+	if err := logs[0].Membership().TransferLeader(testContext(t), firstGroup, 1); err != nil {
 		t.Fatal(err)
 	}
 	writeTo(t, logs[0], 1)
@@ -226,7 +226,7 @@ func TestHandOverRefusesANodeThatDoesNotSync(t *testing.T) {
 	nodes := openLoaded(t)
 	check, position := keepsLeader(t, nodes), nodes[0].Position()
 	release := hold(t, &nodes[1].syncs)
-	if err := nodes[0].HandOver(testContext(t), firstGroup, 2, 1); err == nil || !strings.Contains(err.Error(), "has not saved") {
+	if err := nodes[0].Membership().HandOver(testContext(t), firstGroup, 2, 1); err == nil || !strings.Contains(err.Error(), "has not saved") {
 		t.Fatalf("the hand-over returns %v", err)
 	}
 	release()
@@ -234,7 +234,9 @@ func TestHandOverRefusesANodeThatDoesNotSync(t *testing.T) {
 	if now := nodes[0].Position(); now.String() != position.String() {
 		t.Errorf("the probe has moved the position from %s to %s", position, now)
 	}
-	waitFor(t, func() bool { return nodes[0].HandOver(testContext(t), firstGroup, 2, 3) == nil || nodes[1].Leads() })
+	waitFor(t, func() bool {
+		return nodes[0].Membership().HandOver(testContext(t), firstGroup, 2, 3) == nil || nodes[1].Leads()
+	})
 	writeTo(t, nodes[0].Log, 1)
 }
 
@@ -250,7 +252,7 @@ func TestSuccessorsKeepUpAndArePreferred(t *testing.T) {
 		return able[0]
 	}
 	for _, want := range []NodeID{3, 2} { // on a busy machine, a probe can take too long
-		nodes[0].Prefer(func(node NodeID) bool { return node == want })
+		nodes[0].Membership().Prefer(func(node NodeID) bool { return node == want })
 		waitFor(t, func() bool {
 			chosen := []NodeID{best(0).Node(), best(0).Node(), best(0).Node()}
 			return slices.Equal(chosen, []NodeID{want, want, want})
@@ -261,5 +263,5 @@ func TestSuccessorsKeepUpAndArePreferred(t *testing.T) {
 	}
 	hold(t, &nodes[1].syncs)
 	waitFor(t, func() bool { return best(0) == 3 })
-	waitFor(t, func() bool { return nodes[0].Resign(testContext(t)) == nil && nodes[2].Leads() })
+	waitFor(t, func() bool { return nodes[0].Membership().Resign(testContext(t)) == nil && nodes[2].Leads() })
 }

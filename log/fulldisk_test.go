@@ -23,7 +23,7 @@ func TestFullNodeFallsBehindAndCatchesUp(t *testing.T) {
 	o.FS, o.MinFreeBytes, o.NotReady = disk, testReserve, &readiness.Reasons{}
 	c.logs = openNodes(t, c.options(1), c.options(2), o)
 	full := c.logs[2]
-	if err := full.TransferLeader(testContext(t), firstGroup, 3); err != nil {
+	if err := full.Membership().TransferLeader(testContext(t), firstGroup, 3); err != nil {
 		t.Fatal(err)
 	}
 	disk.free.Store(testReserve / 16)

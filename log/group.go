@@ -73,7 +73,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	g.leader.init()
 	g.followers.clock, g.diskAdmission.Space = o.Clock, l.space
 	g.installLimiter.limit = o.inMemory() / 2
-	if !l.identity().RaftReplica().In(uint64(id)).Voter {
+	if !l.growth.identity().RaftReplica().In(uint64(id)).Voter {
 		g.saved.limit = o.inMemory() / 2
 	}
 	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && !l.growth.opened && l.groups()[0].replica.MinIndex() > 0 {

@@ -156,24 +156,24 @@ func TestMembersOfSeveralGroups(t *testing.T) {
 	r := m.NextReplica(3)
 	half := m
 	half.groups = m.groups[:1]
-	if err := logs[0].AddMember(testContext(t), half, r); err != nil {
+	if err := logs[0].Membership().AddMember(testContext(t), half, r); err != nil {
 		t.Fatal(err)
 	}
 	m = membersOf(t, logs[0])
 	if one, ok := m.Of(3); !ok || !one.Partly || one.Voter {
 		t.Errorf("a replica that is in one of two groups: %+v", one)
 	}
-	if err := logs[0].AddMember(testContext(t), m, r); err != nil {
+	if err := logs[0].Membership().AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
 	joining := datadir.JoiningIdentity(r, "")
 	logs = append(logs, openNodes(t, withGroups(w.options(t.TempDir(), joining), 2))...)
-	if err := logs[2].Promote(testContext(t), membersOf(t, logs[2]), r); err != nil {
+	if err := logs[2].Membership().Promote(testContext(t), membersOf(t, logs[2]), r); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, func() bool { // an election may come between
 		for i, leader := range []ReplicaID{r, 1} {
-			if err := logs[0].TransferLeader(testContext(t), GroupID(i+1), leader); err != nil {
+			if err := logs[0].Membership().TransferLeader(testContext(t), GroupID(i+1), leader); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -185,7 +185,7 @@ func TestMembersOfSeveralGroups(t *testing.T) {
 	for _, l := range logs {
 		checkTables(t, l, "a", "b")
 	}
-	if err := logs[0].RemoveMember(testContext(t), membersOf(t, logs[0]), 2); err != nil {
+	if err := logs[0].Membership().RemoveMember(testContext(t), membersOf(t, logs[0]), 2); err != nil {
 		t.Fatal(err)
 	}
 	if m := membersOf(t, logs[0]); len(m.List) != 2 {

@@ -14,6 +14,7 @@ import (
 // growth has the groups of a Log, and what is needed to add one. Only the first group's Fold adds groups, so
 // there is one addition at a time.
 type growth struct {
+	log  *Log
 	list atomic.Pointer[groupList]
 	// opened is set when the groups of the Identity are open. Groups that are added earlier wait in pending.
 	opened  bool
@@ -38,10 +39,10 @@ func (l *Log) groups() groups {
 	return nil
 }
 
-func (l *Log) publish(g *group) {
+func (w *growth) publish(g *group) {
 	g.registerGauges()
-	next := &groupList{groups: append(slices.Clip(l.groups()), g), replaced: make(chan struct{})}
-	if last := l.growth.list.Swap(next); last != nil {
+	next := &groupList{groups: append(slices.Clip(w.log.groups()), g), replaced: make(chan struct{})}
+	if last := w.list.Swap(next); last != nil {
 		close(last.replaced)
 	}
 }
@@ -57,100 +58,100 @@ func (l *Log) Exceeds(n int) <-chan struct{} {
 }
 
 // identity returns Options.Identity with all groups that were added.
-func (l *Log) identity() Identity {
-	l.growth.mu.Lock()
-	defer l.growth.mu.Unlock()
-	return l.options.Identity
+func (w *growth) identity() Identity {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.log.options.Identity
 }
 
-// openGroups opens the storage of the groups in the Identity, and of those that only the first group's
+// openAll opens the storage of the groups in the Identity, and of those that only the first group's
 // state has, because the node stopped while it installed a snapshot.
-func (l *Log) openGroups() error {
-	if fold, ok := l.options.Fold.(GrowingFold); ok {
-		fold.OnGrowth(l.addGroup)
+func (w *growth) openAll() error {
+	if fold, ok := w.log.options.Fold.(GrowingFold); ok {
+		fold.OnGrowth(w.add)
 	}
-	for i, fold := range append([]Fold{l.options.Fold}, l.options.Others...) {
-		g, err := l.openGroup(firstGroup+GroupID(i), fold)
+	for i, fold := range append([]Fold{w.log.options.Fold}, w.log.options.Others...) {
+		g, err := w.log.openGroup(firstGroup+GroupID(i), fold)
 		if err != nil {
 			return err
 		}
-		l.publish(g)
+		w.publish(g)
 	}
-	l.growth.opened = true
-	for _, n := range l.growth.pending {
-		if err := l.addGroup(n); err != nil {
+	w.opened = true
+	for _, n := range w.pending {
+		if err := w.add(n); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// addGroup records and opens a group. Its replica starts in the background, because the caller may be the
+// add records and opens a group. Its replica starts in the background, because the caller may be the
 // apply loop, for which dragonboat might wait.
-func (l *Log) addGroup(n NewGroup) error {
-	if !l.growth.opened {
-		l.growth.pending = append(l.growth.pending, n)
+func (w *growth) add(n NewGroup) error {
+	if !w.opened {
+		w.pending = append(w.pending, n)
 		n.Opened() // nothing runs yet
 		return nil
 	}
-	if err := l.recordGroup(n); err != nil {
+	if err := w.record(n); err != nil {
 		return fmt.Errorf("record group %d: %w", n.ID, err)
 	}
-	g, err := l.openGroup(n.ID, n.Fold)
+	g, err := w.log.openGroup(n.ID, n.Fold)
 	if err != nil {
 		return fmt.Errorf("open group %d: %w", n.ID, err)
 	}
 	n.Opened()
-	if l.raftStore != nil {
-		l.raftStore.AddGroup(g.raftGroup(), l.identity().RaftReplica())
+	if w.log.raftStore != nil {
+		w.log.raftStore.AddGroup(g.raftGroup(), w.identity().RaftReplica())
 	}
-	l.growth.mu.Lock()
-	defer l.growth.mu.Unlock()
-	l.publish(g)
-	if l.growth.closing {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.publish(g)
+	if w.closing {
 		g.store.Stop(errShuttingDown())
 		g.proposer.close()
-	} else if l.raftStore != nil {
-		l.growth.starting.Go(func() { l.startAdded(g) })
+	} else if w.log.raftStore != nil {
+		w.starting.Go(func() { w.start(g) })
 	}
 	return nil
 }
 
-// recordGroup adds n to the Identity. An offline log leaves the file to its caller.
-func (l *Log) recordGroup(n NewGroup) error {
-	l.growth.mu.Lock()
-	defer l.growth.mu.Unlock()
-	id, added := &l.options.Identity, datadir.AddedGroup{}
+// record adds n to the Identity. An offline log leaves the file to its caller.
+func (w *growth) record(n NewGroup) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	id, added := &w.log.options.Identity, datadir.AddedGroup{}
 	if n.Voters[id.Replica] != "" {
 		added.Members = n.Voters
 	}
 	id.Added = append(slices.Clip(id.Added), added)
-	if l.options.Offline {
+	if w.log.options.Offline {
 		return nil
 	}
-	return datadir.UpdateIdentity(l.options.FS, l.options.Dir, *id, func(stored *Identity) { stored.Added = id.Added })
+	return datadir.UpdateIdentity(w.log.options.FS, w.log.options.Dir, *id, func(stored *Identity) { stored.Added = id.Added })
 }
 
-func (l *Log) startAdded(g *group) {
-	l.growth.turn.Lock()
-	defer l.growth.turn.Unlock()
-	if l.host == nil { // Open is about to fail
+func (w *growth) start(g *group) {
+	w.turn.Lock()
+	defer w.turn.Unlock()
+	if w.log.host == nil { // Open is about to fail
 		return
 	}
-	if err := startGroups(l.host, l.raftOptions(), groups{g}); err != nil {
-		l.failure.Fail(err)
+	if err := startGroups(w.log.host, w.log.raftOptions(), groups{g}); err != nil {
+		w.log.failure.Fail(err)
 		return
 	}
 	g.run()
-	l.options.Logger.Info("a Raft group was added", "group", g.id)
+	w.log.options.Logger.Info("a Raft group was added", "group", g.id)
 }
 
-// stopGrowth returns when no replica is being started. Groups that are added later are only opened.
-func (l *Log) stopGrowth() {
-	l.growth.mu.Lock()
-	l.growth.closing = true
-	l.growth.mu.Unlock()
-	l.growth.starting.Wait()
+// stop returns when no replica is being started. Groups that are added later are only opened.
+func (w *growth) stop() {
+	w.mu.Lock()
+	w.closing = true
+	w.mu.Unlock()
+	w.starting.Wait()
 }
 
 // run lets requests through to a replica that Raft has started.
@@ -171,15 +172,15 @@ func (g *group) isStarted() bool {
 
 // learnOf returns when this node has all groups that p names. It may lag behind their addition. The error
 // is a *problem.Error PositionInvalid if the cluster does not have them.
-func (l *Log) learnOf(ctx context.Context, p Position) error {
-	err := l.groups().known(p)
-	if err == nil || !l.groups()[0].hasPeers() || p.LastGroup() > MaxGroups {
+func (w *growth) learnOf(ctx context.Context, p Position) error {
+	err := w.log.groups().known(p)
+	if err == nil || !w.log.groups()[0].hasPeers() || p.LastGroup() > MaxGroups {
 		return err
 	}
-	if err := l.barrierInTime(ctx, CatalogGroup); err != nil {
+	if err := w.log.barrierInTime(ctx, CatalogGroup); err != nil {
 		return err
 	}
-	return l.groups().known(p)
+	return w.log.groups().known(p)
 }
 
 func errShuttingDown() error { return problem.New(problem.ShuttingDown, "the server is shutting down") }

@@ -59,7 +59,7 @@ func (g *group) handOver(ctx context.Context, u failedSend) {
 	next := able[0]
 	g.lastAsked.Store(uint64(next))
 	logger.Error("a replica cannot be sent to another node: another one is asked to lead and to send it; replace this node", "leader", next.Node())
-	if err := g.log.TransferLeader(ctx, g.id, next); err != nil {
+	if err := g.log.membership.TransferLeader(ctx, g.id, next); err != nil {
 		logger.Warn("the other node does not lead", "leader", next.Node(), "transfer", err)
 	}
 }
@@ -74,7 +74,7 @@ func (g *group) yield(ctx context.Context, reason string) {
 	}
 	g.log.options.Logger.Warn("another node is asked to lead", "reason", reason, "group", g.id, "leader", able[0].Node())
 	g.lastAsked.Store(uint64(able[0]))
-	if g.log.TransferLeader(ctx, g.id, able[0]) == nil {
+	if g.log.membership.TransferLeader(ctx, g.id, able[0]) == nil {
 		g.lastAsked.Store(0)
 	}
 }
@@ -96,10 +96,10 @@ func (m *maintenance) handOverIfUnable(ctx context.Context, g *group) {
 // Resign transfers every group that this node leads to another voter, so that closing the log does
 // not cost an election timeout. It skips groups without another responsive voter, and gives up
 // after three election timeouts. The log remains usable.
-func (l *Log) Resign(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*electionTicks*l.options.RTT)
+func (s *Membership) Resign(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*electionTicks*s.log.options.RTT)
 	defer cancel()
-	groups := l.groups()
+	groups := s.log.groups()
 	errs := make([]error, len(groups))
 	var resigning sync.WaitGroup
 	for i, g := range groups {

@@ -188,11 +188,8 @@ type Log struct {
 	closing sync.Once
 	closed  error
 
-	isLeaving atomic.Bool
-	leaving   chan struct{} // see Leaving
-
-	inbox     inbox
-	preferred atomic.Pointer[func(NodeID) bool] // see Prefer
+	inbox      inbox
+	membership Membership
 }
 
 // Receipt answers a proposal.
@@ -313,6 +310,6 @@ func (l *Log) Err() error { return l.failure.Err() }
 
 // fileLimits divides the descriptors that segments may take among the groups.
 func (l *Log) fileLimits() segment.FileLimits {
-	most := max(descriptors.OfProcess().Segments()/l.identity().GroupCount(), 4)
+	most := max(descriptors.OfProcess().Segments()/l.growth.identity().GroupCount(), 4)
 	return segment.FileLimits{Idle: min(l.options.OpenFiles, most/2), Max: most}
 }

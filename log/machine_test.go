@@ -23,7 +23,7 @@ func TestDamagedLeaderHasAnotherSendTheReplica(t *testing.T) {
 	logs := openNodes(t, first, w.options(dirs[1], datadir.FirstIdentity(2, 1, 2)))
 	writeTo(t, logs[0], 400)
 	catchUp(t, logs...)
-	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
+	if err := logs[0].Membership().TransferLeader(testContext(t), firstGroup, 1); err != nil {
 		t.Fatal(err)
 	}
 	for _, l := range logs {
@@ -35,7 +35,7 @@ func TestDamagedLeaderHasAnotherSendTheReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := m.NextReplica(3)
-	if err := logs[0].AddMember(testContext(t), m, r); err != nil {
+	if err := logs[0].Membership().AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
 	logs = append(logs, openNodes(t, w.options(dirs[2], datadir.JoiningIdentity(r, "")))...)
@@ -80,7 +80,7 @@ func TestFailureToTakeUpASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := m.NextReplica(2)
-	if err := l.AddMember(testContext(t), m, r); err != nil {
+	if err := l.Membership().AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
 	o := w.options(t.TempDir(), datadir.JoiningIdentity(r, ""))
@@ -138,7 +138,7 @@ func TestDamagedLeaderWithoutASuccessorAsksNoNode(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, 2)
 	logs := openNodes(t, w.options(t.TempDir(), datadir.FirstIdentity(1, 1, 2)), w.options(t.TempDir(), datadir.FirstIdentity(2, 1, 2)))
-	g, other := logs[0].groups()[0], logs[1].identity().Replica
+	g, other := logs[0].groups()[0], logs[1].growth.identity().Replica
 	g.handOver(testContext(t), failedSend{to: other, err: errInjected})
 	if asked := g.lastAsked.Load(); asked != 0 {
 		t.Errorf("replica %d is asked to lead, although it lacks the data", asked)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
@@ -193,21 +194,32 @@ func changeGroup(ctx context.Context, m membership, needs func(membership) bool,
 	return err
 }
 
+// Membership changes which replicas the groups have, and which of them lead. It is safe for concurrent use.
+type Membership struct {
+	log       *Log
+	isLeaving atomic.Bool
+	leaving   chan struct{}                     // see Leaving
+	preferred atomic.Pointer[func(NodeID) bool] // see Prefer
+}
+
+// Membership returns the Membership of this node.
+func (l *Log) Membership() *Membership { return &l.membership }
+
 // AddMember adds a replica that does not vote, as of.NextReplica names it. It gets everything once
 // its node runs; Promote makes it a voter when it has caught up, so that a majority never waits for
 // a node that is empty.
-func (l *Log) AddMember(ctx context.Context, of Members, r ReplicaID) error {
+func (s *Membership) AddMember(ctx context.Context, of Members, r ReplicaID) error {
 	absent := func(m membership) bool { _, in := m.voters[r]; return !in }
 	return change(ctx, of, absent, func(ctx context.Context, m membership) error {
-		return l.host.SyncRequestAddNonVoting(ctx, uint64(m.group.id), uint64(r), datadir.TargetOf(r.Node()), m.version)
+		return s.log.host.SyncRequestAddNonVoting(ctx, uint64(m.group.id), uint64(r), datadir.TargetOf(r.Node()), m.version)
 	})
 }
 
 // Promote makes a replica that was added a voter.
-func (l *Log) Promote(ctx context.Context, of Members, r ReplicaID) error {
+func (s *Membership) Promote(ctx context.Context, of Members, r ReplicaID) error {
 	learner := func(m membership) bool { return !m.voters[r] }
 	return change(ctx, of, learner, func(ctx context.Context, m membership) error {
-		return l.host.SyncRequestAddReplica(ctx, uint64(m.group.id), uint64(r), datadir.TargetOf(r.Node()), m.version)
+		return s.log.host.SyncRequestAddReplica(ctx, uint64(m.group.id), uint64(r), datadir.TargetOf(r.Node()), m.version)
 	})
 }
 
@@ -217,21 +229,21 @@ func (l *Log) Promote(ctx context.Context, of Members, r ReplicaID) error {
 // The leader rejects proposals until r is elected or an election timeout has passed. r starts an
 // election once it has applied all committed entries (see timeoutNowRepeater). The request is
 // repeated, because it can be lost, and because the leader ignores it during another transfer.
-func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error {
-	g := l.groups()[id-1]
+func (s *Membership) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error {
+	g := s.log.groups()[id-1]
 	for {
 		elected := g.leader.another() // before looking, or an election in between is missed
 		if g.leader.now().Replica == r {
 			return nil
 		}
-		if err := l.host.RequestLeaderTransfer(uint64(id), uint64(r)); isReplicaClosed(err) && g.isStarted() {
+		if err := s.log.host.RequestLeaderTransfer(uint64(id), uint64(r)); isReplicaClosed(err) && g.isStarted() {
 			return g.stopped(err)
 		} else if err != nil && !dragonboat.IsTempError(err) && !isReplicaClosed(err) {
 			return fmt.Errorf("transfer leadership: %w", err)
 		}
 		select {
 		case <-elected:
-		case <-time.After(retransferTicks * l.options.RTT):
+		case <-time.After(retransferTicks * s.log.options.RTT):
 		case <-ctx.Done():
 			return problem.New(problem.Timeout, "node %d does not lead yet", r.Node()).
 				WithHint("check that it and the current leader are running, and repeat the command").Because(context.Cause(ctx))
@@ -244,7 +256,7 @@ func (l *Log) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error
 var ErrRemoved = errors.New("log: this node was removed from its cluster")
 
 // RemoveMember permanently removes a replica. The last voter cannot be removed.
-func (l *Log) RemoveMember(ctx context.Context, of Members, r ReplicaID) error {
+func (s *Membership) RemoveMember(ctx context.Context, of Members, r ReplicaID) error {
 	for _, m := range of.groups {
 		if len(m.votersExcept(r)) == 0 {
 			return problem.New(problem.Unsupported, "node %d is the last one that votes: without it the cluster would be gone", r.Node())
@@ -258,11 +270,11 @@ func (l *Log) RemoveMember(ctx context.Context, of Members, r ReplicaID) error {
 		// If the leader of two voters removed itself, the other might never learn of the commit,
 		// and could not be elected.
 		if rest := m.votersExcept(r); len(rest) == 1 && m.group.leader.now().Replica != rest[0] {
-			if err := l.TransferLeader(ctx, m.group.id, rest[0]); err != nil {
+			if err := s.TransferLeader(ctx, m.group.id, rest[0]); err != nil {
 				return err
 			}
 		}
-		return l.host.SyncRequestDeleteReplica(ctx, uint64(m.group.id), uint64(r), m.version)
+		return s.log.host.SyncRequestDeleteReplica(ctx, uint64(m.group.id), uint64(r), m.version)
 	})
 }
 
@@ -282,7 +294,7 @@ func (g *group) markRemoved() {
 	g.removed.Store(true)
 	g.leader.set(Leader{})
 	if slices.ContainsFunc(l.groups(), func(g *group) bool { return !g.removed.Load() }) {
-		l.MarkLeaving()
+		l.membership.MarkLeaving()
 	} else {
 		l.failure.Fail(ErrRemoved)
 	}
@@ -290,16 +302,16 @@ func (g *group) markRemoved() {
 
 // MarkLeaving records that some groups have removed this replica. Raft does not always notify a
 // removed replica, so the caller may learn of it first.
-func (l *Log) MarkLeaving() {
-	if l.isLeaving.Swap(true) {
+func (s *Membership) MarkLeaving() {
+	if s.isLeaving.Swap(true) {
 		return
 	}
 	const reason = `this node is being removed, and serves no clients; keep it running, and repeat "kalam cluster remove" on another node if it was interrupted`
-	l.options.NotReady.Set("removal", reason)
-	l.options.Logger.Warn(reason)
-	close(l.leaving)
+	s.log.options.NotReady.Set("removal", reason)
+	s.log.options.Logger.Warn(reason)
+	close(s.leaving)
 }
 
 // Leaving returns a channel that is closed when some groups have removed this replica. The log must
 // stay open, but clients must not read it: stale rows could grant access to current ones.
-func (l *Log) Leaving() <-chan struct{} { return l.leaving }
+func (s *Membership) Leaving() <-chan struct{} { return s.leaving }

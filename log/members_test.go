@@ -76,7 +76,7 @@ func TestClusterGrowsFromOne(t *testing.T) {
 	for i := range 2 {
 		m := membersOf(t, logs[0])
 		r := m.NextReplica(NodeID(i + 2))
-		if err := logs[0].AddMember(testContext(t), m, r); err != nil {
+		if err := logs[0].Membership().AddMember(testContext(t), m, r); err != nil {
 			t.Fatal(err)
 		}
 		writeTo(t, logs[0], 10) // the new one does not count yet
@@ -85,7 +85,7 @@ func TestClusterGrowsFromOne(t *testing.T) {
 		if installed(l) == 0 {
 			t.Errorf("node %d got no snapshot", i+2)
 		}
-		if err := l.Promote(testContext(t), membersOf(t, l), r); err != nil {
+		if err := l.Membership().Promote(testContext(t), membersOf(t, l), r); err != nil {
 			t.Fatal(err)
 		}
 		logs = append(logs, l)
@@ -130,10 +130,10 @@ func TestReplacedNode(t *testing.T) {
 	if !ok || old.Replica != 3 {
 		t.Fatalf("node 3 is %+v", old)
 	}
-	if err := logs[0].RemoveMember(testContext(t), m, old.Replica); err != nil {
+	if err := logs[0].Membership().RemoveMember(testContext(t), m, old.Replica); err != nil {
 		t.Fatal(err)
 	}
-	if err := logs[0].RemoveMember(testContext(t), m, 2); !problem.Is(err, problem.VersionConflict) {
+	if err := logs[0].Membership().RemoveMember(testContext(t), m, 2); !problem.Is(err, problem.VersionConflict) {
 		t.Errorf("a change made from an old list of members: %v", err)
 	}
 	m = membersOf(t, logs[0])
@@ -141,7 +141,7 @@ func TestReplacedNode(t *testing.T) {
 	if r.Node() != 3 || r == 3 {
 		t.Fatalf("the next replica of node 3 is %d", r)
 	}
-	if err := logs[1].AddMember(testContext(t), m, r); err != nil {
+	if err := logs[1].Membership().AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
 	stop := make(chan struct{})
@@ -160,7 +160,7 @@ func TestReplacedNode(t *testing.T) {
 		}
 	})
 	logs[2] = openNodes(t, w.options(t.TempDir(), datadir.JoiningIdentity(r, "")))[0]
-	if err := logs[2].Promote(testContext(t), membersOf(t, logs[2]), r); err != nil {
+	if err := logs[2].Membership().Promote(testContext(t), membersOf(t, logs[2]), r); err != nil {
 		t.Fatal(err)
 	}
 	close(stop)
@@ -189,12 +189,12 @@ func TestChangeRightAfterAnother(t *testing.T) {
 	fold.mu.Unlock()
 	writeTo(t, follower, 1) // the leader cannot apply it, nor what follows
 	r := m.NextReplica(4)
-	if err := follower.AddMember(testContext(t), m, r); err != nil {
+	if err := follower.Membership().AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
 	m = membersOf(t, follower)
 	time.AfterFunc(100*time.Millisecond, release)
-	if err := follower.RemoveMember(testContext(t), m, r); err != nil {
+	if err := follower.Membership().RemoveMember(testContext(t), m, r); err != nil {
 		t.Error(err)
 	}
 	if _, in := membersOf(t, follower).Of(4); in {
@@ -212,7 +212,7 @@ func TestRemovedWhileRunning(t *testing.T) {
 	o.Network = inbox
 	logs := openNodes(t, w.options(t.TempDir(), datadir.FirstIdentity(1, 1, 2)), o)
 	stays := logs[0]
-	if err := stays.RemoveMember(testContext(t), membersOf(t, stays), 2); err != nil {
+	if err := stays.Membership().RemoveMember(testContext(t), membersOf(t, stays), 2); err != nil {
 		t.Fatal(err)
 	}
 	// One of two voters has the entry of its removal. But dragonboat sends the commit index only once, and
@@ -239,7 +239,7 @@ func TestRemovedWhileRunning(t *testing.T) {
 func TestLastVoterStays(t *testing.T) {
 	t.Parallel()
 	l := openTestLog(t, testOptions(t.TempDir()))
-	if err := l.RemoveMember(testContext(t), membersOf(t, l), 1); !problem.Is(err, problem.Unsupported) {
+	if err := l.Membership().RemoveMember(testContext(t), membersOf(t, l), 1); !problem.Is(err, problem.Unsupported) {
 		t.Errorf("removal of the last voter: %v", err)
 	}
 }
@@ -312,7 +312,7 @@ func TestTransferLeader(t *testing.T) {
 	w := newNetwork(t, 3)
 	logs := openThree(t, w)
 	next := (leaderOf(t, logs) + 1) % 3
-	if err := logs[(next+1)%3].TransferLeader(testContext(t), firstGroup, ReplicaID(next+1)); err != nil {
+	if err := logs[(next+1)%3].Membership().TransferLeader(testContext(t), firstGroup, ReplicaID(next+1)); err != nil {
 		t.Fatal(err)
 	}
 	writeTo(t, logs[next], 3)

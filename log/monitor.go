@@ -92,7 +92,7 @@ func (m *monitor) reportStart() {
 }
 
 func (m *monitor) startReason() string {
-	if m.log.isLeaving.Load() {
+	if m.log.membership.isLeaving.Load() {
 		return "" // MarkLeaving has reported it
 	}
 	applied, committed := uint64(0), uint64(0)
@@ -153,7 +153,7 @@ func (m *monitor) checkIsolation() {
 // connect to the leader.
 func (m *monitor) yieldIfLeaving(ctx context.Context) {
 	for _, g := range m.log.groups() {
-		if m.log.isLeaving.Load() && g.leads() {
+		if m.log.membership.isLeaving.Load() && g.leads() {
 			g.yield(ctx, "this node is being removed")
 		}
 	}

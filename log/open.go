@@ -25,11 +25,17 @@ func Open(ctx context.Context, o Options) (*Log, error) {
 	if err := o.prepare(); err != nil {
 		return nil, err
 	}
-	l := &Log{options: o}
+	l := newLog(o)
 	if err := l.open(ctx); err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", o.Dir, errors.Join(err, l.shut()))
 	}
 	return l, nil
+}
+
+func newLog(o Options) *Log {
+	l := &Log{options: o}
+	l.growth.log, l.membership.log, l.membership.leaving = l, l, make(chan struct{})
+	return l
 }
 
 func (l *Log) open(ctx context.Context) error {
@@ -53,7 +59,7 @@ func (l *Log) open(ctx context.Context) error {
 		g.run()
 	}
 	if l.hasDiverged() {
-		l.isLeaving.Store(true) // the monitor transfers the groups that it leads
+		l.membership.isLeaving.Store(true) // the monitor transfers the groups that it leads
 	}
 	m := &monitor{log: l}
 	defer m.endStart()
@@ -117,7 +123,7 @@ func (g *group) awaitLeader(ctx context.Context) error {
 		case <-elected:
 			return nil
 		case <-tell.C:
-			if !g.log.isLeaving.Load() {
+			if !g.log.membership.isLeaving.Load() {
 				g.log.options.Logger.Warn("waiting for a leader: a majority of the cluster's nodes must be up and reachable", "group", g.id)
 			}
 		case <-g.log.failure.Done():
@@ -150,10 +156,10 @@ func (l *Log) openStorage() (err error) {
 		return err
 	}
 	l.transfers = &transfer.Status{Groups: len(o.Others) + 1, Clock: o.Clock, Logger: o.Logger, NotReady: o.NotReady, Metrics: l.metrics}
-	l.failure, l.leaving = replica.NewFailure(l.fail), make(chan struct{})
+	l.failure = replica.NewFailure(l.fail)
 	l.initialGroups = o.Identity.InitialGroups()
 	l.registerGauges()
-	return l.openGroups()
+	return l.growth.openAll()
 }
 
 // fail is told the first failure of storage.
@@ -181,7 +187,7 @@ func (l *Log) shut() error {
 	if l.maintenance != nil {
 		l.maintenance.stop()
 	}
-	l.stopGrowth()
+	l.growth.stop()
 	l.groups().closeProposers()
 	l.groups().end(errShuttingDown())
 	if l.maintenance != nil && l.failure.Err() == nil {

@@ -188,7 +188,7 @@ func (l *Log) raftOptions() raftOptions {
 	o := &l.options
 	return raftOptions{
 		dir:      filepath.Join(o.Dir, layout.RaftDir),
-		identity: l.identity(),
+		identity: l.growth.identity(),
 		network:  o.Network,
 		groups:   l.groups,
 		inbox:    &l.inbox,

@@ -31,7 +31,7 @@ func TestInterruptedRemoval(t *testing.T) {
 			if m, _ := members.Of(2); !m.Leaving {
 				t.Errorf("node 2 is %+v", m)
 			}
-			if err := logs[0].RemoveMember(testContext(t), members, 2); err != nil {
+			if err := logs[0].Membership().RemoveMember(testContext(t), members, 2); err != nil {
 				t.Fatal(err)
 			}
 			if left := membersOf(t, logs[0]).List; len(left) != 1 || left[0].Replica != 1 {
@@ -50,12 +50,12 @@ func TestMissedRemoval(t *testing.T) {
 	third.Network = inbox
 	logs := openNodes(t, options(1), options(2), third)
 	gone := logs[2]
-	if err := logs[0].TransferLeader(testContext(t), firstGroup, 1); err != nil {
+	if err := logs[0].Membership().TransferLeader(testContext(t), firstGroup, 1); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, func() bool { return gone.Leader().Replica == 1 })
 	inbox.readsOnly.Store(true)
-	if err := logs[0].RemoveMember(testContext(t), membersOf(t, logs[0]), 3); err != nil {
+	if err := logs[0].Membership().RemoveMember(testContext(t), membersOf(t, logs[0]), 3); err != nil {
 		t.Fatal(err)
 	}
 	answer := raftpb.Message{Type: raftpb.ReadIndexResp, ShardID: uint64(firstGroup), From: 1, To: 3, Term: gone.Leader().Term}
@@ -72,7 +72,7 @@ func TestLeavingNodeYieldsLeadership(t *testing.T) {
 	logs := openThree(t, newNetwork(t, 3))
 	leader := logs[leaderOf(t, logs)]
 	elected := leader.groups()[0].leader.another()
-	leader.MarkLeaving()
+	leader.Membership().MarkLeaving()
 	select {
 	case <-elected:
 	case <-testContext(t).Done():
@@ -85,12 +85,12 @@ func TestLeavingNodeYieldsLeadership(t *testing.T) {
 func TestFirstGroupRemovesLast(t *testing.T) {
 	t.Parallel()
 	l := openNodes(t, withGroups(newNetwork(t, 2).options(t.TempDir(), datadir.FirstIdentity(1, 1)), 2))[0]
-	if err := l.AddMember(testContext(t), membersOf(t, l), 2); err != nil {
+	if err := l.Membership().AddMember(testContext(t), membersOf(t, l), 2); err != nil {
 		t.Fatal(err)
 	}
 	members := membersOf(t, l)
 	members.groups[1].version++
-	if err := l.RemoveMember(testContext(t), members, 2); err == nil {
+	if err := l.Membership().RemoveMember(testContext(t), members, 2); err == nil {
 		t.Fatal("the second group accepted a wrong version")
 	}
 	if m, ok := membersOf(t, l).Of(2); !ok || m.Partly {
@@ -102,7 +102,7 @@ func removeFromFirstGroup(t *testing.T, leader, removed *Log) {
 	t.Helper()
 	members := membersOf(t, leader)
 	members.groups = members.groups[:1]
-	if err := leader.RemoveMember(testContext(t), members, removed.options.Identity.Replica); err != nil {
+	if err := leader.Membership().RemoveMember(testContext(t), members, removed.options.Identity.Replica); err != nil {
 		t.Fatal(err)
 	}
 	for ctx := testContext(t); removed.Leader().Replica != 0 && removed.Err() == nil; time.Sleep(time.Millisecond) {

@@ -15,7 +15,7 @@ func TestResignSkipsAStoppedFollower(t *testing.T) {
 	options := func(node NodeID) Options { return w.options(t.TempDir(), datadir.FirstIdentity(node, 1, 2, 3)) }
 	logs := openNodes(t, options(1), options(2), options(3))
 	ctx := testContext(t)
-	if err := logs[0].TransferLeader(ctx, firstGroup, 1); err != nil {
+	if err := logs[0].Membership().TransferLeader(ctx, firstGroup, 1); err != nil {
 		t.Fatal(err)
 	}
 	closeNodes(t, logs[1])
@@ -23,7 +23,7 @@ func TestResignSkipsAStoppedFollower(t *testing.T) {
 	if got := logs[0].groups()[0].followers.rank([]ReplicaID{2, 3}); logs[0].Leads() && slices.Index(got, 3) != 0 {
 		t.Errorf("the candidates are %v, want node 3 first", got)
 	}
-	for logs[0].Resign(ctx) != nil && ctx.Err() == nil { // a busy machine can exceed the time limit
+	for logs[0].Membership().Resign(ctx) != nil && ctx.Err() == nil { // a busy machine can exceed the time limit
 	}
 	if logs[0].Leads() {
 		t.Error("node 1 still leads")

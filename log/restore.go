@@ -44,7 +44,7 @@ func BeginRestore(o Options) (*Restoring, error) {
 	if err != nil || !restoring {
 		return nil, errors.Join(fmt.Errorf("%s is not prepared for a restore", o.Dir), err)
 	}
-	l := &Log{options: o}
+	l := newLog(o)
 	if err := l.openStorage(); err != nil {
 		return nil, fmt.Errorf("make log in %s: %w", o.Dir, errors.Join(err, l.shut()))
 	}

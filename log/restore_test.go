@@ -175,7 +175,7 @@ func TestRestoredLogLivesOn(t *testing.T) {
 	for i := range 2 {
 		m := membersOf(t, l)
 		r := m.NextReplica(NodeID(i + 2))
-		if err := l.AddMember(testContext(t), m, r); err != nil {
+		if err := l.Membership().AddMember(testContext(t), m, r); err != nil {
 			t.Fatal(err)
 		}
 		dirs = append(dirs, t.TempDir())
@@ -183,7 +183,7 @@ func TestRestoredLogLivesOn(t *testing.T) {
 		if installed(joined) == 0 {
 			t.Errorf("node %d got no snapshot", i+2)
 		}
-		if err := joined.Promote(testContext(t), membersOf(t, joined), r); err != nil {
+		if err := joined.Membership().Promote(testContext(t), membersOf(t, joined), r); err != nil {
 			t.Fatal(err)
 		}
 		id := datadir.JoiningIdentity(r, "")

@@ -59,7 +59,7 @@ func (w *network) addLearner(t *testing.T, leader *Log, node NodeID) Options {
 	t.Helper()
 	members := membersOf(t, leader)
 	replica := members.NextReplica(node)
-	if err := leader.AddMember(testContext(t), members, replica); err != nil {
+	if err := leader.Membership().AddMember(testContext(t), members, replica); err != nil {
 		t.Fatal(err)
 	}
 	return w.options(t.TempDir(), datadir.JoiningIdentity(replica, ""))

@@ -166,7 +166,7 @@ func TestStubsNeverLeaveTheirNode(t *testing.T) {
 	logs := openNodes(t, first)
 	m := membersOf(t, logs[0])
 	r := m.NextReplica(2)
-	if err := logs[0].AddMember(testContext(t), m, r); err != nil {
+	if err := logs[0].Membership().AddMember(testContext(t), m, r); err != nil {
 		t.Fatal(err)
 	}
 	logs = append(logs, openNodes(t, w.options(t.TempDir(), datadir.JoiningIdentity(r, "")))...)

@@ -17,10 +17,10 @@ const promptTicks = electionTicks / 2
 
 // Prefer tells the log which nodes it should choose when it has to transfer a group. The others are
 // chosen only if no preferred node keeps up. By default, all nodes are preferred.
-func (l *Log) Prefer(preferred func(NodeID) bool) { l.preferred.Store(&preferred) }
+func (s *Membership) Prefer(preferred func(NodeID) bool) { s.preferred.Store(&preferred) }
 
-func (l *Log) prefers(r ReplicaID) bool {
-	preferred := l.preferred.Load()
+func (s *Membership) prefers(r ReplicaID) bool {
+	preferred := s.preferred.Load()
 	return preferred == nil || (*preferred)(r.Node())
 }
 
@@ -30,14 +30,14 @@ const probePauseTicks = electionTicks / 5
 
 // HandOver transfers a group that this node leads to the voter r, if r passes a number of probes.
 // Otherwise it returns an error without interrupting any write. It makes only one attempt.
-func (l *Log) HandOver(ctx context.Context, id GroupID, r ReplicaID, probes int) error {
-	g := l.groups()[id-1]
+func (s *Membership) HandOver(ctx context.Context, id GroupID, r ReplicaID, probes int) error {
+	g := s.log.groups()[id-1]
 	for i := range probes {
 		if i > 0 {
-			clock.Sleep(ctx, probePauseTicks*l.options.RTT)
+			clock.Sleep(ctx, probePauseTicks*s.log.options.RTT)
 		}
 		if len(g.probe(ctx, []ReplicaID{r}, []ReplicaID{r})) == 0 {
-			return fmt.Errorf("node %d has not saved a new entry within %s", r.Node(), promptTicks*l.options.RTT)
+			return fmt.Errorf("node %d has not saved a new entry within %s", r.Node(), promptTicks*s.log.options.RTT)
 		}
 	}
 	g.forwarded.hold()
@@ -49,7 +49,7 @@ func (l *Log) HandOver(ctx context.Context, id GroupID, r ReplicaID, probes int)
 func (g *group) transferOnce(ctx context.Context, r ReplicaID) error {
 	ctx, cancel := context.WithTimeout(ctx, electionTicks*g.log.options.RTT)
 	defer cancel()
-	return g.log.TransferLeader(ctx, g.id, r)
+	return g.log.membership.TransferLeader(ctx, g.id, r)
 }
 
 // successors returns the responsive voters other than except, with the best next leader first: those
@@ -67,7 +67,7 @@ func (g *group) successors(ctx context.Context, except ReplicaID) ([]ReplicaID, 
 		return voters, nil
 	}
 	preferred := slices.DeleteFunc(slices.Clone(voters), func(r ReplicaID) bool {
-		return r == ReplicaID(g.lastAsked.Load()) || !g.log.prefers(r)
+		return r == ReplicaID(g.lastAsked.Load()) || !g.log.membership.prefers(r)
 	})
 	if len(preferred) == 0 {
 		preferred = slices.Clone(voters)

@@ -32,7 +32,7 @@ func OpenSurvivor(o Options) (*Survivor, error) {
 	if err := o.prepare(); err != nil {
 		return nil, err
 	}
-	l := &Log{options: o}
+	l := newLog(o)
 	if err := l.openStorage(); err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", o.Dir, errors.Join(err, l.shut()))
 	}

@@ -255,7 +255,7 @@ func TestTransferResumesFromAnotherLeader(t *testing.T) {
 	c := newLaggard(t, 0, 0)
 	c.interrupt()
 	other := 1 - leaderOf(t, c.logs)
-	if err := c.logs[other].TransferLeader(testContext(t), firstGroup, ReplicaID(other+1)); err != nil {
+	if err := c.logs[other].Membership().TransferLeader(testContext(t), firstGroup, ReplicaID(other+1)); err != nil {
 		t.Fatal(err)
 	}
 	c.write(2)

@@ -21,7 +21,7 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 	s.cluster, err = cluster.Open(ctx, cluster.Options{
 		Dir:        s.config.Server.Data,
 		Identity:   s.peers.identity,
-		Log:        s.core.log,
+		Log:        cluster.LogOf(s.core.log),
 		State:      s.core.materializer,
 		Writer:     s.core.writer,
 		Features:   s.peers.features,

@@ -27,7 +27,7 @@ func TestLeavingNodeServesNoClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.core.log.MarkLeaving()
+	s.core.log.Membership().MarkLeaving()
 	s.doors.Wait() // returns when the client interfaces have stopped
 	for request, want := range map[string]string{
 		"GET /health": `200 OK {"status":"leaving","reason":"this node is being removed`,

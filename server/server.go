@@ -246,7 +246,7 @@ func (s *Server) resign(ctx context.Context) {
 	if s.core.log.Err() != nil {
 		return
 	}
-	if err := s.core.log.Resign(ctx); err != nil {
+	if err := s.core.log.Membership().Resign(ctx); err != nil {
 		s.logger.Info("stopping without a leadership transfer", "reason", err)
 	}
 }
@@ -260,7 +260,7 @@ func (s *Server) failure(ctx context.Context) error {
 		return s.logFailure()
 	case <-s.cluster.Removed():
 		return errRemoved
-	case <-s.core.log.Leaving():
+	case <-s.core.log.Membership().Leaving():
 		return errLeaving
 	case err := <-s.failed:
 		return fmt.Errorf("a listener failed: %w", err)

@@ -105,7 +105,7 @@ func (p *process) onClose(f func() error) { p.closers = append(p.closers, f) }
 func (p *process) close() (err error) {
 	p.stop()
 	if p.registry != nil && !p.crashed.Load() && p.node.round.life.Err() == nil {
-		_ = p.log.Resign(context.Background()) // a server stops regardless
+		_ = p.log.Membership().Resign(context.Background()) // a server stops regardless
 	}
 	p.clients.Wait()
 	for _, f := range slices.Backward(p.closers) {
@@ -220,7 +220,7 @@ func (p *process) followDrops() error {
 func (p *process) openCluster() (err error) {
 	p.local = objstore.NewDir(p.disk, p.dir)
 	o := cluster.Options{
-		Dir: p.dir, FS: p.disk, Identity: p.identity, Log: p.log, State: p.state, Writer: p.writer, Features: p.features,
+		Dir: p.dir, FS: p.disk, Identity: p.identity, Log: cluster.LogOf(p.log), State: p.state, Writer: p.writer, Features: p.features,
 		Net: p.net, Contacts: p.contacts, Book: p.book, Store: p.local, BackingUp: p.local.Held, Logger: p.logger,
 		FullPeers: new(atomic.Bool), ShortPeers: new(atomic.Bool),
 	}
