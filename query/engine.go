@@ -212,6 +212,7 @@ type Engine struct {
 	postgres      *pgdriver.Driver
 	routines      *routine.Runner
 	prepared      *prepare.Engine
+	earlier       recaller
 	statements    *prometheus.CounterVec // by the way they took
 	unflushed     *prometheus.CounterVec // changes, by when they were read
 	restarts      *restart.Loop
@@ -308,6 +309,7 @@ func (e *Engine) connect() {
 		Log: e.Log, Materializer: e.Materializer, Clock: e.Clock, Writes: e.writes, Definitions: e.definitions,
 		Activity: e.activity, Run: e.run, MaxTransactions: e.MaxTransactions, IdleTransaction: e.IdleTransaction, SignupRole: e.SignupRole,
 	}
+	e.earlier = recaller{e.Log, e.Materializer, e.Writer, e.writes}
 	e.admin = &admin.Engine{Log: e.Log, Materializer: e.Materializer, Writer: e.Writer, Clock: e.Clock, Audit: e.Audit, Remote: e.Remote}
 	e.topics = &topic.Engine{Reads: e.reads, Definitions: e.definitions}
 	e.postgres = &pgdriver.Driver{

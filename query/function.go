@@ -1,20 +1,16 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/query/routine/routinedef"
-	"kalamlog.dev/kalam/query/write"
-	"kalamlog.dev/kalam/query/write/keptresult"
 )
 
 // Function names the function or procedure that a request calls.
@@ -53,29 +49,4 @@ func (f *Function) invocation() string {
 		}
 	}
 	return name + "(" + strings.Join(args, ", ") + ")"
-}
-
-// answerCallAgain replaces the failure of a call if an earlier request has committed it. It sends the
-// original result unless the caller has lost the function.
-func (e *Engine) answerCallAgain(ctx context.Context, c *call.Call, once write.Once, out Sink, failed error) error {
-	if !mayBeRepeated(once, failed) {
-		return failed
-	}
-	c.CatchUp.Limit(groupscope.All) // the function may be gone
-	if err := c.CatchUp.Wait(ctx); err != nil {
-		return call.AsProblem(ctx, err)
-	}
-	r, found, err := e.writes.Recall(once, c.Now)
-	if !found {
-		return cmp.Or(err, failed)
-	}
-	if err := e.Log.Reach(ctx, r.Position); err != nil {
-		return call.AsProblem(ctx, err)
-	}
-	once.Note(r.WriteReceipt)
-	t, kept := keptresult.Read(e.Log, e.Materializer.Catalog(), r.Applied)
-	if !kept || problem.Is(failed, problem.Forbidden) || problem.Is(failed, problem.Unauthorized) || problem.Is(failed, problem.UnknownFunction) {
-		return write.ErrRepeated
-	}
-	return t.Send(out, Summary{Position: r.Position})
 }

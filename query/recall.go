@@ -8,12 +8,23 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/query/write"
+	"kalamlog.dev/kalam/query/write/keptresult"
 )
+
+// recaller answers a request whose idempotency key an earlier request has used.
+type recaller struct {
+	Log          *log.Log
+	Materializer *materializer.Materializer
+	Writer       *materializer.Writer
+	writes       *write.Engine
+}
 
 // mayBeRepeated reports whether a failure may be that of a request that was applied before.
 func mayBeRepeated(once write.Once, failed error) bool {
@@ -22,7 +33,7 @@ func mayBeRepeated(once write.Once, failed error) bool {
 
 // answerAgain sends the first answer of a write that is refused now, if that answer is a row count.
 // Otherwise it returns failed.
-func (e *Engine) answerAgain(ctx context.Context, c *call.Call, piece parse.Piece, once write.Once, out Sink, failed error) error {
+func (e recaller) answerAgain(ctx context.Context, c *call.Call, piece parse.Piece, once write.Once, out Sink, failed error) error {
 	if !mayBeRepeated(once, failed) || once.HasReceipt() {
 		return failed
 	}
@@ -45,7 +56,7 @@ func (e *Engine) answerAgain(ctx context.Context, c *call.Call, piece parse.Piec
 }
 
 // answerWithoutResult lets a retry continue after a committed statement that has no result to reproduce.
-func (e *Engine) answerWithoutResult(ctx context.Context, x transaction, failed error) error {
+func (e recaller) answerWithoutResult(ctx context.Context, x transaction, failed error) error {
 	if word := x.pieces[x.first].FirstWord(); !problem.Is(failed, problem.AlreadyApplied) || word != "notify" && word != "do" {
 		return failed
 	}
@@ -62,7 +73,7 @@ func (e *Engine) answerWithoutResult(ctx context.Context, x transaction, failed 
 
 // recall replaces the refusal of a request if an earlier request has applied the refused statement
 // or a later one.
-func (e *Engine) recall(ctx context.Context, c *call.Call, sql string, pieces []parse.Piece, once write.Once, failed error) error {
+func (e recaller) recall(ctx context.Context, c *call.Call, sql string, pieces []parse.Piece, once write.Once, failed error) error {
 	if !mayBeRepeated(once, failed) || ReadsOnly(sql) {
 		return failed
 	}
@@ -93,7 +104,7 @@ func (e *Engine) recall(ctx context.Context, c *call.Call, sql string, pieces []
 
 // wasAppliedInFull reports whether an earlier request has committed all of the last statement, which
 // proves that the others have succeeded too. If so, this node has applied that commit.
-func (e *Engine) wasAppliedInFull(ctx context.Context, c *call.Call, pieces []parse.Piece, once write.Once, inSession bool) bool {
+func (e recaller) wasAppliedInFull(ctx context.Context, c *call.Call, pieces []parse.Piece, once write.Once, inSession bool) bool {
 	if len(pieces) == 0 {
 		return false
 	}
@@ -144,4 +155,46 @@ func appliedUpTo(pieces []parse.Piece, i int, place string) string {
 		return "was applied"
 	}
 	return "was applied up to and including statement " + place
+}
+
+// answerCallAgain replaces the failure of a call if an earlier request has committed it. It sends the
+// original result unless the caller has lost the function.
+func (e recaller) answerCallAgain(ctx context.Context, c *call.Call, once write.Once, out Sink, failed error) error {
+	if !mayBeRepeated(once, failed) {
+		return failed
+	}
+	c.CatchUp.Limit(groupscope.All) // the function may be gone
+	if err := c.CatchUp.Wait(ctx); err != nil {
+		return call.AsProblem(ctx, err)
+	}
+	r, found, err := e.writes.Recall(once, c.Now)
+	if !found {
+		return cmp.Or(err, failed)
+	}
+	if err := e.Log.Reach(ctx, r.Position); err != nil {
+		return call.AsProblem(ctx, err)
+	}
+	once.Note(r.WriteReceipt)
+	t, kept := keptresult.Read(e.Log, e.Materializer.Catalog(), r.Applied)
+	if !kept || problem.Is(failed, problem.Forbidden) || problem.Is(failed, problem.Unauthorized) || problem.Is(failed, problem.UnknownFunction) {
+		return write.ErrRepeated
+	}
+	return t.Send(out, Summary{Position: r.Position})
+}
+
+// refuseRepeated fails if an earlier request has committed x.
+func (e recaller) refuseRepeated(ctx context.Context, x transaction) error {
+	if x.once.Key == "" {
+		return nil
+	}
+	if err := x.call.CatchUp.Wait(ctx); err != nil {
+		return err
+	}
+	r, found, err := e.writes.Recall(x.once, x.call.Now)
+	if !found {
+		return err
+	}
+	x.once.Note(r.WriteReceipt)
+	x.once.Pass()
+	return write.ErrRepeated
 }

@@ -94,11 +94,11 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	all := transaction{call: c, pieces: pieces, run: e.runnerOf(r.Prepared), out: out, tracked: tracked}
 	err = e.runAll(ctx, all, b, write.Terms{Once: once, Steps: r.NotAtomic})
 	if once.Result != nil && err != nil {
-		err = e.answerCallAgain(ctx, c, once.Statement(1), out, err)
+		err = e.earlier.answerCallAgain(ctx, c, once.Statement(1), out, err)
 	} else {
-		err = e.recall(ctx, c, r.SQL, pieces, once, err)
+		err = e.earlier.recall(ctx, c, r.SQL, pieces, once, err)
 	}
-	if r.OnApplied != nil && problem.Is(err, problem.AlreadyApplied) && e.wasAppliedInFull(ctx, c, pieces, once, b != nil) {
+	if r.OnApplied != nil && problem.Is(err, problem.AlreadyApplied) && e.earlier.wasAppliedInFull(ctx, c, pieces, once, b != nil) {
 		r.OnApplied()
 	}
 	return err
@@ -196,13 +196,13 @@ func (e *Engine) runAlone(ctx context.Context, x transaction, terms write.Terms)
 	}
 	err := x.run(ctx, x.call, piece, terms, x.out)
 	if !write.NeedsTransaction(err) {
-		return x.blame(ctx, x.first, e.answerAgain(ctx, x.call, piece, terms.Once, x.out, err))
+		return x.blame(ctx, x.first, e.earlier.answerAgain(ctx, x.call, piece, terms.Once, x.out, err))
 	}
 	if !write.IsForeseen(err) {
 		x.call.Restarts.Note(restart.Method)
 	}
 	x.triggers = write.FiresTriggers(err)
-	return e.answerTriggered(ctx, x, e.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
+	return e.answerTriggered(ctx, x, e.earlier.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
 }
 
 // checkSyntax finds the syntax errors of a batch. A single statement's are found when it runs.

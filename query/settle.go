@@ -31,7 +31,7 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 	r.Namespace = cmp.Or(r.Namespace, catalog.DefaultNamespace)
 	c, once := &call.Call{Caller: caller, Now: clock.Micros(e.Clock), CatchUp: e.Log.NewCatchUp()}, e.once(&r, &caller)
 	defer func() {
-		if r.OnApplied != nil && problem.Is(err, problem.AlreadyApplied) && e.wasAppliedInFull(ctx, c, pieces, once, true) {
+		if r.OnApplied != nil && problem.Is(err, problem.AlreadyApplied) && e.earlier.wasAppliedInFull(ctx, c, pieces, once, true) {
 			r.OnApplied()
 		}
 	}()
@@ -40,7 +40,7 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 			continue
 		}
 		commit := once.Statement(i + 1)
-		receipt, err := e.outcome(ctx, c, commit)
+		receipt, err := e.earlier.outcome(ctx, c, commit)
 		if slices.ContainsFunc(receipt.Applied, changesCatalog) { // the first request may have ended before its fence
 			err = e.Writer.Revoke(ctx, e.Log.AwaitLeases)
 		}
@@ -55,7 +55,7 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 		}
 		return result.Table{}.Send(out, Summary{Position: receipt.Position})
 	}
-	return e.recall(ctx, c, r.SQL, pieces, once, refusal)
+	return e.earlier.recall(ctx, c, r.SQL, pieces, once, refusal)
 }
 
 func changesCatalog(a mutation.Applied) bool {
@@ -64,7 +64,7 @@ func changesCatalog(a mutation.Applied) bool {
 
 // outcome returns the receipt of a commit, or the zero value if it was not applied. The commit may
 // still be in flight, so outcome stores its key with another fingerprint in every Raft group.
-func (e *Engine) outcome(ctx context.Context, c *call.Call, once write.Once) (none materializer.WriteReceipt, err error) {
+func (e recaller) outcome(ctx context.Context, c *call.Call, once write.Once) (none materializer.WriteReceipt, err error) {
 	if err := cmp.Or(c.CatchUp.Wait(ctx), e.Writer.Require(ctx, feature.Transactions, "a transaction with locks")); err != nil {
 		return none, err
 	}

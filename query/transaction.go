@@ -145,7 +145,7 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 	b, held := e.sqlSessions.NewBlock(x.call.Local), e.writes.Disk.NewResults()
 	defer held.Close()
 	defer b.End(ctx)
-	err := e.refuseRepeated(ctx, x)
+	err := e.earlier.refuseRepeated(ctx, x)
 	if err == nil && x.first == x.last {
 		err = b.BeginImplicit(ctx, x.call, x.once)
 	}
@@ -184,23 +184,6 @@ func (e *Engine) attemptLocking(ctx context.Context, x transaction) error {
 		held.SetPosition(at)
 	}
 	return held.Send(x.out, at)
-}
-
-// refuseRepeated fails if an earlier request has committed x.
-func (e *Engine) refuseRepeated(ctx context.Context, x transaction) error {
-	if x.once.Key == "" {
-		return nil
-	}
-	if err := x.call.CatchUp.Wait(ctx); err != nil {
-		return err
-	}
-	r, found, err := e.writes.Recall(x.once, x.call.Now)
-	if !found {
-		return err
-	}
-	x.once.Note(r.WriteReceipt)
-	x.once.Pass()
-	return write.ErrRepeated
 }
 
 // checkInTransaction returns an error if a statement cannot run in its transaction, if it has one.
