@@ -257,6 +257,7 @@ func longRound(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 }
 
 // longFit returns the text for a cast to a DECIMAL. It takes its precision and scale, and a mode of divided.
+// The mode odd serves comparisons, so it returns the limit of the type instead of an error.
 func longFit(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	x, err := longOperand(b, v[0], 0)
 	if err := cmp.Or(err, b.Spend(datum.Cost{Steps: stepsOfNumeric})); err != nil {
@@ -264,7 +265,11 @@ func longFit(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	}
 	precision := int(min(max(v[1].Int(), 1), numeric.MaxPrecision))
 	x, _ = x.rounded(int(min(max(v[2].Int(), 0), int64(precision))), v[3].Str())
-	if x.digits.CmpAbs(tenTo(precision)) >= 0 {
+	switch {
+	case x.digits.CmpAbs(tenTo(precision)) < 0:
+	case v[3].Str() == "odd":
+		x.digits = new(big.Int).Mul(big.NewInt(int64(x.digits.Sign())), new(big.Int).Sub(tenTo(precision), big.NewInt(1)))
+	default:
 		return datum.Value{}, problem.New(problem.OutOfRange, "a numeric result has more than %d digits before the decimal point", precision-x.scale)
 	}
 	return datum.TextOf(x.String()), nil

@@ -27,7 +27,7 @@ func codeOf(e *duck.Error) problem.Code {
 	case "Binder":
 		return binderCode(e.Message)
 	case "Conversion":
-		if strings.Contains(e.Message, "out of range") {
+		if strings.Contains(e.Message, "out of range") || strings.HasPrefix(e.Message, "Failed to cast decimal value") {
 			return problem.OutOfRange
 		}
 		return problem.InvalidValue

@@ -124,13 +124,17 @@ func (r *rewriter) asLong(n *sqltree.Node) *sqltree.Node {
 func (r *rewriter) operand(n *sqltree.Node) []*sqltree.Node {
 	scale := sqltree.Int(r.scaleOf(n))
 	n = r.uncast(n)
-	if x := n.Arg(0); n.Is(sqltree.Cast) && x.IsCall("pg_numeric_fit") && x.Args[0].Is(sqltree.Param) && !isRounding(x.Args[2].Text) {
-		n = x.Args[0]
+	if isParameter(n) {
+		n = n.Args[0].Args[0]
 	}
 	return []*sqltree.Node{r.natural(n).node, scale}
 }
 
-func isRounding(mode string) bool { return mode == "round" || mode == "trunc" }
+// isParameter reports whether n only gives a parameter a type, which may have too few places for it.
+func isParameter(n *sqltree.Node) bool {
+	x := n.Arg(0)
+	return n.Is(sqltree.Cast) && x.IsCall("pg_numeric_fit") && x.Args[0].Is(sqltree.Param) && x.Args[2].Text != "round" && x.Args[2].Text != "trunc"
+}
 
 // uncast removes the implied casts of a DECIMAL.
 func (r *rewriter) uncast(n *sqltree.Node) *sqltree.Node {
@@ -424,7 +428,7 @@ func (r *rewriter) odd(n *sqltree.Node) *sqltree.Node {
 // to an odd last digit then preserves their order, so that x, which may be a column of many rows, needs no
 // conversion.
 func (r *rewriter) isCoarser(x, y *sqltree.Node) bool {
-	if r.natural(x).isLong() {
+	if r.natural(x).isLong() || isParameter(r.uncast(x)) {
 		return false
 	}
 	coarse, known := r.typeOf(r.uncast(x))

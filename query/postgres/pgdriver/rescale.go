@@ -36,8 +36,12 @@ func (p *processor) rescaling(ctx context.Context) func(*error) {
 		case x == nil:
 			*err = write.ErrNeedsTransaction
 		default:
+			grow := p.grow
+			if p.Block != nil && p.Block.IsImplicit() && p.Frame == nil { // it commits at once, or fails with the change
+				grow = p.growUnlessBlocked
+			}
 			if *err = x.RollbackTo(ctx, before); *err == nil {
-				*err = cmp.Or(p.grow(ctx, x, need), rescale.ErrGrown)
+				*err = cmp.Or(grow(ctx, x, need), rescale.ErrGrown)
 			}
 		}
 	}

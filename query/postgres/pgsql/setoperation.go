@@ -24,14 +24,16 @@ type narrowing struct {
 func (a *analyzer) combined(o *setOperation, targets []target) *sqltree.Node {
 	term := func(t *query, chained bool) *sqltree.Node {
 		t = a.convert(t, func(i int, x typed) typed {
-			x = a.coerce(x, targets[i].Type, pgfunc.Implicit, -1)
-			if covered := pgfunc.Covered(x, targets[i].Type); !a.release04 && covered.Node != x.Node {
-				if x.Type.OID == pgvalue.Numeric {
-					o.narrowed = append(o.narrowed, narrowing{covered.Node, int(x.Type.Held.Precision - x.Type.Held.Scale)})
-				}
-				x = covered
+			coerced := a.coerce(x, targets[i].Type, pgfunc.Implicit, -1)
+			common := coerced
+			if !a.release04 {
+				common = pgfunc.Covered(coerced, targets[i].Type)
 			}
-			return pgfunc.Unpadded(x)
+			whole := max(integerDigits(x), integerDigits(coerced))
+			if common.Type.OID == pgvalue.Numeric && whole > integerDigits(common) && common.Node.Is(sqltree.Cast) {
+				o.narrowed = append(o.narrowed, narrowing{common.Node, whole})
+			}
+			return pgfunc.Unpadded(common)
 		}, false)
 		if t.with == nil && t.tail == (tail{}) && len(t.order) == 0 && (t.set == nil || chained) {
 			return t.node()
@@ -42,6 +44,8 @@ func (a *analyzer) combined(o *setOperation, targets []target) *sqltree.Node {
 	numerics{a}.widen(o, plainDigits)
 	return set
 }
+
+func integerDigits(x typed) int { return int(x.Type.Held.Precision - x.Type.Held.Scale) }
 
 // plainDigits is the number of integer digits that a plain numeric column can have.
 const plainDigits = 28
