@@ -189,6 +189,11 @@ func (s *Schema) OnlyGrownFrom(old *Schema) bool {
 // IsChar reports whether c has PostgreSQL's type char(n).
 func (c *Column) IsChar() bool { return c.Spelling == "bpchar" && c.Type.Width > 0 }
 
+// IsCharArray reports whether c is an array of char(n).
+func (c *Column) IsCharArray() bool {
+	return c.Spelling == "bpchar" && c.Type.Kind == datum.List && c.Type.Base().Width > 0
+}
+
 // Trim returns a value of c as it is stored.
 func (c *Column) Trim(v datum.Value) datum.Value {
 	if c.Trimmed {
@@ -199,7 +204,14 @@ func (c *Column) Trim(v datum.Value) datum.Value {
 
 // TrimSpaces removes the trailing spaces of a text, and returns other values unchanged.
 func TrimSpaces(v datum.Value) datum.Value {
-	if v.Kind() != datum.Text {
+	if v.Kind() == datum.List && slices.ContainsFunc(v.List(), func(e datum.Value) bool { return TrimSpaces(e) != e }) {
+		trimmed := slices.Clone(v.List())
+		for i, e := range trimmed {
+			trimmed[i] = TrimSpaces(e)
+		}
+		return datum.ListOf(trimmed)
+	}
+	if v.Kind() != datum.Text || !strings.HasSuffix(v.Str(), " ") {
 		return v
 	}
 	return datum.TextOf(strings.TrimRight(v.Str(), " "))

@@ -40,7 +40,7 @@ func (s *statement) literal(v datum.Value) []byte {
 // trims returns row.Column.Trimmed for a new column.
 func (s *statement) trims(def parse.ColumnDef) bool {
 	c := row.Column{Type: def.Type, Spelling: s.spelling(def)}
-	return c.IsChar() && s.Writer.Has(feature.Safeguards)
+	return c.IsChar() && s.Writer.Has(feature.Safeguards) || c.IsCharArray() && s.Writer.Has(feature.Conversions)
 }
 
 // mustTrim reports whether a type change has to remove trailing spaces from the rows of a schema.

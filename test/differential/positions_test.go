@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/seed"
@@ -18,13 +19,13 @@ import (
 
 // TestPositions evaluates each expression of testdata/scalars.txt in each position of
 // testdata/positions.txt, and compares the value with that of a SELECT in PostgreSQL. The first file
-// records which cells are refused. KALAM_URL names another server, such as one of an earlier release,
+// records which cells are refused. KALAM_OTHER names another server, such as one of an earlier release,
 // and KALAM_COUNT sets how many expressions share a statement.
 func TestPositions(t *testing.T) {
 	for _, zone := range []string{"UTC", "Europe/Paris"} {
 		t.Run(zone, func(t *testing.T) {
 			m := &matrix{t: t, scalars: readScalars(t), postgres: pgtest.Start(t).Connect(t)}
-			if url := os.Getenv("KALAM_URL"); url != "" {
+			if url := os.Getenv("KALAM_OTHER"); url != "" {
 				m.kalam = pgtest.ConnectTo(t, url)
 			} else {
 				s := startServer(t)
@@ -235,4 +236,35 @@ func (m *matrix) run(p position, batch []*scalar) (got string, err error) {
 		}
 	}
 	return got, err
+}
+
+// TestExtendedFunctionsNeedTheirVersion checks each stored position while some nodes could not apply it.
+func TestExtendedFunctionsNeedTheirVersion(t *testing.T) {
+	t.Parallel()
+	s := startServerAt(t, feature.Connectors)
+	c := s.connect()
+	c.MustExec("CREATE TABLE t (id int PRIMARY KEY, l text[], at timestamptz, local timestamp); INSERT INTO t VALUES (1, '{1}', now())")
+	c.MustExec("SET TIME ZONE 'Europe/Paris'")
+	c.MustExec("UPDATE t SET id = (l::int[])[1], local = at RETURNING at::date, l[1:1]")
+	stored := []string{
+		"ALTER TABLE t ADD CHECK ('1' LIKE ANY (l))",
+		"ALTER TABLE t ALTER local SET DEFAULT now() AT TIME ZONE 'Asia/Tokyo'",
+		"CREATE TABLE u (id int PRIMARY KEY, g int GENERATED ALWAYS AS (gcd(id, 6)) STORED)",
+		"CREATE UNIQUE INDEX ON t ((ROW(id, l)::text))",
+		"CREATE INDEX ON t (id) WHERE l[1:1] = '{1}'",
+		"CREATE DOMAIN d AS text CHECK (VALUE LIKE ANY ('{a%}'))",
+		"CREATE POLICY p ON t USING ('1' LIKE ANY (l))",
+		"CREATE POLICY q ON t USING (id IN (SELECT gcd(id, 6) FROM t))",
+		"CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT id, l::int[] FROM t",
+		"INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET local = t.at",
+	}
+	for _, sql := range stored {
+		if _, err := c.Exec(sql); err == nil {
+			t.Errorf("%s succeeds during an upgrade", sql)
+		}
+	}
+	s.must(s.features.Activate(feature.Latest))
+	for _, sql := range stored {
+		c.MustExec(sql)
+	}
 }

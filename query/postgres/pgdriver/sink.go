@@ -47,13 +47,30 @@ func (s *postgresSink) Row(values []datum.Value) (err error) {
 			if values[i], err = t.Hold(values[i]); err != nil {
 				return err
 			}
-		} else if t.OID == pgvalue.BPChar && !values[i].IsNull() { // columns store it without padding
+		} else if (t.OID == pgvalue.BPChar || t.OID == charArray) && !values[i].IsNull() { // columns store it without padding
 			s.row = append(s.row[:0], values...)
 			values = s.row
-			values[i] = datum.TextOf(values[i].Str() + strings.Repeat(" ", max(0, int(t.Held.Width)-len([]rune(values[i].Str())))))
+			values[i] = padded(values[i], int(t.Held.Base().Width))
 		}
 	}
 	return s.Sink.Row(values)
+}
+
+var charArray = pgvalue.Builtin(pgvalue.BPChar).Array().OID
+
+// padded adds spaces to a text, or to the elements of an array.
+func padded(v datum.Value, width int) datum.Value {
+	if v.Kind() == datum.Text {
+		return datum.TextOf(v.Str() + strings.Repeat(" ", max(0, width-len([]rune(v.Str())))))
+	}
+	if v.Kind() != datum.List {
+		return v
+	}
+	elements := make([]datum.Value, len(v.List()))
+	for i, e := range v.List() {
+		elements[i] = padded(e, width)
+	}
+	return datum.ListOf(elements)
 }
 
 func (s *postgresSink) End(sum result.Summary) error {

@@ -38,6 +38,7 @@ func (e *Env) Call(c Call) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	e.trimElements(c)
 	if err := foldArguments(c); err != nil {
 		return Result{}, err
 	}

@@ -317,6 +317,8 @@ func (e *Env) textFormat(x Expr) (_ Expr, err error) {
 		return exprOf(pgvalue.Text, digits.Returned(x.Node)), nil
 	case t.OID == pgvalue.Numeric && x.Param != nil:
 		return exprOf(pgvalue.Text, sqltree.Call.With("pg_output", x.Bare, sqltree.Int(t.OID), sqltree.False)), nil
+	case base.OID == pgvalue.BPChar:
+		x = e.paddedElements(x)
 	case base.OID == pgvalue.Record, isRegType(base), base.Held.Enum != nil:
 		x, err = e.convertArray(x, text)
 	}

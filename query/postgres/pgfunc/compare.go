@@ -81,6 +81,9 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 	case t.Name != nil:
 		l, r = Ordered(l), Ordered(r)
 	case t.IsArray(), t.OID == pgvalue.Record:
+		if e.isCharArray(t) {
+			l, r = withoutSpaces(l), withoutSpaces(r)
+		}
 		xs, err := e.Unify("a comparison", []Expr{l, r})
 		if err != nil {
 			return l, r, err

@@ -59,6 +59,8 @@ type Env struct {
 	LiteralStyle *pgvalue.Style
 	// Grouped tells that expressions may have to keep their form, to match those of GROUP BY.
 	Grouped bool
+	// ExactCharArrays keeps the translation of earlier releases, in which the spaces of the elements count.
+	ExactCharArrays bool
 	// Constrain adds the checks of a domain to a value of its base type.
 	Constrain func(x Expr, domain pgvalue.TypeName) Expr
 	// Once makes an expression evaluate each volatile operand only once, however often it has that node.

@@ -130,7 +130,7 @@ func (e *Env) separatedJSON(x Expr, separator string) (_ Expr, err error) {
 		name, x.Type = "pg_row_json", pgvalue.Of(x.Type.Stored())
 	}
 	shape, shapeErr := pgeval.Shape(x.Type, e.Notation)
-	r, err := e.zoneFor(x.Type).spell(name+"$Z($*)", Call{Args: []Expr{Padded(x), textLiteral(shape), textLiteral(separator)}})
+	r, err := e.zoneFor(x.Type).spell(name+"$Z($*)", Call{Args: []Expr{e.paddedElements(Padded(x)), textLiteral(shape), textLiteral(separator)}})
 	return exprOf(pgvalue.JSON, r.Node), cmp.Or(shapeErr, err)
 }
 

@@ -130,13 +130,20 @@ func isPortable(n *sqltree.Node) bool {
 	return err == nil
 }
 
+// isExtended reports whether a translation needs expr.Extend. The catalog cannot guess its source.
+func isExtended(n *sqltree.Node) bool {
+	return n.Contains(func(n *sqltree.Node) bool {
+		return n.Is(sqltree.Lambda) || n.IsCall(parse.RecordFunction) || n.Is(sqltree.Call) && builtin.IsExtended(n.Text)
+	})
+}
+
 // generation returns the placeholder of the expression of a generated column.
 func (d *definer) generation(n *pg.Node, column string) *pg.Node {
 	var node *sqltree.Node
 	functions := caller{d.analyzer}.functionsIn(func() { node, _ = d.value(n, column) })
 	t := d.pick(d.scope.columns, column, -1).Type
 	exact := d.staging.guard.Apply(numerics{d.analyzer}.stored(typed{Node: node, Type: t}, t, nil).Node)
-	if len(functions) == 0 && exact == node {
+	if len(functions) == 0 && exact == node && !isExtended(node) {
 		return d.placeholder(node)
 	}
 	return d.withSource(exact, n)

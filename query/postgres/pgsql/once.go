@@ -47,12 +47,23 @@ func (a caller) outsideLambda(n *sqltree.Node, at int32) *sqltree.Node {
 	}
 	operands := outermost(lambda.Args[0], func(n *sqltree.Node) bool {
 		isPart := n.Is(sqltree.When) || n.Is(sqltree.Else) || n.Is(sqltree.Field) || n.Is(sqltree.Escape) || n.Is(sqltree.Lambda)
-		return !isPart && !n.Contains((*sqltree.Node).IsVariable) && a.varies(n)
+		return !isPart && isClosed(n, nil) && a.varies(n)
 	})
 	if len(operands) == 0 {
 		return n
 	}
 	return a.let(operands[0], n, at, a.outsideLambda)
+}
+
+// isClosed reports whether n reads no variables but its own and the given ones.
+func isClosed(n *sqltree.Node, bound []string) bool {
+	if n.IsVariable() {
+		return slices.Contains(bound, n.Text)
+	}
+	if n.Is(sqltree.Lambda) {
+		bound = append(slices.Clip(bound), n.Text)
+	}
+	return !slices.ContainsFunc(n.Args, func(arg *sqltree.Node) bool { return !isClosed(arg, bound) })
 }
 
 // let binds an operand of a tree to a variable, and applies next to the rest. The parts that cannot be in
