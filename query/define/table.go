@@ -204,10 +204,10 @@ func (s *statement) expressionDefault(c parse.ColumnDef) *row.Default {
 		return &row.Default{Func: row.Expression, Expr: expr.Encode(expr.Call{Name: pgeval.CalledDefault})}
 	}
 	c.Default = expr.Extend(c.Default)
-	if expr.CallsNamed(c.Default, builtin.SettingFunction, builtin.SessionUserFunction) {
+	if expr.Calls(c.Default, funckind.Caller) {
 		return s.sessionDefault(c)
 	}
-	if !expr.Calls(c.Default, funckind.Clock) && !expr.Calls(c.Default, funckind.Random) || expr.Calls(c.Default, funckind.Caller) {
+	if !expr.Calls(c.Default, funckind.Clock) && !expr.Calls(c.Default, funckind.Random) {
 		return nil
 	}
 	if s.Writer.Has(feature.Routines) {

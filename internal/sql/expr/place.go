@@ -80,7 +80,7 @@ func (p Place) changing(kind funckind.FunctionKind) (why, instead string) {
 	case p == InCheck:
 		return "whether a row is allowed follows from the row alone", "compare columns, or check it before you write"
 	case p == InDefault && kind == funckind.Caller:
-		return "a function of the user must be the whole default", "write DEFAULT " + builtin.DefaultFunctions()
+		return "a function of the token must be the whole default", "write DEFAULT " + builtin.DefaultFunctions()
 	case p == InDefault:
 		return "this expression cannot be computed for a new row", "give the value in the INSERT, or write DEFAULT " + builtin.DefaultFunctions()
 	}

@@ -161,6 +161,7 @@ func newAnalyzer(text string, o Options) *analyzer {
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
+	a.env.ExactCharArrays = o.release04 || o.LacksCurrentUser // replicas of that release lack lambda functions
 	a.env.Constrain, a.env.Once = a.constrain, func(x typed) typed { return caller{a}.once(x, -1) }
 	return a
 }
