@@ -65,7 +65,7 @@ var writeCases = map[string]bool{
 
 	"INSERT INTO t0 VALUES (1) ON CONFLICT (k) DO UPDATE SET a = (SELECT 1)": true,
 	"DELETE FROM t0 RETURNING (SELECT 1)":                                    false,
-	"DELETE FROM t0 WHERE k = (SELECT k FROM t0 LIMIT 1 FOR UPDATE)":         false,
+	"DELETE FROM t0 WHERE k = (SELECT k FROM t0 LIMIT 1 FOR UPDATE)":         true,
 	"EXPLAIN DELETE FROM t0":                                                 false,
 }
 

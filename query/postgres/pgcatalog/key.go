@@ -36,8 +36,9 @@ var selective = map[string]string{
 
 func unqualified(relation string) string { return strings.TrimPrefix(relation, informationSchema+".") }
 
-func (d *declaration) isKey(column string) bool {
-	return slices.Contains(strings.Fields(keys[unqualified(d.key)]), column)
+// narrows reports whether the generator can find the rows of k by its object. Most constraints reference none.
+func (d *declaration) narrows(k *lookupKey) bool {
+	return slices.Contains(strings.Fields(keys[unqualified(d.key)]), k.column) && (k.column != "confrelid" || k.oid != 0)
 }
 
 var relations = sync.OnceValue(func() map[string]*hosted.Relation {

@@ -85,13 +85,13 @@ func (s *snapshot) Lookup(p *hosted.Projection, column int, value datum.Value) (
 		return all, nil
 	}
 	const classesPerLookup = 8
-	name := c.fields[column].Name
-	if c.whole || !c.isKey(name) || len(c.found) > len(s.classes)/classesPerLookup {
+	m.text = strings.Clone(m.text)
+	key := &lookupKey{column: c.fields[column].Name, oid: uint32(m.number), name: m.text}
+	if c.whole || !c.narrows(key) || len(c.found) > len(s.classes)/classesPerLookup {
 		err := c.index(s, column)
 		return c.found[m], err
 	}
-	m.text = strings.Clone(m.text)
-	all, err := c.generate(s, &lookupKey{column: name, oid: uint32(m.number), name: m.text})
+	all, err := c.generate(s, key)
 	if err != nil {
 		return nil, err
 	}
