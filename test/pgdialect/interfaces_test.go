@@ -82,7 +82,8 @@ func TestRestrictedTypesThroughInterfaces(t *testing.T) {
 	}
 
 	// PostgreSQL's binary jsonpath begins with the version 1.
-	binary := c.ExecParams(ctx, "SELECT name, path FROM t WHERE name = $1 AND '1' @? $2", [][]byte{[]byte("ANN"), []byte("\x01$")}, nil, []int16{1}, []int16{1}).Read()
+	binary := c.ExecParams(ctx, "SELECT name, path FROM t WHERE name = $1 AND '1' @? $2::jsonpath",
+		[][]byte{[]byte("ANN"), []byte("\x01$")}, nil, []int16{1}, []int16{1}).Read()
 	must(t, binary.Err)
 	if got, want := fmt.Sprintf("%s", binary.Rows), "[[Ann \x01($ + 1)]]"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -23,14 +23,14 @@ func TestPredefinedRolesKeepKalamsLimits(t *testing.T) {
 
 	expect(t, c, "SET ROLE writer; DELETE FROM drafts", "[]")
 	expect(t, c, "SET ROLE watcher; SELECT count(*) > 3 FROM system.users", "[[t]]")
-	expect(t, c, "TABLE notes", "42501")
+	expect(t, c, "TABLE notes", "42P01") // it may not even see the table
 	expect(t, c, "RESET ROLE; TABLE drafts", "[[1]]")
 }
 
 func TestOnlyAdministratorsManagePredefinedRoles(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE ROLE manager CREATEROLE; CREATE USER reader IN ROLE pg_read_all_data", "[]")
-	expect(t, c, "CREATE ROLE pg_monitor", "42710")
+	expect(t, c, "CREATE ROLE pg_read_all_data", "42710")
 	expect(t, c, "SET ROLE manager", "[]")
 	for _, sql := range []string{
 		"GRANT pg_read_all_data TO manager",
@@ -40,6 +40,18 @@ func TestOnlyAdministratorsManagePredefinedRoles(t *testing.T) {
 	} {
 		expect(t, c, sql, "42501")
 	}
+}
+
+// Scripts for earlier releases create the roles that they miss. Such a role has no special privileges.
+func TestCreatedRoleHidesPredefinedOne(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (n int); CREATE ROLE pg_read_all_data; CREATE ROLE app IN ROLE pg_read_all_data", "[]")
+	const reads = "SELECT has_table_privilege('app', 't', 'SELECT')"
+	expect(t, c, reads, "[[f]]")
+	expect(t, c, "DROP ROLE pg_read_all_data", "[]")
+	expect(t, c, reads, "[[f]]")
+	expect(t, c, "GRANT pg_read_all_data TO app", "[]")
+	expect(t, c, reads, "[[t]]")
 }
 
 func TestSignalBackendRole(t *testing.T) {
