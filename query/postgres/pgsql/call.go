@@ -15,7 +15,7 @@ import (
 )
 
 // callValue translates a call in an expression.
-func (a *analyzer) callValue(f *pg.FuncCall, s *scope) typed {
+func (a exprTranslator) callValue(f *pg.FuncCall, s *scope) typed {
 	r := a.call(f, s)
 	if r.Kind != pgfunc.SetReturning {
 		return r.Expr
@@ -33,9 +33,9 @@ func (a *analyzer) callValue(f *pg.FuncCall, s *scope) typed {
 	return a.record(fields)
 }
 
-func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
+func (a exprTranslator) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	schema, name := qualified(f.Funcname)
-	users := caller{a}.candidates(f) != nil
+	users := caller(a).candidates(f) != nil
 	switch {
 	case users && schema != "", a.Effects(builtinName(f)) != nil:
 	case schema != "" && schema != "pg_catalog" && schema != "information_schema" && !a.Catalog.HasExtensionFunction(schema, name):
@@ -47,11 +47,11 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 		return pgfunc.Result{Expr: a.enumRange(a.expr(f.Args[0], s).Type, f.Location)}
 	}
 	c := a.arguments(f, s)
-	r := caller{a}.choose(f, c, users, s)
+	r := caller(a).choose(f, c, users, s)
 	if r.Kind == pgfunc.Aggregate && s.sets && (pgfunc.IsVolatile(r.Expr) || r.Node.HasEffects()) {
 		if has(s.volatile, r.Node) { // DuckDB would compute it once, unless a condition that always holds sets it apart
 			c.Filter = sqltree.Chain("AND", c.Filter, sqltree.Fill("random() < $1", sqltree.Int(len(s.volatile))))
-			r = caller{a}.choose(f, c, users, s)
+			r = caller(a).choose(f, c, users, s)
 		}
 		s.volatile = append(s.volatile, r.Expr)
 	}
@@ -69,7 +69,7 @@ func (a *analyzer) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 	return r
 }
 
-func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
+func (a exprTranslator) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 	defer s.enterCall(f)()
 	c := pgfunc.Call{Name: lastWord(f.Funcname), Star: f.AggStar, Distinct: f.AggDistinct, WithinGroup: f.AggWithinGroup}
 	if f.AggFilter != nil && f.Over == nil && !hasSubquery(f.AggFilter) && slices.ContainsFunc(f.Args, hasSubquery) {
@@ -83,7 +83,7 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 		}
 		c.Args = append(c.Args, a.expr(n, s))
 	}
-	if c.Order = (orderTranslator{a}).sortList(f.AggOrder, s); f.AggFilter != nil {
+	if c.Order = orderTranslator(a).sortList(f.AggOrder, s); f.AggFilter != nil {
 		c.Filter = a.boolean(f.AggFilter, s, "FILTER")
 		for i, x := range c.Args {
 			if !c.WithinGroup {
@@ -95,7 +95,7 @@ func (a *analyzer) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 		}
 	}
 	if f.Over != nil {
-		c.Over = orderTranslator{a}.window(f.Over, s)
+		c.Over = orderTranslator(a).window(f.Over, s)
 	}
 	return c
 }
@@ -109,7 +109,7 @@ func filtered(x typed, n *pg.Node, filter *sqltree.Node) typed {
 }
 
 // valueFunction translates CURRENT_DATE and the other functions without parentheses.
-func (a *analyzer) valueFunction(name string, f *pg.SQLValueFunction) typed {
+func (a exprTranslator) valueFunction(name string, f *pg.SQLValueFunction) typed {
 	r, err := a.env.Call(pgfunc.Call{Name: name})
 	a.check(f.Location, err)
 	if a.LacksCurrentUser && r.Node.IsCall(builtin.CurrentUserFunction) {
@@ -124,7 +124,7 @@ func (a *analyzer) valueFunction(name string, f *pg.SQLValueFunction) typed {
 }
 
 // enumRange returns the labels of an enum. A definition would miss those that are added later.
-func (a *analyzer) enumRange(t pgvalue.Type, at int32) typed {
+func (a exprTranslator) enumRange(t pgvalue.Type, at int32) typed {
 	if t.Held.Enum == nil || a.defines {
 		a.unsupported(at, "enum_range in a definition or without an enum")
 	}
@@ -135,7 +135,7 @@ func (a *analyzer) enumRange(t pgvalue.Type, at int32) typed {
 const serialSequence = "pg_get_serial_sequence"
 
 // sequenceCall translates a sequence function. The engine finds the sequence by its name.
-func (a *analyzer) sequenceCall(name string, f *pg.FuncCall, s *scope) typed {
+func (a exprTranslator) sequenceCall(name string, f *pg.FuncCall, s *scope) typed {
 	types := []uint32{pgvalue.Text, pgvalue.Int8, pgvalue.Bool}
 	if name == serialSequence {
 		types = []uint32{pgvalue.Text, pgvalue.Text}
@@ -151,10 +151,10 @@ func (a *analyzer) sequenceCall(name string, f *pg.FuncCall, s *scope) typed {
 			args[i] = a.coerce(a.expr(n, s), pgvalue.Builtin(types[i]), pgfunc.Implicit, location(n))
 		}
 	}
-	return caller{a}.sequence(name, args, s)
+	return caller(a).sequence(name, args, s)
 }
 
-func (a *analyzer) relationArgument(n *pg.Node, s *scope) typed {
+func (a exprTranslator) relationArgument(n *pg.Node, s *scope) typed {
 	for slices.Contains([]string{"regclass", "text"}, lastWord(n.GetTypeCast().GetTypeName().GetNames())) {
 		n = n.GetTypeCast().Arg
 	}

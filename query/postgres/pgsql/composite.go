@@ -15,7 +15,7 @@ import (
 )
 
 // array translates ARRAY[...]. to is the type to which it is cast, or nil.
-func (a *analyzer) array(e *pg.A_ArrayExpr, to *pgvalue.Type, s *scope) typed {
+func (a exprTranslator) array(e *pg.A_ArrayExpr, to *pgvalue.Type, s *scope) typed {
 	if len(e.Elements) == 0 {
 		if to == nil {
 			a.invalid(e.Location, "42P18", "cannot determine type of empty array")
@@ -40,7 +40,7 @@ func (a *analyzer) array(e *pg.A_ArrayExpr, to *pgvalue.Type, s *scope) typed {
 
 func fieldName(i int) string { return "f" + strconv.Itoa(i+1) }
 
-func (a *analyzer) rowFields(row *pg.RowExpr, s *scope) (fields []target) {
+func (a exprTranslator) rowFields(row *pg.RowExpr, s *scope) (fields []target) {
 	for _, n := range row.Args {
 		all, ok := a.expand(n, s)
 		if !ok {
@@ -53,7 +53,7 @@ func (a *analyzer) rowFields(row *pg.RowExpr, s *scope) (fields []target) {
 	return fields
 }
 
-func (a *analyzer) record(fields []target) typed {
+func (a exprTranslator) record(fields []target) typed {
 	if len(fields) == 0 {
 		a.unsupported(-1, "a row without fields")
 	}
@@ -78,7 +78,7 @@ func (a *analyzer) fields(x typed) (fields []target) {
 
 // exprFor is expr for a value that is converted to a type next. That determines the types of the
 // parameters in a row constructor.
-func (a *analyzer) exprFor(n *pg.Node, to pgvalue.Type, c pgfunc.Context, s *scope) typed {
+func (a exprTranslator) exprFor(n *pg.Node, to pgvalue.Type, c pgfunc.Context, s *scope) typed {
 	if row := n.GetRowExpr(); row != nil && to.IsComposite() && a.intercept == nil {
 		return a.must(row.Location)(a.env.PackIn(c, to, valuesOf(a.rowFields(row, s))))
 	}
@@ -86,7 +86,7 @@ func (a *analyzer) exprFor(n *pg.Node, to pgvalue.Type, c pgfunc.Context, s *sco
 }
 
 // withoutStars replaces each (x).* in a row of VALUES with the fields of x.
-func (a *analyzer) withoutStars(row []*pg.Node, s *scope) []*pg.Node {
+func (a exprTranslator) withoutStars(row []*pg.Node, s *scope) []*pg.Node {
 	for i, n := range slices.Backward(row) {
 		in := n.GetAIndirection()
 		if !isStar(in.GetIndirection()) {
@@ -103,7 +103,7 @@ func (a *analyzer) withoutStars(row []*pg.Node, s *scope) []*pg.Node {
 }
 
 // expandComposites gives the fields of the composite results of functions in FROM their own columns.
-func (a *analyzer) expandComposites(q *query) *query {
+func (a exprTranslator) expandComposites(q *query) *query {
 	q = a.wrap(q)
 	q.targets = slices.Concat(each(q.targets, func(t target) []target {
 		if t.Type.IsComposite() {
@@ -115,7 +115,7 @@ func (a *analyzer) expandComposites(q *query) *query {
 }
 
 // indirection translates the subscripts and field selections after an expression.
-func (a *analyzer) indirection(n *pg.Node, steps []*pg.Node, s *scope) typed {
+func (a exprTranslator) indirection(n *pg.Node, steps []*pg.Node, s *scope) typed {
 	x, at := a.expr(n, s), location(n)
 	for i, step := range steps {
 		switch index := step.GetAIndices(); {
@@ -140,7 +140,7 @@ func (a *analyzer) indirection(n *pg.Node, steps []*pg.Node, s *scope) typed {
 }
 
 // bound translates an optional bound of a slice.
-func (a *analyzer) bound(n *pg.Node, s *scope) *typed {
+func (a exprTranslator) bound(n *pg.Node, s *scope) *typed {
 	if n == nil {
 		return nil
 	}

@@ -160,11 +160,11 @@ func (a embedder) pathOf(ref *pg.ColumnRef, s *scope) []string {
 
 // inFrom reports whether a name is that of an item of FROM, or of a column unless a star follows it.
 func (a embedder) inFrom(names []*pg.Node, star bool, s *scope) bool {
-	if src, _ := a.findSource(names, s, -1); src != nil || star {
+	if src, _ := resolver(a).findSource(names, s, -1); src != nil || star {
 		return src != nil
 	}
 	if len(names) > 1 {
-		src, _ := a.findSource(names[:len(names)-1], s, -1)
+		src, _ := resolver(a).findSource(names[:len(names)-1], s, -1)
 		return src != nil && a.pick(src.columns, lastWord(names), -1) != nil
 	}
 	for ; s != nil; s = s.parent {

@@ -13,6 +13,9 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
 
+// exprTranslator translates each kind of expression.
+type exprTranslator struct{ *analyzer }
+
 func of(oid uint32, n *sqltree.Node) typed { return typed{Node: n, Type: pgvalue.Builtin(oid)} }
 
 func truth(n *sqltree.Node) typed { return of(pgvalue.Bool, sqltree.Group.Of(n)) }
@@ -31,7 +34,7 @@ func (a *analyzer) expr(n *pg.Node, s *scope) typed {
 	if a.intercept != nil {
 		return a.intercept(n, s)
 	}
-	x := a.node(n, s)
+	x := exprTranslator{a}.node(n, s)
 	if a.staging.effects || a.staging.volatile {
 		x = caller{a}.once(x, location(n))
 	}
@@ -53,18 +56,18 @@ func (a *analyzer) exprs(list []*pg.Node, s *scope) []typed {
 	return each(list, func(n *pg.Node) typed { return a.expr(n, s) })
 }
 
-func (a *analyzer) node(n *pg.Node, s *scope) typed {
+func (a exprTranslator) node(n *pg.Node, s *scope) typed {
 	switch e := n.Node.(type) {
 	case *pg.Node_AConst:
 		return a.constant(e.AConst)
 	case *pg.Node_ColumnRef:
-		return a.columnRef(e.ColumnRef, s)
+		return resolver(a).columnRef(e.ColumnRef, s)
 	case *pg.Node_ParamRef:
 		return a.param(e.ParamRef)
 	case *pg.Node_TypeCast:
 		return a.cast(e.TypeCast, s)
 	case *pg.Node_AExpr:
-		return operatorTranslator{a}.operator(e.AExpr, s)
+		return operatorTranslator(a).operator(e.AExpr, s)
 	case *pg.Node_BoolExpr:
 		op := strings.TrimSuffix(e.BoolExpr.Boolop.String(), "_EXPR")
 		return truth(negatedIf(op == "NOT", sqltree.Chain(op, each(e.BoolExpr.Args, func(n *pg.Node) *sqltree.Node { return a.boolean(n, s, op) })...)))
@@ -86,7 +89,7 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 	case *pg.Node_GroupingFunc:
 		return of(pgvalue.Int4, sqltree.Fill("CAST(GROUPING($*) AS INTEGER)", pgfunc.Nodes(a.exprs(e.GroupingFunc.Args, s))...))
 	case *pg.Node_SubLink:
-		return operatorTranslator{a}.subLink(e.SubLink, s)
+		return operatorTranslator(a).subLink(e.SubLink, s)
 	case *pg.Node_AArrayExpr:
 		return a.array(e.AArrayExpr, nil, s)
 	case *pg.Node_RowExpr:
@@ -105,7 +108,7 @@ func (a *analyzer) node(n *pg.Node, s *scope) typed {
 	return typed{}
 }
 
-func (a *analyzer) constant(c *pg.A_Const) typed {
+func (a exprTranslator) constant(c *pg.A_Const) typed {
 	switch v := c.Val.(type) {
 	case *pg.A_Const_Sval:
 		return typed{Node: sqltree.String.With(v.Sval.Sval), Type: null.Type, Constant: &v.Sval.Sval}
@@ -148,13 +151,13 @@ func (a *analyzer) condition(n *pg.Node, s *scope, clause string) *sqltree.Node 
 	return test
 }
 
-func (a *analyzer) nullTest(t *pg.NullTest, s *scope) typed {
+func (a exprTranslator) nullTest(t *pg.NullTest, s *scope) typed {
 	test := strings.ReplaceAll(t.Nulltesttype.String(), "_", " ")
 	all := func(xs ...typed) typed {
 		return truth(sqltree.Chain("AND", each(xs, func(x typed) *sqltree.Node { return sqltree.Postfix.With(test, x.Node) })...))
 	}
 	if len(t.Arg.GetRowExpr().GetArgs()) > 0 {
-		return all(operatorTranslator{a}.operands(t.Arg, s)...)
+		return all(operatorTranslator(a).operands(t.Arg, s)...)
 	}
 	x := a.expr(t.Arg, s)
 	if x.Type.OID != pgvalue.Record && !x.Type.IsComposite() {
@@ -167,7 +170,7 @@ func (a *analyzer) nullTest(t *pg.NullTest, s *scope) typed {
 }
 
 // choice translates COALESCE, GREATEST and LEAST.
-func (a *analyzer) choice(n *pg.Node, args []*pg.Node, s *scope) typed {
+func (a exprTranslator) choice(n *pg.Node, args []*pg.Node, s *scope) typed {
 	defer func(outer branch) { s.branch = outer }(s.branch)
 	xs := a.unify(strings.ToUpper(ownName(n)), location(n), each(args, func(arg *pg.Node) typed {
 		calls := s.aggregates + s.windowCalls
@@ -206,7 +209,7 @@ func extremeInterval(op pg.MinMaxOp, xs []typed) typed {
 
 // castEach applies the cast of a CASE to its results if they are exact numbers. The value is the same, but
 // the results need not fit one DECIMAL.
-func (a *analyzer) castEach(results []typed, to *pgvalue.Type, at int32) []typed {
+func (a exprTranslator) castEach(results []typed, to *pgvalue.Type, at int32) []typed {
 	inexact := func(x typed) bool {
 		return !x.Null && !x.Node.Equal(null.Node) && !slices.Contains([]uint32{pgvalue.Numeric, pgvalue.Int2, pgvalue.Int4, pgvalue.Int8}, x.Type.OID)
 	}
@@ -217,7 +220,7 @@ func (a *analyzer) castEach(results []typed, to *pgvalue.Type, at int32) []typed
 }
 
 // caseExpr translates CASE. to is the type of number to which it is cast, or nil.
-func (a *analyzer) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
+func (a exprTranslator) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typed {
 	results, tests := []typed{null}, []*sqltree.Node{}
 	defer func(outer branch) { s.branch = outer }(s.branch)
 	calls := s.aggregates + s.windowCalls

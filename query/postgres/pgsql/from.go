@@ -59,19 +59,19 @@ func (a fromTranslator) fromItem(n *pg.Node, s *scope) from {
 	switch item := n.Node.(type) {
 	case *pg.Node_RangeVar:
 		if c := s.findCTE(item.RangeVar); c != nil {
-			return a.readCTE(c, item.RangeVar)
+			return queryTranslator(a).readCTE(c, item.RangeVar)
 		}
 		if f, ok := stager(a).given(item.RangeVar); ok {
 			return f
 		}
-		return a.confined(a.table(item.RangeVar), s)
+		return confiner(a).confined(a.table(item.RangeVar), s)
 	case *pg.Node_JoinExpr:
 		return a.join(item.JoinExpr, s)
 	case *pg.Node_RangeTableSample:
-		return a.confined(history(a).asOf(item.RangeTableSample, s), s)
+		return confiner(a).confined(history(a).asOf(item.RangeTableSample, s), s)
 	case *pg.Node_RangeFunction:
 		if f := changesCall(item.RangeFunction); f != nil {
-			return a.confined(history(a).changes(f, item.RangeFunction.Alias, s), s)
+			return confiner(a).confined(history(a).changes(f, item.RangeFunction.Alias, s), s)
 		}
 		if f, ok := caller(a).item(item.RangeFunction, s); ok {
 			return f
@@ -244,7 +244,7 @@ func (a fromTranslator) functionItem(r *pg.RangeFunction, s *scope) from {
 		return a.jsonRecords(r, s)
 	}
 	calls, q := a.functionCalls(r), new(query)
-	used, guarded := s.watchAll(), a.inputGuard(s.parent)
+	used, guarded := s.watchAll(), branchGuard(a).inputGuard(s.parent)
 	var lengths []*sqltree.Node
 	var last pgfunc.Result
 	for _, n := range calls {
@@ -263,7 +263,7 @@ func (a fromTranslator) functionItem(r *pg.RangeFunction, s *scope) from {
 	q = layers(a).withSharedArguments(q)
 	composite := slices.ContainsFunc(q.targets, func(t target) bool { return t.Type.IsComposite() }) && len(last.Set) == 1
 	if composite {
-		q, last.Table = a.expandComposites(q), nil
+		q, last.Table = exprTranslator(a).expandComposites(q), nil
 	}
 	table := when(len(calls) == 1 && !r.Ordinality && q.where == nil && last.Table != nil && guarded(last.Table).Equal(last.Table), last.Table)
 	f := a.derived(cmp.Or(table, q.nested()), columnName(calls[0]), q, r.Alias)
@@ -296,7 +296,7 @@ func (a fromTranslator) functionCalls(r *pg.RangeFunction) (calls []*pg.Node) {
 // asSet translates a call in FROM. A scalar becomes a set of one row.
 func (a fromTranslator) asSet(n *pg.Node, s *scope) (r pgfunc.Result) {
 	if s.clause = "functions in FROM"; n.GetFuncCall() != nil {
-		r = a.call(n.GetFuncCall(), s)
+		r = exprTranslator(a).call(n.GetFuncCall(), s)
 	} else {
 		r.Expr = a.expr(n, s)
 	}

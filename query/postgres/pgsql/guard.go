@@ -10,6 +10,9 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
 
+// branchGuard keeps DuckDB from evaluating the subqueries of a branch that is not taken.
+type branchGuard struct{ *analyzer }
+
 // branch tells when CASE and COALESCE skip the expression that is being translated. DuckDB evaluates
 // subqueries regardless, so they repeat these conditions.
 type branch struct {
@@ -70,7 +73,7 @@ func (s *scope) enterCall(f *pg.FuncCall) func() {
 }
 
 // groupsByExpression reports whether a query has a grouping key that its subqueries cannot refer to.
-func (a *analyzer) groupsByExpression(st *pg.SelectStmt, s *scope) bool {
+func (a branchGuard) groupsByExpression(st *pg.SelectStmt, s *scope) bool {
 	return slices.ContainsFunc(st.GroupClause, func(n *pg.Node) bool {
 		if i := int(n.GetAConst().GetIval().GetIval()); i > 0 && i <= len(st.TargetList) {
 			n = st.TargetList[i-1].GetResTarget().Val
@@ -141,10 +144,10 @@ func (a *analyzer) restricted(q *query, condition *sqltree.Node) *query {
 }
 
 // inBranch reports whether a subquery can be skipped. That of a policy must keep its form.
-func (a *analyzer) inBranch(s *scope) bool { return s.branch.conditional && (a.stores || !a.defines) }
+func (a branchGuard) inBranch(s *scope) bool { return s.branch.conditional && (a.stores || !a.defines) }
 
 // guardedSubquery translates a subquery so that it computes nothing for the rows that skip its branch.
-func (a *analyzer) guardedSubquery(link *pg.SubLink, s *scope) *query {
+func (a branchGuard) guardedSubquery(link *pg.SubLink, s *scope) *query {
 	used := s.watch()
 	q := a.subquery(link.Subselect, s)
 	correlated := len(used()) > 0
@@ -168,9 +171,9 @@ func (a *analyzer) guardedSubquery(link *pg.SubLink, s *scope) *query {
 }
 
 // guardedOperands translates the left side of IN, ANY or ALL, which DuckDB evaluates with the subquery.
-func (a *analyzer) guardedOperands(n *pg.Node, s *scope) []typed {
+func (a branchGuard) guardedOperands(n *pg.Node, s *scope) []typed {
 	guard := s.branch.guard()
-	return each(operatorTranslator{a}.operands(n, s), func(x typed) typed {
+	return each(operatorTranslator(a).operands(n, s), func(x typed) typed {
 		if guard == nil || !a.inBranch(s) || isFixed(x) || !mayFail(n) {
 			return x
 		}
@@ -179,7 +182,7 @@ func (a *analyzer) guardedOperands(n *pg.Node, s *scope) []typed {
 }
 
 // guardedRow guards the columns of a query that has a row even if WHERE is false.
-func (a *analyzer) guardedRow(q *query, guard *sqltree.Node) *query {
+func (a branchGuard) guardedRow(q *query, guard *sqltree.Node) *query {
 	if !q.oneRow {
 		return q
 	}
@@ -188,7 +191,7 @@ func (a *analyzer) guardedRow(q *query, guard *sqltree.Node) *query {
 
 // inputGuard is for the functions and queries within a subquery, which DuckDB computes before its WHERE.
 // The result makes an expression NULL where an outer query that was referenced meanwhile skips the branch.
-func (a *analyzer) inputGuard(outer *scope) func(*sqltree.Node) *sqltree.Node {
+func (a branchGuard) inputGuard(outer *scope) func(*sqltree.Node) *sqltree.Node {
 	if outer == nil {
 		return func(node *sqltree.Node) *sqltree.Node { return node }
 	}
@@ -203,7 +206,7 @@ func (a *analyzer) inputGuard(outer *scope) func(*sqltree.Node) *sqltree.Node {
 
 // scalar spells a subquery that stands for a value. In a branch, the number of its rows is checked
 // only where the value is needed.
-func (a *analyzer) scalar(q *query, s *scope) *sqltree.Node {
+func (a branchGuard) scalar(q *query, s *scope) *sqltree.Node {
 	if !a.inBranch(s) || q.oneRow || q.tail.limit.Equal(sqltree.Int(1)) {
 		return q.nested()
 	}
@@ -215,7 +218,7 @@ func (a *analyzer) scalar(q *query, s *scope) *sqltree.Node {
 }
 
 // quantifiedArray translates the array of ANY or ALL, which DuckDB turns into a subquery.
-func (a *analyzer) quantifiedArray(n *pg.Node, s *scope) typed {
+func (a branchGuard) quantifiedArray(n *pg.Node, s *scope) typed {
 	used := s.watchAll()
 	x := a.expr(n, s)
 	columns := used()

@@ -237,12 +237,12 @@ func (in *inliner) declareParams() {
 			return args[p.Number-1]
 		}
 		names := words(n.GetColumnRef().GetFields())
-		if i := slices.Index(src.columns, in.findColumn(n.GetColumnRef(), s)); i >= 0 {
+		if i := slices.Index(src.columns, resolver{in.analyzer}.findColumn(n.GetColumnRef(), s)); i >= 0 {
 			return args[i]
 		} else if len(names) == 1 && in.called.Language != "sql" {
 			in.need(in.pick(src.columns, names[0], -1) == nil, "a column has the name of a parameter")
 		}
-		x := in.node(n, s)
+		x := exprTranslator{in.analyzer}.node(n, s)
 		in.need(x.Node.Size() <= maxInlineSize, "it is too large")
 		return x
 	}

@@ -21,7 +21,7 @@ func (a fromTranslator) jsonRecords(r *pg.RangeFunction, s *scope) from {
 	}
 	kind, _, _ := strings.Cut(name, "_")
 	s.clause = "functions in FROM"
-	used, guarded := s.watchAll(), a.inputGuard(s.parent)
+	used, guarded := s.watchAll(), branchGuard(a).inputGuard(s.parent)
 	objects := a.coerce(a.expr(f.Args[0], s), pgvalue.Named(kind), pgfunc.Implicit, f.Location)
 	if objects.Node = guarded(objects.Node); strings.HasSuffix(name, "set") {
 		elements, err := a.env.Call(pgfunc.Call{Name: kind + "_array_elements", Args: []typed{objects}})

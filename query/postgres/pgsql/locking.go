@@ -28,7 +28,7 @@ type lockNarrower struct {
 const maxNarrowingDepth = 16
 
 // narrowLocking makes the locking subqueries of a statement stop where PostgreSQL stops reading them.
-func (a *analyzer) narrowLocking(statement *pg.Node) {
+func (a queryTranslator) narrowLocking(statement *pg.Node) {
 	if !mayLock.MatchString(a.text) || !contains[*pg.LockingClause](statement) {
 		return
 	}

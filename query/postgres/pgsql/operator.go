@@ -52,7 +52,7 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 // must accept it even if the elements need a conversion, for which a query uses a lambda.
 func (a operatorTranslator) withElements(op string, e *pg.A_Expr, s *scope) typed {
 	all := e.Kind == pg.A_Expr_Kind_AEXPR_OP_ALL
-	x := a.must(e.Location)(a.env.Quantified(op, a.expr(e.Lexpr, s), a.quantifiedArray(e.Rexpr, s), all))
+	x := a.must(e.Location)(a.env.Quantified(op, a.expr(e.Lexpr, s), branchGuard(a).quantifiedArray(e.Rexpr, s), all))
 	items, isIn := e.Rexpr.GetAArrayExpr().GetElements(), op == "=" && !all || op == "<>" && all
 	if a.defines && !a.stores && isIn && len(items) > 0 && x.Node.Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.Lambda) }) {
 		return a.in(op, &pg.A_Expr{Lexpr: e.Lexpr, Rexpr: pg.MakeListNode(items), Location: e.Location}, s)
@@ -63,7 +63,7 @@ func (a operatorTranslator) withElements(op string, e *pg.A_Expr, s *scope) type
 // operands returns the fields of a row constructor, or any other expression by itself.
 func (a operatorTranslator) operands(n *pg.Node, s *scope) []typed {
 	if row := n.GetRowExpr(); row != nil {
-		return each(a.rowFields(row, s), func(t target) typed { return t.typed })
+		return each(exprTranslator(a).rowFields(row, s), func(t target) typed { return t.typed })
 	}
 	return []typed{a.expr(n, s)}
 }
@@ -184,13 +184,13 @@ func (a operatorTranslator) compareWithRows(op string, left []typed, q *query, a
 
 func (a operatorTranslator) subLink(link *pg.SubLink, s *scope) typed {
 	used := s.watchAll()
-	q := a.guardedSubquery(link, s)
+	q := branchGuard(a).guardedSubquery(link, s)
 	correlated := len(used()) > 0
 	switch link.SubLinkType {
 	case pg.SubLinkType_EXISTS_SUBLINK:
 		return truth(sqltree.Exists.Of(q.node()))
 	case pg.SubLinkType_ANY_SUBLINK, pg.SubLinkType_ALL_SUBLINK:
-		return a.quantified(link, a.guardedOperands(link.Testexpr, s), q, correlated)
+		return a.quantified(link, branchGuard(a).guardedOperands(link.Testexpr, s), q, correlated)
 	default:
 	}
 	if len(q.targets) != 1 {
@@ -199,7 +199,7 @@ func (a operatorTranslator) subLink(link *pg.SubLink, s *scope) typed {
 	if link.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK {
 		return typed{Node: sqltree.Group.Of(sqltree.ArrayQuery.Of(q.node())), Type: q.targets[0].Type.Array()}
 	}
-	return typed{Node: a.scalar(q, s), Type: q.targets[0].Type}
+	return typed{Node: branchGuard(a).scalar(q, s), Type: q.targets[0].Type}
 }
 
 func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query, correlated bool) typed {

@@ -45,7 +45,7 @@ func (w writer) partialValues(list []*pg.Node, s *scope) (columns []*column, val
 // withPart returns whole with the value of r in the part that some steps select.
 func (w writer) withPart(whole typed, steps []*pg.Node, r *pg.ResTarget, s *scope) typed {
 	if len(steps) == 0 {
-		return w.exprFor(r.Val, whole.Type, pgfunc.Assignment, s)
+		return exprTranslator{w.analyzer}.exprFor(r.Val, whole.Type, pgfunc.Assignment, s)
 	}
 	if name := steps[0].GetString_().GetSval(); name != "" && whole.Type.IsComposite() {
 		fields := w.fields(whole)
@@ -57,7 +57,7 @@ func (w writer) withPart(whole typed, steps []*pg.Node, r *pg.ResTarget, s *scop
 		return w.must(r.Location)(w.env.PackIn(pgfunc.Assignment, whole.Type, valuesOf(fields)))
 	}
 	if slice := steps[0].GetAIndices(); slice.GetIsSlice() && len(steps) == 1 {
-		return w.must(r.Location)(w.env.WithSlice(whole, w.bound(slice.Lidx, s), w.bound(slice.Uidx, s), w.expr(r.Val, s)))
+		return w.must(r.Location)(w.env.WithSlice(whole, exprTranslator{w.analyzer}.bound(slice.Lidx, s), exprTranslator{w.analyzer}.bound(slice.Uidx, s), w.expr(r.Val, s)))
 	}
 	subscripts := each(steps, func(step *pg.Node) typed {
 		if index := step.GetAIndices(); index == nil || index.IsSlice {

@@ -42,7 +42,7 @@ func (p printer) arguments(f *pg.FuncCall) []term {
 	var r *pgfunc.RoutineCall
 	resolved := succeeds(func() {
 		if (caller{p.a}).candidates(f) != nil {
-			r = caller{p.a}.resolve(f, p.a.arguments(f, p.scope), false)
+			r = caller{p.a}.resolve(f, exprTranslator{p.a}.arguments(f, p.scope), false)
 		}
 	})
 	if r == nil && (!resolved || hasNames) {

@@ -24,7 +24,7 @@ func (a caller) procedure(f *pg.FuncCall) string {
 		a.unsupported(f.Location, "a subquery in an argument of CALL")
 	}
 	a.staging.allowed = true
-	r := a.resolve(f, a.arguments(f, &scope{clause: "CALL arguments"}), true)
+	r := a.resolve(f, exprTranslator(a).arguments(f, &scope{clause: "CALL arguments"}), true)
 	p := &Procedure{Routine: r.Object, Columns: r.Result.Fields}
 	for i, param := range r.Params {
 		if param.IsOutput() && a.Embedding == nil && strings.HasPrefix(param.Type.Builtin, "reg") {

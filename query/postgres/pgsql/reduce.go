@@ -155,7 +155,7 @@ func (r *reducer) substitute(n *pg.Node, s *scope) typed {
 			return r.values[v.Slot]
 		}
 	}
-	x := r.node(n, s)
+	x := exprTranslator{r.analyzer}.node(n, s)
 	r.need(x.Node.Size() <= maxInlineSize, "it is too large")
 	return x
 }

@@ -132,7 +132,7 @@ func (r *restater) columnNames() []*pg.Node {
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
 	a := newAnalyzer(r.a.text, r.Options)
 	a.materializes = r.materialized
-	return a.viewQuery(ddlTranslator{a}.stored(proto.CloneOf(tree), names)).String()
+	return ddlTranslator{a}.viewQuery(ddlTranslator{a}.stored(proto.CloneOf(tree), names)).String()
 }
 
 // printQuery requires that the text has the given translation.

@@ -25,13 +25,13 @@ const (
 )
 
 // viewBody translates the query of a view or materialized view. columns is empty or a list in parentheses.
-func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) {
+func (a ddlTranslator) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) {
 	if call, alias := verbatimQuery(n); call != nil {
 		names = slices.Concat(names, alias.GetColnames()[min(len(names), len(alias.GetColnames())):])
 		return when(len(names) > 0, " ("+commas(words(names), quote)+")"), a.verbatim(call)
 	}
 	var q *query
-	functions := caller{a}.functionsIn(func() { q = ddlTranslator{a}.stored(n, names) })
+	functions := caller(a).functionsIn(func() { q = a.stored(n, names) })
 	sql = a.viewQuery(q).String()
 	succeeds(func() {
 		require(!readsHistory(n))
@@ -44,7 +44,7 @@ func (a *analyzer) viewBody(n *pg.Node, names []*pg.Node) (columns, sql string) 
 
 // viewQuery returns the tree that a view stores. Only calls change the order of its conditions, because
 // incremental queries that read the view depend on their form.
-func (a *analyzer) viewQuery(q *query) *sqltree.Node {
+func (a ddlTranslator) viewQuery(q *query) *sqltree.Node {
 	switch tree := q.node(); {
 	case a.release04:
 		return tree
@@ -58,7 +58,7 @@ func (a *analyzer) viewQuery(q *query) *sqltree.Node {
 }
 
 // replacesNarrowColumn reports whether q must keep the precision that release 0.4 gave a rounded product.
-func (a *analyzer) replacesNarrowColumn(q *query) bool {
+func (a ddlTranslator) replacesNarrowColumn(q *query) bool {
 	if a.replaced == nil || !q.node().Contains(digits.IsRoundedProduct) {
 		return false
 	}

@@ -125,7 +125,7 @@ func RetranslateView(stored string, materialized bool, before, after Options) (s
 	source, _ := strconv.Unquote(quoted) // an empty text fails below
 	translate := func(d *definer) {
 		d.materializes = materialized
-		_, sql = d.viewBody(queryTree(source), nil)
+		_, sql = ddlTranslator{d.analyzer}.viewBody(queryTree(source), nil)
 		pieces, err := parse.Split(sql)
 		require(err == nil)
 		sql = pieces[0].Text()

@@ -23,8 +23,8 @@ func (a caller) item(item *pg.RangeFunction, s *scope) (_ from, ok bool) {
 	locking := len(s.tree.GetLockingClause()) > 0
 	s = s.within(s.from)
 	s.clause = "functions in FROM"
-	used, guarded := s.watchAll(), a.inputGuard(s.parent)
-	r := a.resolve(f, a.arguments(f, s), false)
+	used, guarded := s.watchAll(), branchGuard(a).inputGuard(s.parent)
+	r := a.resolve(f, exprTranslator(a).arguments(f, s), false)
 	if r == nil {
 		return from{}, false
 	}
@@ -89,7 +89,7 @@ func (a caller) inlinedSet(st *pg.SelectStmt, s *scope) *query {
 	if !slices.ContainsFunc(a.candidates(f), func(r *routinedef.Routine) bool { return r.Set }) {
 		return nil
 	}
-	r := a.resolve(f, a.arguments(f, s), false)
+	r := a.resolve(f, exprTranslator(a).arguments(f, s), false)
 	if r == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (a caller) inlinedColumn(st *pg.SelectStmt, s *scope) *query {
 	if a.candidates(f) == nil {
 		return nil
 	}
-	r := a.resolve(f, a.arguments(f, s), false)
+	r := a.resolve(f, exprTranslator(a).arguments(f, s), false)
 	if r == nil {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (a caller) ofRow(ref *pg.ColumnRef, s *scope) *pg.FuncCall {
 	if last == 0 || isStar(ref.Fields) {
 		return nil
 	}
-	src, _ := a.qualifier(ref, s)
+	src, _ := resolver(a).qualifier(ref, s)
 	row := pg.MakeColumnRefNode(append(ref.Fields[:last:last], pg.MakeAStarNode()), ref.Location)
 	f := &pg.FuncCall{Funcname: ref.Fields[last:], Args: []*pg.Node{row}, Location: ref.Location}
 	return when(slices.ContainsFunc(a.candidates(f), func(r *routinedef.Routine) bool {

@@ -13,6 +13,9 @@ import (
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
+// resolver finds the columns and the items of FROM that names refer to.
+type resolver struct{ *analyzer }
+
 // scope has the names of one query level.
 type scope struct {
 	parent    *scope
@@ -102,7 +105,7 @@ func (a *analyzer) pick(columns []*column, name string, at int32) (found *column
 }
 
 // findSource returns the source with a qualified name and its scope, or nil.
-func (a *analyzer) findSource(names []*pg.Node, s *scope, at int32) (found *source, in *scope) {
+func (a resolver) findSource(names []*pg.Node, s *scope, at int32) (found *source, in *scope) {
 	schema, name := qualified(names)
 	for ; s != nil && found == nil; s = s.parent {
 		for _, src := range s.sources {
@@ -119,7 +122,7 @@ func (a *analyzer) findSource(names []*pg.Node, s *scope, at int32) (found *sour
 }
 
 // qualifier returns the source that precedes the last part of a reference.
-func (a *analyzer) qualifier(ref *pg.ColumnRef, s *scope) (*source, *scope) {
+func (a resolver) qualifier(ref *pg.ColumnRef, s *scope) (*source, *scope) {
 	names := ref.Fields[:len(ref.Fields)-1]
 	src, in := a.findSource(names, s, ref.Location)
 	if _, name := qualified(names); src == nil {
@@ -129,17 +132,17 @@ func (a *analyzer) qualifier(ref *pg.ColumnRef, s *scope) (*source, *scope) {
 }
 
 // findColumn returns nil if ref is nil or names no column.
-func (a *analyzer) findColumn(ref *pg.ColumnRef, s *scope) *column {
-	if ref == nil || (embedder{a}).pathOf(ref, s) != nil {
+func (a resolver) findColumn(ref *pg.ColumnRef, s *scope) *column {
+	if ref == nil || embedder(a).pathOf(ref, s) != nil {
 		return nil
 	}
 	table, name := qualified(ref.Fields)
 	if table != "" {
 		src, in := a.qualifier(ref, s)
-		return a.noteColumn(ref, in.use(pickInFrom(a, from{sources: []*source{src}, columns: src.columns}, name, ref.Location)))
+		return a.noteColumn(ref, in.use(pickInFrom(a.analyzer, from{sources: []*source{src}, columns: src.columns}, name, ref.Location)))
 	}
 	for ; s != nil; s = s.parent {
-		if c := pickInFrom(a, s.from, name, ref.Location); c != nil {
+		if c := pickInFrom(a.analyzer, s.from, name, ref.Location); c != nil {
 			return a.noteColumn(ref, s.use(c))
 		}
 	}
@@ -166,7 +169,7 @@ func isStar(fields []*pg.Node) bool {
 }
 
 // star returns the columns of * or t.*.
-func (a *analyzer) star(ref *pg.ColumnRef, s *scope) []*column {
+func (a resolver) star(ref *pg.ColumnRef, s *scope) []*column {
 	if len(ref.Fields) > 1 {
 		src, in := a.qualifier(ref, s)
 		return each(visible(src.columns), in.use)
@@ -177,9 +180,9 @@ func (a *analyzer) star(ref *pg.ColumnRef, s *scope) []*column {
 	return each(visible(s.columns), s.use)
 }
 
-func (a *analyzer) columnRef(ref *pg.ColumnRef, s *scope) typed {
-	if path := (embedder{a}).pathOf(ref, s); path != nil {
-		return embedder{a}.variable(path)
+func (a resolver) columnRef(ref *pg.ColumnRef, s *scope) typed {
+	if path := embedder(a).pathOf(ref, s); path != nil {
+		return embedder(a).variable(path)
 	}
 	if c := a.findColumn(ref, s); c != nil {
 		return c.value()
@@ -190,8 +193,8 @@ func (a *analyzer) columnRef(ref *pg.ColumnRef, s *scope) typed {
 	}
 	src, in := a.findSource(names, s, ref.Location)
 	if src == nil {
-		if f := (caller{a}).ofRow(ref, s); f != nil {
-			return a.callValue(f, s)
+		if f := caller(a).ofRow(ref, s); f != nil {
+			return exprTranslator(a).callValue(f, s)
 		}
 		name := strings.Join(words(names), ".")
 		if len(names) == 1 {
@@ -202,12 +205,12 @@ func (a *analyzer) columnRef(ref *pg.ColumnRef, s *scope) typed {
 	return a.wholeRow(src, in, ref.Location)
 }
 
-func (a *analyzer) wholeRow(src *source, s *scope, at int32) typed {
+func (a resolver) wholeRow(src *source, s *scope, at int32) typed {
 	columns := each(visible(src.columns), s.use)
 	if src.scalar {
 		return columns[0].value()
 	}
-	x := a.record(each(columns, func(c *column) target {
+	x := exprTranslator(a).record(each(columns, func(c *column) target {
 		return target{typed: c.value(), name: catalog.UnescapedName(cmp.Or(c.field, c.Name))}
 	}))
 	if !src.nullable {

@@ -13,12 +13,15 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
 
+// queryTranslator translates queries, with their WITH clauses and set operations.
+type queryTranslator struct{ *analyzer }
+
 // subquery translates a query within outer. Its literals of unknown type become text.
 func (a *analyzer) subquery(n *pg.Node, outer *scope) *query {
-	used, guarded := outer.watchAll(), a.inputGuard(cmp.Or(outer, new(scope)).parent)
+	used, guarded := outer.watchAll(), branchGuard{a}.inputGuard(cmp.Or(outer, new(scope)).parent)
 	q := stager{a}.locked(a.resolved(a.query(n.GetSelectStmt(), &scope{parent: outer})), outer)
 	if guard := guarded(sqltree.True); !guard.Equal(sqltree.True) && mayFail(n) {
-		q = a.restricted(a.guardedRow(q, guard), guard)
+		q = a.restricted(branchGuard{a}.guardedRow(q, guard), guard)
 	}
 	if hasInterval(used()) {
 		return a.restricted(q, perRow)
@@ -36,15 +39,15 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 		a.unsupported(-1, "this statement in place of a query")
 	}
 	if st.Op != pg.SetOperation_SETOP_NONE {
-		return a.setQuery(st, s, nil)
+		return queryTranslator{a}.setQuery(st, s, nil)
 	}
 	if q := (caller{a}).inlinedSet(st, s); q != nil {
 		return q
 	}
 	s.tree = st
-	q := &query{with: a.with(st.WithClause, s)}
+	q := &query{with: queryTranslator{a}.with(st.WithClause, s)}
 	if len(st.ValuesLists) > 0 {
-		s.from = a.values(st.ValuesLists, s)
+		s.from = queryTranslator{a}.values(st.ValuesLists, s)
 		q.from, q.targets = []*sqltree.Node{s.node}, each(s.columns, columnTarget)
 	} else {
 		q.from = fromTranslator{a}.fromClause(st.FromClause, s)
@@ -53,12 +56,12 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 		for _, src := range s.sources {
 			src.nullable = src.nullable || hasSets
 		}
-		s.sets, s.branch.opaque = true, a.groupsByExpression(st, s)
+		s.sets, s.branch.opaque = true, branchGuard{a}.groupsByExpression(st, s)
 		defer func(outer bool) { a.env.Grouped = outer }(a.env.Grouped)
 		a.env.Grouped = a.env.Grouped || s.branch.opaque || len(st.GroupClause) > 0 && len(heldTexts(s.values())) > 0
-		q.targets = a.targets(st.TargetList, s)
+		q.targets = queryTranslator{a}.targets(st.TargetList, s)
 		s.sets = false
-		q.where = a.withLockedRows(st, a.condition(st.WhereClause, s.within(s.from), "WHERE"))
+		q.where = confiner{a}.withLockedRows(st, a.condition(st.WhereClause, s.within(s.from), "WHERE"))
 		q.oneRow = (s.aggregates > 0 || len(q.from) == 0) && len(st.GroupClause) == 0 && !s.unnests
 	}
 	if st.HavingClause != nil {
@@ -70,7 +73,7 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	orderTranslator{a}.foldGroups(q)
 	q.tail = orderTranslator{a}.limit(st, s)
 	orderTranslator{a}.sortByDistinctKeys(q)
-	q.tail.locking = a.locking(st.LockingClause, s)
+	q.tail.locking = queryTranslator{a}.locking(st.LockingClause, s)
 	whole := q
 	q = layers{a}.split(q, s)
 	if hasTies(st) {
@@ -85,14 +88,14 @@ func (a *analyzer) query(st *pg.SelectStmt, s *scope) *query {
 	return stager{a}.effectsLast(q, s)
 }
 
-func (a *analyzer) targets(list []*pg.Node, s *scope) (out []target) {
+func (a queryTranslator) targets(list []*pg.Node, s *scope) (out []target) {
 	for _, n := range list {
 		r := n.GetResTarget()
 		if all, ok := a.expand(r.Val, s); ok {
 			out = append(out, all...)
 			continue
 		}
-		t := target{tree: r.Val, name: cmp.Or(r.Name, columnName(r.Val)), column: a.findColumn(r.Val.GetColumnRef(), s)}
+		t := target{tree: r.Val, name: cmp.Or(r.Name, columnName(r.Val)), column: resolver(a).findColumn(r.Val.GetColumnRef(), s)}
 		t.typed = a.expr(r.Val, s)
 		out = append(out, t)
 	}
@@ -107,17 +110,17 @@ func (a *analyzer) targets(list []*pg.Node, s *scope) (out []target) {
 func (a *analyzer) expand(n *pg.Node, s *scope) ([]target, bool) {
 	if ref := n.GetColumnRef(); isStar(ref.GetFields()) {
 		if (embedder{a}).pathOf(ref, s) != nil {
-			return a.fields(a.columnRef(ref, s)), true
+			return a.fields(resolver{a}.columnRef(ref, s)), true
 		}
-		return each(a.star(ref, s), columnTarget), true
+		return each(resolver{a}.star(ref, s), columnTarget), true
 	}
 	if in := n.GetAIndirection(); isStar(in.GetIndirection()) {
-		return a.fields(a.indirection(in.Arg, in.Indirection[:len(in.Indirection)-1], s)), true
+		return a.fields(exprTranslator{a}.indirection(in.Arg, in.Indirection[:len(in.Indirection)-1], s)), true
 	}
 	return nil, false
 }
 
-func (a *analyzer) values(lists []*pg.Node, s *scope) from {
+func (a queryTranslator) values(lists []*pg.Node, s *scope) from {
 	s = s.within(from{})
 	s.clause = "VALUES"
 	rows := each(a.valueRows(lists, s), func(row []*pg.Node) []typed { return a.exprs(row, s) })
@@ -125,7 +128,7 @@ func (a *analyzer) values(lists []*pg.Node, s *scope) from {
 	for i := range rows[0] {
 		for r, x := range a.unify("VALUES", -1, each(rows, func(row []typed) typed { return row[i] })...) {
 			rows[r][i] = x
-			numerics{a}.link(rows[0][i], x.Node)
+			numerics(a).link(rows[0][i], x.Node)
 		}
 		q.targets = append(q.targets, target{typed: rows[0][i], name: "column" + strconv.Itoa(i+1)})
 	}
@@ -135,9 +138,9 @@ func (a *analyzer) values(lists []*pg.Node, s *scope) from {
 	return f
 }
 
-func (a *analyzer) valueRows(lists []*pg.Node, s *scope) [][]*pg.Node {
+func (a queryTranslator) valueRows(lists []*pg.Node, s *scope) [][]*pg.Node {
 	return each(lists, func(n *pg.Node) []*pg.Node {
-		items := a.withoutStars(n.GetList().Items, s)
+		items := exprTranslator(a).withoutStars(n.GetList().Items, s)
 		n.GetList().Items = items
 		if len(items) != len(lists[0].GetList().Items) {
 			a.fail(location(items[0]), problem.SyntaxError, "VALUES lists must all be the same length")
@@ -147,7 +150,7 @@ func (a *analyzer) valueRows(lists []*pg.Node, s *scope) [][]*pg.Node {
 }
 
 // setQuery translates UNION, INTERSECT or EXCEPT. self is the recursive query that it defines, or nil.
-func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
+func (a queryTranslator) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	q, op := &query{with: a.with(st.WithClause, s)}, strings.TrimPrefix(st.Op.String(), "SETOP_")
 	left := a.query(st.Larg, &scope{parent: s})
 	if self != nil {
@@ -164,7 +167,7 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	for i, t := range left.targets {
 		common := a.unify(op, -1, t.typed, right.targets[i].typed)[0].Type
 		q.targets = append(q.targets, target{typed: typed{Node: sqltree.Opaque.With("#" + strconv.Itoa(i+1)), Type: common}, name: t.name})
-		numerics{a}.link(q.targets[i].typed, t.Node, right.targets[i].Node)
+		numerics(a).link(q.targets[i].typed, t.Node, right.targets[i].Node)
 	}
 	if self != nil && self.referenced {
 		a.checkRecursion(self, q.targets)
@@ -178,20 +181,20 @@ func (a *analyzer) setQuery(st *pg.SelectStmt, s *scope, self *cte) *query {
 	if len(st.LockingClause) > 0 {
 		a.unsupported(-1, "a locking clause with "+op)
 	}
-	q.order, q.tail = orderTranslator{a}.orderBy(st.SortClause, q, s), orderTranslator{a}.limit(st, s)
+	q.order, q.tail = orderTranslator(a).orderBy(st.SortClause, q, s), orderTranslator(a).limit(st, s)
 	if folds {
-		return orderTranslator{a}.foldUnion(st, q)
+		return orderTranslator(a).foldUnion(st, q)
 	}
 	if hasTies(st) {
-		return orderTranslator{a}.withTies(st, q)
+		return orderTranslator(a).withTies(st, q)
 	}
 	if slices.ContainsFunc(q.order, func(by pgfunc.Sort) bool { return pgfunc.Ordered(by.Expr).Node != by.Node }) {
-		return orderTranslator{a}.sortedOutside(q)
+		return orderTranslator(a).sortedOutside(q)
 	}
 	return q
 }
 
-func (a *analyzer) locking(clauses []*pg.Node, s *scope) *sqltree.Node {
+func (a queryTranslator) locking(clauses []*pg.Node, s *scope) *sqltree.Node {
 	all := each(clauses, func(n *pg.Node) string {
 		c := n.GetLockingClause()
 		tables := each(c.LockedRels, func(n *pg.Node) *sqltree.Node {

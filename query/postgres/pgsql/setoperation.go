@@ -21,7 +21,7 @@ type narrowing struct {
 }
 
 // combined converts the operands of o to the types of targets, and combines them.
-func (a *analyzer) combined(o *setOperation, targets []target) *sqltree.Node {
+func (a queryTranslator) combined(o *setOperation, targets []target) *sqltree.Node {
 	term := func(t *query, chained bool) *sqltree.Node {
 		t = a.convert(t, func(i int, x typed) typed {
 			coerced := a.coerce(x, targets[i].Type, pgfunc.Implicit, -1)
@@ -41,7 +41,7 @@ func (a *analyzer) combined(o *setOperation, targets []target) *sqltree.Node {
 		return t.nested()
 	}
 	set := sqltree.Set.With(o.operator, term(o.left, o.chained), term(o.right, false))
-	numerics{a}.widen(o, plainDigits)
+	numerics(a).widen(o, plainDigits)
 	return set
 }
 

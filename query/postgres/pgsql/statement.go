@@ -195,7 +195,7 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 	}()
 	a.declare()
 	embedder{a}.begin(tree)
-	a.narrowLocking(tree)
+	queryTranslator{a}.narrowLocking(tree)
 	a.staging.begin(tree, o)
 	a.out.SQL = a.statement(tree)
 	if !o.ordered && a.staging.needsOrder(&a.out) {
@@ -208,7 +208,7 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 		named = map[int32]bool{}
 	}
 	a.out.NamesUser = named != nil
-	if a.needsConfinement() {
+	if (confiner{a}).needsConfinement() {
 		o.named = named
 		return translate(text, o, reserved)
 	}
@@ -256,7 +256,7 @@ func (a *analyzer) statement(n *pg.Node) string {
 		a.out.Query = a.staging.final(a.result(a.query(s.SelectStmt, &scope{outermost: true})).node())
 		return a.out.Query.String()
 	case *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_MergeStmt:
-		a.out.Write = a.write(n)
+		a.out.Write = dmlTranslator{a}.write(n)
 	case *pg.Node_CallStmt:
 		return caller{a}.procedure(s.CallStmt.Funccall)
 	case *pg.Node_ExplainStmt:

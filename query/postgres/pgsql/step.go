@@ -342,7 +342,7 @@ func (a stager) lockedSource(q *query, outer *scope) *query {
 // modifying translates a write in WITH.
 func (a stager) modifying(c *cte, d *pg.CommonTableExpr, s *scope) {
 	a.staging.enclosing = s
-	c.step, c.query = a.returningStep(a.write(d.Ctequery))
+	c.step, c.query = a.returningStep(dmlTranslator(a).write(d.Ctequery))
 	a.staging.enclosing, a.out.Modifies = nil, true
 	if c.query != nil && (c.query.node().HasEffects() || pgfunc.IsVolatile(typed{Node: c.query.node()})) {
 		var projection *Step

@@ -56,7 +56,7 @@ func (a *analyzer) typeName(n *pg.TypeName) pgvalue.Type {
 	return t
 }
 
-func (a *analyzer) cast(c *pg.TypeCast, s *scope) typed {
+func (a exprTranslator) cast(c *pg.TypeCast, s *scope) typed {
 	to := a.typeName(c.TypeName)
 	if isVerbatim(c.Arg) {
 		return typed{Node: sqltree.Group.Of(sqltree.Opaque.With(a.verbatim(c.Arg))), Type: to}

@@ -12,6 +12,9 @@ import (
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
+// confiner restricts a statement to the rows of one user.
+type confiner struct{ *analyzer }
+
 // A statement of a routine reaches other users only in the tables whose column _user it names. The engine
 // shows it either one user or all, so a second translation adds a condition to each of its other tables.
 
@@ -42,7 +45,7 @@ func namedAmong(sources []*source) (named map[int32]bool) {
 }
 
 // needsConfinement reports whether the statement must be translated again with Options.named.
-func (a *analyzer) needsConfinement() bool {
+func (a confiner) needsConfinement() bool {
 	return a.Embedding != nil && a.Embedding.Confined && a.named == nil && a.out.NamesUser &&
 		slices.ContainsFunc(a.userSources, func(src *source) bool {
 			return !src.namesUser || !tellsUsersApart(a.Catalog.Catalog, src.relation)
@@ -51,7 +54,7 @@ func (a *analyzer) needsConfinement() bool {
 
 // ownRows returns the condition that hides other users in src, or nil if it needs none. It refuses a
 // view in which they could not be told apart.
-func (a *analyzer) ownRows(src *source) *sqltree.Node {
+func (a confiner) ownRows(src *source) *sqltree.Node {
 	isOpen := a.named[src.location]
 	if a.named == nil || a.Embedding == nil && !isOpen || !slices.Contains(a.userSources, src) {
 		return nil
@@ -64,11 +67,11 @@ func (a *analyzer) ownRows(src *source) *sqltree.Node {
 	if isOpen {
 		return nil
 	}
-	return a.must(src.location)(a.env.Operator("=", src.columns[i].value(), embedder{a}.variable([]string{RowOwnerVariable}))).Node
+	return a.must(src.location)(a.env.Operator("=", src.columns[i].value(), embedder(a).variable([]string{RowOwnerVariable}))).Node
 }
 
 // confined applies ownRows to a table in the FROM clause of s.
-func (a *analyzer) confined(item from, s *scope) from {
+func (a confiner) confined(item from, s *scope) from {
 	src := item.sources[0]
 	own := a.ownRows(src)
 	switch {
@@ -98,14 +101,14 @@ func isLocked(src *source, st *pg.SelectStmt) bool {
 }
 
 // withLockedRows adds to the WHERE of st the conditions that confined has left for it.
-func (a *analyzer) withLockedRows(st *pg.SelectStmt, where *sqltree.Node) *sqltree.Node {
+func (a confiner) withLockedRows(st *pg.SelectStmt, where *sqltree.Node) *sqltree.Node {
 	defer delete(a.lockedRows, st)
 	return allOf(where, a.lockedRows[st])
 }
 
 // found translates the condition by which a write finds the rows of its table.
 func (w writer) found(n *pg.Node, clause string) *sqltree.Node {
-	return allOf(w.condition(n, w.scope, clause), w.ownRows(w.table.sources[0]))
+	return allOf(w.condition(n, w.scope, clause), confiner{w.analyzer}.ownRows(w.table.sources[0]))
 }
 
 // returnedTargets translates RETURNING, where the column _user does not widen the write.
@@ -113,7 +116,7 @@ func (w writer) returnedTargets(list []*pg.Node) []target {
 	for _, src := range w.scope.sources {
 		defer func(named bool) { src.namesUser = named }(src.namesUser)
 	}
-	return w.targets(list, w.scope)
+	return queryTranslator{w.analyzer}.targets(list, w.scope)
 }
 
 // mergedValues translates the INSERT of a MERGE. Its column _user lets it add rows for any user, but does

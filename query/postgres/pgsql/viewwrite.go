@@ -94,7 +94,7 @@ func (w viewWriter) insertInto(st *pg.InsertStmt) *sqltree.Node {
 	switch sel := st.SelectStmt.GetSelectStmt(); {
 	case sel == nil:
 	case isPlainValues(sel):
-		q = w.listedRows(st.Cols, w.valueRows(sel.ValuesLists, outer), outer)
+		q = w.listedRows(st.Cols, queryTranslator{w.analyzer}.valueRows(sel.ValuesLists, outer), outer)
 	default:
 		given := w.query(sel, &scope{parent: outer})
 		columns := w.insertedColumns(st.Cols, len(given.targets))

@@ -33,7 +33,7 @@ func (s *scope) findCTE(r *pg.RangeVar) *cte {
 	return nil
 }
 
-func (a *analyzer) readCTE(c *cte, r *pg.RangeVar) from {
+func (a queryTranslator) readCTE(c *cte, r *pg.RangeVar) from {
 	if c.step != nil {
 		if c.step.When = Before; c.query == nil {
 			a.fail(r.Location, problem.Unsupported, "WITH query %q does not have a RETURNING clause", c.name)
@@ -43,11 +43,11 @@ func (a *analyzer) readCTE(c *cte, r *pg.RangeVar) from {
 		a.invalid(r.Location, "42P19", "query %q can be referenced only after its definition or its non-recursive term", c.name)
 	}
 	f := a.derived(c.alias, c.name, c.query, &pg.Alias{Aliasname: r.Alias.GetAliasname(), Colnames: each(c.names, pg.MakeStrNode)})
-	return fromTranslator{a}.named(f.node, f.sources[0], r.Alias)
+	return fromTranslator(a).named(f.node, f.sources[0], r.Alias)
 }
 
 // with adds the expressions of a WITH clause to s, and returns its translation.
-func (a *analyzer) with(w *pg.WithClause, s *scope) *sqltree.Node {
+func (a queryTranslator) with(w *pg.WithClause, s *scope) *sqltree.Node {
 	if w == nil {
 		return nil
 	}
@@ -78,11 +78,11 @@ func (a *analyzer) with(w *pg.WithClause, s *scope) *sqltree.Node {
 	return kind.Of(each(all, func(c *cte) *sqltree.Node { return c.definition })...)
 }
 
-func (a *analyzer) defineCTE(c *cte, d *pg.CommonTableExpr, s *scope) {
+func (a queryTranslator) defineCTE(c *cte, d *pg.CommonTableExpr, s *scope) {
 	c.sorted = sortsRows(d.Ctequery.GetSelectStmt(), s)
 	switch st := d.Ctequery.GetSelectStmt(); {
 	case st == nil:
-		stager{a}.modifying(c, d, s)
+		stager(a).modifying(c, d, s)
 	case c.kind == sqltree.WithRecursive && st.Op == pg.SetOperation_SETOP_UNION:
 		c.query = a.setQuery(st, &scope{parent: s}, c)
 	default:
@@ -90,7 +90,7 @@ func (a *analyzer) defineCTE(c *cte, d *pg.CommonTableExpr, s *scope) {
 		if c.step = q.step; c.step != nil {
 			c.step.When = OnDemand // until it is referenced
 		}
-		c.query = stager{a}.shared(q, s, when(a.staging.effects && readsOnce(s.tree, c.name), s.tree))
+		c.query = stager(a).shared(q, s, when(a.staging.effects && readsOnce(s.tree, c.name), s.tree))
 	}
 	if c.query != nil {
 		c.definition = sqltree.As.Of(c.alias, c.query.nested())
@@ -107,7 +107,7 @@ func readsOnce(st *pg.SelectStmt, name string) bool {
 }
 
 // checkRecursion ensures that the non-recursive term determines the types of the whole union.
-func (a *analyzer) checkRecursion(c *cte, whole []target) {
+func (a queryTranslator) checkRecursion(c *cte, whole []target) {
 	for i, t := range c.query.targets {
 		if t.Type.OID != whole[i].Type.OID {
 			a.fail(-1, problem.TypeMismatch, "recursive query %q column %d has type %s in non-recursive term but type %s overall", c.name, i+1, t.Type, whole[i].Type)

@@ -15,6 +15,9 @@ import (
 	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
+// dmlTranslator translates INSERT, UPDATE, DELETE and MERGE.
+type dmlTranslator struct{ *analyzer }
+
 // inWrite is the clause of the scope of a write.
 const inWrite = "a write"
 
@@ -26,14 +29,14 @@ type writer struct {
 	scope *scope // has the table
 }
 
-func (a *analyzer) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
-	if (fromTranslator{a}).relation(r).Query != "" {
+func (a dmlTranslator) newWriter(r *pg.RangeVar, with *pg.WithClause) writer {
+	if fromTranslator(a).relation(r).Query != "" {
 		hint := when(r.Schemaname == "cron", "use cron.alter_job and cron.unschedule; the server removes old runs itself")
 		a.check(r.Location, problem.New(problem.Unsupported, "relation %q is read-only", r.Relname).WithHint("%s", hint))
 	}
 	a.names.add(sqltree.Excluded.Text)
-	w := writer{analyzer: a, table: a.table(r), scope: &scope{parent: a.staging.enclosing}}
-	w.with = a.with(with, w.scope)
+	w := writer{analyzer: a.analyzer, table: a.table(r), scope: &scope{parent: a.staging.enclosing}}
+	w.with = queryTranslator(a).with(with, w.scope)
 	w.scope.from, w.scope.clause = w.table, inWrite
 	return w
 }
@@ -130,7 +133,7 @@ func (w writer) selectSets(st *pg.InsertStmt) {
 	if len(sel.GetValuesLists()) != 1 || !isPlainValues(sel) || !slices.ContainsFunc(sel.ValuesLists[0].GetList().Items, w.callsSet) {
 		return
 	}
-	row := w.valueRows(sel.ValuesLists, w.scope.within(from{}))[0]
+	row := queryTranslator{w.analyzer}.valueRows(sel.ValuesLists, w.scope.within(from{}))[0]
 	columns := w.inserted(st.Cols, len(row))
 	st.Cols, sel.ValuesLists = nil, nil
 	for i, n := range row {
@@ -155,7 +158,7 @@ func (w writer) callsSet(n *pg.Node) (found bool) {
 	return found
 }
 
-func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
+func (a dmlTranslator) insert(st *pg.InsertStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
 	w.selectSets(st)
 	if v, ok := w.onView(triggerdef.Insert); ok {
@@ -164,9 +167,9 @@ func (a *analyzer) insert(st *pg.InsertStmt) *sqltree.Node {
 	sel, outer := st.SelectStmt.GetSelectStmt(), w.scope.within(from{})
 	clauses := []*sqltree.Node{w.with, sqltree.Insert.Of(w.table.node)}
 	if sel == nil || isPlainValues(sel) {
-		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, a.valueRows(sel.GetValuesLists(), outer), outer)...)
+		clauses = append(clauses, w.valuesClauses(st.Cols, st.Override, queryTranslator(a).valueRows(sel.GetValuesLists(), outer), outer)...)
 	} else {
-		q := stager{a}.lockedSource(a.query(sel, &scope{parent: outer}), outer)
+		q := stager(a).lockedSource(a.query(sel, &scope{parent: outer}), outer)
 		columns := w.inserted(st.Cols, len(q.targets))
 		if len(columns) == 0 {
 			clauses = append(clauses, a.withPlaceholder(q).node())
@@ -302,7 +305,7 @@ func (w writer) returning(list []*pg.Node) *sqltree.Node {
 }
 
 // write translates an INSERT, UPDATE, DELETE or MERGE. If it sets staging.view, the result is a query.
-func (a *analyzer) write(n *pg.Node) *sqltree.Node {
+func (a dmlTranslator) write(n *pg.Node) *sqltree.Node {
 	switch s := n.Node.(type) {
 	case *pg.Node_InsertStmt:
 		return a.insert(s.InsertStmt)
@@ -314,7 +317,7 @@ func (a *analyzer) write(n *pg.Node) *sqltree.Node {
 	return a.merge(n.GetMergeStmt())
 }
 
-func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
+func (a dmlTranslator) update(st *pg.UpdateStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
 	if v, ok := w.onView(triggerdef.Update); ok {
 		return v.search(st.FromClause, st.WhereClause, st.TargetList, st.ReturningList)
@@ -323,7 +326,7 @@ func (a *analyzer) update(st *pg.UpdateStmt) *sqltree.Node {
 	return sqltree.Query.Of(w.with, sqltree.Update.Of(w.table.node), w.sets(st.TargetList, w.scope), others, where, w.returning(st.ReturningList))
 }
 
-func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
+func (a dmlTranslator) delete(st *pg.DeleteStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
 	if v, ok := w.onView(triggerdef.Delete); ok {
 		return v.search(st.UsingClause, st.WhereClause, nil, st.ReturningList)
@@ -332,10 +335,10 @@ func (a *analyzer) delete(st *pg.DeleteStmt) *sqltree.Node {
 		sqltree.Where.Of(w.found(st.WhereClause, "WHERE")), w.returning(st.ReturningList))
 }
 
-func (a *analyzer) merge(st *pg.MergeStmt) *sqltree.Node {
+func (a dmlTranslator) merge(st *pg.MergeStmt) *sqltree.Node {
 	w := a.newWriter(st.Relation, st.WithClause)
-	source := fromTranslator{a}.fromItem(st.SourceRelation, w.scope.within(from{}))
-	w.scope.from = fromTranslator{a}.beside(source, w.table)
+	source := fromTranslator(a).fromItem(st.SourceRelation, w.scope.within(from{}))
+	w.scope.from = fromTranslator(a).beside(source, w.table)
 	using := sqltree.Using.Of(sqltree.On.Of(source.node, w.found(st.JoinCondition, "JOIN/ON")))
 	clauses := []*sqltree.Node{w.with, sqltree.Clause.With("MERGE INTO", w.table.node), using}
 	for _, n := range st.MergeWhenClauses {
@@ -365,8 +368,8 @@ func (w writer) mergeAction(c *pg.MergeWhenClause, source from) *sqltree.Node {
 func (a *analyzer) newValue(n *pg.Node, column pgvalue.Type, s *scope) typed {
 	if c := n.GetTypeCast(); c.GetArg().GetCaseExpr() != nil && !a.defines && a.intercept == nil {
 		if to := a.typeName(c.TypeName); to.OID == pgvalue.Float8 || to.OID == pgvalue.Numeric && to.Modifier() >= 0 {
-			return a.coerce(a.caseExpr(c.Arg.GetCaseExpr(), &to, s), to, pgfunc.Explicit, c.Location)
+			return a.coerce(exprTranslator{a}.caseExpr(c.Arg.GetCaseExpr(), &to, s), to, pgfunc.Explicit, c.Location)
 		}
 	}
-	return a.exprFor(n, column, pgfunc.Assignment, s)
+	return exprTranslator{a}.exprFor(n, column, pgfunc.Assignment, s)
 }
