@@ -93,7 +93,6 @@ func TestAddedKeyLosesNothing(t *testing.T) {
 		{"ALTER TABLE @ DROP name", "(id)", "dropped", true},
 		{"CREATE VIEW @v AS SELECT _key AS k FROM @", "(id)", "uses _key", false},
 		{"CREATE POLICY p ON @ USING (_key IS NOT NULL)", "(id)", "uses _key", false},
-		{"CREATE MATERIALIZED VIEW @m AS SELECT id FROM @; CREATE QUEUE @q AS SELECT id FROM @m", "(id)", "repeating rows", false},
 		{"SELECT 1", "(id) DEFERRABLE", "deferrable", false},
 		{"SELECT 1", "(id) INCLUDE (_key)", "", false},
 		{"SELECT 1", "(twice)", "generated", false},

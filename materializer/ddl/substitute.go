@@ -22,7 +22,7 @@ type Substitution struct {
 // viewOffsetGap is added to the used offsets of a view, which can advance until the change commits.
 const viewOffsetGap = 1 << 24
 
-// SucceedView is Succeed for a materialized view that is created again. ends are those of the old view.
+// SucceedView is Succeed for a materialized view that is replaced. ends are those of the old view.
 func SucceedView(old, next *catalog.Table, ends []log.Offset, at log.Index, now int64) {
 	p := catalog.Predecessor{Until: now, Index: old.Predecessor().Index}
 	if !old.IsNew() {
@@ -49,22 +49,12 @@ func (e *Editor) SubstituteView(old, next *catalog.Table, now int64) error {
 	if err := e.removeTable(old).Apply(); err != nil {
 		return err
 	}
-	return substituter{e}.createSuccessor(before, old, next, now)
-}
-
-// DropViews drops views of any kind for RestoreView. Each must precede those that it reads.
-func (e *Editor) DropViews(views ...*catalog.StoredView) error {
-	return e.removeViews(views...).Apply()
-}
-
-// RestoreView creates a view of before again, with its privileges and the objects that depend on it.
-// def is the new definition if it is materialized.
-func (e *Editor) RestoreView(before *catalog.Catalog, v *catalog.StoredView, def *catalog.Table, now int64) error {
-	if v.Table != nil {
-		return substituter{e}.createSuccessor(before, v.Table, def, now)
+	next.Group = before.GroupOf(log.Partition{Table: old.ID})
+	t, _, err := e.CreateTable(next, now)
+	if err != nil {
+		return err
 	}
-	e.CreateView(v, false, v.Created).copyGrants(before.Rights().GrantsOn(v.Object()), v.Object())
-	return e.redirectObjects(before, useOf(v), useOf(v)).Apply()
+	return substituter{e}.inherit(before, old, t, now)
 }
 
 // Following returns a derived table that keeps its state, and reads the copy instead of the old table.
@@ -107,16 +97,6 @@ func (e substituter) switchTables(s Substitution, now int64) error {
 		e.check(e.ReplaceTable(a.Table(), now).Apply())
 	}
 	return e.changeSequencesOf(old, func(q *catalog.Sequence) { q.Table = next.ID })
-}
-
-// createSuccessor creates def in place of the materialized view old of before.
-func (e substituter) createSuccessor(before *catalog.Catalog, old, def *catalog.Table, now int64) error {
-	def.Group = before.GroupOf(log.Partition{Table: old.ID})
-	t, _, err := e.CreateTable(def, now)
-	if err != nil {
-		return err
-	}
-	return e.inherit(before, old, t, now)
 }
 
 // inherit gives next the rights that old has in before. A successor also gets its age and former names,

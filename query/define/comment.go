@@ -113,7 +113,9 @@ func withComment(old *catalog.Table, st parse.Comment) (*catalog.Table, error) {
 		id = c.ID
 	case "table", t.Noun():
 	default:
-		return nil, problem.New(problem.Unsupported, "%s is a %s, not a %s", st.Name, t.Noun(), st.Noun)
+		if !t.IsQueue() || st.Noun != "materialized view" { // as which pg_class lists it
+			return nil, problem.New(problem.Unsupported, "%s is a %s, not a %s", st.Name, t.Noun(), st.Noun)
+		}
 	}
 	t.Comments = map[uint32]string{}
 	maps.Copy(t.Comments, old.Comments)

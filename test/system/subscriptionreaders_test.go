@@ -38,6 +38,7 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 		GRANT SELECT ON total TO ann; CREATE POLICY open ON total TO ann USING (id > 0);
 		CREATE MATERIALIZED VIEW middle WITH (refresh = '1 second') AS SELECT max(id) AS id, median(n) AS n FROM t;
 		CREATE QUEUE q WITH (ordered_by = 'owner') AS SELECT id, owner, price FROM t WHERE n > 1;
+		CREATE QUEUE joined AS SELECT a.id, b.price FROM t a JOIN t b ON b.id = a.id;
 		CREATE QUEUE through WITH (start = 'now') AS SELECT id, m FROM plain`)
 	target := pgtest.ConnectTo(t, postgresURL(r.server))
 	target.MustExec(`CREATE VIEW doubled AS SELECT id, n * 2 AS m FROM t; CREATE POLICY translated ON t TO ann USING (n / 2 = 1)`)
@@ -60,12 +61,13 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 		for sql, want := range map[string]string{
 			`SELECT concat_ws(' ', max(id), max(m), max(price)) FROM plain`:               "5000000000 7000000001 1000000.00",
 			`SELECT concat_ws(' ', count(*), sum(n), max(owner), sum(price)) FROM totals`: "3 7000000010 6000000000 1000006.50",
-			`SELECT id FROM total`:                                    "5000000000",
-			`SELECT id FROM middle`:                                   "5000000000",
-			`SELECT max(m) FROM doubled`:                              "14000000000",
-			`SELECT sum(m) FROM sums`:                                 "14000000020",
-			`SELECT string_agg(id::TEXT, ' ' ORDER BY id) FROM q`:     `"3 4 5000000000"`,
-			`SELECT string_agg(m::TEXT, ' ' ORDER BY m) FROM through`: `"7000000001"`,
+			`SELECT id FROM total`:                                     "5000000000",
+			`SELECT id FROM middle`:                                    "5000000000",
+			`SELECT max(m) FROM doubled`:                               "14000000000",
+			`SELECT sum(m) FROM sums`:                                  "14000000020",
+			`SELECT string_agg(id::TEXT, ' ' ORDER BY id) FROM q`:      `"3 4 5000000000"`,
+			`SELECT string_agg(id::TEXT, ' ' ORDER BY id) FROM joined`: `"1 2 3 4 5000000000"`,
+			`SELECT string_agg(m::TEXT, ' ' ORDER BY m) FROM through`:  `"7000000001"`,
 		} {
 			r.awaitText(sql, want)
 		}
@@ -83,10 +85,12 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 	}
 
 	r.source.MustExec(`ALTER TABLE t ALTER price TYPE int`)
-	r.awaitText(connectorStatus, "default.q cannot be adapted")
-	r.sql(`DROP QUEUE q; ALTER SUBSCRIPTION s ENABLE`)
 	awaitViews()
 	r.awaitText(`SELECT sum(price) FROM totals`, "1000008")
+	r.source.MustExec(`ALTER TABLE t ALTER price TYPE text; INSERT INTO t VALUES (6, 1, 2, 'free')`)
+	r.awaitText(connectorStatus, "cannot follow")
+	r.sql(`DROP MATERIALIZED VIEW totals CASCADE; ALTER SUBSCRIPTION s ENABLE`)
+	r.awaitText(`SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM joined`, `"1=2 2=2 3=2 4=2 5000000000=2 6=free"`)
 }
 
 func TestNewKeyRepeatsNoJobs(t *testing.T) {

@@ -71,6 +71,16 @@ func (s *Definer) AwaitBuilds(ctx context.Context, c *catalog.Catalog) (warnings
 	return s.awaitAll(ctx, slices.DeleteFunc(c.DerivedTables(), func(t *catalog.Table) bool { return !c.AwaitsBuild(t) }))
 }
 
+// AwaitRestarts waits for the views that depend on t. It skips those that another statement replaces.
+func (s *Definer) AwaitRestarts(ctx context.Context, t *catalog.Table) (warnings []string) {
+	for _, view := range s.Materializer.Catalog().DerivedFrom(t) {
+		if more := s.awaitAll(ctx, []*catalog.Table{view}); len(more) > 0 && s.Materializer.Catalog().TableByID(view.ID) != nil {
+			return more // the others may depend on it
+		}
+	}
+	return nil
+}
+
 func (s *Definer) awaitAll(ctx context.Context, tables []*catalog.Table) (warnings []string) {
 	for _, t := range tables {
 		more, err := s.awaitGeneration(ctx, t)

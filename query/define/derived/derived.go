@@ -36,7 +36,7 @@ func (s *Definer) derive(ctx context.Context, st parse.CreateDerived) (_ *deriva
 	if st.Empty && !s.Translated {
 		return nil, problem.New(problem.Unsupported, "WITH NO DATA is not supported for a materialized view").At(1)
 	}
-	st = asDumpedQueue(st)
+	st = withoutDumpOptions(st)
 	cat, name := s.Catalog(s.Materializer), st.Table.Table
 	if err := s.MayCreateIn(cat, s.NamespaceOf(name)); err != nil {
 		return nil, err

@@ -105,17 +105,6 @@ func (r Regrowth) Continued() (*catalog.Table, error) {
 	}), nil
 }
 
-// Restarted returns the definition with which a view that CanRestart accepts is created again.
-func (r Regrowth) Restarted() (*catalog.Table, error) {
-	t := ddl.WithGenerations(ddl.Renewed(r.d.old), func(g *catalog.Generation) {
-		g.Query, g.Views = r.d.generation.Query, r.d.generation.Views
-	})
-	for place, to := range r.Types {
-		t.Schema().Columns[place].Type = to
-	}
-	return r.d.Restart(r.d.catalog, t)
-}
-
 // sameOperators reports whether two plans differ at most in their types and expressions.
 func sameOperators(a, b []byte) bool {
 	var x, y dataflow.Plan

@@ -15,14 +15,26 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/option"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// asDumpedQueue returns CREATE QUEUE if st is the materialized view by which pg_dump stands for a queue.
-func asDumpedQueue(st parse.CreateDerived) parse.CreateDerived {
-	if i := slices.IndexFunc(st.Table.Options, func(o parse.Option) bool { return o.Name == "type" && o.Value == "queue" }); i >= 0 && !st.Queue {
-		st.Queue, st.Table.Options = true, slices.Delete(slices.Clone(st.Table.Options), i, i+1)
+// withoutDumpOptions replaces the options by which pg_dump states a queue and the key of a view.
+func withoutDumpOptions(st parse.CreateDerived) parse.CreateDerived {
+	if st.Queue {
+		return st
 	}
+	st.Table.Options = slices.DeleteFunc(slices.Clone(st.Table.Options), func(o parse.Option) bool {
+		switch {
+		case o.Name == "type" && o.Value == "queue":
+			st.Queue = true
+		case o.Name == dump.KeyOption && st.Table.Key == nil:
+			st.Table.Key = option.Names(o)
+		default:
+			return false
+		}
+		return true
+	})
 	return st
 }
 

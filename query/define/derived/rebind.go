@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -15,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -175,109 +173,6 @@ func (b *rebinding) adoptText(g *catalog.Generation) {
 	if next := &b.generation; g.Number == next.Number {
 		g.Query, g.Uses, g.Views = next.Query, next.Uses, next.Views
 	}
-}
-
-// rebuild makes a view with a key compute its rows again.
-func (b *rebinding) rebuild(ctx context.Context) error {
-	if err := cmp.Or(b.requireVersion(ctx), b.checkRebuildable()); err != nil {
-		return err
-	}
-	keepsKey := b.keepsKey()
-	renews := !keepsKey || slices.ContainsFunc(b.changes, b.reencodesKey)
-	if renews || b.renamesRows() {
-		if reader := appendingReader(b.before, b.old); reader != nil {
-			return b.errUntraceable(reader, "the rows of its source get other keys")
-		}
-	}
-	if renews {
-		return b.renew(keepsKey)
-	}
-	t, err := b.retype()
-	if err != nil {
-		return b.explain(err)
-	}
-	next := ddl.WithActive(t, &b.generation, nil)
-	if b.old.Derived.Active == nil {
-		next = ddl.WithNext(t, &b.generation)
-	}
-	return b.explain(cmp.Or(CheckUniqueIndexes(next), b.edit.ReplaceTable(next, b.Now).Apply()))
-}
-
-func (b *rebinding) requireVersion(ctx context.Context) error {
-	version := feature.Recovery
-	if b.changes != nil || b.old.AppendsResults() {
-		version = feature.Conversions
-	}
-	return b.Writer.Require(ctx, version, "changing a source of a "+b.old.Noun())
-}
-
-// checkRebuildable returns an error unless the sources still have what the rows of the view came from.
-func (b *rebinding) checkRebuildable() error {
-	if b.committed == nil || b.committed.Derived.Active == nil {
-		return nil
-	}
-	f, err := matview.ReadFinality(b.before.Committed(), b.committed, b.Materializer.Readiness().ViewStatus)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(b.asExpired(b.checkReproducible(b.committed, f)), f.KeepWatermark(&b.generation))
-}
-
-// keepsKey reports whether the key of the view is still one.
-func (b *rebinding) keepsKey() bool {
-	key := visibleKey(b.old.Schema())
-	if key == nil {
-		return true
-	}
-	_, err := b.declaredKey(key)
-	return err == nil && !slices.ContainsFunc(b.changes, func(c columnChange) bool { return b.old.Schema().IsKey(c.place) && !c.canBeKey() })
-}
-
-// renamesRows reports whether the rows of a view that keeps its table may get other keys.
-func (b *rebinding) renamesRows() bool {
-	if visibleKey(b.old.Schema()) != nil {
-		return slices.ContainsFunc(b.changes, func(c columnChange) bool { return b.old.Schema().IsKey(c.place) && c.using != nil })
-	}
-	replaced := func(s catalog.Source) bool {
-		return b.before.TableByID(s.Table) == nil || b.before.TableByID(s.Table).FilledBy != 0
-	}
-	return !dataflow.IsStateless(b.generation.Plan) || slices.ContainsFunc(b.generation.Sources, replaced)
-}
-
-// appendingReader returns a queue or a stream that would take a row of the view t with another key for a new
-// one, or nil. A hidden key is computed from those of the sources.
-func appendingReader(c *catalog.Catalog, t *catalog.Table) (found *catalog.Table) {
-	for _, reader := range c.Readers(t.ID) {
-		switch {
-		case reader.Derived.Active == nil:
-		case reader.AppendsResults():
-			return reader
-		case visibleKey(reader.Schema()) == nil:
-			found = cmp.Or(found, appendingReader(c, reader))
-		}
-	}
-	return found
-}
-
-// renew replaces the table of a view whose rows cannot be stored by their present key.
-func (b *rebinding) renew(keepsKey bool) error {
-	old := b.edit.Catalog.TableByID(b.old.ID)
-	b.table = ddl.Renewed(b.old)
-	b.table.Derived = &catalog.Derivation{Spans: true, Salt: b.old.Derived.Salt}
-	for _, c := range b.changes {
-		c.define(&b.table.Schema().Columns[c.place])
-	}
-	if !keepsKey {
-		b.hideKey()
-	}
-	next := ddl.WithNext(b.table, &b.generation)
-	if err := CheckUniqueIndexes(next); err != nil {
-		return b.explain(err)
-	}
-	if err := b.Succeed(old, next); err != nil {
-		return err
-	}
-	return b.explain(b.edit.SubstituteView(old, next, b.Now))
 }
 
 // explain words an error of the new plan. Only the owner of the view learns the cause, which can quote its query.

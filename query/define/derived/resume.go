@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -23,7 +24,7 @@ func (b *rebinding) resume(ctx context.Context) error {
 	if !b.Queue && !b.planned.AppendOnly {
 		return b.explain(problem.New(problem.InvalidDefinition, "it is a stream, but rows could leave its result"))
 	}
-	if err := b.requireVersion(ctx); err != nil {
+	if err := b.Writer.Require(ctx, feature.Conversions, "changing a source of a "+b.old.Noun()); err != nil {
 		return err
 	}
 	t, err := b.retype()

@@ -26,12 +26,6 @@ type columnChange struct {
 	using    expr.Node // converts the existing values; nil for a cast
 }
 
-func (c columnChange) define(column *row.Column) {
-	column.Type, column.Spelling, column.Trimmed = c.to, c.spelling, c.trimmed
-}
-
-func (c columnChange) canBeKey() bool { return row.CanBeKey(c.to.Kind) }
-
 // reencodesKey reports whether c changes the stored form of the view's key.
 func (b *rebinding) reencodesKey(c columnChange) bool {
 	s := b.old.Schema()
@@ -107,7 +101,7 @@ func (b *rebinding) compareTypes(previous, types []datum.Type) {
 		case c.place < 0: // only the next generation has it
 			continue
 		case isCopy:
-			c.copyFrom(&source, column.Name)
+			c.copyFrom(&source, column)
 		case sameType(column.Type, c.to), previous != nil && sameType(previous[i], c.to):
 			continue
 		case c.to.Base().Kind == datum.Decimal && column.Spelling == "numeric":
@@ -119,9 +113,11 @@ func (b *rebinding) compareTypes(previous, types []datum.Type) {
 	}
 }
 
-func (c *columnChange) copyFrom(source *sourceChange, name string) {
-	c.using = source.usingFor(name)
+func (c *columnChange) copyFrom(source *sourceChange, own row.Column) {
+	c.using = source.usingFor(own.Name)
 	switch declared := source.next.Type.WithoutDomain(); {
+	case declared.GrownFrom(source.old.Type):
+		c.spelling = own.Spelling
 	case declared.HasAlias():
 		c.to = declared
 	case source.next.Spelling == "bpchar":
@@ -143,7 +139,8 @@ func (b *rebinding) retype() (*catalog.Table, error) {
 
 func (b *rebinding) retypeColumn(t *catalog.Table, c columnChange) error {
 	column := t.Schema().Columns[c.place]
-	if !column.Type.Kind.IsInteger() || !c.to.Kind.IsInteger() { // a condition could get another meaning
+	comparesAlike := column.Type.Kind.IsInteger() && c.to.Kind.IsInteger() || c.to.FinerThan(column.Type)
+	if !comparesAlike { // a condition could get another meaning
 		if err := policy.CheckColumn(b.edit.Catalog, t, column.Name, false); err != nil {
 			return err
 		}

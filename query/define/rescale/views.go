@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/system/clock"
-	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/define/derived"
@@ -16,21 +14,20 @@ import (
 )
 
 // follower adapts the views and queues that read a grown column, directly or indirectly. One without
-// state continues with a new plan. The state of another has values of the old scale, so it is dropped and
-// created again, together with everything that reads it.
+// state continues with a new plan. The state of another has values of the old scale, so it is built again.
 type follower struct {
 	Grower
 	before *catalog.Catalog // in which the column has its old type
 
-	changed map[string][]string         // the columns with new types, by table or view
-	dropped map[string]*catalog.Catalog // the last catalog that had a view
+	changed map[string][]string // the columns with new types, by table or view
+	aside   map[string]bool     // see derived.Definer.SetAside
 
 	continued []*catalog.Table
 	columns   []bounded // of continued
 }
 
 func newFollower(g Grower, before *catalog.Catalog) *follower {
-	return &follower{Grower: g, before: before, changed: map[string][]string{}, dropped: map[string]*catalog.Catalog{}}
+	return &follower{Grower: g, before: before, changed: map[string][]string{}, aside: map[string]bool{}}
 }
 
 func (f *follower) follow(ctx context.Context, t *catalog.Table, column string) error {
@@ -52,7 +49,7 @@ func (f *follower) follow(ctx context.Context, t *catalog.Table, column string) 
 }
 
 func (f *follower) affects(v *catalog.StoredView) bool {
-	return f.dropped[v.QualifiedName()] != nil || slices.ContainsFunc(v.Uses, func(u catalog.ViewUse) bool {
+	return f.aside[v.QualifiedName()] || slices.ContainsFunc(v.Uses, func(u catalog.ViewUse) bool {
 		changed := f.changed[u.String()]
 		inlined := v.Table != nil && changed != nil && f.before.StoredView(u.Namespace, u.Name) != nil
 		return inlined || slices.ContainsFunc(u.Columns, func(name string) bool { return slices.Contains(changed, name) })
@@ -96,12 +93,7 @@ func (f *follower) plainView(ctx context.Context, v catalog.StoredView) (err err
 		}
 	}
 	f.changed[v.QualifiedName()] = v.ColumnNames()
-	return f.edit(ctx, func(d *ddl.Editor) error {
-		if last := f.dropped[v.QualifiedName()]; last != nil {
-			return d.RestoreView(last, &v, nil, f.Now)
-		}
-		return d.CreateView(&v, true, v.Created).Err()
-	})
+	return f.edit(ctx, func(d *ddl.Editor) error { return d.CreateView(&v, true, v.Created).Err() })
 }
 
 // isNumber reports whether the type of a result is a number, or a list of those.
@@ -113,9 +105,8 @@ func isNumber(name string) bool {
 func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) error {
 	t, name := v.Table, v.QualifiedName()
 	newest := t.Derived.Generations()[0]
-	continues := f.dropped[name] == nil && !t.IsNew() && derived.HasNoState(t)
-	// Creating a view with manual refresh again would change its rows.
-	if !continues && (!f.CanRestart(f.before, t) || newest.Refresh == catalog.ManualRefresh && !t.IsNew()) {
+	continues := !f.aside[name] && !t.IsNew() && derived.HasNoState(t)
+	if !continues && newest.Refresh == catalog.ManualRefresh && !t.IsNew() { // a build would change its rows
 		return obstacle("%s %s would lose rows or state", v.Noun(), name)
 	}
 	query, err := f.retranslate(v, newest.Query)
@@ -134,7 +125,7 @@ func (f *follower) derivedTable(ctx context.Context, v *catalog.StoredView) erro
 	if continues {
 		return f.keep(ctx, t, r, columns)
 	}
-	return f.restart(ctx, v, r, columns)
+	return f.rebuild(ctx, v, query, columns)
 }
 
 // keep gives t the new plan and types, and leaves its rows as they are.
@@ -153,34 +144,24 @@ func (f *follower) keep(ctx context.Context, t *catalog.Table, r derived.Regrowt
 	return f.edit(ctx, func(d *ddl.Editor) error { return d.ReplaceTable(next, f.Now).Err() })
 }
 
-// restart creates a view again. It leaves its readers dropped, for follow to restore.
-func (f *follower) restart(ctx context.Context, v *catalog.StoredView, r derived.Regrowth, columns []bounded) (err error) {
-	t, c := v.Table, f.Transaction().Catalog()
-	var ends []log.Offset
-	if !t.IsNew() {
-		ends, err = t.Ends(f.Materializer.VisibleEnd)
-	}
-	for i := 0; i < len(columns) && err == nil && !t.IsNew() && t.Derived.Active != nil; i++ {
-		err = f.checkRows(ctx, columns[i])
-	}
-	if err != nil {
-		return err
-	}
-	if f.dropped[v.QualifiedName()] == nil {
-		all := append(c.DependentViews(v.QualifiedName(), nil), v)
-		for _, o := range all {
-			f.dropped[o.QualifiedName()] = c
-		}
-		if err := f.edit(ctx, func(d *ddl.Editor) error { return d.DropViews(all...) }); err != nil {
+// rebuild gives a view or queue a new generation. It leaves its readers set aside, for follow.
+func (f *follower) rebuild(ctx context.Context, v *catalog.StoredView, query string, columns []bounded) error {
+	t := v.Table
+	for i := 0; i < len(columns) && !t.IsNew() && t.Derived.Active != nil; i++ {
+		if err := f.checkRows(ctx, columns[i]); err != nil {
 			return err
 		}
 	}
-	next, err := r.Restarted()
-	if err != nil {
-		return err
+	readers := slices.DeleteFunc(append(f.before.DependentViews(v.QualifiedName(), nil), v), func(o *catalog.StoredView) bool { return f.aside[o.QualifiedName()] })
+	for _, o := range readers {
+		f.aside[o.QualifiedName()] = true
 	}
-	ddl.SucceedView(t, next, ends, f.Log.Position().Part(f.before.GroupOf(log.Partition{Table: t.ID})).Index, clock.Micros(clock.System{}))
-	return f.edit(ctx, func(d *ddl.Editor) error { return d.RestoreView(f.dropped[v.QualifiedName()], v, next, f.Now) })
+	return f.edit(ctx, func(d *ddl.Editor) error {
+		if err := f.SetAside(ctx, d, readers); err != nil {
+			return err
+		}
+		return f.Rebind(ctx, f.before, d, t, query)
+	})
 }
 
 // checkIdle fails if a continued table still has values that its old plan has computed.

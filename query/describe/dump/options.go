@@ -68,8 +68,11 @@ func RequiredKey(t *catalog.Table) []string {
 	if t.Derived != nil || t.Topic != nil || t.Kind == catalog.User || t.Kind == catalog.Shared && len(t.Options.PartitionBy) == 0 {
 		return nil
 	}
-	return visibleNames(t, t.Schema().Key)
+	return VisibleKey(t)
 }
+
+// VisibleKey returns the names of the key columns of t that are not hidden.
+func VisibleKey(t *catalog.Table) []string { return visibleNames(t, t.Schema().Key) }
 
 func tableOptions(t *catalog.Table, shared catalog.TableOptions) *options {
 	with := new(options)

@@ -76,9 +76,7 @@ func (in *inventory) withTriggers() map[uint32]bool {
 
 // options returns the WITH options that differ from their defaults, and the storage parameters.
 func (s *snapshot) options(t *catalog.Table) (all []string) {
-	if s.dumpsAsQueue(t) {
-		all = append(all, "type=queue")
-	}
+	all = s.queueOptions(t)
 	for _, option := range when(!s.HidesOptions, dump.Options(t)) {
 		name, value, _ := strings.Cut(option, " = ")
 		if value[0] == '\'' {

@@ -89,6 +89,7 @@ func TestDumpHasQueuesAndStreams(t *testing.T) {
 		CREATE TABLE clicks (n INT) WITH (type = 'stream'); CREATE MATERIALIZED VIEW large AS SELECT n FROM clicks WHERE n > 1;
 		CREATE QUEUE mails WITH (lease = '1 hour', ordered_by = 'email') AS SELECT o.id, c.email FROM orders o JOIN customers c ON c.id = o.customer;
 		CREATE QUEUE alerts WITH (start = 'now') AS SELECT n FROM large; CREATE VIEW waiting AS SELECT count(*) AS n FROM mails;
+		CREATE MATERIALIZED VIEW copied AS SELECT id FROM orders; CREATE QUEUE fresh AS SELECT id FROM copied; COMMENT ON TABLE fresh IS 'new';
 		INSERT INTO customers VALUES (1, 'a'); INSERT INTO orders VALUES (1, 1); INSERT INTO clicks VALUES (1), (2)`)
 	for name, command := range map[string]string{
 		"psql":          `pg_dump "$SOURCE" | psql -Xq -v ON_ERROR_STOP=1 "$TARGET"`,
@@ -100,8 +101,8 @@ func TestDumpHasQueuesAndStreams(t *testing.T) {
 			again := startKalam(s.t)
 			again.runWithSource(s, command)
 			again.psql("INSERT INTO orders VALUES (2, 1); INSERT INTO clicks VALUES (3)")
-			s.equal(again.psql("SELECT id, email FROM mails; SELECT n FROM alerts; SELECT sum(n) FROM large; TABLE waiting"),
-				s.psql("SELECT 2, 'a'; SELECT 3; SELECT 5; SELECT 1"))
+			s.equal(again.psql("SELECT id, email FROM mails; SELECT n FROM alerts; SELECT sum(n) FROM large; TABLE waiting; SELECT id FROM fresh"),
+				s.psql("SELECT 2, 'a'; SELECT 3; SELECT 5; SELECT 1; SELECT 2"))
 			s.equal(again.psql("SELECT reloptions FROM pg_class WHERE relname = 'mails'"), s.psql("SELECT reloptions FROM pg_class WHERE relname = 'mails'"))
 		})
 	}

@@ -1,0 +1,51 @@
+package pgdialect
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestUndropRestoresWhatCascadeHasDropped(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE ROLE ann; CREATE TABLE members (name text PRIMARY KEY, org int); CREATE TABLE docs (org int);
+		INSERT INTO members VALUES ('ann', 1); INSERT INTO docs VALUES (1), (2); GRANT SELECT ON members, docs TO ann;
+		CREATE POLICY anyone ON docs USING (true);
+		CREATE POLICY tenant ON docs AS RESTRICTIVE TO ann USING (org IN (SELECT org FROM members WHERE name = current_user));
+		CREATE VIEW names AS SELECT name FROM members; GRANT SELECT ON names TO ann`, "[]")
+	expect(t, c, `CREATE FUNCTION everyone() RETURNS SETOF members LANGUAGE sql AS 'SELECT * FROM members';
+		CREATE FUNCTION enroll() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO members VALUES (NEW.name, 2); RETURN NEW; END'`, "[]")
+	expect(t, c, "CREATE TRIGGER enroll INSTEAD OF INSERT ON names FOR EACH ROW EXECUTE FUNCTION enroll()", "[]")
+	for i, undone := range [][2]string{{"DROP TABLE members CASCADE", "UNDROP TABLE members"}, {"DROP SCHEMA public CASCADE", "UNDROP SCHEMA public"}} {
+		expect(t, c, undone[0], "[]")
+		expect(t, c, "SELECT everyone()", "42883")
+		expect(t, c, undone[1], "[]")
+		expect(t, c, fmt.Sprintf("INSERT INTO names VALUES ('new %d')", i), "[]")
+		expect(t, c, "SELECT count(*) FROM everyone()", fmt.Sprintf("[[%d]]", i+2))
+		expect(t, c, "SET ROLE ann; SELECT org, (SELECT min(name) FROM names) FROM docs", "[[1 ann]]")
+		expect(t, c, "RESET ROLE", "[]")
+	}
+}
+
+func TestUndropRestoresNothingOfADroppedOwner(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE ROLE ann; CREATE TABLE t (n int); CREATE VIEW v AS SELECT n FROM t; ALTER VIEW v OWNER TO ann;
+		CREATE FUNCTION f() RETURNS SETOF t LANGUAGE sql SECURITY DEFINER AS 'SELECT * FROM t'; ALTER FUNCTION f OWNER TO ann`, "[]")
+	expect(t, c, "DROP TABLE t CASCADE; DROP ROLE ann; CREATE ROLE ann SUPERUSER", "[]")
+	expect(t, c, "UNDROP TABLE t", "[]")
+	expect(t, c, "TABLE v", "42P01")
+	expect(t, c, "SELECT f()", "42883")
+}
+
+func TestQueueWithAJoinFollowsItsColumns(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE TABLE bills (id int PRIMARY KEY, payer int, amount numeric); CREATE TABLE payers (id int PRIMARY KEY, name char(3));
+		INSERT INTO payers VALUES (1, 'a'); INSERT INTO bills VALUES (1, 1, 1.5)`, "[]")
+	expect(t, c, "CREATE QUEUE due AS SELECT b.id, amount, name FROM bills b JOIN payers p ON p.id = payer", "[]")
+	expect(t, c, "CREATE MATERIALIZED VIEW halves AS SELECT payer, sum(id / 2) AS half FROM bills GROUP BY payer", "[]")
+	expect(t, c, "INSERT INTO bills VALUES (3, 1, 0.30000000000000004)", "[]")
+	expect(t, c, "ALTER TABLE bills ALTER id TYPE numeric(6,1)", "[]")
+	expect(t, c, "ALTER TABLE payers ALTER name TYPE text", "[]")
+	expect(t, c, "INSERT INTO bills VALUES (4.5, 1, 2)", "[]")
+	expect(t, c, "SELECT id, amount::float8, name FROM due ORDER BY id", "[[1.0 1.5 a] [3.0 0.30000000000000004 a] [4.5 2 a]]")
+	expect(t, c, "SELECT half::float8 FROM halves", "[[4.25]]")
+}
