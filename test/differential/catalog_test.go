@@ -27,6 +27,7 @@ var catalogObjects = []string{
 	"CREATE TABLE books (id int PRIMARY KEY, author bigint REFERENCES authors, sequel int REFERENCES books, price int CONSTRAINT short CHECK (price > 0))",
 	"CREATE TABLE other.books (id int PRIMARY KEY, original int REFERENCES public.books)",
 	"CREATE INDEX cheap ON books (author, abs(price)) WHERE price < 5",
+	"CREATE TABLE numbered (n bigint DEFAULT nextval('authors_id_seq'))",
 	"CREATE VIEW names AS SELECT name FROM authors",
 	"CREATE MATERIALIZED VIEW counts AS SELECT author, count(*) AS n FROM books GROUP BY author",
 	"CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NEW; END $$",
@@ -156,6 +157,7 @@ func TestCatalogLookupConcernsOneTable(t *testing.T) {
 	table, err := r.engine.Materializer.Catalog().Table(catalog.DefaultNamespace, "first")
 	r.must(err)
 	lookUp("pg_attribute", "attrelid", datum.IntOf(datum.BigInt, int64(pgcatalog.TableOID(table))))
+	lookUp("pg_depend", "refobjid", datum.IntOf(datum.BigInt, int64(pgcatalog.TableOID(table))))
 	lookUp("information_schema.columns", "table_name", datum.TextOf("first"), "first")
 	lookUp("information_schema.columns", "table_name", datum.TextOf("first"))
 	kalam.MustExec("ALTER TABLE first ADD m int")

@@ -25,7 +25,8 @@ func pgDepend(s *snapshot, r *rows) {
 	s.triggerDependencies(r)
 	s.queueDependencies(r)
 	s.cron.dependencies(s, r)
-	for _, c := range s.classes {
+	classes, constraints, types := s.neighbors(r.wanted)
+	for _, c := range classes {
 		if c.builtin == nil && c.index == nil {
 			s.classDependencies(r, c)
 			s.columnDependencies(r, c)
@@ -35,9 +36,13 @@ func pgDepend(s *snapshot, r *rows) {
 			}
 		}
 	}
-	s.routineDependencies(r)
-	s.callDependencies(r)
-	for _, k := range s.constraints {
+	if r.wanted == nil || r.wanted.column == "refobjid" {
+		s.routineDependencies(r)
+	}
+	if r.wanted == nil { // these name no class
+		s.callDependencies(r)
+	}
+	for _, k := range constraints {
 		own := address{"pg_constraint", k.oid, 0}
 		for _, column := range partNumbers(k.of.table, k.parts()) {
 			r.depends(own, k.of.address(column), "a")
@@ -51,12 +56,39 @@ func pgDepend(s *snapshot, r *rows) {
 			}
 		}
 	}
-	s.typeDependencies(r)
+	s.typeDependencies(r, types)
 	for _, e := range s.enums {
 		own := address{"pg_type", enumType(e).OID, 0}
 		r.depends(own, address{"pg_namespace", s.schemaOID(e.Namespace), 0}, "n")
 		r.depends(address{"pg_type", enumType(e).Array().OID, 0}, own, "i")
 	}
+}
+
+// neighbors returns the objects whose dependencies can name the class that a key means.
+func (in *inventory) neighbors(k *lookupKey) ([]*class, []*constraint, []*definedType) {
+	if k == nil {
+		return in.classes, in.constraints, in.defined
+	}
+	c := in.meant(k)[0]
+	t, types := c.table, when(in.rowTypeOID(c) != 0, []*definedType{c.rowType})
+	if k.column == "objid" && c.index != nil {
+		return []*class{c}, c.index.of.constraints, nil
+	} else if k.column == "objid" {
+		return []*class{c}, nil, types
+	}
+	var users []*catalog.Table
+	if c.index != nil {
+		t = c.index.of.table
+	} else if c.sequence != nil {
+		users = in.source.TablesUsing(c.sequence)
+	}
+	names := func(u catalog.ViewUse) bool { return u.Namespace == c.namespace && u.Name == c.name }
+	classes := filtered(in.classes, func(o *class) bool {
+		return o == c || o.index != nil && o.index.of == c || o.query != nil && slices.ContainsFunc(o.query.Uses, names) ||
+			o.sequence != nil && t != nil && o.sequence.Table == t.ID || slices.Contains(users, o.table)
+	})
+	constraints := filtered(in.constraints, func(o *constraint) bool { return o.of == c || o.kind == "f" && o.target.Table == t })
+	return classes, constraints, types
 }
 
 func (s *snapshot) classDependencies(r *rows, c *class) {

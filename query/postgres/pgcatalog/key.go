@@ -14,7 +14,7 @@ import (
 var keys = map[string]string{
 	"pg_attrdef": "adrelid", "pg_attribute": "attrelid", "pg_class": "oid relname", "pg_constraint": "oid conname conrelid confrelid",
 	"pg_description": "objoid", "pg_enum": "enumtypid", "pg_index": "indexrelid indrelid", "pg_policy": "polrelid", "pg_proc": "oid proname",
-	"pg_rewrite": "ev_class", "pg_sequence": "seqrelid", "pg_trigger": "tgrelid", "pg_type": "oid typname",
+	"pg_rewrite": "ev_class", "pg_sequence": "seqrelid", "pg_trigger": "tgrelid", "pg_type": "oid typname", "pg_depend": "objid refobjid",
 
 	"pg_indexes": "tablename indexname", "pg_matviews": "matviewname", "pg_policies": "tablename", "pg_sequences": "sequencename",
 	"pg_settings": "name", "pg_tables": "tablename", "pg_timezone_names": "name", "pg_views": "viewname",
@@ -30,15 +30,21 @@ var keys = map[string]string{
 
 // selective lists further columns in which few rows have the same value. A lookup indexes all rows.
 var selective = map[string]string{
-	"pg_attrdef": "oid", "pg_class": "reltype", "pg_constraint": "conindid contypid", "pg_depend": "objid refobjid", "pg_rewrite": "oid",
+	"pg_attrdef": "oid", "pg_class": "reltype", "pg_constraint": "conindid contypid", "pg_rewrite": "oid",
 	"pg_trigger": "oid tgname tgconstraint", "pg_type": "typrelid typelem typarray",
 }
 
 func unqualified(relation string) string { return strings.TrimPrefix(relation, informationSchema+".") }
 
-// narrows reports whether the generator can find the rows of k by its object. Most constraints reference none.
-func (d *declaration) narrows(k *lookupKey) bool {
-	return slices.Contains(strings.Fields(keys[unqualified(d.key)]), k.column) && (k.column != "confrelid" || k.oid != 0)
+// narrows reports whether a generator can find all rows of k from the objects that k may mean.
+func (in *inventory) narrows(d *declaration, k *lookupKey) bool {
+	switch {
+	case d.key == "pg_depend" && len(in.meant(k)) == 0: // only the neighbors of classes are known
+		return false
+	case k.column == "confrelid" && k.oid == 0: // most constraints reference no table
+		return false
+	}
+	return slices.Contains(strings.Fields(keys[unqualified(d.key)]), k.column)
 }
 
 var relations = sync.OnceValue(func() map[string]*hosted.Relation {

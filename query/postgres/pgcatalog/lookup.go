@@ -87,7 +87,7 @@ func (s *snapshot) Lookup(p *hosted.Projection, column int, value datum.Value) (
 	const classesPerLookup = 8
 	m.text = strings.Clone(m.text)
 	key := &lookupKey{column: c.fields[column].Name, oid: uint32(m.number), name: m.text}
-	if c.whole || !c.narrows(key) || len(c.found) > len(s.classes)/classesPerLookup {
+	if c.whole || !s.narrows(c.declaration, key) || len(c.found) > len(s.classes)/classesPerLookup {
 		err := c.index(s, column)
 		return c.found[m], err
 	}

@@ -139,8 +139,8 @@ func standardDomainRows(s *snapshot, r *rows) {
 	}
 }
 
-func (s *snapshot) typeDependencies(r *rows) {
-	for _, t := range s.defined {
+func (s *snapshot) typeDependencies(r *rows, types []*definedType) {
+	for _, t := range types {
 		own := address{"pg_type", t.DeclaredOID(), 0}
 		if t.domain == nil {
 			r.depends(address{"pg_type", t.Array().OID, 0}, own, "i")
