@@ -8,7 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 )
 
-func TestTypesUnderViewsAndPoliciesKeepTheirMeaning(t *testing.T) {
+func TestComparedValuesDoNotBecomeTexts(t *testing.T) {
 	t.Parallel()
 	s := openStack(t)
 	s.exec("CREATE TABLE other (id INT PRIMARY KEY)")
@@ -17,13 +17,13 @@ func TestTypesUnderViewsAndPoliciesKeepTheirMeaning(t *testing.T) {
 		allowed  bool
 	}{
 		{"INT", "TEXT", false},
-		{"INT", "DOUBLE", false},
-		{"INT", "DECIMAL(20,0)", false},
+		{"INT", "DOUBLE", true},
+		{"INT", "DECIMAL(20,0)", true},
 		{"BOOLEAN", "TEXT", false},
 		{"UUID", "TEXT", false},
 		{"TIMESTAMP", "TEXT", false},
-		{"REAL", "DOUBLE", false},
-		{"DECIMAL(5,2)", "DECIMAL(9,4)", false},
+		{"REAL", "DOUBLE", true},
+		{"DECIMAL(5,2)", "DECIMAL(9,4)", true},
 		{"DECIMAL(5,2)", "DECIMAL(9,2)", true},
 		{"SMALLINT", "BIGINT", true},
 		{"VARCHAR(5)", "VARCHAR(9)", true},
@@ -72,18 +72,13 @@ func TestIndirectChangesOfViewsAndPoliciesAreRefused(t *testing.T) {
 		{"CREATE VIEW v AS SELECT id FROM t WHERE '07' IN (SELECT c FROM t)", retype},
 		{"CREATE VIEW v AS SELECT id FROM t WHERE (SELECT c FROM t) < '5'", retype},
 		{"CREATE VIEW i AS SELECT c AS n FROM t; CREATE VIEW v AS FROM i WHERE n < '5'", retype},
-		{"CREATE VIEW v AS SELECT (c + 1) // 2 AS n FROM t", "ALTER TABLE t ALTER c TYPE DOUBLE"},
+		{"CREATE VIEW v AS SELECT c << 1 AS n FROM t", "ALTER TABLE t ALTER c TYPE DOUBLE"},
 		{"CREATE POLICY p ON t FOR INSERT WITH CHECK (c < '5')", retype},
 		{"CREATE POLICY p ON t USING (EXISTS (SELECT 1 FROM m WHERE k = c))", retype},
 		{"CREATE POLICY p ON t USING (c <= (SELECT k FROM m WHERE name = current_user_id()))", "ALTER TABLE m ALTER k TYPE TEXT"},
-		{"CREATE POLICY p ON t FOR INSERT WITH CHECK (c IN (SELECT id FROM t))", "ALTER TABLE t RENAME TO u"},
 		{
 			"CREATE VIEW i AS SELECT {'a': id, 'b': c} AS p FROM t; CREATE VIEW v AS SELECT n FROM (SELECT p.* FROM i) q(n)",
 			"CREATE OR REPLACE VIEW i AS SELECT {'b': c, 'a': id} AS p FROM t",
-		},
-		{
-			"CREATE VIEW i AS SELECT c FROM t; CREATE VIEW v AS SELECT c << 40 AS n FROM i; ALTER TABLE t ALTER c TYPE BIGINT",
-			"CREATE OR REPLACE VIEW i AS SELECT c::INT AS c FROM t",
 		},
 	} {
 		s.exec("CREATE TABLE t (id INT PRIMARY KEY, c INT); CREATE TABLE m (name TEXT PRIMARY KEY, k INT); " + c[0])
@@ -111,7 +106,6 @@ func TestHiddenChangesOfTypeAreRefused(t *testing.T) {
 		CREATE VIEW levels AS SELECT s::ENUM('b', 'a') AS s FROM h;
 		CREATE VIEW above AS SELECT 1 AS n FROM plain, levels WHERE plain.s = 'a' AND levels.s < 'a'`)
 	for _, sql := range []string{
-		"ALTER TABLE h ALTER n TYPE DECIMAL(38,0)",
 		"CREATE OR REPLACE VIEW plain AS SELECT s COLLATE NOCASE AS s FROM h",
 		"CREATE OR REPLACE VIEW plain AS SELECT s FROM folded",
 		"CREATE OR REPLACE VIEW levels AS SELECT s FROM h",
@@ -140,6 +134,8 @@ func TestViewsFollowATypeChange(t *testing.T) {
 		{"SELECT n FROM t UNION SELECT 5", decimal, "DECIMAL(12,2) 5.00,30.00"},
 		{"SELECT sum(n * 2) AS n FROM t WHERE n > 5", decimal, "DECIMAL(38,2) 60.00"},
 		{"SELECT coalesce(n, 0) AS n FROM t WHERE n BETWEEN 1 AND 50 ORDER BY n LIMIT 1", "ALTER TABLE t ALTER n TYPE DOUBLE", "DOUBLE 5.0"},
+		{"SELECT (n + 1) // 2 AS n FROM t", "ALTER TABLE t ALTER n TYPE BIGINT USING n * 3", "BIGINT 8,45"},
+		{"SELECT n FROM t", "ALTER TABLE t ALTER n TYPE INT USING n + 1", "INTEGER 6,31"},
 		{"SELECT n FROM t", "CREATE POLICY p ON t USING (n >= 0); " + decimal, "DECIMAL(12,2) 5.00,30.00"},
 		{"SELECT n FROM t", "CREATE OR REPLACE VIEW v AS SELECT 'x' || n AS n FROM t", "TEXT x30,x5"},
 	} {

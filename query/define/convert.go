@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
@@ -212,7 +213,7 @@ func (p *stepper) replaceColumn(ctx context.Context, place int, a parse.Alterati
 	}
 	if err := p.step(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
-		if stored == nil { // a policy would take the unknown past values for NULL
+		if !p.Writer.Has(feature.Conversions) { // a policy would take the past values for NULL
 			d.Add(nil, policy.CheckColumn(c, t, old.Name, false))
 		}
 		return cmp.Or(d.Err(), d.ReplaceColumn(p.table(), place, a.Column.Type, stored, p.Now),

@@ -100,6 +100,9 @@ func (p *stepper) retype(ctx context.Context, actions []parse.Alteration) error 
 	before, t := p.x.Catalog(), p.table()
 	next := p.retyped(t, actions...)
 	change := rebind.Retyped(t, next.Schema())
+	for _, a := range actions {
+		change = change.Converting(t, t.Schema().Spelling(a.Name))
+	}
 	parts, err := p.binder().BindParts(before, before, change, change.Parts(t), next)
 	if err != nil {
 		return call.At(err, actions[0].Position)

@@ -13,6 +13,8 @@ type TypeChange struct {
 	Namespace, Name, Column string
 	// Reinterprets tells that expressions may remain valid although the values compare in another way.
 	Reinterprets bool
+	// Alike tells that expressions bind alike to both types. The column may still be replaced by a converted one.
+	Alike bool
 }
 
 // IsReadBy reports whether a view has recorded that it reads the column.

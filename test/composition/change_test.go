@@ -4,12 +4,14 @@ import "strings"
 
 // change alters the table $t, its column n or the function $f, on which all dependents rely.
 type change struct {
-	name   string
-	kinds  string // the types of table to which it applies; empty for all
-	column string // the initial type of n; empty for int
-	calls  bool   // the dependents compute $f(n) instead of n * 2
-	sql    string
-	probe  float64 // a value of n that is written afterwards; 0 for an ordinary one
+	name    string
+	kinds   string // the types of table to which it applies; empty for all
+	column  string // the initial type of n; empty for int
+	calls   bool   // the dependents compute $f(n) instead of n * 2
+	dialect string // the only one that has the change, if not both
+	keyless bool   // the table has no primary key at first
+	sql     string
+	probe   float64 // a value of n that is written afterwards; 0 for an ordinary one
 
 	table, renamed string // the new names of $t and n
 }
@@ -29,8 +31,9 @@ var changes = []change{
 		name: "rename and widen", renamed: "m", table: "$s.u", probe: large,
 		sql: renameColumn + "; ALTER TABLE $t RENAME TO u; ALTER TABLE $s.u ALTER m TYPE bigint",
 	},
-	{name: "long decimal", column: "numeric", probe: 100.0000152587890625},
-	{name: "new key", kinds: "shared user", sql: "ALTER TABLE $t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (code)"},
+	{name: "long decimal", column: "numeric", dialect: "postgres", probe: 100.0000152587890625},
+	{name: "first key", kinds: mutable, keyless: true, sql: "ALTER TABLE $t ADD PRIMARY KEY (code)"},
+	{name: "new key", kinds: mutable, dialect: "postgres", sql: "ALTER TABLE $t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (code)"},
 	{name: "replace function", calls: true, sql: "CREATE OR REPLACE " + strings.Replace(function, "* 2", "* 3", 1)},
 }
 

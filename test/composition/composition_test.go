@@ -1,6 +1,7 @@
 package composition
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -65,7 +66,7 @@ func (r record) String() string {
 func settingsOf(c change) (all []setting) {
 	for _, k := range tableKinds[:suite.Size(1, len(tableKinds))] {
 		for _, d := range dialects {
-			if k.isIn(c.kinds) && (k.name == "shared" || d.defines == d.changes) {
+			if k.isIn(c.kinds) && cmp.Or(c.dialect, d.changes) == d.changes && (k.name == "shared" || d.defines == d.changes) {
 				all = append(all, setting{c, k, d, false}, setting{c, k, d, true})
 			}
 		}

@@ -125,27 +125,27 @@ func wrong(err error, format string, args ...any) error {
 	return cmp.Or(err, fmt.Errorf(format, args...))
 }
 
-// prepare creates the table with its dependents and rows.
+// prepare creates the table with its dependents and rows. Kalam's dialect finds the calls of users' functions
+// only in a request with one statement.
 func (x *trial) prepare(all []dependent) error {
-	columns, definitions := "id int NOT NULL, code int NOT NULL, n "+cmp.Or(x.column, "int"), ""
+	columns, key := "id int NOT NULL, code int NOT NULL, n "+cmp.Or(x.column, "int"), x.kind.key
 	for _, d := range all {
 		columns += d.column
-		if d.sql != "" {
-			definitions += ";" + d.sql
-		}
 	}
-	sql := "CREATE SCHEMA $s; GRANT USAGE ON SCHEMA $s TO ann;"
-	if x.calls {
-		sql += "CREATE " + function + ";"
+	if x.keyless {
+		key = ""
 	}
-	if err := x.exec(sql); err != nil { // a request is parsed before its first statement runs
-		return err
-	}
-	sql = fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1); GRANT SELECT ON $t TO ann;", columns, x.kind.key, x.kind.name)
-	err := x.exec(sql + insertion(1, 1) + ";" + insertion(2, 5) + definitions)
+	err := cmp.Or(
+		x.exec("CREATE SCHEMA $s; GRANT USAGE ON SCHEMA $s TO ann; CREATE "+function),
+		x.exec(fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1)", columns, key, x.kind.name)),
+		x.exec("GRANT SELECT ON $t TO ann;"+insertion(1, 1)+";"+insertion(2, 5)))
 	for _, d := range all {
-		if err == nil && d.create != nil {
+		switch {
+		case err != nil:
+		case d.create != nil:
 			err = d.create(x)
+		case d.sql != "":
+			err = x.exec(d.sql)
 		}
 	}
 	return err

@@ -31,6 +31,14 @@ func Retyped(t *catalog.Table, next *row.Schema) (change Change) {
 	return change
 }
 
+// Converting returns the change with a further column, which a conversion may replace.
+func (change Change) Converting(t *catalog.Table, column string) Change {
+	if !slices.ContainsFunc(change.Columns, func(c read.TypeChange) bool { return c.Column == column }) {
+		change.Columns = append(slices.Clip(change.Columns), read.TypeChange{Namespace: t.Namespace, Name: t.Name, Column: column, Alike: true})
+	}
+	return change
+}
+
 // bindsAlike reports whether expressions are compiled alike for two columns. Lengths do not matter.
 func bindsAlike(a, b row.Column) bool {
 	return a.Type.Plain().Equal(b.Type.Plain()) && a.Type.Format().Is(b.Type.Format()) &&
@@ -51,7 +59,7 @@ func (change Change) Parts(t *catalog.Table) []Dependent {
 		if change.Function != "" {
 			return !d.Calls(change.Function) || !d.Inlines()
 		}
-		return !slices.ContainsFunc(change.Columns, func(c read.TypeChange) bool { return d.uses(c.Column) })
+		return !slices.ContainsFunc(change.Columns, func(c read.TypeChange) bool { return !c.Alike && d.uses(c.Column) })
 	})
 }
 
@@ -84,7 +92,7 @@ func (change Change) policies(c *catalog.Catalog, columns []read.TypeChange) (al
 	}
 	for _, column := range columns {
 		t := c.TableNamed(column.Namespace, column.Name)
-		if t == nil {
+		if t == nil || column.Alike {
 			continue
 		}
 		for _, p := range policy.Reading(c, t, column.Column) {

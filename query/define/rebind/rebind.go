@@ -152,13 +152,10 @@ func In(d *ddl.Editor) Editing {
 	}
 }
 
-// SetAside precedes a change. It detaches the materialized views and queues that the change concerns, and closes
+// SetAside precedes a change. It detaches the views and queues that the change concerns, and closes
 // their policies, because the catalog must be valid after each mutation. Rebind must follow.
 func (b *Binder) SetAside(ctx context.Context, d *ddl.Editor, change Change) error {
 	views := change.Views(d.Catalog)
-	if !slices.ContainsFunc(views, func(v *catalog.StoredView) bool { return v.Table != nil }) {
-		return nil
-	}
 	for _, p := range policiesOn(d.Catalog, views) {
 		closed := *p.Policy
 		for _, condition := range []*string{&closed.Using, &closed.Check} {
@@ -175,6 +172,9 @@ func (b *Binder) SetAside(ctx context.Context, d *ddl.Editor, change Change) err
 func (b *Binder) Rebind(ctx context.Context, before *catalog.Catalog, change Change, edit Editing) error {
 	r := &rebinder{Binder: b, before: before, change: change, columns: slices.Clone(change.columns()), replaced: map[string]bool{}}
 	for _, column := range change.Columns {
+		if column.Alike {
+			continue
+		}
 		if err := b.Reads.CheckRecorded(ctx, before, column); err != nil {
 			return err
 		}
@@ -306,7 +306,7 @@ func (r *rebinder) checkTriggers(ctx context.Context, d *ddl.Editor) error {
 	c := d.Catalog
 	for _, column := range r.change.Columns {
 		t := c.TableNamed(column.Namespace, column.Name)
-		if t == nil {
+		if t == nil || column.Alike {
 			continue
 		}
 		place, _ := t.Schema().Column(column.Column)

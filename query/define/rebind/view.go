@@ -26,7 +26,7 @@ import (
 func (r *rebinder) view(ctx context.Context, d *ddl.Editor, dependent Dependent) error {
 	v, affected := dependent.View, r.change.Function != "" && dependent.Table != nil && dependent.Calls(r.change.Function)
 	for _, column := range r.columns {
-		if !column.IsReadBy(v) {
+		if column.Alike || !column.IsReadBy(v) {
 			continue
 		}
 		affected = true

@@ -78,7 +78,9 @@ func withNullsLast(tree *pg.Node) *pg.Node {
 // tableScope starts the analysis of an expression on the definition's table.
 func (r *restater) tableScope(sql string) (*pg.Node, *scope) {
 	n := firstItem(r.begin("SELECT " + sql))
-	return n, &scope{from: requalified(r.a.table(&pg.RangeVar{Schemaname: r.Namespace, Relname: r.Name}), r.Name, nil)}
+	table := requalified(r.a.table(&pg.RangeVar{Schemaname: r.Namespace, Relname: r.Name}), r.Name, nil)
+	table.sources[0].namespace = r.Namespace // a policy names its table in full after a rename
+	return n, &scope{from: table}
 }
 
 // printSource prints the source of an expression.
