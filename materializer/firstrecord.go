@@ -64,7 +64,7 @@ func (w *Writer) clearFound(ctx context.Context, id log.TableID) error {
 		return problem.New(problem.UnknownTable, "the topic was dropped")
 	case !t.Topic.Found:
 		return nil
-	case c.IsTopicOfTable(t.Name) && w.isEmpty(t): // older releases did not drop such a topic
+	case c.Topics().IsTopicOfTable(t.Name) && w.isEmpty(t): // older releases did not drop such a topic
 		return problem.New(problem.UnknownTable, "the topic %q was replaced by a table", t.Name)
 	}
 	next := ddl.Alter(t).Table()

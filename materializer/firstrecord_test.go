@@ -32,7 +32,7 @@ func TestFirstRecordAndTableExcludeEachOther(t *testing.T) {
 	}
 	automatic := func(name string) (*catalog.Table, []mutation.Mutation) {
 		l.createTable(catalog.NewTopicTable(name, catalog.Topic{Partitions: 1, Found: true}))
-		topic := l.m.Catalog().TopicNamed(name)
+		topic := l.m.Catalog().Topics().TopicNamed(name)
 		drop, err := ddl.Edit(l.m.Catalog()).DropUnusedTopic(topic).Result()
 		if err != nil {
 			t.Fatal(err)

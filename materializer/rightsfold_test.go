@@ -39,7 +39,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 		return l.row(members, mutation.Upsert, str(of), str(role), str("root"), datum.Value{})
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		l.mustWrite(l.mutations(ddl.Edit(c).CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())...)
+		l.mustWrite(l.mutations(ddl.Edit(c).Roles().CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())...)
 	}
 	l.mustWrite(member("a", "b"), member("b", "c"))
 
@@ -71,7 +71,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	l.mustWrite(l.mutations(ddl.Edit(old).Grant("a", users.Object(), identity.Select, "root", 1).Result())...)
 	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).DropTable(users, false).Result())...)
 	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).DropNamespace("app", true).Result())...)
-	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).DropRole("a").Result())...)
+	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).Roles().DropRole("a").Result())...)
 	l.refused(problem.VersionConflict, l.mutations(ddl.Edit(old).Grant("a", users.Object(), identity.Insert, "root", 1).Result())...)
 	old = l.m.Catalog()
 	l.mustWrite(l.mutations(ddl.Edit(old).Grant("a", users.Object(), identity.Insert, "root", 1).Result())...)
@@ -92,7 +92,7 @@ func TestRightsReferToWhatIsThere(t *testing.T) {
 	if after := summary(); after != before {
 		t.Errorf("after a restart the rights are %s, not %s", after, before)
 	}
-	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropRole("a").Result())...)
+	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).Roles().DropRole("a").Result())...)
 	l.mustWrite(l.mutations(ddl.Edit(l.m.Catalog()).DropNamespace("app", true).Result())...)
 	for _, table := range []*catalog.Table{members, grants, acls} {
 		if got := l.rows(table); len(got) > 1 || table == acls && len(got) > 0 {

@@ -319,7 +319,7 @@ func TestMigrationDropsStagingTopic(t *testing.T) {
 	s.must(s.CreateTopic(as("root"), table.StagingTopic()))
 	for _, end := range []string{"ROLLBACK", "COMMIT"} {
 		m.script("BEGIN; DROP TABLE t; " + end)
-		if kept := s.state.Catalog().StagingOf(table) != nil; kept != (end == "ROLLBACK") {
+		if kept := s.state.Catalog().Topics().StagingOf(table) != nil; kept != (end == "ROLLBACK") {
 			t.Errorf("after %s, the staging topic exists: %t", end, kept)
 		}
 	}

@@ -88,7 +88,7 @@ func TestEndsWithTheRightsOfItsCaller(t *testing.T) {
 		"revoked": {take: func(r *rig, _ *clock.Manual) { r.grant("ann", "default", identity.Select) }, code: problem.Forbidden},
 		"dropped": {
 			take: func(r *rig, _ *clock.Manual) {
-				mutations, err := ddl.Edit(r.state.Catalog()).DropRole("ann").Result()
+				mutations, err := ddl.Edit(r.state.Catalog()).Roles().DropRole("ann").Result()
 				if err != nil {
 					r.t.Error(err)
 				}
@@ -168,7 +168,7 @@ func TestRowsDoNotOvertakeARevocation(t *testing.T) {
 		}
 		r.registry.Callers().Close()
 		r.grant("ann", "default", identity.Select)
-		lockout, err := ddl.Edit(r.state.Catalog()).ChangeRole(&rights.Role{Name: "bob"}, 1).Result()
+		lockout, err := ddl.Edit(r.state.Catalog()).Roles().ChangeRole(&rights.Role{Name: "bob"}, 1).Result()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -162,7 +162,7 @@ func TestDescribeComesWithTheOthers(t *testing.T) {
 		one.Principal, one.Host, one.Operation, one.PermissionType = "User:eve", "*", o, kmsg.ACLPermissionTypeAllow
 		q.Creations = append(q.Creations, one)
 	}
-	k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: "eve"}).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Roles().CreateRole(&rights.Role{Name: "eve"}).Result())(t))
 	ann := k.as("ann", "ann")
 	// the statement of this test grants nothing, so eve may still not describe the topic
 	if r := must(q.RequestWith(t.Context(), ann))(t); r.Results[0].ErrorCode != errcode.InvalidRequest || r.Results[1].ErrorCode != errcode.None {
@@ -200,7 +200,7 @@ func TestACLFiltersResolveNames(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
 	notes := k.createTable(catalog.DefaultNamespace, "notes", 1, 1, column("id", datum.BigInt))
-	k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: "eve"}).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Roles().CreateRole(&rights.Role{Name: "eve"}).Result())(t))
 	grant := func(role string, on rights.Object, access identity.Access) {
 		k.write(must(ddl.Edit(k.state.Catalog()).Grant(role, on, access, rights.Root, 0).Result())(t))
 	}

@@ -41,8 +41,8 @@ func closedStack(t testing.TB, adjust ...func(*Options)) *stack {
 		o.Auth = must(auth.New(auth.Options{Log: l, Materializer: m, Writer: m.Writer(l), Clock: o.Clock}))(t)
 	})
 	for _, name := range []string{"ann", "bob"} {
-		k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())(t))
-		k.write(must(ddl.Edit(k.state.Catalog()).SetPassword(name, credential.Store(name)).Result())(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Roles().CreateRole(&rights.Role{Name: name, CanLogin: true}).Result())(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Logins().SetPassword(name, credential.Store(name)).Result())(t))
 	}
 	return k
 }
@@ -121,11 +121,11 @@ func TestSignedOut(t *testing.T) {
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None {
 		t.Fatalf("ann gets %d", code)
 	}
-	k.write(must(ddl.Edit(k.state.Catalog()).ChangeRole(&rights.Role{Name: "ann"}, 1).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Roles().ChangeRole(&rights.Role{Name: "ann"}, 1).Result())(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.TopicAuthorization {
 		t.Errorf("ann may not log in and gets %d", code)
 	}
-	k.write(must(ddl.Edit(k.state.Catalog()).ChangeRole(&rights.Role{Name: "ann", CanLogin: true}, 1).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Roles().ChangeRole(&rights.Role{Name: "ann", CanLogin: true}, 1).Result())(t))
 	if code := topicCode(t, ann, "iot.sensors"); code != errcode.None || count.Load() != 2 {
 		t.Errorf("ann gets %d, over %d connections", code, count.Load())
 	}
@@ -226,7 +226,7 @@ func TestOAuthBearerExchange(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
 	token, id, hash := credential.NewToken()
-	k.write(must(ddl.Edit(k.state.Catalog()).CreateToken(&rights.Token{ID: id, Owner: "ann"}, hash).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Logins().CreateToken(&rights.Token{ID: id, Owner: "ann"}, hash).Result())(t))
 	for header, want := range map[string]errcode.Code{"n,,": errcode.None, "n,a=ann,": errcode.None, "n,a=bob,": errcode.SASLAuthentication} {
 		if r := authenticate(k.dial(), mechanismToken, header+"\x01auth=Bearer "+token+"\x01\x01"); r.ErrorCode != want || len(r.SASLAuthBytes) > 0 {
 			t.Errorf("%s: %+v", header, r)
@@ -272,7 +272,7 @@ func TestTokensEnd(t *testing.T) {
 		t.Helper()
 		token, id, hash := credential.NewToken()
 		expires := now.Now().UnixMicro() + minutes*time.Minute.Microseconds()
-		k.write(must(ddl.Edit(k.state.Catalog()).CreateToken(&rights.Token{ID: id, Owner: "ann", Expires: expires}, hash).Result())(t))
+		k.write(must(ddl.Edit(k.state.Catalog()).Logins().CreateToken(&rights.Token{ID: id, Owner: "ann", Expires: expires}, hash).Result())(t))
 		r := authenticate(c, mechanismToken, "n,,\x01auth=Bearer "+token+"\x01\x01")
 		if r.ErrorCode != errcode.None {
 			t.Fatalf("%+v", r)

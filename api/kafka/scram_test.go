@@ -28,10 +28,10 @@ func remove(user string, mechanism int8) kmsg.AlterUserSCRAMCredentialsRequestDe
 func TestSCRAMCredentialsAreSet(t *testing.T) {
 	t.Parallel()
 	k := closedStack(t)
-	k.write(must(ddl.Edit(k.state.Catalog()).CreateRole(&rights.Role{Name: "boss", CanLogin: true, Superuser: true}).Result())(t))
-	k.write(must(ddl.Edit(k.state.Catalog()).SetPassword("boss", credential.Store("boss")).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Roles().CreateRole(&rights.Role{Name: "boss", CanLogin: true, Superuser: true}).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Logins().SetPassword("boss", credential.Store("boss")).Result())(t))
 	given := credential.FormatVerifiers([]credential.Verifier{credential.NewVerifier(credential.SCRAMSHA512, 4096, []byte("salt"), make([]byte, 64))})
-	k.write(must(ddl.Edit(k.state.Catalog()).SetPassword("bob", credential.Stored{Hash: given}).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Logins().SetPassword("bob", credential.Stored{Hash: given}).Result())(t))
 	type (
 		sets    = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion
 		removes = []kmsg.AlterUserSCRAMCredentialsRequestDeletion

@@ -53,7 +53,7 @@ func (k *stack) commitBatches(topic string, batches ...[]string) {
 // deadLetters returns the keys and values of all dead letters of a table, sorted.
 func (k *stack) deadLetters(t *catalog.Table) (all []string) {
 	k.t.Helper()
-	if topic := k.state.Catalog().TopicNamed(t.DeadLetterTopic()); topic != nil {
+	if topic := k.state.Catalog().Topics().TopicNamed(t.DeadLetterTopic()); topic != nil {
 		for _, letter := range k.consumed(topic.Name, int(k.log.End(topic.BatchPartition(0)))) {
 			all = append(all, strings.TrimSpace(letter))
 		}

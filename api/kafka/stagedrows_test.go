@@ -57,7 +57,7 @@ func TestTransactionsOfRows(t *testing.T) {
 			t.Errorf("clients see the topic %s", topic.Name)
 		}
 	}
-	staging := k.state.Catalog().StagingOf(events)
+	staging := k.state.Catalog().Topics().StagingOf(events)
 	k.write(must(ddl.Edit(k.state.Catalog()).DropTable(events, false).Result())(t))
 	if staging == nil || k.state.Catalog().TableByID(staging.ID) != nil {
 		t.Errorf("the topic in which its rows waited is still there: %+v", staging)

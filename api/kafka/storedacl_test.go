@@ -36,7 +36,7 @@ func acls(t *testing.T, c *kgo.Client) (all []string) {
 func TestACLsOnGroupsAndTransactions(t *testing.T) {
 	t.Parallel()
 	k := aclStack(t)
-	k.write(must(ddl.Edit(k.state.Catalog()).SetPassword(rights.Root, credential.Store("root")).Result())(t))
+	k.write(must(ddl.Edit(k.state.Catalog()).Logins().SetPassword(rights.Root, credential.Store("root")).Result())(t))
 	k.write(must(ddl.Edit(k.state.Catalog()).Grant("bob", rights.Object{Schema: "iot"}, identity.Produce, rights.Root, 0).Result())(t))
 	root, ann, bob := k.as("root", "root"), k.as("ann", "ann"), k.as("bob", "bob")
 

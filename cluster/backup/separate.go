@@ -42,7 +42,7 @@ func (r *restore) separateCopy(now int64) ([][]mutation.Mutation, error) {
 	// The time of the revocation must not be ahead of the clock of the new node.
 	e := ddl.Edit(c).Add(r.state.RotateSigningKey(min(now, r.backup.Created), true))
 	for _, t := range c.Rights().Tokens() {
-		e.DropToken(t.ID)
+		e.Logins().DropToken(t.ID)
 	}
 	for _, o := range c.Objects().All() {
 		e.RemoveSecrets(o)

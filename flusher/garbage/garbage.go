@@ -231,7 +231,7 @@ func (g *Collector) ClearDropped(ctx context.Context, unwanted func(*catalog.Tab
 func (g *Collector) DropUnusedStaging(ctx context.Context) error {
 	c, used := g.node.State.Catalog(), map[log.TableID]bool{}
 	for _, t := range c.StoredTables() {
-		if staging := c.StagingOf(t); staging != nil {
+		if staging := c.Topics().StagingOf(t); staging != nil {
 			used[staging.ID] = true
 		}
 	}

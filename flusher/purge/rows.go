@@ -164,7 +164,7 @@ func (p *purge) removeChanges(ctx context.Context) error {
 			return err
 		}
 	}
-	if staging := p.options.Cluster.Catalog().StagingOf(t); staging != nil {
+	if staging := p.options.Cluster.Catalog().Topics().StagingOf(t); staging != nil {
 		if err := p.cutAndNote(ctx, staging); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 // deniesDeadLetters reports whether t is the dead-letter topic of a table that hides rows or
 // columns from the caller.
 func (k *Checker) deniesDeadLetters(t *catalog.Table) bool {
-	source := k.catalog.SourceOfDeadLetters(t)
+	source := k.catalog.Topics().SourceOfDeadLetters(t)
 	return source != nil &&
 		(!k.ShowsAllRows(source) || k.StreamedColumns(source) != nil || k.readsBySchemaOnly(t, source))
 }
@@ -55,7 +55,7 @@ func MayOwnDeadLetters(c *catalog.Catalog, role string, t *catalog.Table, tableO
 // CheckDeadLetters returns an error if the dead-letter topic of t exists and its owner may not own
 // it.
 func CheckDeadLetters(c *catalog.Catalog, t *catalog.Table, tableOwner string) error {
-	topic := c.TopicNamed(t.DeadLetterTopic())
+	topic := c.Topics().TopicNamed(t.DeadLetterTopic())
 	if topic == nil || MayOwnDeadLetters(c, c.OwnerOf(topic.Object()), t, tableOwner) {
 		return nil
 	}
@@ -66,8 +66,8 @@ func CheckDeadLetters(c *catalog.Catalog, t *catalog.Table, tableOwner string) e
 // CheckDeadLetterName returns an error if a topic of owner would have the name that is reserved for
 // the dead letters of another role's table.
 func CheckDeadLetterName(c *catalog.Catalog, topic *catalog.Table, owner string) error {
-	t := c.SourceOfDeadLetters(topic)
-	if t == nil || !c.HasDeadLetters(t) || MayOwnDeadLetters(c, owner, t, c.OwnerOf(t.Object())) {
+	t := c.Topics().SourceOfDeadLetters(topic)
+	if t == nil || !c.Topics().HasDeadLetters(t) || MayOwnDeadLetters(c, owner, t, c.OwnerOf(t.Object())) {
 		return nil
 	}
 	return problem.New(problem.Forbidden, "the topic %q is reserved for the owner of table %s", topic.Name, t.QualifiedName())

@@ -55,7 +55,7 @@ func CheckReplaceable(c *catalog.Catalog, t *catalog.Table) *problem.Error {
 // explicitly disabled, because its owner has published its rows.
 func UnprotectedDependents(c *catalog.Catalog, t *catalog.Table) (found []*catalog.Table) {
 	all, names := c.Dependents(), []string{t.QualifiedName()}
-	for _, topic := range c.DeadLetterTopicsOf(t) {
+	for _, topic := range c.Topics().DeadLetterTopicsOf(t) {
 		names = append(names, topic.QualifiedName())
 	}
 	seen := map[*catalog.StoredView]bool{}

@@ -91,14 +91,14 @@ func (k *Checker) SeesEnum(e *datum.Enum) bool {
 	if k.SeesPartOf(e.Namespace) {
 		return true
 	}
-	o := k.catalog.EnumOwner(e)
+	o := k.catalog.Types().EnumOwner(e)
 	return o != nil && k.OwnsObject(o)
 }
 
 // RequireEnumOwner returns nil if the caller may alter an enum. If the enum has no owner, that needs
 // CREATE on its schema.
 func (k *Checker) RequireEnumOwner(e *datum.Enum) error {
-	switch o := k.catalog.EnumOwner(e); {
+	switch o := k.catalog.Types().EnumOwner(e); {
 	case o == nil:
 		return k.RequireOnSchema(identity.Create, e.Namespace)
 	case k.OwnsObject(o):

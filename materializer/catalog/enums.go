@@ -19,8 +19,8 @@ func (c *Catalog) Enum(namespace, name string) *datum.Enum {
 
 // EnumOwner returns the EnumObject of an enum. It is nil for an enum without an owner, such as a
 // temporary one or one that was created before feature.Routines.
-func (c *Catalog) EnumOwner(e *datum.Enum) *Object {
-	return c.Objects().Find(EnumObject, e.Namespace, e.Name)
+func (types TypeSet) EnumOwner(e *datum.Enum) *Object {
+	return types.catalog.Objects().Find(EnumObject, e.Namespace, e.Name)
 }
 
 // Enums returns the enums of the columns of t.
@@ -52,11 +52,11 @@ func (t *Table) EnumCopies() []*datum.Enum {
 }
 
 // TablesWith returns the tables that use an enum.
-func (c *Catalog) TablesWith(e *datum.Enum) []*Table {
-	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool { return !slices.ContainsFunc(t.EnumCopies(), e.Is) })
+func (types TypeSet) TablesWith(e *datum.Enum) []*Table {
+	return slices.DeleteFunc(types.catalog.AllTables(), func(t *Table) bool { return !slices.ContainsFunc(t.EnumCopies(), e.Is) })
 }
 
 // EnumsIn returns the enums of a namespace.
-func (c *Catalog) EnumsIn(namespace string) []*datum.Enum {
-	return slices.DeleteFunc(c.Enums(), func(e *datum.Enum) bool { return e.Namespace != namespace })
+func (types TypeSet) EnumsIn(namespace string) []*datum.Enum {
+	return slices.DeleteFunc(types.catalog.Enums(), func(e *datum.Enum) bool { return e.Namespace != namespace })
 }

@@ -38,7 +38,8 @@ func (t *Table) wasNamed(namespace, name string, at int64) bool {
 }
 
 // TableNamedAt returns the table that had a name at the given time, in microseconds, or nil.
-func (c *Catalog) TableNamedAt(namespace, name string, at int64) *Table {
+func (topics TopicSet) TableNamedAt(namespace, name string, at int64) *Table {
+	c := topics.catalog
 	if t, err := c.Table(namespace, name); err == nil && t.HadNameAt(at) {
 		return t
 	}

@@ -36,7 +36,7 @@ func (c *Catalog) WithoutTemporary() *Catalog {
 		for _, o := range c.Objects().In(name) {
 			Builder{n}.RemoveObject(o.ID)
 		}
-		for _, e := range c.EnumsIn(name) {
+		for _, e := range c.Types().EnumsIn(name) {
 			n.enums.Delete(nameKey(name, e.Name))
 		}
 	}

@@ -88,16 +88,16 @@ func (t *Table) StagingTopic() TopicChange {
 
 // StagingOf returns the staging topic of t, or nil if no transaction has written to t. A table inherits
 // that of a predecessor.
-func (c *Catalog) StagingOf(t *Table) *Table {
-	topic := c.stagingFor(t.ID)
+func (topics TopicSet) StagingOf(t *Table) *Table {
+	topic := topics.stagingFor(t.ID)
 	for i := len(t.Predecessors) - 1; i >= 0 && topic == nil; i-- {
-		topic = c.stagingFor(t.Predecessors[i].Table)
+		topic = topics.stagingFor(t.Predecessors[i].Table)
 	}
 	return topic
 }
 
-func (c *Catalog) stagingFor(id log.TableID) *Table {
-	if topic := c.TopicNamed(stagingName(id)); topic != nil && topic.IsVisible() && topic.Topic.Staging {
+func (topics TopicSet) stagingFor(id log.TableID) *Table {
+	if topic := topics.TopicNamed(stagingName(id)); topic != nil && topic.IsVisible() && topic.Topic.Staging {
 		return topic
 	}
 	return nil

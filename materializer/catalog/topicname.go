@@ -29,18 +29,26 @@ func (t *Table) TopicNames() []string {
 	return names
 }
 
+// TopicSet relates the names of Kafka topics to the tables of a catalog.
+type TopicSet struct{ catalog *Catalog }
+
+// Topics returns the topics of c.
+func (c *Catalog) Topics() TopicSet { return TopicSet{c} }
+
 // IsTopicOfTable reports whether name is among the TopicNames of a SQL table.
-func (c *Catalog) IsTopicOfTable(name string) bool { return c.IsTopicOfOtherTable(name, 0) }
+func (topics TopicSet) IsTopicOfTable(name string) bool {
+	return topics.IsTopicOfOtherTable(name, 0)
+}
 
 // IsTopicOfOtherTable is like IsTopicOfTable, but ignores the table with the ID except.
-func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
+func (topics TopicSet) IsTopicOfOtherTable(name string, except log.TableID) bool {
 	for _, suffix := range topicSuffixes {
 		qualified, ok := strings.CutSuffix(name, suffix)
 		namespace, table, dotted := strings.Cut(qualified, ".")
 		if !dotted {
 			namespace, table = DefaultNamespace, qualified
 		}
-		t := c.tables.named(namespace, table)
+		t := topics.catalog.tables.named(namespace, table)
 		if ok && t != nil && t.ID != except && t.IsVisible() && t.Topic == nil && namespace != SystemNamespace {
 			return true
 		}
@@ -49,8 +57,8 @@ func (c *Catalog) IsTopicOfOtherTable(name string, except log.TableID) bool {
 }
 
 // TopicNamed returns the topic that a Kafka client has created with the given name, or nil.
-func (c *Catalog) TopicNamed(name string) *Table {
-	if t := c.tables.named(TopicNamespace, name); t != nil && t.Topic != nil {
+func (topics TopicSet) TopicNamed(name string) *Table {
+	if t := topics.catalog.tables.named(TopicNamespace, name); t != nil && t.Topic != nil {
 		return t
 	}
 	return nil
@@ -58,8 +66,8 @@ func (c *Catalog) TopicNamed(name string) *Table {
 
 // HasDeadLetters reports whether records for t can go to its dead-letter topic. The commit of a Kafka
 // transaction uses that topic even without the table option.
-func (c *Catalog) HasDeadLetters(t *Table) bool {
-	return t.Options.DeadLetters || c.StagingOf(t) != nil
+func (topics TopicSet) HasDeadLetters(t *Table) bool {
+	return t.Options.DeadLetters || topics.StagingOf(t) != nil
 }
 
 // DeadLetterTopic returns the name of the topic that receives the invalid records of t.
@@ -76,9 +84,9 @@ const (
 )
 
 // DeadLetterTopicsOf returns the topics that have the name DeadLetterTopic of t, or a spare one.
-func (c *Catalog) DeadLetterTopicsOf(t *Table) (all []*Table) {
+func (topics TopicSet) DeadLetterTopicsOf(t *Table) (all []*Table) {
 	prefix := TopicNamespace + "\x00" + t.DeadLetterTopic()
-	c.tables.byName.Ascend(prefix, func(key string, topic *Table) bool {
+	topics.catalog.tables.byName.Ascend(prefix, func(key string, topic *Table) bool {
 		if source, ok := cutDeadLetters(topic); ok && source == t.QualifiedName() {
 			all = append(all, topic)
 		}
@@ -99,11 +107,11 @@ func cutDeadLetters(t *Table) (source string, ok bool) {
 }
 
 // SourceOfDeadLetters returns the table whose invalid records go to the topic t, or nil.
-func (c *Catalog) SourceOfDeadLetters(t *Table) *Table {
+func (topics TopicSet) SourceOfDeadLetters(t *Table) *Table {
 	qualified, ok := cutDeadLetters(t)
 	if !ok {
 		return nil
 	}
 	namespace, name, _ := strings.Cut(qualified, ".")
-	return c.tables.named(namespace, name)
+	return topics.catalog.tables.named(namespace, name)
 }

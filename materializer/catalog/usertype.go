@@ -9,6 +9,12 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 )
 
+// TypeSet has the enums, domains and composite types of a catalog, and finds their users.
+type TypeSet struct{ catalog *Catalog }
+
+// Types returns the user-defined types of c.
+func (c *Catalog) Types() TypeSet { return TypeSet{c} }
+
 // UserType is the definition of a DomainObject or CompositeObject. Columns have copies of all that
 // they need from it, so apply never reads it.
 type UserType struct {
@@ -40,7 +46,8 @@ func (u *UserType) Base() datum.Type {
 }
 
 // UserType returns a domain or composite type. Both results are nil if there is none.
-func (c *Catalog) UserType(namespace, name string) (*Object, *UserType) {
+func (types TypeSet) UserType(namespace, name string) (*Object, *UserType) {
+	c := types.catalog
 	if o := cmp.Or(c.Objects().Find(DomainObject, namespace, name), c.Objects().Find(CompositeObject, namespace, name)); o != nil {
 		if u, err := DefinitionOf[UserType](o); err == nil {
 			return o, u
@@ -50,20 +57,22 @@ func (c *Catalog) UserType(namespace, name string) (*Object, *UserType) {
 }
 
 // UserTypes returns all domains and composite types.
-func (c *Catalog) UserTypes() []*Object {
+func (types TypeSet) UserTypes() []*Object {
+	c := types.catalog
 	return slices.Concat(c.Objects().OfKind(DomainObject), c.Objects().OfKind(CompositeObject))
 }
 
 // TablesOfType returns the tables with a column whose type mentions a user-defined type.
-func (c *Catalog) TablesOfType(namespace, name string) []*Table {
-	return slices.DeleteFunc(c.AllTables(), func(t *Table) bool {
+func (types TypeSet) TablesOfType(namespace, name string) []*Table {
+	return slices.DeleteFunc(types.catalog.AllTables(), func(t *Table) bool {
 		return !slices.ContainsFunc(t.Schema().Columns, func(column row.Column) bool { return column.Type.Mentions(namespace, name) })
 	})
 }
 
 // RelationsOfType is like TablesOfType, but also includes views.
-func (c *Catalog) RelationsOfType(namespace, name string) (all []ViewUse) {
-	for _, t := range c.TablesOfType(namespace, name) {
+func (types TypeSet) RelationsOfType(namespace, name string) (all []ViewUse) {
+	c := types.catalog
+	for _, t := range types.TablesOfType(namespace, name) {
 		all = append(all, ViewUse{Namespace: t.Namespace, Name: t.Name})
 	}
 	for _, v := range c.StoredViews() {
@@ -75,11 +84,11 @@ func (c *Catalog) RelationsOfType(namespace, name string) (all []ViewUse) {
 }
 
 // Lacks reports whether the alias of t names a type that has been dropped.
-func (c *Catalog) Lacks(t datum.Type) bool {
+func (types TypeSet) Lacks(t datum.Type) bool {
 	if t.Alias == nil || t.Alias.Namespace == "" {
 		return false
 	}
-	_, u := c.UserType(t.Alias.Namespace, t.Alias.Name)
+	_, u := types.UserType(t.Alias.Namespace, t.Alias.Name)
 	return u == nil || !u.Type.Equal(t) || !u.Type.Format().Is(t.Format()) ||
 		!slices.EqualFunc(u.Type.Alias.Fields, t.Alias.Fields, func(a, b datum.AliasField) bool { return a.Name == b.Name && a.Type.Equal(b.Type) })
 }

@@ -94,7 +94,7 @@ func contentOf(c *catalog.Catalog, namespace string) string {
 		return "tables"
 	case slices.ContainsFunc(c.StoredViews(), func(v *catalog.StoredView) bool { return v.Namespace == namespace }):
 		return "views"
-	case len(c.EnumsIn(namespace)) > 0:
+	case len(c.Types().EnumsIn(namespace)) > 0:
 		return "types"
 	case len(c.Objects().In(namespace)) > 0:
 		return string(c.Objects().In(namespace)[0].Kind) + "s"

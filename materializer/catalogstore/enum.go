@@ -25,17 +25,17 @@ func applyEnum(b catalog.Builder, key []datum.Value, raw []byte) error {
 		return validate.ConcurrentChange("type %s was changed at the same time", e)
 	}
 	b.PutEnum(e)
-	for _, t := range c.TablesWith(e) {
+	for _, t := range c.Types().TablesWith(e) {
 		err = cmp.Or(err, checkEnumsOf(c, t))
 	}
 	return cmp.Or(err, c.CheckNamespace(e.Namespace), validate.Name("type", e.Name))
 }
 
 func removeEnum(b catalog.Builder, e *datum.Enum) error {
-	if len(b.Catalog().TablesWith(e)) > 0 {
+	if len(b.Catalog().Types().TablesWith(e)) > 0 {
 		return problem.New(problem.DependentObjects, "a table uses type %s", e).WithHint("drop its columns of this type first")
 	}
-	if b.Catalog().EnumOwner(e) != nil {
+	if b.Catalog().Types().EnumOwner(e) != nil {
 		return validate.ConcurrentChange("type %s was changed at the same time", e)
 	}
 	b.RemoveEnum(e)

@@ -41,32 +41,40 @@ func (e *Editor) removeCredentials(name string, kinds ...credential.Kind) *Edito
 	return e
 }
 
+// LoginEditor plans the changes of passwords, tokens and sessions.
+type LoginEditor struct{ editor *Editor }
+
+// Logins returns the part of e that changes what users sign in with.
+func (e *Editor) Logins() LoginEditor { return LoginEditor{e} }
+
 // SetPassword stores a user's password hash and verifiers, or removes them if p has no hash. It also
 // ends the user's sessions. Its first mutation is that of the hash, if there is one. Root can have a
 // password without being in system.roles.
-func (e *Editor) SetPassword(user string, p credential.Stored) *Editor {
-	return e.setPassword(user, p, e.Catalog.Rights().TokensOf(user))
+func (logins LoginEditor) SetPassword(user string, p credential.Stored) *Editor {
+	return logins.setPassword(user, p, logins.editor.Catalog.Rights().TokensOf(user))
 }
 
-func (e *Editor) setPassword(user string, p credential.Stored, ended []*rights.Token) *Editor {
+func (logins LoginEditor) setPassword(user string, p credential.Stored, ended []*rights.Token) *Editor {
+	e := logins.editor
 	if p.Hash == "" {
-		return e.EndSessions(ended...).removeCredentials(user, credential.Password, credential.SCRAM)
+		return logins.EndSessions(ended...).removeCredentials(user, credential.Password, credential.SCRAM)
 	}
 	e.PutCredential(credential.Password, user, p.Hash)
 	if p.Verifiers == "" {
-		return e.EndSessions(ended...).removeCredentials(user, credential.SCRAM)
+		return logins.EndSessions(ended...).removeCredentials(user, credential.SCRAM)
 	}
-	return e.PutCredential(credential.SCRAM, user, p.Verifiers).EndSessions(ended...)
+	return e.PutCredential(credential.SCRAM, user, p.Verifiers).Logins().EndSessions(ended...)
 }
 
 // CreateToken stores an API token and the hash of its secret, and removes the user's expired tokens.
-func (e *Editor) CreateToken(t *rights.Token, hash string) *Editor {
+func (logins LoginEditor) CreateToken(t *rights.Token, hash string) *Editor {
+	e := logins.editor
 	left := 0
 	for _, old := range e.Catalog.Rights().TokensOf(t.Owner) {
 		switch {
 		case IsSession(old.ID):
 		case old.Expires != 0 && old.Expires <= t.Created:
-			e.DropToken(old.ID)
+			logins.DropToken(old.ID)
 		default:
 			left++
 		}
@@ -78,12 +86,13 @@ func (e *Editor) CreateToken(t *rights.Token, hash string) *Editor {
 }
 
 // DropToken plans DROP TOKEN.
-func (e *Editor) DropToken(id string) *Editor {
-	return e.remove(catalog.SystemTokens, datum.TextOf(id)).removeCredentials(id, credential.Token)
+func (logins LoginEditor) DropToken(id string) *Editor {
+	return logins.editor.remove(catalog.SystemTokens, datum.TextOf(id)).removeCredentials(id, credential.Token)
 }
 
 // EndSessions removes the sessions among tokens, if they still exist.
-func (e *Editor) EndSessions(tokens ...*rights.Token) *Editor {
+func (logins LoginEditor) EndSessions(tokens ...*rights.Token) *Editor {
+	e := logins.editor
 	for _, t := range tokens {
 		if IsSession(t.ID) {
 			e.remove(catalog.SystemTokens, datum.TextOf(t.ID)).ifExists().removeCredentials(t.ID, credential.Token)
@@ -92,20 +101,15 @@ func (e *Editor) EndSessions(tokens ...*rights.Token) *Editor {
 	return e
 }
 
-// SessionEditor is an Editor that also starts and changes login sessions.
-type SessionEditor struct{ *Editor }
-
-// EditSessions is like Edit, but returns a SessionEditor.
-func EditSessions(c *catalog.Catalog) SessionEditor { return SessionEditor{Edit(c)} }
-
 // SetPasswordInSession is like SetPassword for the owner of a session, but that session continues
 // with a new hash. The batch is rejected if it has ended.
-func (e SessionEditor) SetPasswordInSession(session *rights.Token, hash string, p credential.Stored) *Editor {
+func (logins LoginEditor) SetPasswordInSession(session *rights.Token, hash string, p credential.Stored) *Editor {
+	e := logins.editor
 	others := slices.DeleteFunc(slices.Clone(e.Catalog.Rights().TokensOf(session.Owner)), func(t *rights.Token) bool { return t.ID == session.ID })
 	key := []datum.Value{datum.TextOf(string(credential.Token)), datum.TextOf(session.ID)}
 	update, err := e.Catalog.TableByID(catalog.SystemCredentials).KeyMutation(mutation.Patch, key)
 	update.Set = []mutation.Assignment{{Column: len(key), Expr: expr.Literal{Value: datum.TextOf(hash)}}}
-	return e.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
+	return logins.setPassword(session.Owner, p, others).Add([]mutation.Mutation{update}, err)
 }
 
 // sweptRange is the number of tokens among which a new session looks for expired ones. Its ID is random.
@@ -113,7 +117,8 @@ const sweptRange = 1000
 
 // CreateSession stores a session and the hash of its secret. It also removes some expired sessions of any
 // users and, if the owner has too many, those that expire first.
-func (e SessionEditor) CreateSession(t *rights.Token, hash string) *Editor {
+func (logins LoginEditor) CreateSession(t *rights.Token, hash string) *Editor {
+	e := logins.editor
 	var expired, own []*rights.Token
 	for _, old := range e.Catalog.Rights().TokensAround(t.ID, sweptRange) {
 		if IsSession(old.ID) && old.Expires <= t.Created && len(expired) < maxSwept {
@@ -126,13 +131,13 @@ func (e SessionEditor) CreateSession(t *rights.Token, hash string) *Editor {
 		}
 	}
 	slices.SortFunc(own, func(a, b *rights.Token) int { return cmp.Compare(a.Expires, b.Expires) })
-	e.EndSessions(expired...).EndSessions(own[:max(0, len(own)+1-MaxSessions)]...)
+	logins.EndSessions(expired...).Logins().EndSessions(own[:max(0, len(own)+1-MaxSessions)]...)
 	return e.putEntity(mutation.Insert, catalog.SystemTokens, t).PutCredential(credential.Token, t.ID, hash)
 }
 
 // ExtendSession sets a session's expiry time. The batch is rejected if the session has ended.
-func (e SessionEditor) ExtendSession(t *rights.Token, expires int64) *Editor {
+func (logins LoginEditor) ExtendSession(t *rights.Token, expires int64) *Editor {
 	extended := *t
 	extended.Expires = expires
-	return e.patch(catalog.SystemTokens, t, &extended, nil)
+	return logins.editor.patch(catalog.SystemTokens, t, &extended, nil)
 }

@@ -19,7 +19,7 @@ import (
 func (a *Alteration) InheritChecks(c *catalog.Catalog) (unproven []string, _ error) {
 	var wanted []catalog.Constraint
 	for _, column := range a.schema.Columns {
-		if column.Type.HasAlias() && column.Type.Contains(c.Lacks) {
+		if column.Type.HasAlias() && column.Type.Contains(c.Types().Lacks) {
 			return nil, validate.ConcurrentChange("the type of column %q was changed at the same time", column.Name)
 		}
 		for _, domain := range slices.Backward(column.Type.Domains()) {
@@ -40,7 +40,7 @@ func (a *Alteration) InheritChecks(c *catalog.Catalog) (unproven []string, _ err
 }
 
 func domainChecks(c *catalog.Catalog, domain *datum.Alias, column *row.Column) (all []catalog.Constraint) {
-	o, u := c.UserType(domain.Namespace, domain.Name)
+	o, u := c.Types().UserType(domain.Namespace, domain.Name)
 	add := func(name string, n expr.Node, unproven bool) {
 		all = append(all, catalog.Constraint{
 			Name: fmt.Sprintf("_domain_%d_%x_%x", column.ID, o.ID, xxhash.Sum64String(name)), Unproven: unproven,
@@ -69,11 +69,11 @@ func (a *Alteration) dropDomainChecks(column string) {
 func (a *Alteration) forgetDroppedTypes(c *catalog.Catalog) {
 	for i := range a.schema.Columns {
 		column := &a.schema.Columns[i]
-		if !column.Type.Contains(c.Lacks) {
+		if !column.Type.Contains(c.Types().Lacks) {
 			continue
 		}
 		column.Type, a.columns = column.Type.WithoutDomain(), true
-		if column.Type.Contains(c.Lacks) {
+		if column.Type.Contains(c.Types().Lacks) {
 			column.Type = column.Type.Plain()
 		}
 		if column.Default != nil {

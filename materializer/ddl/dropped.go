@@ -96,8 +96,8 @@ func (e *Editor) ReplacePolicy(p *rights.Policy) *Editor {
 }
 
 // ExpectRole makes the batch fail if r has been dropped, even if another role has taken its name.
-func (e *Editor) ExpectRole(r *rights.Role) *Editor {
-	return e.remove(catalog.SystemRoles, datum.TextOf(r.Name)).expect("created", datum.IntOf(datum.TimestampTZ, r.Created))
+func (roles RoleEditor) ExpectRole(r *rights.Role) *Editor {
+	return roles.editor.remove(catalog.SystemRoles, datum.TextOf(r.Name)).expect("created", datum.IntOf(datum.TimestampTZ, r.Created))
 }
 
 // expect turns the latest removal into a check that its row exists and has a value.

@@ -35,15 +35,15 @@ func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 
 // SetEnumOwner sets the owner of an enum, which may be new in the batch. It requires feature.Routines.
 func (e *Editor) SetEnumOwner(enum *datum.Enum, owner string, now int64) *Editor {
-	o := *cmp.Or(e.Catalog.EnumOwner(enum), &catalog.Object{Kind: catalog.EnumObject, Namespace: enum.Namespace, Name: enum.Name})
+	o := *cmp.Or(e.Catalog.Types().EnumOwner(enum), &catalog.Object{Kind: catalog.EnumObject, Namespace: enum.Namespace, Name: enum.Name})
 	o.Owner = owner
 	return e.PutObject(o, struct{}{}, now)
 }
 
 // CopyEnumOwner gives an enum the owner and the comment of another, if that has an owner.
 func (e *Editor) CopyEnumOwner(from, to *datum.Enum, now int64) *Editor {
-	if o := e.Catalog.EnumOwner(from); o != nil {
-		next := *cmp.Or(e.Catalog.EnumOwner(to), &catalog.Object{Kind: catalog.EnumObject, Namespace: to.Namespace, Name: to.Name})
+	if o := e.Catalog.Types().EnumOwner(from); o != nil {
+		next := *cmp.Or(e.Catalog.Types().EnumOwner(to), &catalog.Object{Kind: catalog.EnumObject, Namespace: to.Namespace, Name: to.Name})
 		next.Owner, next.Comment = o.Owner, o.Comment
 		e.PutObject(next, struct{}{}, now)
 	}

@@ -37,7 +37,7 @@ func (e *Editor) ClearNamespace(name string, cascade bool) *Editor {
 	contents := Edit(c).check(c.CheckNamespace(name)).dropContents(name, cascade)
 	if cascade {
 		contents.DropSequences(c.SequencesIn(name), true)
-		for _, enum := range c.EnumsIn(name) {
+		for _, enum := range c.Types().EnumsIn(name) {
 			contents.DropUsers(catalog.EnumUse(enum), true).DropEnum(enum)
 		}
 		for _, o := range c.Objects().In(name) {

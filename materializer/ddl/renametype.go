@@ -60,8 +60,8 @@ func retypeDefinitions(e *Editor, r Renaming, now int64) *Editor {
 			e.CreateView(next, true, v.Created)
 		}
 	}
-	for _, o := range e.Catalog.UserTypes() {
-		if _, u := e.Catalog.UserType(o.Namespace, o.Name); u != nil && differ(e, u, r.userType(*u)) {
+	for _, o := range e.Catalog.Types().UserTypes() {
+		if _, u := e.Catalog.Types().UserType(o.Namespace, o.Name); u != nil && differ(e, u, r.userType(*u)) {
 			e.PutObject(*o, r.userType(*u), now)
 		}
 	}

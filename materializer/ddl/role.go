@@ -18,8 +18,15 @@ import (
 	"kalamlog.dev/kalam/materializer/validate"
 )
 
+// RoleEditor plans the changes of roles and their memberships.
+type RoleEditor struct{ editor *Editor }
+
+// Roles returns the part of e that changes roles.
+func (e *Editor) Roles() RoleEditor { return RoleEditor{e} }
+
 // CreateRole plans CREATE ROLE.
-func (e *Editor) CreateRole(r *rights.Role) *Editor {
+func (roles RoleEditor) CreateRole(r *rights.Role) *Editor {
+	e := roles.editor
 	e.check(validate.RoleName(r.Name))
 	if all := e.Catalog.Rights(); all.Exists(r.Name) && !all.IsStandard(r.Name) || e.Catalog.UsesStandardRole(r.Name) {
 		return e.check(problem.New(problem.DuplicateRole, "role %q already exists", r.Name))
@@ -29,14 +36,15 @@ func (e *Editor) CreateRole(r *rights.Role) *Editor {
 
 // ChangeRole plans ALTER ROLE: r replaces the role of its name. NOLOGIN ends the user's sessions,
 // connections and tickets.
-func (e *Editor) ChangeRole(r *rights.Role, now int64) *Editor {
+func (roles RoleEditor) ChangeRole(r *rights.Role, now int64) *Editor {
+	e := roles.editor
 	old, err := e.Catalog.FindRole(r.Name)
 	if err != nil {
 		return e.check(err)
 	}
 	e.patch(catalog.SystemRoles, old, r, nil)
 	if !r.CanLogin {
-		e.EndSessions(e.Catalog.Rights().TokensOf(r.Name)...)
+		e.Logins().EndSessions(e.Catalog.Rights().TokensOf(r.Name)...)
 	}
 	if r.CanLogin || !old.CanLogin || r.Name == rights.Anonymous {
 		return e
@@ -47,7 +55,8 @@ func (e *Editor) ChangeRole(r *rights.Role, now int64) *Editor {
 
 // DropRole plans DROP ROLE, which also removes the role's memberships, grants, ACLs, tokens and
 // password. It is an error if the role owns an object or is named in a policy.
-func (e *Editor) DropRole(name string) *Editor {
+func (roles RoleEditor) DropRole(name string) *Editor {
+	e := roles.editor
 	_, err := e.Catalog.FindRole(name)
 	e.check(err, checkOwnsNothing(e.Catalog, name))
 	RevokeAll(e, name)
@@ -59,13 +68,13 @@ func (e *Editor) DropRole(name string) *Editor {
 		}
 	}
 	for _, group := range r.Groups(name) {
-		e.removeMembership(group, name)
+		roles.removeMembership(group, name)
 	}
 	for _, member := range r.Members(name) {
-		e.removeMembership(name, member)
+		roles.removeMembership(name, member)
 	}
 	for _, t := range r.TokensOf(name) {
-		e.DropToken(t.ID)
+		e.Logins().DropToken(t.ID)
 	}
 	for _, a := range r.ACLsOf(name) {
 		e.remove(catalog.SystemACLs, a.Key()...)
@@ -90,30 +99,33 @@ func RevokeAll(e *Editor, role string) {
 }
 
 // AddMember plans GRANT role TO member.
-func (e *Editor) AddMember(role, member, by string, now int64) *Editor {
+func (roles RoleEditor) AddMember(role, member, by string, now int64) *Editor {
+	e := roles.editor
 	if err := validate.Membership(e.Catalog, role, member); err != nil || e.Catalog.Rights().IsDirectMember(member, role) {
 		return e.check(err)
 	}
-	return e.JoinNew(role, member, by, now)
+	return roles.JoinNew(role, member, by, now)
 }
 
 // JoinNew is like AddMember for a member that is created in the same batch.
-func (e *Editor) JoinNew(role, member, by string, now int64) *Editor {
+func (roles RoleEditor) JoinNew(role, member, by string, now int64) *Editor {
+	e := roles.editor
 	e.check(e.Catalog.CheckRole(role))
 	return e.put(mutation.Insert, catalog.SystemRoleMembers, datum.TextOf(role), datum.TextOf(member), datum.TextOf(by), datum.IntOf(datum.TimestampTZ, now))
 }
 
 // RemoveMember plans REVOKE role FROM member.
-func (e *Editor) RemoveMember(role, member string) *Editor {
+func (roles RoleEditor) RemoveMember(role, member string) *Editor {
+	e := roles.editor
 	e.check(e.Catalog.CheckRole(role), e.Catalog.CheckRole(member))
 	if e.Catalog.Rights().IsDirectMember(member, role) {
-		e.removeMembership(role, member)
+		roles.removeMembership(role, member)
 	}
 	return e
 }
 
-func (e *Editor) removeMembership(role, member string) {
-	e.remove(catalog.SystemRoleMembers, datum.TextOf(role), datum.TextOf(member)).ifExists() // one statement may drop both roles
+func (roles RoleEditor) removeMembership(role, member string) {
+	roles.editor.remove(catalog.SystemRoleMembers, datum.TextOf(role), datum.TextOf(member)).ifExists() // one statement may drop both roles
 }
 
 // checkOwnsNothing returns an error that lists the objects that a role owns and the policies that

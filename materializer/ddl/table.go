@@ -105,7 +105,7 @@ func (e *Editor) DropUnusedTopic(t *catalog.Table) *Editor {
 // removeTable removes t, the privileges on it, and its staging topic.
 func (e *Editor) removeTable(t *catalog.Table) *Editor {
 	e.removeWithoutStaging(t)
-	if staging := e.Catalog.StagingOf(t); staging != nil {
+	if staging := e.Catalog.Topics().StagingOf(t); staging != nil {
 		e.removeTable(staging)
 	}
 	return e
@@ -216,7 +216,7 @@ func (e *Editor) rename(t, next *catalog.Table, now int64) *Editor {
 // sealDeadLetters keeps the dead letters of t protected when t is renamed or dropped. If t hides them
 // from any role, their topic gets row security without a policy.
 func (e *Editor) sealDeadLetters(t *catalog.Table) *Editor {
-	for _, topic := range e.Catalog.DeadLetterTopicsOf(t) {
+	for _, topic := range e.Catalog.Topics().DeadLetterTopicsOf(t) {
 		if authorize.HidesDeadLetters(e.Catalog, t, topic) {
 			sealed := *topic
 			sealed.RowSecurity = catalog.RowSecurityEnabled

@@ -47,7 +47,7 @@ func (j Job) Table(c *catalog.Catalog) *catalog.Table {
 		id, _ := ParsePath(j.Location + "/0") // a TableFolder has no flush number
 		return c.TableByID(id)
 	}
-	return c.TableNamedAt(j.Namespace, j.Name, cmp.Or(j.Created, math.MaxInt64))
+	return c.Topics().TableNamedAt(j.Namespace, j.Name, cmp.Or(j.Created, math.MaxInt64))
 }
 
 // MayBeManagedBy reports whether a caller could have started the job. The privileges on a table are

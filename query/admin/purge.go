@@ -116,7 +116,7 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	if t.Kind == catalog.User && !st.Caller.SeesAllUsers() {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
-	for _, topic := range c.DeadLetterTopicsOf(t) {
+	for _, topic := range c.Topics().DeadLetterTopicsOf(t) {
 		warnings = append(warnings, "the dead-letter topic "+topic.Name+" is not purged, and may have records of these rows; "+
 			"to erase it, drop it and run PURGE FROM "+t.QualifiedName()+" WHERE false")
 	}

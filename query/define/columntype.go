@@ -28,7 +28,7 @@ func (s *statement) columnType(t datum.Type) (datum.Type, error) {
 	}
 	c, name := s.Catalog(s.Materializer), t.BaseEnum()
 	namespace := cmp.Or(name.Namespace, s.Namespace)
-	o, defined := c.UserType(namespace, name.Name)
+	o, defined := c.Types().UserType(namespace, name.Name)
 	switch builtin := pgvalue.Named(name.Name); {
 	case o != nil && authorize.For(c, s.Caller).SeesObject(o):
 		resolved = defined.Type
@@ -61,7 +61,7 @@ func (s *statement) columnDefault(c parse.ColumnDef) (d *row.Default, err error)
 		d, err = s.ownDefault(c)
 		return cmp.Or(d, &row.Default{Literal: datum.AppendValue(nil, datum.Value{})}), err
 	}
-	if _, u := s.Catalog(s.Materializer).UserType(domains[0].Namespace, domains[0].Name); u != nil && u.Default != nil {
+	if _, u := s.Catalog(s.Materializer).Types().UserType(domains[0].Namespace, domains[0].Name); u != nil && u.Default != nil {
 		c.Default, _ = expr.Decode(u.Default.Expr) // the server has encoded it
 		if d, err = s.ownDefault(c); d != nil {
 			d.OfDomain, d.Source = true, u.Default.Source

@@ -24,7 +24,7 @@ func (e *Engine) CreateType(ctx context.Context, of call.Statement, once write.O
 	s := e.begin(of, once)
 	namespace, name := cmp.Or(st.Type.Namespace, s.Namespace), st.Type.Name
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		other, _ := c.UserType(namespace, name)
+		other, _ := c.Types().UserType(namespace, name)
 		enum, err := datum.NewEnum(namespace, name, st.Labels)
 		switch err := cmp.Or(s.MayCreateIn(c, namespace), err, s.Writer.Require(ctx, feature.Transactions, "CREATE TYPE")); {
 		case err != nil:
@@ -48,7 +48,7 @@ func (e *Engine) AlterType(ctx context.Context, of call.Statement, once write.On
 		if err != nil || st.IfNotExists && slices.Contains(enum.Labels, st.Label) {
 			return nil, err
 		}
-		for _, t := range c.TablesWith(enum) {
+		for _, t := range c.Types().TablesWith(enum) {
 			if t.Derived == nil && authorize.For(c, s.Caller).RequireOwner(t.Object()) != nil {
 				return nil, problem.New(problem.Forbidden, "must be owner of all tables that use type %s", enum)
 			}
@@ -119,10 +119,10 @@ func (s *statement) checkEnumUnused(c *catalog.Catalog, enum *datum.Enum, except
 				WithHint("drop the columns and views that use it first; CASCADE does not drop them")
 		}
 	}
-	for _, t := range c.TablesWith(enum) {
+	for _, t := range c.Types().TablesWith(enum) {
 		uses(t.Namespace, t.Name)
 	}
-	for _, r := range c.RelationsOfType(enum.Namespace, enum.Name) {
+	for _, r := range c.Types().RelationsOfType(enum.Namespace, enum.Name) {
 		uses(r.Namespace, r.Name)
 	}
 	for _, v := range c.StoredQueries() {

@@ -76,7 +76,7 @@ func (s *statement) setEnumOwner(ctx context.Context, st parse.SetOwner, owner s
 		if err := cmp.Or(err, s.MayOwn(c, owner)); err != nil {
 			return nil, err
 		}
-		if ignored = !s.RecordsOwnerOf(enum) || c.EnumOwner(enum) == nil && !s.ownsSchemaOf(c, enum); ignored {
+		if ignored = !s.RecordsOwnerOf(enum) || c.Types().EnumOwner(enum) == nil && !s.ownsSchemaOf(c, enum); ignored {
 			return nil, nil
 		}
 		return ddl.Edit(c).SetEnumOwner(enum, owner, s.Now).Result()

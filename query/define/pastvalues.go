@@ -123,7 +123,7 @@ func (p *stepper) convertPast(ctx context.Context, place int, a parse.Alteration
 // gets no row.Conversion. Without a stored conversion, these records become invalid.
 func (p *stepper) convertStaged(ctx context.Context, place int, to datum.Type, stored *row.Conversion) error {
 	t := p.table()
-	if p.x.Catalog().StagingOf(t) == nil || !p.Writer.Has(feature.Conversions) {
+	if p.x.Catalog().Topics().StagingOf(t) == nil || !p.Writer.Has(feature.Conversions) {
 		return nil
 	}
 	a := ddl.Alter(t)

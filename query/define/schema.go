@@ -109,7 +109,7 @@ func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutat
 	if err := checkPoliciesOn(c, st.Name); err != nil {
 		return nil, err
 	}
-	for _, o := range c.UserTypes() {
+	for _, o := range c.Types().UserTypes() {
 		if o.Namespace != st.Name {
 			continue
 		}
@@ -117,7 +117,7 @@ func (s *statement) dropSchema(c *catalog.Catalog, st parse.DropSchema) ([]mutat
 			return nil, err
 		}
 	}
-	for _, enum := range c.EnumsIn(st.Name) {
+	for _, enum := range c.Types().EnumsIn(st.Name) {
 		if err := s.checkEnumUnused(c, enum, st.Name); err != nil {
 			return nil, err
 		}

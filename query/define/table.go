@@ -71,7 +71,7 @@ func (s *statement) create(ctx context.Context, c *catalog.Catalog, def *catalog
 	if _, err := s.inheritChecks(ctx, c, a); err != nil {
 		return nil, err
 	}
-	if o, _ := c.UserType(def.Namespace, def.Name); o != nil && o.Kind == catalog.CompositeObject {
+	if o, _ := c.Types().UserType(def.Namespace, def.Name); o != nil && o.Kind == catalog.CompositeObject {
 		return nil, problem.New(problem.DuplicateTable, "relation %q already exists", def.Name)
 	} else if o != nil {
 		return nil, problem.New(problem.DuplicateObject, "type %q already exists", def.Name)

@@ -141,7 +141,7 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 		column.Spelling, column.Type.Width = "bpchar", max(c.Width, column.Type.Width)
 	}
 	for i, t := range s.Aliases {
-		if column := &st.Table.Columns[i]; !column.Type.HasAlias() && !t.Contains(s.Catalog(s.Materializer).Lacks) {
+		if column := &st.Table.Columns[i]; !column.Type.HasAlias() && !t.Contains(s.Catalog(s.Materializer).Types().Lacks) {
 			column.Type = t
 		}
 	}

@@ -45,7 +45,7 @@ func (e *Engine) CreateTopicFromSQL(ctx context.Context, of call.Statement, once
 		return result.Summary{}, err
 	}
 	return s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
-		if st.IfNotExists && c.TopicNamed(def.Name) != nil && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
+		if st.IfNotExists && c.Topics().TopicNamed(def.Name) != nil && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
 			return nil, nil
 		}
 		return s.create(ctx, c, def, st.Topic)

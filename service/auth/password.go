@@ -250,7 +250,7 @@ func (s *Service) ChangePassword(ctx context.Context, refreshToken, current, nex
 	if err != nil {
 		return err
 	}
-	all, err := ddl.EditSessions(s.materializer.Catalog()).SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored).Result()
+	all, err := ddl.Edit(s.materializer.Catalog()).Logins().SetPasswordInSession(t, sessionHash(t.ID, stored.Hash, secret)+receipt, stored).Result()
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 func (r *rig) create(name, password string) {
 	r.t.Helper()
 	r.put(catalog.SystemRoles, &rights.Role{Name: name, CanLogin: true})
-	all, err := ddl.Edit(r.options.Materializer.Catalog()).SetPassword(name, credential.Store(password)).Result()
+	all, err := ddl.Edit(r.options.Materializer.Catalog()).Logins().SetPassword(name, credential.Store(password)).Result()
 	must(r.t, err)
 	for _, m := range all {
 		r.propose(m)
@@ -147,7 +147,7 @@ func TestLockoutEndsLoginsAndTickets(t *testing.T) {
 	for _, now := range []int64{200, 100} { // the clock is set back
 		old, ticket := signIn("leaked")
 		for _, canLogin := range []bool{false, true} {
-			all, err := ddl.Edit(r.options.Materializer.Catalog()).ChangeRole(&rights.Role{Name: "bob", CanLogin: canLogin}, now).Result()
+			all, err := ddl.Edit(r.options.Materializer.Catalog()).Roles().ChangeRole(&rights.Role{Name: "bob", CanLogin: canLogin}, now).Result()
 			must(t, err)
 			for _, m := range all {
 				r.propose(m)

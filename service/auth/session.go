@@ -96,7 +96,7 @@ func (s *Service) Refresh(ctx context.Context, refreshToken, address string) (_ 
 	extended, idle := *t, s.sessions.IdleTimeout.Microseconds()
 	if expires := clock.Micros(s.clock) + idle; expires-t.Expires > idle/extensions {
 		// If the write fails, as on a full disk, the session keeps its expiry time.
-		if all, err := ddl.EditSessions(s.materializer.Catalog()).ExtendSession(t, expires).Result(); err == nil && s.propose(ctx, all) == nil {
+		if all, err := ddl.Edit(s.materializer.Catalog()).Logins().ExtendSession(t, expires).Result(); err == nil && s.propose(ctx, all) == nil {
 			extended.Expires = expires
 		}
 	}
@@ -117,7 +117,7 @@ func (s *Service) SignOut(ctx context.Context, refreshToken, address string) err
 	case err != nil:
 		return err
 	}
-	all, err := ddl.Edit(s.materializer.Catalog()).EndSessions(t).Result()
+	all, err := ddl.Edit(s.materializer.Catalog()).Logins().EndSessions(t).Result()
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func sessionHash(id, passwordHash, secret string) string {
 func (s *Service) startSession(ctx context.Context, id, user, passwordHash string, before []mutation.Mutation) (Session, error) {
 	now, secret := clock.Micros(s.clock), rand.Text()
 	t := &rights.Token{ID: id, Owner: user, Comment: "session", Created: now, Expires: now + s.sessions.IdleTimeout.Microseconds()}
-	all, err := ddl.EditSessions(s.materializer.Catalog()).CreateSession(t, sessionHash(id, passwordHash, secret)).Result()
+	all, err := ddl.Edit(s.materializer.Catalog()).Logins().CreateSession(t, sessionHash(id, passwordHash, secret)).Result()
 	if err == nil {
 		err = s.propose(ctx, append(before, all...))
 	}

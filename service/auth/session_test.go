@@ -155,7 +155,7 @@ func TestChangePassword(t *testing.T) {
 	failsWith(t, problem.InvalidValue)(nil, s.ChangePassword(ctx, own.RefreshToken, "secret", "short", ""))
 	loser, err := s.findSession(other.RefreshToken)
 	must(t, err)
-	concurrent, err := ddl.EditSessions(s.materializer.Catalog()).SetPasswordInSession(loser, "hash", credential.Stored{Hash: credential.HashOfNothing()}).Result()
+	concurrent, err := ddl.Edit(s.materializer.Catalog()).Logins().SetPasswordInSession(loser, "hash", credential.Stored{Hash: credential.HashOfNothing()}).Result()
 	must(t, err)
 	for range 2 { // as after a lost response
 		must(t, s.ChangePassword(ctx, own.RefreshToken, "secret", next, ""))

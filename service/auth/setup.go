@@ -56,7 +56,7 @@ func (s *Service) SetRootPassword(ctx context.Context, password string) error {
 }
 
 func (s *Service) setRootPassword(ctx context.Context, op mutation.Op, password string) error {
-	all, err := ddl.Edit(s.materializer.Catalog()).SetPassword(rights.Root, credential.Store(password)).Result()
+	all, err := ddl.Edit(s.materializer.Catalog()).Logins().SetPassword(rights.Root, credential.Store(password)).Result()
 	if err != nil {
 		return err
 	}

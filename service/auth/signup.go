@@ -66,7 +66,7 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 	if err != nil {
 		return Session{}, err
 	}
-	all, err := createMember(c, &rights.Role{Name: id, CanLogin: true, Created: clock.Micros(s.clock)}, group).SetPassword(id, stored).Result()
+	all, err := createMember(c, &rights.Role{Name: id, CanLogin: true, Created: clock.Micros(s.clock)}, group).Logins().SetPassword(id, stored).Result()
 	if err != nil {
 		return Session{}, err
 	}
@@ -83,10 +83,10 @@ func (s *Service) createUser(ctx context.Context, sessionID, name, password, add
 // createMember plans the creation of a user with the membership and limits of a group.
 func createMember(c *catalog.Catalog, user *rights.Role, group string) *ddl.Editor {
 	if group == rights.Authenticated {
-		return ddl.Edit(c).CreateRole(user)
+		return ddl.Edit(c).Roles().CreateRole(user)
 	}
 	user.Limits = c.Rights().Role(group).Limits
-	return ddl.Edit(c).CreateRole(user).JoinNew(group, user.Name, rights.Root, user.Created)
+	return ddl.Edit(c).Roles().CreateRole(user).Roles().JoinNew(group, user.Name, rights.Root, user.Created)
 }
 
 // checkSignupRole returns an error unless the role exists and is safe to grant to anyone.

@@ -100,7 +100,7 @@ func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldB
 
 // held returns where the batches are that t has staged for a partition of a table.
 func (s *Service) held(t *txn.Transaction, table *catalog.Table, number int32) (at log.Partition, held []log.Offset, err error) {
-	staging := s.o.Materializer.Catalog().StagingOf(table)
+	staging := s.o.Materializer.Catalog().Topics().StagingOf(table)
 	if staging == nil {
 		return at, nil, nil
 	}

@@ -32,7 +32,7 @@ func (s *Service) stageRowsOf(ctx context.Context, topics *topic.View, t *topic.
 		return errcode.TopicAuthorization
 	case topics.Caller.Login.Claims != "" && t.Table.Schema().DefaultsFromToken():
 		return errcode.PolicyViolation
-	case topics.Catalog.StagingOf(t.Table) != nil:
+	case topics.Catalog.Topics().StagingOf(t.Table) != nil:
 		return errcode.None
 	}
 	root := identity.NewContext(context.WithoutCancel(ctx), identity.Root)
@@ -69,9 +69,9 @@ func (w *rowWrite) stage(ctx context.Context) error {
 	if err := w.try(); err != nil {
 		return err
 	}
-	staging := s.o.Materializer.Catalog().StagingOf(table)
+	staging := s.o.Materializer.Catalog().Topics().StagingOf(table)
 	if staging == nil && s.o.Node.CatchUp(ctx) == errcode.None { // it may have been made at another node
-		staging = s.o.Materializer.Catalog().StagingOf(table)
+		staging = s.o.Materializer.Catalog().Topics().StagingOf(table)
 	}
 	if staging == nil {
 		return errcode.New(errcode.NotLeaderOrFollower, "")
@@ -117,7 +117,7 @@ func (w *rowWrite) checkNoTransaction() error {
 	if w.header.ProducerID < 0 {
 		return nil
 	}
-	staging := state.Catalog().StagingOf(w.topic.Table)
+	staging := state.Catalog().Topics().StagingOf(w.topic.Table)
 	if staging == nil {
 		return nil
 	}

@@ -97,9 +97,9 @@ func NewSet(cat *catalog.Catalog, origin string, end func(log.Partition) log.Off
 // contested reports whether m is one of a SQL table and a client's topic that share a name.
 func contested(c *catalog.Catalog, m *catalog.Table) bool {
 	if m.Topic != nil {
-		return c.IsTopicOfTable(m.Name)
+		return c.Topics().IsTopicOfTable(m.Name)
 	}
-	return slices.ContainsFunc(m.TopicNames(), func(name string) bool { return c.TopicNamed(name) != nil })
+	return slices.ContainsFunc(m.TopicNames(), func(name string) bool { return c.Topics().TopicNamed(name) != nil })
 }
 
 func (t *Set) addRows(m *catalog.Table, catalog *catalog.Catalog, origin string) {

@@ -218,5 +218,5 @@ func markedTopic(c *catalog.Catalog, id log.TableID) (topic *catalog.Table, rows
 	if t == nil || t.Topic != nil {
 		return t, false
 	}
-	return c.StagingOf(t), true
+	return c.Topics().StagingOf(t), true
 }

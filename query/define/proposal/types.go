@@ -9,7 +9,7 @@ import (
 
 // CheckTypeUnused returns an error if a column outside the schema except has a domain or composite type.
 func (s *Definition) CheckTypeUnused(c *catalog.Catalog, o *catalog.Object, except string) error {
-	for _, r := range c.RelationsOfType(o.Namespace, o.Name) {
+	for _, r := range c.Types().RelationsOfType(o.Namespace, o.Name) {
 		if r.Namespace == except {
 			continue
 		}

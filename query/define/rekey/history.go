@@ -63,7 +63,7 @@ func (r *Change) succeed(c *catalog.Catalog, s *ddl.Substitution, now int64) err
 	drains := slices.ContainsFunc(readers, func(t *catalog.Table) bool { return t.AppendsResults() && !r.continues(c, t) }) // see catalog.Frozen
 	needed := inherited || !r.Old.IsNew() && (drains || r.Transaction() != nil && len(readers) > len(r.rebuilt(c)))         // for the writes of the transaction
 	s.KeepsStaging = r.Writer.Has(feature.Conversions)
-	needed = needed || s.KeepsStaging && !r.Old.IsNew() && c.StagingOf(r.Old) != nil // staged records have its columns
+	needed = needed || s.KeepsStaging && !r.Old.IsNew() && c.Topics().StagingOf(r.Old) != nil // staged records have its columns
 	if needed || committed > 0 && !identity.IsTemporary(r.Old.Namespace) {
 		p.Ends, p.Copied, p.Interim = ends, r.copied, r.isInterim()
 		p.Loaded = r.Lossless && !inherited && changes == changesUpTo(r.hidden, r.copied)

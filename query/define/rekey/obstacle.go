@@ -109,7 +109,7 @@ func (r *Change) checkReaders(c *catalog.Catalog, t *catalog.Table) error {
 		return Obstacle("a stored live query depends on it")
 	case err != nil:
 		return err
-	case c.StagingOf(t) != nil:
+	case c.Topics().StagingOf(t) != nil:
 		return Obstacle("Kafka transactions write to it")
 	}
 	return r.checkConsumers(t)

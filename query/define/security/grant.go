@@ -191,7 +191,7 @@ func (s *Definer) grantable(c *catalog.Catalog, st parse.Grant) ([]rights.Object
 // relations returns the tables and views to which ON ALL TABLES can apply.
 func relations(c *catalog.Catalog) (all []rights.Object) {
 	for _, t := range c.Tables() {
-		if t.Topic == nil || !t.Topic.Staging && c.SourceOfDeadLetters(t) == nil {
+		if t.Topic == nil || !t.Topic.Staging && c.Topics().SourceOfDeadLetters(t) == nil {
 			all = append(all, t.Object())
 		}
 	}
@@ -306,9 +306,9 @@ func (s *Definer) GrantRole(ctx context.Context, st parse.GrantRole) (result.Sum
 				if role == rights.Authenticated {
 					d.Add(s.setGateway(ctx, c, s.Role(member), !st.Revoke))
 				} else if st.Revoke {
-					d.RemoveMember(role, s.Role(member))
+					d.Roles().RemoveMember(role, s.Role(member))
 				} else {
-					d.AddMember(role, s.Role(member), s.Caller.Name, s.Now)
+					d.Roles().AddMember(role, s.Role(member), s.Caller.Name, s.Now)
 				}
 			}
 		}

@@ -54,7 +54,7 @@ func (s *Definer) CreateRole(ctx context.Context, st parse.CreateRole) (result.S
 		if user := c.Rights().RoleOfAddress(st.Name); user != nil {
 			return nil, problem.New(problem.DuplicateRole, "user %q has already signed up, with the ID %q", st.Name, user.Name)
 		}
-		d := ddl.Edit(c).CreateRole(role)
+		d := ddl.Edit(c).Roles().CreateRole(role)
 		err := d.Err()
 		if err == nil {
 			warnings, err = s.checkInheritedRows(c, role)
@@ -63,10 +63,10 @@ func (s *Definer) CreateRole(ctx context.Context, st parse.CreateRole) (result.S
 			return nil, err
 		}
 		if password.Hash != "" {
-			d.SetPassword(st.Name, password)
+			d.Logins().SetPassword(st.Name, password)
 		}
 		for _, group := range st.Options.In {
-			d.JoinNew(group, st.Name, s.Caller.Name, s.Now)
+			d.Roles().JoinNew(group, st.Name, s.Caller.Name, s.Now)
 		}
 		return d.Result()
 	})
@@ -116,7 +116,7 @@ func (s *Definer) AlterRole(ctx context.Context, st parse.AlterRole) (result.Sum
 	}
 	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if name == rights.Root && onlyPassword(st.Options) {
-			return ddl.Edit(c).SetPassword(name, password).Result()
+			return ddl.Edit(c).Logins().SetPassword(name, password).Result()
 		}
 		if name == rights.Everybody && onlyRates(st.Options) {
 			return s.setDefaultRates(ctx, c, st.Options.Limits)
@@ -129,12 +129,12 @@ func (s *Definer) AlterRole(ctx context.Context, st parse.AlterRole) (result.Sum
 		if err := s.setRole(ctx, &next, st.Options); err != nil {
 			return nil, err
 		}
-		d := ddl.Edit(c).ChangeRole(&next, s.Now)
+		d := ddl.Edit(c).Roles().ChangeRole(&next, s.Now)
 		if st.Options.Password != nil {
-			d.SetPassword(name, password)
+			d.Logins().SetPassword(name, password)
 		}
 		for _, group := range st.Options.In {
-			d.AddMember(group, name, s.Caller.Name, s.Now)
+			d.Roles().AddMember(group, name, s.Caller.Name, s.Now)
 		}
 		return d.Result()
 	})
@@ -211,7 +211,7 @@ func (s *Definer) setGateway(ctx context.Context, c *catalog.Catalog, name strin
 	}
 	next := *old
 	next.Gateway = on
-	return ddl.Edit(c).ChangeRole(&next, s.Now).Add(nil, s.Writer.Require(ctx, feature.Routines, "a grant of authenticated")).Result()
+	return ddl.Edit(c).Roles().ChangeRole(&next, s.Now).Add(nil, s.Writer.Require(ctx, feature.Routines, "a grant of authenticated")).Result()
 }
 
 // md5Hash is the form in which older versions of PostgreSQL store and dump a password.
@@ -255,7 +255,7 @@ func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summa
 			if name == s.Caller.Name && !s.Caller.Login.Foreign || s.Caller.Login.Assumed() && name == s.Caller.SessionUser() {
 				return nil, problem.New(problem.Forbidden, "the current user cannot be dropped")
 			}
-			if err := d.DropRole(name).Err(); err != nil {
+			if err := d.Roles().DropRole(name).Err(); err != nil {
 				return nil, err
 			}
 			d.Add(s.leave(c, name))

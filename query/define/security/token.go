@@ -44,7 +44,7 @@ func (s *Definer) CreateToken(ctx context.Context, st parse.CreateToken) (t resu
 				return nil, err
 			}
 		}
-		return ddl.Edit(c).CreateToken(token, hash).Result()
+		return ddl.Edit(c).Logins().CreateToken(token, hash).Result()
 	}))
 	if err == nil && receipt.Replayed {
 		err = problem.New(problem.IdempotencyMismatch, "the request was done before, and its token is shown only once").
@@ -133,7 +133,7 @@ func (s *Definer) DropToken(ctx context.Context, st parse.DropToken) (result.Sum
 		case t != nil && s.Caller.Login.Scope != nil && s.Caller.Login.Token != t.ID:
 			return nil, problem.New(problem.Forbidden, "a limited token revokes no other tokens").WithHint("sign in with the password")
 		case t != nil:
-			return ddl.Edit(c).DropToken(t.ID).Result()
+			return ddl.Edit(c).Logins().DropToken(t.ID).Result()
 		case st.IfExists:
 			return nil, nil
 		}

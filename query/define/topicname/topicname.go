@@ -34,7 +34,7 @@ func (s *Claimant) Claim(ctx context.Context, c *catalog.Catalog, t *catalog.Tab
 		}
 	}
 	if t.Topic != nil {
-		if c.IsTopicOfTable(t.Name) && !t.Topic.Staging {
+		if c.Topics().IsTopicOfTable(t.Name) && !t.Topic.Staging {
 			return nil, problem.New(problem.DuplicateTable, "topic %q already exists: it is a topic of a table", t.Name)
 		}
 		return nil, authorize.CheckDeadLetterName(c, t, owner)
@@ -47,11 +47,11 @@ func (s *Claimant) Claim(ctx context.Context, c *catalog.Catalog, t *catalog.Tab
 		return nil, err
 	}
 	for _, name := range t.TopicNames() {
-		if c.IsTopicOfOtherTable(name, t.ID) {
+		if c.Topics().IsTopicOfOtherTable(name, t.ID) {
 			return nil, problem.New(problem.DuplicateTable, "table %s would share the Kafka topic %q with another table", t.QualifiedName(), name).
 				WithHint("choose another name")
 		}
-		topic := c.TopicNamed(name)
+		topic := c.Topics().TopicNamed(name)
 		if topic == nil {
 			continue
 		}
@@ -71,7 +71,7 @@ func (s *Claimant) ClaimDeadLetters(ctx context.Context, c *catalog.Catalog, t *
 		return nil, nil
 	}
 	if foreign := authorize.CheckDeadLetters(c, t, owner); foreign != nil {
-		return s.dropUnused(ctx, c, c.TopicNamed(t.DeadLetterTopic()), foreign)
+		return s.dropUnused(ctx, c, c.Topics().TopicNamed(t.DeadLetterTopic()), foreign)
 	}
 	return nil, nil
 }
@@ -80,10 +80,10 @@ func (s *Claimant) ClaimDeadLetters(ctx context.Context, c *catalog.Catalog, t *
 // if it belongs to the previous owner, who could not keep it.
 func (s *Claimant) MoveDeadLetters(c *catalog.Catalog, t *catalog.Table, owner string) ([]mutation.Mutation, error) {
 	d, holder := ddl.Edit(c), c.OwnerOf(t.Object())
-	if !c.HasDeadLetters(t) || authorize.MayOwnDeadLetters(c, holder, t, owner) {
+	if !c.Topics().HasDeadLetters(t) || authorize.MayOwnDeadLetters(c, holder, t, owner) {
 		return nil, nil
 	}
-	for _, topic := range c.DeadLetterTopicsOf(t) {
+	for _, topic := range c.Topics().DeadLetterTopicsOf(t) {
 		if topic.Topic != nil && c.OwnerOf(topic.Object()) == holder {
 			d.SetOwner(topic.Object(), owner, s.Caller.Name, s.Now)
 		}
@@ -158,7 +158,7 @@ func (s *Claimant) Rename(ctx context.Context, c *catalog.Catalog, t *catalog.Ta
 
 // RenameWarnings says what stays behind when t is renamed.
 func RenameWarnings(c *catalog.Catalog, t *catalog.Table) (warnings []string) {
-	for _, topic := range c.DeadLetterTopicsOf(t) {
+	for _, topic := range c.Topics().DeadLetterTopicsOf(t) {
 		warnings = append(warnings, "the topic "+topic.Name+" keeps its name and its records; later policies of the table do not protect it")
 	}
 	return warnings

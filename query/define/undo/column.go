@@ -108,7 +108,7 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 		return materializer.ErrOutsideCatalogGroup.WithHint("add a column of type %s first, and name it after INTO", old.Type)
 	}
 	add := parse.Alteration{Kind: parse.AddColumn, Name: st.Target, Column: parse.ColumnDef{Name: st.Target, Type: old.Type}}
-	if add.Column.Type.Contains(x.Catalog().Lacks) {
+	if add.Column.Type.Contains(x.Catalog().Types().Lacks) {
 		add.Column.Type = old.Type.Plain()
 	}
 	if e := old.Type.BaseEnum(); e != nil { // it may have gained labels

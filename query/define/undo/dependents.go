@@ -27,7 +27,7 @@ func dependentsOf(c, after *catalog.Catalog, t *catalog.Table, wholeSchema bool)
 				views = append(c.DependentViews(v.QualifiedName(), views), v)
 			}
 		}
-		all.Enums = slices.DeleteFunc(c.EnumsIn(t.Namespace), func(e *datum.Enum) bool { return after.Enum(e.Namespace, e.Name) != nil })
+		all.Enums = slices.DeleteFunc(c.Types().EnumsIn(t.Namespace), func(e *datum.Enum) bool { return after.Enum(e.Namespace, e.Name) != nil })
 		for _, e := range all.Enums {
 			objects = append(objects, ddl.Users(c, catalog.EnumUse(e))...)
 		}

@@ -57,7 +57,7 @@ func (s *Undoer) keep(c *catalog.Catalog, drops []mutation.Mutation) ([]mutation
 		}
 		kept[int64(t.ID)], schemas[t.Namespace] = true, true
 		// Its open Kafka transactions can commit after a restore. Otherwise the flusher drops the topic.
-		if topic := c.StagingOf(t); topic != nil && s.Writer.Has(feature.Conversions) && after.Catalog.HasNamespace(topic.Namespace) {
+		if topic := c.Topics().StagingOf(t); topic != nil && s.Writer.Has(feature.Conversions) && after.Catalog.HasNamespace(topic.Namespace) {
 			staging[topic] = true
 		}
 	}

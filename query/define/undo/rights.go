@@ -188,7 +188,7 @@ func (r *restore) regrant(t target, from, to rights.Object) {
 func (r *restore) grants(t target) error {
 	for _, name := range slices.Sorted(maps.Keys(t.Dropped.Roles)) {
 		if survives(r.before, t.Table, name) {
-			r.edit.ExpectRole(r.before.Rights().Role(name))
+			r.edit.Roles().ExpectRole(r.before.Rights().Role(name))
 		}
 	}
 	now := r.current(t)

@@ -67,7 +67,7 @@ func (s definer) alterFields(ctx context.Context, name *pg.RangeVar, change func
 	return s.alter(ctx, catalog.CompositeObject, relationNames(name), func(o *catalog.Object, u *catalog.UserType) error {
 		c := s.View().Catalog
 		contains := func(other *catalog.Object) bool { return slices.Contains(other.Uses, catalog.Use{Object: o.ID}) }
-		if c.RelationsOfType(o.Namespace, o.Name) != nil || slices.ContainsFunc(c.UserTypes(), contains) {
+		if c.Types().RelationsOfType(o.Namespace, o.Name) != nil || slices.ContainsFunc(c.Types().UserTypes(), contains) {
 			return problem.New(problem.Unsupported, "cannot alter type %q because a column or another type uses it", o.Name)
 		}
 		if err := change(u.Type.Alias); err != nil {

@@ -25,7 +25,7 @@ func (s definer) createDomain(ctx context.Context, st *pg.CreateDomainStmt) erro
 			return err
 		}
 		if below := u.Type.Domains(); below != nil {
-			_, base := s.View().Catalog.UserType(below[0].Namespace, below[0].Name)
+			_, base := s.View().Catalog.Types().UserType(below[0].Namespace, below[0].Name)
 			u.Default = base.Default
 		}
 		own.Domain, own.Base, u.Type.Alias = true, u.Type.Alias, own

@@ -85,10 +85,10 @@ func (s definer) planEnumComment(st *pg.CommentStmt) object.Action {
 			if err != nil {
 				return err
 			}
-			if d.Catalog.EnumOwner(e) == nil {
+			if d.Catalog.Types().EnumOwner(e) == nil {
 				return problem.New(problem.Unsupported, "type %s needs an owner to have a comment", e).WithHint("run ALTER TYPE ... OWNER TO")
 			}
-			o := *d.Catalog.EnumOwner(e)
+			o := *d.Catalog.Types().EnumOwner(e)
 			o.Comment = st.Comment
 			return d.PutObject(o, struct{}{}, s.Now).Err()
 		})
@@ -126,7 +126,7 @@ func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt) error {
 		return err
 	}
 	old := s.View().Catalog.Enum(next.Namespace, replaced)
-	for _, t := range s.View().Catalog.TablesWith(old) {
+	for _, t := range s.View().Catalog.Types().TablesWith(old) {
 		if err := s.alterTable(ctx, t, conversions(t, old, next, st)); err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func relabeled(c *catalog.Catalog, e *datum.Enum, st *pg.AlterEnumStmt) (*datum.
 	}
 	inType := func(o *catalog.Object) bool { return slices.Contains(o.Uses, catalog.EnumUse(e)) }
 	inView := func(v *catalog.StoredView) bool { return castsTo(v.Query, v.Home, e) }
-	if slices.ContainsFunc(c.UserTypes(), inType) || slices.ContainsFunc(c.StoredViews(), inView) {
+	if slices.ContainsFunc(c.Types().UserTypes(), inType) || slices.ContainsFunc(c.StoredViews(), inView) {
 		return nil, problem.New(problem.DependentObjects, "a view or another type uses the labels of type %s", e).WithHint("drop it first")
 	}
 	labels[i] = st.NewVal

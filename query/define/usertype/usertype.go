@@ -85,7 +85,7 @@ func (s definer) existing(names []*pg.Node, kind catalog.ObjectKind) (*catalog.O
 		return nil, err
 	}
 	name := cmp.Or(t.UserName(), new(pgvalue.TypeName))
-	o, _ := s.View().Catalog.UserType(name.Namespace, name.Name)
+	o, _ := s.View().Catalog.Types().UserType(name.Namespace, name.Name)
 	if _, given := object.Name(names); o == nil || o.Name != given || o.Kind != cmp.Or(kind, o.Kind) {
 		noun := strings.Replace(string(kind), "type", "composite type", 1)
 		return nil, problem.New(problem.InvalidDefinition, "%q is not a %s", given, noun).WithState(proposal.WrongObjectType)
@@ -104,7 +104,7 @@ func (s definer) storedType(n *pg.TypeName, collation *pg.CollateClause) (none d
 		return none, err
 	}
 	if t.Domain != nil {
-		_, u := s.View().Catalog.UserType(t.Domain.Namespace, t.Domain.Name)
+		_, u := s.View().Catalog.Types().UserType(t.Domain.Namespace, t.Domain.Name)
 		return u.Type, nil
 	}
 	stored := t.Stored()
@@ -114,7 +114,7 @@ func (s definer) storedType(n *pg.TypeName, collation *pg.CollateClause) (none d
 	switch element := pgvalue.Of(stored.Base()).Definition(); {
 	case element.Category == 'P' || element.Category == 'X':
 		return none, problem.New(problem.InvalidDefinition, "the pseudo-type %s cannot be part of another type", t)
-	case stored.Contains(s.View().Catalog.Lacks), element.Category == 'N' && strings.HasPrefix(element.Name, "reg"):
+	case stored.Contains(s.View().Catalog.Types().Lacks), element.Category == 'N' && strings.HasPrefix(element.Name, "reg"):
 		return none, problem.New(problem.Unsupported, "type %s cannot be part of another type", t)
 	}
 	return stored, nil
@@ -166,7 +166,7 @@ func (s definer) put(ctx context.Context, d *ddl.Editor, o catalog.Object, u *ca
 			o.Uses = append(o.Uses, catalog.EnumUse(e))
 		}
 	}
-	for _, other := range d.Catalog.UserTypes() {
+	for _, other := range d.Catalog.Types().UserTypes() {
 		if other.ID != o.ID && u.Type.Mentions(other.Namespace, other.Name) {
 			o.Uses = append(o.Uses, catalog.Use{Object: other.ID})
 		}
@@ -239,7 +239,7 @@ func (s definer) renaming(old pgvalue.TypeName, namespace, name string) ddl.Rena
 
 // ownedTables returns the tables with a column of a type, which the statement is about to alter.
 func (s definer) ownedTables(namespace, name string) ([]*catalog.Table, error) {
-	all := slices.DeleteFunc(s.View().Catalog.TablesOfType(namespace, name), func(t *catalog.Table) bool { return t.Derived != nil })
+	all := slices.DeleteFunc(s.View().Catalog.Types().TablesOfType(namespace, name), func(t *catalog.Table) bool { return t.Derived != nil })
 	for _, t := range all {
 		if s.Checker().RequireOwner(t.Object()) != nil {
 			return nil, problem.New(problem.Forbidden, "must be owner of all tables that use type %s", name)

@@ -73,7 +73,7 @@ func standardColumns(s *snapshot, r *rows) {
 				"is_generated", either(stored.Generated != nil, "ALWAYS", "NEVER"), "is_updatable", c.table != nil,
 				"udt", standardName{s.Schema(typeNamespace(a.Type)), a.Type.Definition().Name})
 			if domains := stored.Type.Domains(); domains != nil {
-				_, u := s.Catalog.UserType(domains[0].Namespace, domains[0].Name)
+				_, u := s.Catalog.Types().UserType(domains[0].Namespace, domains[0].Name)
 				r.set("domain", standardName{s.Schema(domains[0].Namespace), domains[0].Name}, "is_nullable", !a.NotNull && (u == nil || !u.NotNull))
 			}
 			if setStandardType(r, a.Type); c.hasDefault(stored) {

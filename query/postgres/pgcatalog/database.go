@@ -94,8 +94,8 @@ func (s *snapshot) description(oid uint32, column int16) (text, catalogTable str
 	case *definedType:
 		return when(column == 0, o.comment), "pg_type"
 	case pgvalue.Type:
-		if e := o.Held.Enum; e != nil && s.Catalog.EnumOwner(e) != nil {
-			return when(column == 0, s.Catalog.EnumOwner(e).Comment), "pg_type"
+		if e := o.Held.Enum; e != nil && s.Catalog.Types().EnumOwner(e) != nil {
+			return when(column == 0, s.Catalog.Types().EnumOwner(e).Comment), "pg_type"
 		}
 	case *constraint:
 		return when(column == 0, o.comment), "pg_constraint"

@@ -69,8 +69,8 @@ func pgType(s *snapshot, r *rows) {
 		}
 		if defined, ok := s.objects[d.OID].(*definedType); ok {
 			s.setDefinedType(r, defined)
-		} else if e := t.Held.BaseEnum(); e != nil && s.Catalog.EnumOwner(e) != nil {
-			r.set("typowner", RoleOID(s.Catalog.EnumOwner(e).Owner))
+		} else if e := t.Held.BaseEnum(); e != nil && s.Catalog.Types().EnumOwner(e) != nil {
+			r.set("typowner", RoleOID(s.Catalog.Types().EnumOwner(e).Owner))
 		}
 	}
 	addPseudoTypes(r)

@@ -22,11 +22,11 @@ type definedType struct {
 
 // loadTypes also adds the types of hidden schemas that visible columns have.
 func (l loader) loadTypes() {
-	for _, o := range l.Catalog.UserTypes() {
+	for _, o := range l.Catalog.Types().UserTypes() {
 		visible := func(t *catalog.Table) bool { return l.objects[tableOID(t)] != nil }
 		listed := slices.Contains(l.namespaces, o.Namespace)
-		_, u := l.Catalog.UserType(o.Namespace, o.Name)
-		if u == nil || (!listed || l.hides(o)) && !slices.ContainsFunc(l.Catalog.TablesOfType(o.Namespace, o.Name), visible) {
+		_, u := l.Catalog.Types().UserType(o.Namespace, o.Name)
+		if u == nil || (!listed || l.hides(o)) && !slices.ContainsFunc(l.Catalog.Types().TablesOfType(o.Namespace, o.Name), visible) {
 			continue
 		}
 		l.namespaces = append(l.namespaces, when(!listed, []string{o.Namespace})...)

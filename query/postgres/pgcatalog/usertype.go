@@ -23,7 +23,7 @@ func (v *View) userType(namespace, name string) pgvalue.Type {
 	if e := v.Catalog.Enum(namespace, name); e != nil && v.seesEnum(e) {
 		return enumType(e)
 	}
-	if o, u := v.Catalog.UserType(namespace, name); o != nil && !v.hides(o) {
+	if o, u := v.Catalog.Types().UserType(namespace, name); o != nil && !v.hides(o) {
 		return pgvalue.Of(u.Type)
 	}
 	columns := v.columns(namespace, name)
@@ -36,7 +36,7 @@ func (v *View) userTypeNames() (all []pgvalue.TypeName) {
 	for _, e := range v.Catalog.Enums() {
 		add(e.Namespace, e.Name)
 	}
-	for _, o := range v.Catalog.UserTypes() {
+	for _, o := range v.Catalog.Types().UserTypes() {
 		add(o.Namespace, o.Name)
 	}
 	for _, t := range v.Catalog.Tables() {

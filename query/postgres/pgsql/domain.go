@@ -29,12 +29,12 @@ func (a *analyzer) constrain(x typed, name pgvalue.TypeName) typed {
 	add := func(test *sqltree.Node, constraint string) {
 		tests = append(tests, sqltree.Call.With("pg_domain_check", test, sqltree.String.With(name.Name), sqltree.String.With(constraint)))
 	}
-	_, own := a.Catalog.Catalog.UserType(name.Namespace, name.Name)
+	_, own := a.Catalog.Catalog.Types().UserType(name.Namespace, name.Name)
 	if own == nil {
 		a.fail(-1, problem.UnknownType, "type %q does not exist", name.Name)
 	}
 	for _, domain := range slices.Backward(own.Type.Domains()) {
-		_, u := a.Catalog.Catalog.UserType(domain.Namespace, domain.Name)
+		_, u := a.Catalog.Catalog.Types().UserType(domain.Namespace, domain.Name)
 		if u.NotNull {
 			add(sqltree.Fill("$1 IS NOT NULL", x.Node), "")
 		}

@@ -73,7 +73,7 @@ func create(ctx context.Context, c *connector.Change, s *source) error {
 	if err != nil {
 		return err
 	}
-	if c.Materializer.Catalog().TopicNamed(c.Name) == nil {
+	if c.Materializer.Catalog().Topics().TopicNamed(c.Name) == nil {
 		if err := createTopic(ctx, c, s, len(e.starts)); err != nil {
 			return err
 		}

@@ -57,7 +57,7 @@ func (d *definer) provideEnum(ctx context.Context, e *enum, current *datum.Enum)
 		c := d.x.Catalog()
 		own := c.Enum(namespace, name)
 		if own != nil {
-			if owner := c.EnumOwner(own); e.fits(own) && (owner == nil || isAdministrator(c, owner.Owner)) {
+			if owner := c.Types().EnumOwner(own); e.fits(own) && (owner == nil || isAdministrator(c, owner.Owner)) {
 				return own.SQL(), d.addLabels(ctx, e, own)
 			}
 			continue
