@@ -15,8 +15,6 @@ import (
 	"kalamlog.dev/kalam/test/process"
 )
 
-var rewrite = flag.Bool("rewrite", false, "record the results of the cells that run in "+recordFile)
-
 const recordFile = "testdata/refused.txt"
 
 func TestMain(m *testing.M) {
@@ -99,7 +97,7 @@ func (r *runner) try(t *testing.T, s setting, all []dependent) {
 		c := cell{s.name, d.name, s.String()}
 		r.got[c] = reasons[i]
 		switch {
-		case *rewrite:
+		case rewrites():
 		case strings.HasPrefix(reasons[i], broken), reasons[i] != "" && r.recorded[c] == "":
 			t.Errorf("%s: %s", d.name, reasons[i])
 		case reasons[i] == "" && r.recorded[c] != "":
@@ -122,17 +120,25 @@ func (r *runner) run(t *testing.T, s setting) {
 	r.try(t, s, working)
 }
 
-func TestComposition(t *testing.T) {
+// startServer starts a server with the user ann.
+func startServer(t *testing.T) *process.Server {
 	suite.Long(t)
 	server, err := process.Start(t.Context(), process.Options{Binary: fixture.Binary(t), Data: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer server.Kill()
+	t.Cleanup(server.Kill)
 	if _, err := server.SQL(t.Context(), "CREATE USER ann"); err != nil {
 		t.Fatal(err)
 	}
-	r := &runner{server: server, recorded: readRecord(t), got: record{}}
+	return server
+}
+
+// rewrites reports whether the flag -rewrite of package datadriven is set.
+func rewrites() bool { return flag.Lookup("rewrite").Value.String() == "true" }
+
+func TestComposition(t *testing.T) {
+	r := &runner{server: startServer(t), recorded: readRecord(t), got: record{}}
 	for _, c := range changes {
 		for _, s := range settingsOf(c) {
 			t.Run(c.name+"/"+s.String(), func(t *testing.T) { r.run(t, s) })
@@ -144,7 +150,7 @@ func TestComposition(t *testing.T) {
 		verdicts[verdict]++
 	}
 	t.Logf("%d of %d cells work; all verdicts: %v", verdicts[""], len(r.got), verdicts)
-	if *rewrite {
+	if rewrites() {
 		maps.Copy(r.recorded, r.got)
 		maps.DeleteFunc(r.recorded, func(_ cell, reason string) bool { return reason == "" })
 		if err := os.WriteFile(recordFile, []byte(r.recorded.String()), 0o644); err != nil {

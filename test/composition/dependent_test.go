@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+
+	"kalamlog.dev/kalam/api/wire"
 )
 
 // dependent is a definition that uses the expression $e, which multiplies the column n of $t.
@@ -117,22 +119,21 @@ func subscribe(x *trial) error {
 	return err
 }
 
-// resume expects the probe among the events, with or without a reset.
+// resume expects the probe among the events, with or without a reset. The columns keep their names.
 func resume(x *trial) error {
 	events, err := x.poll(url.Values{})
 	for _, event := range events {
-		var data struct {
-			Row  map[string]json.RawMessage
-			Rows []map[string]json.RawMessage
-		}
-		if json.Unmarshal(event.Data, &data) != nil {
-			continue
-		}
-		for _, row := range append(data.Rows, data.Row) {
-			if row["n"] != nil {
-				return compare(row["e"], x.product())
-			}
+		var row struct{ N, E json.RawMessage }
+		if json.Unmarshal(rowOf(event), &row) == nil && row.N != nil {
+			return compare(row.E, x.product())
 		}
 	}
 	return wrong(err, "the resumed query lacks the new row: %s", events)
+}
+
+// rowOf returns the row of an event, or nil.
+func rowOf(event wire.LiveEvent) json.RawMessage {
+	var data struct{ Row json.RawMessage }
+	_ = json.Unmarshal(event.Data, &data) // some events have no object
+	return data.Row
 }

@@ -19,13 +19,13 @@ func TestFaultStopsOneTable(t *testing.T) {
 			"read by view default.v, view default.w", `DROP VIEW v, w; ALTER SUBSCRIPTION s ENABLE`,
 		},
 		{
-			"converted column", `CREATE QUEUE q AS SELECT id, "at" FROM t`, `ALTER TABLE t ALTER at TYPE timestamptz; INSERT INTO t VALUES (2)`,
+			"converted column", `CREATE QUEUE q AS SELECT id FROM t WHERE n < '5'`, `ALTER TABLE t ALTER n TYPE text; INSERT INTO t VALUES (2)`,
 			"read by queue default.q", `DROP QUEUE q; ALTER SUBSCRIPTION s ENABLE`,
 		},
 		{
-			"renamed label", `CREATE POLICY open ON t USING (e <> 'private'); CREATE VIEW v AS SELECT id FROM t WHERE e = 'public'`,
+			"renamed label", `CREATE POLICY open ON t USING (coalesce(e, 'private') <> 'public')`,
 			`ALTER TYPE audience RENAME VALUE 'private' TO 'closed'; INSERT INTO t (id, e) VALUES (2, 'closed')`,
-			`which is named by policy open"`, `DROP POLICY open ON t; ALTER SUBSCRIPTION s ENABLE`,
+			"has a renamed label", `DROP POLICY open ON t; ALTER SUBSCRIPTION s ENABLE`,
 		},
 		{
 			"constraint", `ALTER TABLE t ADD CONSTRAINT small CHECK (id < 2)`, `INSERT INTO t VALUES (2)`,

@@ -93,6 +93,38 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 	r.awaitText(`SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM joined`, `"1=2 2=2 3=2 4=2 5000000000=2 6=free"`)
 }
 
+func TestSubscriptionRenamesLabelsUnderReaders(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TYPE audience AS ENUM ('public', 'private'); CREATE TABLE t (id int PRIMARY KEY, e audience, note text, at timestamp);
+		INSERT INTO t VALUES (1, 'public', 'private'), (2, 'private', 'private'), (3, 'private', 'x'); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	r.sql(`CREATE USER ann PASSWORD 'x'; GRANT SELECT ON t TO ann; CREATE POLICY open ON t TO ann USING (e <> 'private' AND "at" IS NULL);
+		CREATE VIEW named AS SELECT id, e AS kind, "at" FROM t WHERE note = 'private'; CREATE VIEW above AS SELECT id FROM named WHERE kind IN ('private');
+		CREATE MATERIALIZED VIEW hidden AS SELECT count(*) AS n FROM t WHERE 'private' = e;
+		CREATE QUEUE q AS SELECT id, "at" FROM t WHERE e = 'private'`)
+	target := pgtest.ConnectTo(t, postgresURL(r.server))
+	target.MustExec(`CREATE VIEW translated AS SELECT id FROM t WHERE e = ANY ('{private}')`)
+	target.MustExec(`CREATE POLICY translated ON t AS RESTRICTIVE TO ann USING (e IS DISTINCT FROM 'private')`)
+	r.awaitText(`SELECT count(*) FROM q`, "2")
+	r.sql(`DELETE FROM q WHERE id = 2`)
+	for _, change := range []string{
+		`ALTER TYPE audience RENAME VALUE 'private' TO 'closed'`,
+		`ALTER TABLE t ALTER at TYPE timestamptz`,
+		`INSERT INTO t VALUES (4, 'closed', 'private'), (5, 'public', 'x')`,
+	} {
+		r.source.MustExec(change)
+		r.awaitComplete()
+	}
+	const ids = `SELECT string_agg(id::TEXT, ' ' ORDER BY id) FROM `
+	r.awaitText(ids+`named`, `"1 2 4"`)
+	r.awaitText(ids+`above`, `"2 4"`)
+	r.awaitText(ids+`translated`, `"2 3 4"`)
+	r.awaitText(ids+`q`, `"3 4"`)
+	r.awaitText(`SELECT n FROM hidden`, "3")
+	r.awaitText(`EXECUTE AS USER 'ann' (`+ids+`t)`, `"1 5"`)
+}
+
 func TestNewKeyRepeatsNoJobs(t *testing.T) {
 	t.Parallel()
 	r := newSubscriptionRig(t, `CREATE TABLE t (id int NOT NULL, code int NOT NULL); ALTER TABLE t REPLICA IDENTITY FULL;
