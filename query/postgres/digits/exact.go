@@ -167,6 +167,11 @@ func (r *rewriter) scaleOf(n *sqltree.Node) (scale int) {
 		inputs = itemsAt(n, 0)
 	case n.Is(sqltree.Infix) && n.Text == "*":
 		return r.scaleOf(n.Args[0]) + r.scaleOf(n.Args[1])
+	case n.Is(sqltree.Cast) && n.Args[0].IsCall("pg_numeric_mod"):
+		inputs = n.Args[0].Args[:2]
+	case n.Is(sqltree.Cast) && !n.Implied: // to the common type of a construct
+		t, _ := r.typeOf(n)
+		return min(int(t.Scale), r.scaleOf(n.Args[0]))
 	case n.Is(sqltree.When):
 		inputs = n.Args[1:]
 	case n.Is(sqltree.Filter), n.Is(sqltree.Over), n.IsCall("abs", "nullif"):

@@ -122,7 +122,10 @@ func (r *rewriter) asLong(n *sqltree.Node) *sqltree.Node {
 // operand returns the two arguments that stand for a number. It omits the casts that have given the number
 // the scale of another.
 func (r *rewriter) operand(n *sqltree.Node) []*sqltree.Node {
-	scale := sqltree.Int(r.scaleOf(n))
+	scale := sqltree.Int(0)
+	if !r.natural(n).isLong() || n.Is(sqltree.Cast) { // other long numbers have their scales
+		scale = sqltree.Int(r.scaleOf(n))
+	}
 	n = r.uncast(n)
 	if isParameter(n) {
 		n = n.Args[0].Args[0]
