@@ -32,7 +32,7 @@ func withoutJoin(n Node) Node {
 	}
 	number := func(i int64) Node { return Literal{Value: datum.IntOf(datum.Integer, i)} }
 	yes, no := Literal{Value: datum.BoolOf(true)}, Literal{Value: datum.BoolOf(false)}
-	const element = "pg_element"
+	const element = `"list element"` // the fingerprints of live queries contain it
 	rank := Case{Operand: Binary{Op: op, L: b.L, R: Variable(element)}, Whens: []When{{yes, number(2)}, {no, number(0)}}, Else: number(1)}
 	ranks := Each(b.R, element, rank)
 	pick, empty := "list_max", number(0)
