@@ -244,7 +244,7 @@ func TestExtendedFunctionsNeedTheirVersion(t *testing.T) {
 	s := startServerAt(t, feature.Connectors)
 	c := s.connect()
 	c.MustExec("CREATE TABLE t (id int PRIMARY KEY, l text[], at timestamptz, local timestamp); INSERT INTO t VALUES (1, '{1}', now())")
-	c.MustExec("SET TIME ZONE 'Europe/Paris'")
+	c.MustExec("CREATE TABLE other (id int PRIMARY KEY); SET TIME ZONE 'Europe/Paris'")
 	c.MustExec("UPDATE t SET id = (l::int[])[1], local = at RETURNING at::date, l[1:1]")
 	stored := []string{
 		"ALTER TABLE t ADD CHECK ('1' LIKE ANY (l))",
@@ -254,7 +254,7 @@ func TestExtendedFunctionsNeedTheirVersion(t *testing.T) {
 		"CREATE INDEX ON t (id) WHERE l[1:1] = '{1}'",
 		"CREATE DOMAIN d AS text CHECK (VALUE LIKE ANY ('{a%}'))",
 		"CREATE POLICY p ON t USING ('1' LIKE ANY (l))",
-		"CREATE POLICY q ON t USING (id IN (SELECT gcd(id, 6) FROM t))",
+		"CREATE POLICY q ON t USING (id IN (SELECT gcd(id, 6) FROM other))",
 		"CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT id, l::int[] FROM t",
 		"INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET local = t.at",
 	}

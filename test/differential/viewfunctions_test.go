@@ -79,7 +79,7 @@ func TestKalamFunctionsInViews(t *testing.T) {
 	refused("SELECT count(*) FROM t, generate_series(0, 10000000)", "more than 10000000 rows")
 	refused("SELECT id, 'a' || gen_random_uuid() AS u FROM t", "it uses gen_random_uuid()")
 	refused("SELECT id, localtimestamp FROM t", "the current time can only be used in a comparison")
-	refused("SELECT id, ARRAY[(n, s)]::text FROM t", "it uses ")
+	c.MustExec("CREATE OR REPLACE MATERIALIZED VIEW pairs AS SELECT id, (n, s)::text FROM t")
 	refused("SELECT corr(n, x) FROM t", "it uses corr(n, x)")
 	refused("SELECT jsonb_agg(n) OVER () FROM t", "it uses jsonb_agg(n) OVER ()")
 	refused("SELECT id, session_user FROM t", "it uses session_user")
