@@ -128,6 +128,18 @@ func TestOvertakenSignUp(t *testing.T) {
 	}
 }
 
+// Such a user would receive the privileges that scripts for PostgreSQL grant to the role.
+func TestSignUpRefusesPredefinedRoles(t *testing.T) {
+	t.Parallel()
+	s := newRig(t).service(func(o *Options) {
+		withSessions(o)
+		o.Sessions.SignupRole = rights.Authenticated
+	})
+	for _, name := range []string{"pg_monitor", "PG_Read_All_Data"} {
+		failsWith(t, problem.DuplicateRole)(s.SignUp(t.Context(), name, "correct horse", "", name))
+	}
+}
+
 func TestAccountName(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -27,12 +27,26 @@ func TestPredefinedRolesKeepKalamsLimits(t *testing.T) {
 	expect(t, c, "RESET ROLE; TABLE drafts", "[[1]]")
 }
 
+func TestPredefinedRolesDoNotReachTemporaryTables(t *testing.T) {
+	url := startKalam(t)
+	owner, other := connect(t, url), connect(t, url)
+	expect(t, owner, "CREATE ROLE app IN ROLE pg_read_all_data, pg_write_all_data; CREATE TEMP TABLE scratch (n int)", "[]")
+	schema := owner.ExecParams(t.Context(), "SELECT schemaname FROM pg_tables WHERE tablename = 'scratch'", nil, nil, nil, nil).Read()
+	must(t, schema.Err)
+	table := string(schema.Rows[0][0]) + ".scratch"
+	expect(t, owner, "TABLE "+table, "[]")
+	expect(t, other, "SET ROLE app", "[]")
+	expect(t, other, "TABLE "+table, "42P01")
+	expect(t, other, "INSERT INTO "+table+" VALUES (1)", "42P01")
+}
+
 func TestOnlyAdministratorsManagePredefinedRoles(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE ROLE manager CREATEROLE; CREATE USER reader IN ROLE pg_read_all_data", "[]")
 	expect(t, c, "CREATE ROLE pg_read_all_data", "42710")
 	expect(t, c, "SET ROLE manager", "[]")
 	for _, sql := range []string{
+		"CREATE ROLE pg_monitor",
 		"GRANT pg_read_all_data TO manager",
 		"CREATE ROLE writer IN ROLE pg_write_all_data",
 		"GRANT reader TO manager",
