@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -61,10 +60,6 @@ func (r *Registry) resolve(ctx context.Context, q *Request, caller identity.Call
 	case differs:
 		return row, q.pinStart()
 	}
-	isTaken := func(name [2]string) bool { return r.options.Materializer.Catalog().HasName(name[0], name[1]) }
-	if row.WasWritten(q.SQL) && slices.ContainsFunc(row.Options.Vacated, isTaken) { // the text means the new table
-		row.SQL = q.SQL
-	}
 	return row, q.restore(row)
 }
 
@@ -115,7 +110,7 @@ func (q *Request) restore(r *stored.Row) (err error) {
 	if q.Source == "" {
 		q.SQL, q.Source, q.Translated = r.SQL, r.Options.Source, r.Options.Translated
 	}
-	q.Replace, q.renamed = false, r.Options
+	q.Replace, q.written = false, r.Options.Written
 	if q.From == nil && q.Since == nil {
 		q.From, q.atStored = r.Position, true
 	}

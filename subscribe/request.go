@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/subscribe/stored"
 	"kalamlog.dev/kalam/subscribe/tag"
 )
@@ -68,10 +69,10 @@ type Request struct {
 
 	withheld bool // authorizeStart has replaced From with a position that causes a reset
 
-	key      string              // of the row that Name or ID refers to; set by Registry.resolve
-	renamed  stored.QueryOptions // of that row, for its Written and Vacated
-	mark     tag.Mark            // as stored when the subscription begins
-	atStored bool                // it resumes at the stored position, not at one from the client
+	key      string             // of the row that Name or ID refers to; set by Registry.resolve
+	written  *livequery.Written // of that row
+	mark     tag.Mark           // as stored when the subscription begins
+	atStored bool               // it resumes at the stored position, not at one from the client
 }
 
 // check rejects options that are invalid or mutually exclusive.

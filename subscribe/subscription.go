@@ -70,7 +70,7 @@ func (r *Registry) newSubscription(q Request, owner string) *Subscription {
 		Key: cmp.Or(q.key, rand.Text()), Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life, SignedOut: s.signedOut,
 		Options: stored.QueryOptions{
 			Namespace: q.namespace(), Snapshot: q.Snapshot, LastRows: q.LastRows, Coalesce: q.Coalesce, Named: q.Name != "", Ack: q.Ack, Mark: q.mark,
-			Source: q.Source, Written: q.renamed.Written, Vacated: q.renamed.Vacated,
+			Source: q.Source, Written: q.written,
 		},
 	})
 	return s

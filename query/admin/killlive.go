@@ -68,7 +68,7 @@ func (e *Engine) liveQueryKey(caller identity.Caller, name string) (string, erro
 		}
 		return livequery.Key(caller.Name, name), nil
 	}
-	names := proposal.LiveTables(row.Row.Column(1).Str(), row.Row.Column(2).Str())
+	names := proposal.DecodeLiveQuery(e.Materializer.Catalog(), row.Row.Column(1).Str(), row.Row.Column(2).Str()).Tables()
 	if err := livequery.CheckScopes(caller, names); err != nil {
 		return "", err
 	}

@@ -71,13 +71,13 @@ func (s *Store) find(lookup func(*materializer.View) (*materializer.KeyedRow, er
 	if r == nil || err != nil {
 		return nil, err
 	}
-	return decodeRow(*r)
+	return s.decodeRow(*r)
 }
 
 // Each calls visit for each row, ordered by key.
 func (s *Store) Each(visit func(*Row)) error {
 	return s.scan(storage.Range{}, func(r materializer.KeyedRow) error {
-		row, err := decodeRow(r)
+		row, err := s.decodeRow(r)
 		if err == nil {
 			visit(row)
 		}
@@ -102,7 +102,7 @@ func (s *Store) scan(keys storage.Range, visit func(materializer.KeyedRow) error
 	return nil
 }
 
-func decodeRow(r materializer.KeyedRow) (*Row, error) {
+func (s *Store) decodeRow(r materializer.KeyedRow) (*Row, error) {
 	q := &Row{
 		Key: r.Row.Column(columnID).Str(), SQL: r.Row.Column(columnSQL).Str(), Owner: r.Row.Column(columnOwner).Str(),
 		Created: r.Row.Column(columnCreated).Int(), delivered: r.Row.Column(columnDelivered).Int(), version: int64(r.Version),
@@ -116,6 +116,9 @@ func decodeRow(r materializer.KeyedRow) (*Row, error) {
 	}
 	var err error
 	q.Options, err = decodeOptions(r.Row.Column(columnOptions).Str())
+	if w := q.Options.Written; w.Applies(s.options.Materializer.Catalog()) {
+		q.SQL, q.Options.Source, q.Options.Reads = w.SQL, w.Source, w.Reads
+	}
 	return q, err
 }
 
@@ -147,10 +150,7 @@ type QueryOptions struct {
 	Translated bool   `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
 	Source     string `json:"source,omitempty"`     // the original text, if the translation has inlined functions
 
-	// A rename changes the text of a named query. Written is then the client's text, and Vacated has the
-	// former names of its tables and views.
-	Written string      `json:"written,omitempty"`
-	Vacated [][2]string `json:"vacated,omitempty"`
+	Written *livequery.Written `json:"written,omitempty"` // nil unless a rename has changed the query
 }
 
 func (o QueryOptions) encode() []byte {
@@ -172,12 +172,8 @@ func decodeOptions(raw string) (QueryOptions, error) {
 
 // Matches reports whether r stores the query with the given text, namespace and parameters.
 func (r *Row) Matches(sql, namespace string, params []datum.Value) bool {
-	return (strings.TrimSpace(sql) == strings.TrimSpace(r.SQL) || r.WasWritten(sql)) && namespace == r.Options.Namespace && reflect.DeepEqual(encodeParams(params), r.Options.Params)
-}
-
-// WasWritten reports whether sql is the text that the query had before a rename.
-func (r *Row) WasWritten(sql string) bool {
-	return r.Options.Written != "" && strings.TrimSpace(sql) == strings.TrimSpace(r.Options.Written)
+	sql, written := strings.TrimSpace(sql), r.Options.Written
+	return (sql == strings.TrimSpace(r.SQL) || written != nil && sql == strings.TrimSpace(written.SQL)) && namespace == r.Options.Namespace && reflect.DeepEqual(encodeParams(params), r.Options.Params)
 }
 
 func encodeParams(params []datum.Value) (encoded [][]byte) {

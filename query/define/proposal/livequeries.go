@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -29,7 +30,15 @@ func RemoveLiveQueries(c *catalog.Catalog, ids []string) (all []mutation.Mutatio
 
 // LiveQueriesOf returns the ids of the stored live queries that read t.
 func (s *Definition) LiveQueriesOf(t *catalog.Table) ([]string, error) {
-	return s.LiveQueries(func(row row.Row) bool { return readsTable(row.Column(1).Str(), row.Column(2).Str(), t) })
+	c := s.Catalog(s.Materializer)
+	return s.LiveQueries(func(row row.Row) bool {
+		sql, options := row.Column(1).Str(), row.Column(2).Str()
+		if !strings.Contains(strings.ToLower(sql+options), strings.ToLower(t.Name)) {
+			return false
+		}
+		q := DecodeLiveQuery(c, sql, options)
+		return slices.Contains(q.Tables(), [2]string{t.Namespace, t.Name})
+	})
 }
 
 // LiveQueries returns the ids of the stored live queries that are wanted.
@@ -51,34 +60,50 @@ func (s *Definition) LiveQueries(wanted func(row.Row) bool) ([]string, error) {
 	return ids, nil
 }
 
-// readsTable reports whether a stored live query, with its options, reads t.
-func readsTable(sql, options string, t *catalog.Table) bool {
-	if !strings.Contains(strings.ToLower(sql), strings.ToLower(t.Name)) {
-		return false
-	}
-	return slices.Contains(LiveTables(sql, options), [2]string{t.Namespace, t.Name})
+// LiveQuery is the text of a stored live query, and those of its options that name tables.
+type LiveQuery struct {
+	SQL       string             `json:"-"`
+	Named     bool               `json:"named"`
+	Namespace string             `json:"namespace"`
+	Reads     [][2]string        `json:"reads"`
+	Source    string             `json:"source"`
+	Written   *livequery.Written `json:"written"`
 }
 
-// LiveTables returns the schema and the name of each table and view that a stored live query names.
-func LiveTables(sql, options string) [][2]string {
-	var stored struct {
-		Namespace string      `json:"namespace"`
-		Reads     [][2]string `json:"reads"`
+// DecodeLiveQuery returns a stored live query as it would be resumed with c. Its text is empty if the options
+// are invalid.
+func DecodeLiveQuery(c *catalog.Catalog, sql, options string) LiveQuery {
+	q := LiveQuery{SQL: sql}
+	if json.Unmarshal([]byte(options), &q) != nil {
+		return LiveQuery{}
 	}
-	if json.Unmarshal([]byte(options), &stored) != nil || stored.Reads != nil {
-		return stored.Reads
+	if w := q.Written; w.Applies(c) {
+		q.SQL, q.Source, q.Reads, q.Written = w.SQL, w.Source, w.Reads, nil
 	}
-	batch, err := parse.Batch(sql)
+	return q
+}
+
+// Select returns the query, or zero if it does not parse.
+func (q LiveQuery) Select() parse.Select {
+	batch, err := parse.Batch(q.SQL)
 	if err != nil || len(batch) != 1 {
-		return nil
+		return parse.Select{}
+	}
+	if sub, subscribes := batch[0].Statement.(parse.Subscribe); subscribes {
+		return sub.Select
 	}
 	sel, _ := batch[0].Statement.(parse.Select)
-	if sub, subscribes := batch[0].Statement.(parse.Subscribe); subscribes {
-		sel = sub.Select
+	return sel
+}
+
+// Tables returns the schema and the name of each table and view that q names.
+func (q LiveQuery) Tables() [][2]string {
+	if q.Reads != nil {
+		return q.Reads
 	}
-	table, ok := sel.LiveTable()
+	table, ok := q.Select().LiveTable()
 	if !ok {
 		return nil
 	}
-	return [][2]string{{cmp.Or(table.Namespace, stored.Namespace), table.Name}}
+	return [][2]string{{cmp.Or(table.Namespace, q.Namespace), table.Name}}
 }
