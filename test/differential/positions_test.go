@@ -268,3 +268,20 @@ func TestExtendedFunctionsNeedTheirVersion(t *testing.T) {
 		c.MustExec(sql)
 	}
 }
+
+func TestLiveQueriesPadCharacters(t *testing.T) {
+	t.Parallel()
+	c := startServer(t).connect()
+	c.MustExec("CREATE TABLE t (id char(3) PRIMARY KEY, c char(4)); INSERT INTO t VALUES ('a', 'b')")
+	for query, want := range map[string]string{
+		"SELECT * FROM t":                      "b   ",
+		"SELECT id FROM t ORDER BY id LIMIT 3": "a  ",
+		"SELECT count(*), c FROM t GROUP BY c": "b   ",
+		"SELECT c || '' AS trimmed FROM t":     "b",
+	} {
+		if got := lastValue(c.MustExec("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE (" + query + "); FETCH 1 FROM c")); got != want {
+			t.Errorf("%s gives %q, want %q", query, got, want)
+		}
+		c.MustExec("ROLLBACK")
+	}
+}
