@@ -93,11 +93,15 @@ func (s *statement) truncated(st parse.Truncate) (tables []*catalog.Table, permi
 
 func (s *statement) truncatable(name parse.TableName, st parse.Truncate) (*catalog.Table, error) {
 	t, _, err := s.writable(name, st)
-	if err == nil && t.Kind == catalog.Stream {
-		return nil, problem.New(problem.Unsupported, "%s is a stream: its changes are its rows, and cannot be truncated", t.QualifiedName()).At(name.Position).
-			WithHint("let them expire with ALTER TABLE ... SET (ttl = ...), or drop the table")
+	if err == nil && t.Kind == catalog.Stream && !s.Translated {
+		return nil, untruncatable(t).At(name.Position)
 	}
 	return t, err
+}
+
+func untruncatable(stream *catalog.Table) *problem.Error {
+	return problem.New(problem.Unsupported, "%s is a stream: its changes are its rows, and cannot be truncated", stream.QualifiedName()).
+		WithHint("let them expire with ALTER TABLE ... SET (ttl = ...), or drop the table")
 }
 
 // truncateAll locks tables and empties them as one statement, at whose end no foreign key has a row to check.
@@ -127,11 +131,16 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 	return result.Table{}.Send(s.out, result.Summary{RowCount: rows, Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})
 }
 
-// empty removes all rows of some locked tables, and returns their number.
+// empty removes all rows of some locked tables, and returns their number. A stream passes only if it is
+// empty: pg_restore truncates the tables that it has just created.
 func (x *Interactive) empty(ctx context.Context, tables []*catalog.Table) (int64, error) {
 	return x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(tables); i++ {
-			err = x.Removals(ctx, tables[i], emit)
+			remove := emit
+			if tables[i].Kind == catalog.Stream {
+				remove = func(mutation.Mutation) error { return untruncatable(tables[i]) }
+			}
+			err = x.Removals(ctx, tables[i], remove)
 		}
 		return err
 	})

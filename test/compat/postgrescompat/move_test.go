@@ -106,6 +106,7 @@ func TestDumpHasQueuesAndStreams(t *testing.T) {
 			s.equal(again.psql("SELECT reloptions FROM pg_class WHERE relname = 'mails'"), s.psql("SELECT reloptions FROM pg_class WHERE relname = 'mails'"))
 		})
 	}
+	s.runWithSource(s, `{ psql -Xc 'TRUNCATE clicks' "$SOURCE" 2>&1 || true; } | grep 'is a stream'`) // it has rows
 	startPostgres(t).runWithSource(s, `PGOPTIONS='-c kalam.table_options=off' pg_dump -O -x -T waiting "$SOURCE" | psql -Xq -v ON_ERROR_STOP=1 "$TARGET"`)
 }
 
