@@ -12,6 +12,7 @@ func TestQueueFollowsAWiderTypeAcrossKills(t *testing.T) {
 	const loaded = 3000
 	c := newClusterRig(t)
 	c.start(1, 2, 3)
+	c.sql(1, createM)
 	c.sql(1, `CREATE TABLE customers (id INT PRIMARY KEY, email TEXT); CREATE TABLE orders (id INT PRIMARY KEY, customer INT, total INT, paid BOOLEAN)`)
 	c.sql(1, `INSERT INTO customers SELECT i, 'c' || i FROM range(10) r(i)`)
 	c.sql(1, fmt.Sprintf(`INSERT INTO orders SELECT i, i %% 10, i, i %% 2 = 0 FROM range(%d) r(i)`, loaded))

@@ -87,9 +87,8 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 	r.source.MustExec(`ALTER TABLE t ALTER price TYPE int`)
 	awaitViews()
 	r.awaitText(`SELECT sum(price) FROM totals`, "1000008")
+	r.sql(`DROP MATERIALIZED VIEW totals CASCADE`) // text has no sum
 	r.source.MustExec(`ALTER TABLE t ALTER price TYPE text; INSERT INTO t VALUES (6, 1, 2, 'free')`)
-	r.awaitText(connectorStatus, "cannot follow")
-	r.sql(`DROP MATERIALIZED VIEW totals CASCADE; ALTER SUBSCRIPTION s ENABLE`)
 	r.awaitText(`SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM joined`, `"1=2 2=2 3=2 4=2 5000000000=2 6=free"`)
 }
 

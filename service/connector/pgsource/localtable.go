@@ -209,16 +209,20 @@ func (d *definer) retype(ctx context.Context, t *table, was, c *column, emptied 
 		return err
 	}
 	name := localIdent(c.Name)
-	convert := func() error {
-		if !emptied {
-			return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to)
-		}
-		if err := d.run(ctx, t, "ALTER COLUMN "+name+" DROP DEFAULT"); err != nil {
-			return err
-		}
-		return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to+" USING "+name+"::text::"+to)
+	convert := func(cast string) error {
+		return d.atomically(ctx, func() error {
+			if !emptied {
+				return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to)
+			}
+			if err := d.run(ctx, t, "ALTER COLUMN "+name+" DROP DEFAULT"); err != nil {
+				return err
+			}
+			return d.run(ctx, t, "ALTER COLUMN "+name+" TYPE "+to+" USING "+name+cast+to)
+		})
 	}
-	err = d.atomically(ctx, convert)
+	if err = convert("::text::"); emptied && problem.Is(err, problem.DependentObjects) {
+		err = convert("::") // the jobs of a queue have values whose text does not fit, such as 1.50 for an integer
+	}
 	if emptied && connector.IsFinal(err) && !problem.Is(err, problem.DependentObjects) && d.run(ctx, t, "DROP COLUMN "+name) == nil {
 		return nil
 	}
