@@ -66,8 +66,8 @@ func TestViewIsReplacedIfItsKeyIsStoredDifferently(t *testing.T) {
 	s := openStack(t)
 	s.exec(`CREATE USER ann; CREATE TABLE t (id INT PRIMARY KEY, zip INT); INSERT INTO t VALUES (1, 10), (2, 10);
 		CREATE MATERIALIZED VIEW m AS SELECT zip, count(*) AS n FROM t GROUP BY zip; GRANT SELECT ON m TO ann;
-		CREATE VIEW plain AS SELECT zip, n FROM m; CREATE MATERIALIZED VIEW top AS SELECT max(zip) AS zip FROM plain;
-		CREATE MATERIALIZED VIEW slow WITH (refresh = '1 hour') AS SELECT min(zip) AS zip FROM t;
+		CREATE VIEW plain AS SELECT zip, n FROM m; CREATE MATERIALIZED VIEW top AS SELECT zip FROM plain WHERE n = 1;
+		CREATE MATERIALIZED VIEW slow WITH (refresh = '1 hour') AS SELECT zip FROM t WHERE id = 1;
 		ALTER TABLE t ALTER zip TYPE TEXT USING 'z' || zip; INSERT INTO t VALUES (3, 'zz')`)
 	s.expectRows("SELECT * FROM plain ORDER BY zip", "z10 | 2\nzz | 1\n")
 	s.expectRows("SELECT top.zip, slow.zip FROM top, slow", "zz | z10\n")
@@ -79,7 +79,7 @@ func TestChangesThatReadersCannotFollow(t *testing.T) {
 	t.Parallel()
 	const untraceable = "without losing or repeating rows"
 	for name, c := range map[string]struct{ before, change, want string }{
-		"volatile": {"CREATE QUEUE q AS SELECT id FROM t WHERE n > 0", "n TYPE DOUBLE USING n * random()", untraceable},
+		"volatile": {"CREATE QUEUE q AS SELECT id FROM t WHERE n IS NOT NULL", "n TYPE TEXT USING uuid_v7()::TEXT", untraceable},
 		"job":      {"CREATE QUEUE q AS SELECT n FROM t; INSERT INTO t VALUES (9, 99999); DELETE FROM t WHERE id = 9", "n TYPE SMALLINT USING n", untraceable},
 		"order":    {"CREATE QUEUE q WITH (ordered_by = 'n') AS SELECT n FROM t", "n TYPE INT USING n * 2", untraceable},
 		"view":     {"CREATE MATERIALIZED VIEW m AS SELECT n FROM t GROUP BY n; CREATE QUEUE q AS SELECT n FROM m", "n TYPE TEXT USING n", untraceable},

@@ -66,10 +66,12 @@ func withoutReplace(text string) string {
 	return text
 }
 
-// withNamespaces replaces the schema public in qualified names.
+// withNamespaces replaces the schema public in qualified names and after the word SCHEMA.
 func withNamespaces(text string, v *pgcatalog.View) string {
+	var previous parse.Token
 	return replaceTokens(text, func(t parse.Token) string {
-		if t.Name() == "public" && parse.TokenAt(text, t.End).IsSymbol(".") {
+		defer func() { previous = t }()
+		if t.Name() == "public" && (previous.Name() == "schema" || parse.TokenAt(text, t.End).IsSymbol(".")) {
 			return quote(v.Namespace("public"))
 		}
 		return t.Text
