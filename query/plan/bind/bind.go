@@ -88,7 +88,9 @@ type binder struct {
 	root    *parse.Relational
 
 	inputs    plan.Set
-	known     map[string]plan.Column // inputs and catalog calls by their encoded expressions
+	known     map[string]plan.Column        // inputs and catalog calls by their encoded expressions
+	derived   *parse.Relational             // the subquery in FROM whose binding is about to begin
+	records   map[plan.Column][]plan.Column // see recordColumn
 	inlineAll bool
 	searches  bool // it has a text search, for which even slow functions are faster than DuckDB
 	ordered   bool // the reader of the current query depends on the order of its rows

@@ -30,6 +30,7 @@ type block struct {
 	current    expr.Node // the element within a call of parse.EachElement
 	clause     clause
 	generates  bool // it has called a random function
+	inFrom     bool // it is a subquery in FROM
 }
 
 // item is a bound expression with a name or a column.
@@ -57,7 +58,7 @@ func (b *binder) query(q *parse.Relational, outer *scope) relation {
 	if q.NamesWindows && !b.Stored {
 		refuse("it uses a WINDOW clause")
 	}
-	k := &block{binder: b, Relational: q, terms: map[int]expr.Node{}}
+	k := &block{binder: b, Relational: q, terms: map[int]expr.Node{}, inFrom: q == b.derived}
 	k.rel = k.source(outer)
 	if q.GroupingSets != nil {
 		k.separateAliases()
@@ -122,7 +123,12 @@ func (b *block) clauses() relation {
 	b.limit()
 	columns := make([]column, len(b.items))
 	for i, it := range b.items {
-		columns[i] = column{name: it.name, id: b.project(&b.rel, b.substitute(it.value))}
+		columns[i].name = it.name
+		if record, _ := it.value.(expr.Call); record.Name == parse.RecordFunction && b.inFrom && b.Translated && !b.Standing {
+			columns[i].id = b.recordColumn(record.Args)
+		} else {
+			columns[i].id = b.project(&b.rel, b.substitute(it.value))
+		}
 	}
 	return relation{b.rel.Node, columns}
 }

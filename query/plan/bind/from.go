@@ -22,6 +22,7 @@ func (b *block) from(f *parse.Relation, s *scope) relation {
 	case f.Function != nil:
 		return b.renamed(b.tableFunction(f, s), f)
 	case f.Query != nil:
+		b.derived = f.Query
 		return b.renamed(b.typed(b.query(f.Query, s)), f)
 	case s.view != nil && len(f.Columns) > 0:
 		refuse("a view renames the columns of a table")

@@ -21,6 +21,8 @@ func (b *block) translatedCall(c expr.Call) expr.Node {
 		return b.series(expr.Call{Name: c.Name, Args: []expr.Node{c.Args[0], last}})
 	case c.Name == "json_extract_string" && len(c.Args) == 2 && isCall(c.Args[0], hosted.Function):
 		return b.hostedList(c.Args[0], c.Args[1])
+	case c.Name == "struct_extract" && len(c.Args) == 2:
+		return b.recordField(c.Args[0], c.Args[1])
 	case c.Name == "list_extract" && len(c.Args) == 2:
 		return b.guardedSubquery(c.Args[0])
 	case variable == parse.ElementName && (b.current != nil || calls(body, hosted.Function)): // an expression cannot call the catalog
@@ -62,6 +64,33 @@ func (b *block) guardedSubquery(n expr.Node) expr.Node {
 		b.terms[i] = b.subqueryWithEffects(&parse.Term{Kind: parse.ScalarTerm, Query: from.Query})
 	}
 	return b.terms[i]
+}
+
+// recordColumn projects the fields of a record, and returns a column that stands for them. No operator
+// produces that column, so a query that reads it other than by recordField has no plan.
+func (b *block) recordColumn(fields []expr.Node) plan.Column {
+	if b.records == nil {
+		b.records = map[plan.Column][]plan.Column{}
+	}
+	record := b.newColumn(datum.Type{Kind: datum.JSON})
+	for _, field := range fields {
+		b.records[record] = append(b.records[record], b.project(&b.rel, b.substitute(field)))
+	}
+	return record
+}
+
+// recordField returns a field of a recordColumn, or nil.
+func (b *block) recordField(record, name expr.Node) expr.Node {
+	if _, isName := record.(expr.Column); !isName {
+		return nil
+	}
+	column, ok := plan.ColumnOf(b.resolve(record))
+	for i, field := range b.records[column] {
+		if ok && isSame(name, textOf(expr.FieldName(i))) {
+			return plan.Ref(field)
+		}
+	}
+	return nil
 }
 
 func isCall(n expr.Node, name string) bool {
