@@ -59,7 +59,7 @@ func (change Change) Parts(t *catalog.Table) []Dependent {
 		if change.Function != "" {
 			return !d.Calls(change.Function) || !d.Inlines()
 		}
-		return !slices.ContainsFunc(change.Columns, func(c read.TypeChange) bool { return !c.Alike && d.uses(c.Column) })
+		return !slices.ContainsFunc(change.Columns, func(c read.TypeChange) bool { return (!c.Alike || d.Kind == Generated) && d.uses(c.Column) })
 	})
 }
 

@@ -143,9 +143,10 @@ func (d *definer) recast(next *catalog.Table) (names []string) {
 	return names
 }
 
-// guessExpression returns an expression on t whose translation is sql. It panics if it finds none.
+// guessExpression returns an expression on t whose translation is sql. It panics if it finds none. The
+// constants of a policy get no types, so that they can follow a column that becomes an enum.
 func guessExpression(kind pgcatalog.DefinitionKind, t *catalog.Table, sql string, o Options) string {
-	r := &restater{Options: o, Definition: pgcatalog.Definition{
+	r := &restater{Options: o, typesLiterals: kind == pgcatalog.Policy, Definition: pgcatalog.Definition{
 		Kind: kind, SQL: sql, Namespace: t.Namespace, Name: t.Name, Columns: []pgvalue.Column{{Type: pgvalue.Builtin(pgvalue.Text)}},
 	}}
 	return r.expression()
