@@ -88,7 +88,8 @@ func (s *statement) retyped(t *catalog.Table, actions ...parse.Alteration) *cata
 	for _, a := range actions {
 		column, _, missing := visibleColumn(schema, a.Name)
 		to, err := s.columnType(a.Column.Type)
-		if a.Column.Type = to; missing == nil && err == nil {
+		if missing == nil && err == nil {
+			a.Column.Type = to
 			column.Type, column.Spelling = to, s.spelling(a.Column)
 		}
 	}
@@ -139,12 +140,13 @@ func (p *stepper) removeParts(ctx context.Context, parts []rebind.Dependent) err
 	}
 	a := ddl.Alter(p.table())
 	for _, d := range parts {
-		switch place, _ := a.Schema().Column(d.Name); d.Kind {
+		switch d.Kind {
 		case rebind.Check:
 			_ = a.DropCheck(d.Name) // the table has it
 		case rebind.Default:
 			_ = a.SetDefault(d.Name, nil)
 		case rebind.Generated:
+			place, _ := a.Schema().Column(d.Name)
 			a.SetExpression(place, nil)
 		case rebind.Index:
 			a.RemoveIndex(d.Name)

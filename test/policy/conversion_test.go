@@ -307,11 +307,10 @@ func TestUsingThatChangesOnlyThePast(t *testing.T) {
 	w := conversionWorld(t, map[string]any{})
 	w.admin(`CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT); CREATE VIEW v AS SELECT b FROM t;
 		INSERT INTO t VALUES (1, -1, -1); UPDATE t SET a = 2, b = 2; ALTER TABLE t ALTER a TYPE BIGINT USING abs(a)`)
-	// The view prevents a conversion, but not a wider type.
-	if warnings := w.admin("ALTER TABLE t ALTER b TYPE BIGINT USING abs(b)").Warnings; !strings.Contains(fmt.Sprint(warnings), "not applied") {
+	if warnings := w.admin("ALTER TABLE t ALTER b TYPE BIGINT USING abs(b)").Warnings; len(warnings) > 0 {
 		t.Errorf("the warnings are %q", warnings)
 	}
-	w.check("SELECT a, b, typeof(b) FROM CHANGES(t) WHERE _op = 'insert'", `[[1 -1 "BIGINT"]]`)
+	w.check("SELECT a, b, typeof(b) FROM CHANGES(t) WHERE _op = 'insert'", `[[1 1 "BIGINT"]]`)
 }
 
 func TestConvertedKeyKeepsItsPast(t *testing.T) {

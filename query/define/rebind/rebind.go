@@ -221,7 +221,8 @@ func (r *rebinder) policy(ctx context.Context, d *ddl.Editor, p Dependent) error
 	}
 	standalone, _ := policy.Standalone(r.before, p.Policy)
 	next := *p.Policy
-	for condition, old := range map[*string]string{&next.Using: standalone.Using, &next.Check: standalone.Check} {
+	for i, condition := range []*string{&next.Using, &next.Check} {
+		old := []string{standalone.Using, standalone.Check}[i]
 		if old == "" {
 			continue
 		}

@@ -99,7 +99,8 @@ func (r *renamer) replaceViews(f func(*catalog.StoredView) (*catalog.StoredView,
 		default:
 			r.edit.ReplaceTable(ddl.WithGenerations(v.Table, func(g *catalog.Generation) {
 				query := r.before.RefreshedQuery(v.Table, g)
-				if query.Table = v.Table; !r.concerns(query) {
+				query.Table = v.Table
+				if !r.concerns(query) {
 					return
 				}
 				if next, err := f(query); r.edit.Add(nil, err).Err() == nil {

@@ -31,7 +31,7 @@ func (r *rebinder) view(ctx context.Context, d *ddl.Editor, dependent Dependent)
 		}
 		affected = true
 		if column.Reinterprets && r.Reads.AffectsView(ctx, r.before, column, v) {
-			return cmp.Or(ctx.Err(), dependent.Refusal(errReinterpreted(column)))
+			return cmp.Or(ctx.Err(), r.refusal(dependent, errReinterpreted(column)))
 		}
 	}
 	if dependent.Table != nil {
@@ -85,11 +85,12 @@ func (r *rebinder) query(ctx context.Context, c *catalog.Catalog, d Dependent) (
 
 // plainView returns the definition of a plain view for c. Its columns keep their names.
 func (r *rebinder) plainView(ctx context.Context, c *catalog.Catalog, d Dependent) (*catalog.StoredView, error) {
-	next := *d.View
 	query, st, err := r.query(ctx, c, d)
-	if next.Query, next.Columns = query, slices.Clone(next.Columns); err != nil {
+	if err != nil {
 		return nil, err
 	}
+	next := *d.View
+	next.Query, next.Columns = query, slices.Clone(next.Columns)
 	after, err := r.describe(ctx, c, &next, st)
 	if st != nil {
 		for i := range min(len(after), len(next.Columns)) {

@@ -71,13 +71,16 @@ func (r Rebinding) Expression(old, next *catalog.Table, e Expression) (Expressio
 	if err != nil {
 		return e, err
 	}
-	e.Source = nil
-	e.Node, err = parse.Expr(sql)
-	if call, ok := e.Node.(expr.Call); ok && call.Name == parse.SourceFunction {
+	bound := Expression{Purpose: e.Purpose, Column: e.Column}
+	bound.Node, err = parse.Expr(sql)
+	if call, ok := bound.Node.(expr.Call); ok && call.Name == parse.SourceFunction {
 		encoded, _ := call.Args[1].(expr.Literal) // see sourced
-		e.Node, err = call.Args[0], json.Unmarshal([]byte(encoded.Value.Str()), &e.Source)
+		bound.Node, err = call.Args[0], json.Unmarshal([]byte(encoded.Value.Str()), &bound.Source)
 	}
-	return e, err
+	if err == nil && e.Source == nil && expr.SQL(bound.Node) == expr.SQL(e.Node) { // it keeps its dialect
+		return e, nil
+	}
+	return bound, err
 }
 
 // enter gives d the columns of t and the settings with which e was written.

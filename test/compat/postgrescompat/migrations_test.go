@@ -53,15 +53,16 @@ func TestTypeChangeWithTranslations(t *testing.T) {
 		CREATE POLICY p ON t USING (p > 0.5);
 		CREATE INDEX ON t ((i * 1.5))`)
 	s.native("CREATE VIEW own AS SELECT own * 1.5 AS x FROM t; ALTER TABLE t ADD CHECK (own // 2 > 0); ALTER TABLE t RENAME c TO renamed")
-	for column, want := range map[string]string{"v": "2BP01", "p": "2BP01", "i": "0A000", "n": "0A000", "own": "2BP01"} {
-		s.equal(column+s.state("ALTER TABLE t ALTER "+column+" TYPE bigint"), column+want)
-	}
-	for _, column := range []string{"v", "p", "i", "renamed", "d", "own"} {
-		if got := s.native("ALTER TABLE t ALTER " + column + " TYPE BIGINT"); strings.Contains(got, "dependent_objects") == (column == "own") {
+	s.psql("ALTER TABLE t ALTER v TYPE bigint, ALTER i TYPE bigint, ALTER n TYPE bigint, ALTER own TYPE bigint")
+	for _, column := range []string{"p", "renamed", "d"} {
+		if got := s.native("ALTER TABLE t ALTER " + column + " TYPE BIGINT"); strings.Contains(got, "error") {
 			t.Errorf("%s: got %s", column, got)
 		}
 	}
-	s.equal(s.psql("SELECT column_name FROM information_schema.columns WHERE table_name = 't' AND data_type = 'bigint' ORDER BY 1"), "own")
+	const large = "6000000000"
+	s.psql("INSERT INTO t (id, v, p, i, renamed, n, own) VALUES (1" + strings.Repeat(", "+large, 6) + ")")
+	s.equal(s.psql("SELECT v.*, own.x FROM v, own, t WHERE i * 1.5 > 0 AND d > 2000"), "9000000000.0|9000000000.0")
+	s.equal(s.state("UPDATE t SET renamed = 0"), "23514")
 }
 
 func TestDumpKeepsCharacters(t *testing.T) {
