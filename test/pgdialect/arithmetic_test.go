@@ -118,3 +118,15 @@ func TestRejectedStatementGrowsNoColumn(t *testing.T) {
 	expect(t, c, "UPDATE t SET v = -"+tiny, "23514")
 	expect(t, c, "INSERT INTO t VALUES (2, 1e27) RETURNING v", "[[1000000000000000000000000000]]")
 }
+
+func TestIndexOfAQuotientIsUsed(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, a numeric(10), b numeric(10)); CREATE INDEX by_ratio ON t ((a / b))", "[]")
+	expect(t, c, "INSERT INTO t SELECT i, 1, i FROM generate_series(1, 100) i", "[]")
+	plan, err := c.Exec(t.Context(), "EXPLAIN SELECT id, a / b FROM t WHERE a / b = 0.25").ReadAll()
+	must(t, err)
+	if got := fmt.Sprintf("%s", plan[0].Rows); !strings.Contains(got, "by_ratio") {
+		t.Errorf("the plan lacks the index: %s", got)
+	}
+}
