@@ -150,6 +150,9 @@ func (p *stepper) checkUnchanged(ctx context.Context, t *catalog.Table, place in
 	if sql, _ := usingQuery(a); sql != "" || ignoresCase(t, a.Name) != a.Column.Type.IgnoresCase() {
 		return errChanged
 	}
+	if p.Local != nil && p.Local.Feeds && !onlyCasts(a.Using) { // a subscription may have removed the rows for a copy
+		return errChanged
+	}
 	value, err := p.converter(t, a)
 	if a.Column.Type = a.Column.Type.Plain(); err != nil || !p.widens(p.x.Catalog(), t, a) {
 		return cmp.Or(err, errChanged)

@@ -61,8 +61,11 @@ func (e *Engine) Rebind(ctx context.Context, of *proposal.Definition, before *ca
 			return err
 		}
 	}
-	p := &stepper{statement: s, x: x}
-	return p.rebindReaders(ctx, before, change, func() error { return nil })
+	apply := func() error { return nil }
+	if change.Label != nil && change.Label.Convert != nil {
+		apply = change.Label.Convert
+	}
+	return (&stepper{statement: s, x: x}).rebindReaders(ctx, before, change, apply)
 }
 
 // retypesInSteps reports whether an action widens a column on which something depends that one change of

@@ -19,6 +19,9 @@ type Label struct {
 	Table  *catalog.Table
 	Column string
 	Names  map[string]string // the new labels by the old ones
+	// Convert gives the rows and their past versions the new labels, while the readers are set aside. If it is
+	// nil, a queue that names a label cannot follow, because it would take the updated rows for new ones.
+	Convert func() error
 }
 
 func (l *Label) enum() *datum.Enum {

@@ -215,8 +215,8 @@ func columnOf(c catalog.ViewColumn) (column row.Column) {
 // derivedTable binds a materialized view or a queue again. affected tells that its own query may change.
 func (r *rebinder) derivedTable(ctx context.Context, d *ddl.Editor, dependent Dependent, affected bool) (err error) {
 	v, t := dependent.View, dependent.Table
+	isReplaced := func(u catalog.ViewUse) bool { return r.replaced[u.String()] }
 	if r.Derived == nil {
-		isReplaced := func(u catalog.ViewUse) bool { return r.replaced[u.String()] }
 		if t.Derived.Generations()[0].Refresh > 0 && (affected || slices.ContainsFunc(v.Uses, isReplaced)) {
 			return v.Prevents("depends on the types of the columns that it reads").WithHint(refusalHint, v.Noun())
 		}
@@ -227,6 +227,9 @@ func (r *rebinder) derivedTable(ctx context.Context, d *ddl.Editor, dependent De
 		if query, _, err = r.query(ctx, d.Catalog, dependent); err != nil {
 			return r.refusal(dependent, err)
 		}
+	}
+	if l := r.change.Label; l != nil && l.Convert == nil && t.AppendsResults() && (query != v.Query || slices.ContainsFunc(v.Uses, isReplaced)) {
+		return v.Prevents("names a renamed label of a key or an array").WithHint(refusalHint, v.Noun())
 	}
 	if err := r.Derived.Rebind(ctx, r.before, d, t, query); err != nil {
 		return err

@@ -2,8 +2,10 @@ package pgsource
 
 import (
 	"context"
+	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/policy"
@@ -41,9 +43,29 @@ func (d *definer) followRenamedLabels(ctx context.Context, old, next *table) err
 		if len(names) == 0 || !d.has(next, now.Name) {
 			continue
 		}
-		if err := d.x.Relabel(ctx, &rebind.Label{Table: d.x.Catalog().TableByID(next.Local), Column: localName(now.Name), Names: names}); err != nil {
+		l := &rebind.Label{Table: d.x.Catalog().TableByID(next.Local), Column: localName(now.Name), Names: names}
+		if action := relabeling(d.x.Catalog(), l); action != "" {
+			l.Convert = func() error { return d.run(ctx, next, action) }
+		}
+		if err := d.x.Relabel(ctx, l); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// relabeling returns the action that converts a column to its new labels. It returns "" if no queue or stream
+// needs that, and for a key or an array.
+func relabeling(c *catalog.Catalog, l *rebind.Label) string {
+	s := l.Table.Schema()
+	place, _ := s.Column(l.Column)
+	typ, name := s.Columns[place].Type, sqlquote.Ident(l.Column)
+	if s.IsKey(place) || typ.Elem != nil || s.Columns[place].Generated != nil || !slices.ContainsFunc(c.DerivedFrom(l.Table), (*catalog.Table).AppendsResults) {
+		return ""
+	}
+	using := "CASE " + name + "::text"
+	for _, old := range slices.Sorted(maps.Keys(l.Names)) {
+		using += " WHEN " + sqlquote.String(old) + " THEN " + sqlquote.String(l.Names[old])
+	}
+	return "ALTER COLUMN " + name + " TYPE " + typ.Declared() + " USING (" + using + " ELSE " + name + "::text END)::" + typ.Declared()
 }
