@@ -106,7 +106,7 @@ var dependents = []dependent{
 	{name: "named live query", create: subscribe, verify: resume},
 }
 
-// inlining returns the dialect of a standing query. Only PostgreSQL's lets it call functions.
+// inlining returns the dialect of a table or a standing query. Only PostgreSQL's lets these call functions.
 func (x *trial) inlining() string {
 	if x.calls {
 		return "postgres"

@@ -135,10 +135,13 @@ func (x *trial) prepare(all []dependent) error {
 	if x.keyless {
 		key = ""
 	}
-	err := cmp.Or(
-		x.exec("CREATE SCHEMA $s; GRANT USAGE ON SCHEMA $s TO ann; CREATE "+function),
-		x.exec(fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1)", columns, key, x.kind.name)),
-		x.exec("GRANT SELECT ON $t TO ann;"+insertion(1, 1)+";"+insertion(2, 5)))
+	err := x.exec("CREATE SCHEMA $s; GRANT USAGE ON SCHEMA $s TO ann; CREATE " + function)
+	if err == nil {
+		_, err = x.run(x.inlining(), fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1)", columns, key, x.kind.name))
+	}
+	if err == nil {
+		err = x.exec("GRANT SELECT ON $t TO ann;" + insertion(1, 1) + ";" + insertion(2, 5))
+	}
 	for _, d := range all {
 		switch {
 		case err != nil:

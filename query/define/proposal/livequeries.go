@@ -11,8 +11,9 @@ import (
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
-	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan/predicate"
+	"kalamlog.dev/kalam/query/read/access"
 )
 
 // RemoveLiveQueries returns the mutations that delete stored live queries.
@@ -49,7 +50,8 @@ func (s *Definition) LiveQueries(wanted func(row.Row) bool) ([]string, error) {
 	}
 	defer v.Close()
 	var ids []string
-	for row, err := range v.Scan(v.Catalog().TableByID(catalog.SystemLiveQueries), 0, storage.Range{}) {
+	all := access.To(predicate.Filtered(v.Catalog().TableByID(catalog.SystemLiveQueries), nil, ""), nil)
+	for row, err := range s.Transaction().Changes().Rows(all, v, true) { // an earlier statement may have renamed in them
 		if err != nil {
 			return nil, err
 		}
