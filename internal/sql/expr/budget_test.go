@@ -140,7 +140,7 @@ func TestPricesAreFixed(t *testing.T) {
 		{call("regexp_matches", col("name"), str(`^\w{1,50}$`)), datum.Cost{Steps: 58664, Bytes: 27754}, datum.Cost{Steps: 587, Bytes: 3310}},
 		{call("regexp_replace", col("name"), str("(n)"), str(`\1\1`), str("g")), datum.Cost{Steps: 4640, Bytes: 1576}, datum.Cost{Steps: 879, Bytes: 568}},
 		{bin("->>", col("data"), str("$.a.b")), datum.Cost{Steps: 788, Bytes: 101}, datum.Cost{Steps: 430, Bytes: 62}},
-		{Extend(Each(col("tags"), "pg_a", Variable("pg_a"))), datum.Cost{Steps: 1024, Bytes: 128}, datum.Cost{Steps: 0, Bytes: 0}},
+		{Extend(Each(col("tags"), "pg_a", Variable("pg_a"))), datum.Cost{Steps: 1024, Bytes: 128}, datum.Cost{Steps: 592, Bytes: 486}},
 		{call("list_has_any", col("tags"), col("tags")), datum.Cost{Steps: 768, Bytes: 96}, datum.Cost{Steps: 512, Bytes: 484}},
 		{Cast{X: Cast{X: col("tags"), Type: datum.TypeOfKind(datum.Text)}, Type: datum.ListType(datum.TypeOfKind(datum.Text))}, datum.Cost{Steps: 768, Bytes: 96}, datum.Cost{Steps: 1400, Bytes: 862}},
 	} {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -15,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/postgres/pgfunc"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
@@ -155,9 +153,6 @@ func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *transla
 		return err
 	}
 	err := st.ExplainRefusal(st.ExplainCounts(p.disclose(p.driver.Engine.Execute(ctx, c, st.native, p.terms, out)), c.Params))
-	if q := problem.As(err); q != nil && q.Reason == problem.UnexpectedToken && strings.HasPrefix(q.Subject, pgfunc.LambdaItem.Text) {
-		return problem.New(problem.Unsupported, "this subquery or operation on the elements of an array is supported only in a query").Because(err)
-	}
 	if q := problem.As(err); q != nil && q.Position > 0 && st.Analyzed {
 		return q.At(0).Because(err)
 	}
