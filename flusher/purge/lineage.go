@@ -24,6 +24,8 @@ type lineage struct {
 	queries  map[log.TableID]string // the first query of each
 	reached  map[log.TableID]bool   // the table, and those that have read one of these
 
+	copiedTo map[log.TableID]log.TableID // from each predecessor to its present table
+
 	// As of the last replayed change:
 	named   map[string]log.TableID
 	views   map[string][]catalog.ViewUse // plain views
@@ -35,6 +37,12 @@ func (pg *Purger) readLineage(ctx context.Context, c *catalog.Catalog, of log.Ta
 	l := &lineage{
 		catalog: c, of: of, reached: map[log.TableID]bool{of: true}, replaced: map[log.TableID]bool{}, queries: map[log.TableID]string{},
 		named: map[string]log.TableID{}, views: map[string][]catalog.ViewUse{}, derived: map[log.TableID]*catalog.Derivation{},
+		copiedTo: map[log.TableID]log.TableID{},
+	}
+	for _, t := range c.StoredTables() {
+		for _, p := range t.Predecessors {
+			l.copiedTo[p.Table] = max(l.copiedTo[p.Table], t.ID)
+		}
 	}
 	var changes []row.Change
 	for _, p := range []log.Partition{{Table: catalog.SystemTables}, {Table: catalog.SystemViews}} {
@@ -111,7 +119,7 @@ func (l *lineage) addQueries(d *catalog.Table) {
 	for _, g := range d.Derived.Generations() {
 		query := fmt.Sprint(g.Query, g.Uses)
 		if plan, err := dataflow.Upgrade(g.Plan); err == nil { // a rename changes only the text, and REFRESH only the version
-			query = fmt.Sprint(string(plan), originalSources(g))
+			query = fmt.Sprint(string(plan), l.originalSources(g))
 		}
 		l.queries[d.ID] = cmp.Or(l.queries[d.ID], query)
 		readsPlainView := g.Refresh > 0 && slices.ContainsFunc(g.Uses, func(use catalog.ViewUse) bool { return l.views[use.String()] != nil })
@@ -119,13 +127,14 @@ func (l *lineage) addQueries(d *catalog.Table) {
 	}
 }
 
-// originalSources returns the sources of g as they were before their primary keys changed.
-func originalSources(g *catalog.Generation) []catalog.Source {
+// originalSources returns the sources of g in a form that a change of their primary keys does not affect.
+func (l *lineage) originalSources(g *catalog.Generation) []catalog.Source {
 	sources := slices.Clone(g.Sources)
 	for i, s := range sources {
 		if len(s.Former) > 0 {
 			sources[i].Table, sources[i].Former = s.Former[0], nil
 		}
+		sources[i].Table = cmp.Or(l.copiedTo[sources[i].Table], sources[i].Table)
 	}
 	return sources
 }
