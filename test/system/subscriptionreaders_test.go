@@ -89,7 +89,7 @@ func TestSubscriptionRetypesUnderReaders(t *testing.T) {
 	r.awaitText(`SELECT sum(price) FROM totals`, "1000008")
 	r.sql(`DROP MATERIALIZED VIEW totals CASCADE`) // text has no sum
 	r.source.MustExec(`ALTER TABLE t ALTER price TYPE text; INSERT INTO t VALUES (6, 1, 2, 'free')`)
-	r.awaitText(`SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM joined`, `"1=2 2=2 3=2 4=2 5000000000=2 6=free"`)
+	r.awaitText(`SELECT string_agg(id || '=' || price, ' ' ORDER BY id) FROM joined`, `"1=2 2=2 3=2 4=2 6=free 5000000000=2"`)
 }
 
 func TestSubscriptionRenamesLabelsUnderReaders(t *testing.T) {
