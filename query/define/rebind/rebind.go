@@ -270,14 +270,14 @@ func policiesOn(c *catalog.Catalog, views []*catalog.StoredView) (all []Dependen
 	return all
 }
 
-// readable returns the catalog of d as a private one, which queries can be planned for before it is committed.
-func (r *rebinder) readable(d *ddl.Editor) (*catalog.Catalog, error) {
+// readable returns d, or else an editor with the same mutations and a private catalog. Only such a catalog can
+// serve queries before it is committed.
+func (r *rebinder) readable(d *ddl.Editor) (*ddl.Editor, error) {
 	if d.Catalog.IsPrivate() {
-		return d.Catalog, nil
+		return d, nil
 	}
 	private := ddl.Edit(r.before.Private()).Add(d.Result())
-	err := private.Apply()
-	return private.Catalog, err
+	return private, private.Apply()
 }
 
 // checkCondition returns an error if sql, which replaces the condition old of p, is invalid or may select other rows.
@@ -329,11 +329,10 @@ func (r *rebinder) bindTrigger(ctx context.Context, d *ddl.Editor, t *catalog.Ta
 	if err != nil || g.When == nil {
 		return err
 	}
-	c, err := r.readable(d)
-	if err != nil {
+	if d, err = r.readable(d); err != nil {
 		return err
 	}
-	in, rows := r.callIn(c, t.Namespace), &call.Trigger{Row: pgcatalog.RowType(t)}
+	in, rows := r.callIn(d.Catalog, t.Namespace), &call.Trigger{Row: pgcatalog.RowType(t)}
 	rows.Old, rows.New = make([]datum.Value, len(rows.Row.Fields)), make([]datum.Value, len(rows.Row.Fields))
 	if t.Kind == catalog.User {
 		rows.Owner.Type = pgvalue.Builtin(pgvalue.Text)

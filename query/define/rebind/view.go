@@ -39,9 +39,9 @@ func (r *rebinder) view(ctx context.Context, d *ddl.Editor, dependent Dependent)
 	}
 	next := v
 	if affected {
-		c, err := r.readable(d)
+		readable, err := r.readable(d)
 		if err == nil {
-			next, err = r.plainView(ctx, c, dependent)
+			next, err = r.plainView(ctx, readable.Catalog, dependent)
 		}
 		if err != nil {
 			return r.refusal(dependent, err)
@@ -231,7 +231,7 @@ func (r *rebinder) derivedTable(ctx context.Context, d *ddl.Editor, dependent De
 	if l := r.change.Label; l != nil && l.Convert == nil && t.AppendsResults() && (query != v.Query || slices.ContainsFunc(v.Uses, isReplaced)) {
 		return v.Prevents("names a renamed label of a key or an array").WithHint(refusalHint, v.Noun())
 	}
-	if err := r.Derived.Rebind(ctx, r.before, d, t, query); err != nil {
+	if err := r.replan(ctx, d, t, query); err != nil {
 		return err
 	}
 	r.columns = append(r.columns, Retyped(t, d.Catalog.TableNamed(t.Namespace, t.Name).Schema()).Columns...)
@@ -239,4 +239,21 @@ func (r *rebinder) derivedTable(ctx context.Context, d *ddl.Editor, dependent De
 		r.columns = append(r.columns, r.change.Label.columnsOfView(v)...)
 	}
 	return nil
+}
+
+// replan gives t a generation for query. DuckDB must bind that of a view with refresh.
+func (r *rebinder) replan(ctx context.Context, d *ddl.Editor, t *catalog.Table, query string) error {
+	if t.Derived.Generations()[0].Refresh == 0 || d.Catalog.IsPrivate() {
+		return r.Derived.Rebind(ctx, r.before, d, t, query)
+	}
+	earlier, _ := d.Result() // readable returns the error
+	private, err := r.readable(d)
+	if err != nil {
+		return err
+	}
+	all, err := private.Add(nil, r.Derived.Rebind(ctx, r.before, private, t, query)).Result()
+	if err != nil {
+		return err
+	}
+	return d.Add(all[len(earlier):], nil).Apply()
 }
