@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/lock"
@@ -131,17 +132,32 @@ func (s *statement) truncateAll(ctx context.Context, st parse.Truncate, tables [
 	return result.Table{}.Send(s.out, result.Summary{RowCount: rows, Batches: 1, Position: s.Log.Position(), PlanCache: s.PlanCache})
 }
 
-// empty removes all rows of some locked tables, and returns their number. A stream passes only if it is
-// empty: pg_restore truncates the tables that it has just created.
+// empty removes all rows of some locked tables, and returns their number. A stream passes only if it has
+// never had a row: pg_restore truncates the tables that it has just created.
 func (x *Interactive) empty(ctx context.Context, tables []*catalog.Table) (int64, error) {
 	return x.Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
 		for i := 0; err == nil && i < len(tables); i++ {
-			remove := emit
 			if tables[i].Kind == catalog.Stream {
-				remove = func(mutation.Mutation) error { return untruncatable(tables[i]) }
+				err = x.checkUnwritten(ctx, tables[i])
+			} else {
+				err = x.Removals(ctx, tables[i], emit)
 			}
-			err = x.Removals(ctx, tables[i], remove)
 		}
 		return err
 	})
+}
+
+func (x *Interactive) checkUnwritten(ctx context.Context, stream *catalog.Table) error {
+	if err := x.engine.Log.NewCatchUp().Wait(ctx); err != nil {
+		return err
+	}
+	counts, err := x.Changes().CountByPartition(stream)
+	var ends []log.Offset
+	if err == nil && !stream.IsNew() {
+		ends, err = stream.Ends(x.engine.Materializer.VisibleEnd)
+	}
+	if err == nil && slices.ContainsFunc(slices.Concat(counts, ends), func(n log.Offset) bool { return n > 0 }) {
+		return untruncatable(stream)
+	}
+	return err
 }
