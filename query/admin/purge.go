@@ -116,6 +116,7 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 	if t.Kind == catalog.User && !st.Caller.SeesAllUsers() {
 		warnings = []string{t.QualifiedName() + " is a user table: only your own rows are purged"}
 	}
+	warnings = append(warnings, caseWarnings(t.Schema().Fields(), x.Where)...)
 	for _, topic := range c.Topics().DeadLetterTopicsOf(t) {
 		warnings = append(warnings, "the dead-letter topic "+topic.Name+" is not purged, and may have records of these rows; "+
 			"to erase it, drop it and run PURGE FROM "+t.QualifiedName()+" WHERE false")
@@ -128,6 +129,23 @@ func (e *Engine) purgeRequest(ctx context.Context, st call.Statement, x parse.Pu
 			"after this job, erase it with PURGE HISTORY FROM their tables, which keeps current rows")
 	}
 	return q, warnings, e.checkUnreferenced(ctx, st, t, q.Match)
+}
+
+// caseWarnings names the citext columns that a condition compares as they are. Kalam's dialect takes them
+// for text, so the purge can miss rows that the same condition finds in PostgreSQL's.
+func caseWarnings(fields []datum.Field, where expr.Node) (warnings []string) {
+	unfolded := expr.ColumnsIn(expr.Rewrite(where, func(n expr.Node) expr.Node {
+		if c, ok := n.(expr.Call); ok && (c.Name == "lower" || c.Name == "upper") {
+			return expr.Literal{}
+		}
+		return n
+	}))
+	for _, f := range fields {
+		if f.Type.IgnoresCase() && slices.ContainsFunc(unfolded, func(name string) bool { return strings.EqualFold(name, f.Name) }) {
+			warnings = append(warnings, "PURGE does not ignore the case of the citext column "+f.Name+"; to match all spellings, compare lower("+f.Name+")")
+		}
+	}
+	return warnings
 }
 
 // checkUnreferenced returns the error with which foreign keys would refuse to delete the matching rows.
