@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -181,5 +182,28 @@ func TestQueryHasFewFolders(t *testing.T) {
 	const limit = 15
 	if folders := slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() }); len(folders) > limit {
 		t.Errorf("query has %d folders, want at most %d; put a new package in the folder of its subject", len(folders), limit)
+	}
+}
+
+func TestTypesHaveFewMethods(t *testing.T) {
+	const limit = 100
+	receiver := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)`)
+	counts := map[string]int{}
+	eachFile(t, func(pkg, path string) {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range receiver.FindAllSubmatch(text, -1) {
+			counts[pkg+"."+string(m[1])]++
+		}
+	})
+	if counts["log.Log"] == 0 {
+		t.Error("no methods were found")
+	}
+	for name, n := range counts {
+		if n > limit {
+			t.Errorf("%s has %d methods, want at most %d; give one of its jobs to another type", name, n, limit)
+		}
 	}
 }
