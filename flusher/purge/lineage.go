@@ -117,6 +117,9 @@ func (l *lineage) addTable(c *row.Change) error {
 
 func (l *lineage) addQueries(d *catalog.Table) {
 	for _, g := range d.Derived.Generations() {
+		if g.Plan != nil && g.Sources == nil { // set aside within a change of its sources, so it never ran in this form
+			continue
+		}
 		query := fmt.Sprint(g.Query, g.Uses)
 		if plan, err := dataflow.Upgrade(g.Plan); err == nil { // a rename changes only the text, and REFRESH only the version
 			query = fmt.Sprint(string(plan), l.originalSources(g))
