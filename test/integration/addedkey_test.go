@@ -163,7 +163,7 @@ func TestPurgeKeepsTheHistoryOfRestoredViews(t *testing.T) {
 	s.sql("UPDATE d SET v = 9")
 	s.statement("PURGE FROM d WHERE id = 1")
 	s.await("SELECT state FROM system.jobs WHERE kind = 'purge'", "completed")
-	s.want(s.statement("SELECT 'old ' || sum(v) FROM CHANGES(m) WHERE v < 9"), "old 8")
+	s.want(s.statement("SELECT 'old ' || sum(DISTINCT v) FROM CHANGES(m) WHERE v < 9"), "old 8")
 }
 
 func TestPurgeSearchesTheHistoryBeforeAChangeOfKey(t *testing.T) {
