@@ -29,7 +29,7 @@ func TestErrorFieldsInCluster(t *testing.T) {
 		for i, want := range []struct{ sql, fields string }{
 			{"INSERT INTO app.m VALUES (2, 'a')", "23505|app|m||m_email_key"},
 			{"INSERT INTO app.m VALUES (NULL)", "23502|app|m|id|"},
-			{"UPDATE app.m SET d = email::date WHERE id = 1", "22007||||"},
+			{"UPDATE app.m SET d = email::date WHERE id = 1", "22007|app|m||"},
 		} {
 			key := http.Header{"Idempotency-Key": {fmt.Sprint("refused-", i)}}
 			err := ask(t.Context(), c.servers[node], "/v1/sql", fmt.Sprintf(`{"dialect": "postgres", "sql": %q}`, want.sql), key, nil)
