@@ -70,7 +70,7 @@ ALTER TABLE t ALTER n TYPE int; -- fails
 ALTER TABLE t ALTER m TYPE int USING m::int; -- fails
 ALTER TABLE t ALTER n TYPE int USING 1; -- fails
 ALTER TABLE t ALTER n TYPE int USING NULL; -- fails
-ALTER TABLE t ALTER k TYPE int USING -k; -- fails
+ALTER TABLE t ALTER k TYPE int USING k * 2 - 2; -- fails
 ALTER TABLE t ALTER k TYPE int USING k + 5; -- fails
 ALTER TABLE t ALTER s TYPE varchar(3); -- fails
 ALTER TABLE t ALTER s TYPE varchar(4), ALTER id TYPE bigint USING id::bigint;
