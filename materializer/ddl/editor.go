@@ -42,10 +42,11 @@ func (e *Editor) Add(ms []mutation.Mutation, err error) *Editor {
 	return e.check(err)
 }
 
-// Apply advances Catalog by the pending mutations, which it checks as the materializer will.
+// Apply advances Catalog by the pending mutations, which it checks as the materializer will. It ignores
+// those of users' tables, such as the build of a key.
 func (e *Editor) Apply() error {
 	for ; e.err == nil && e.applied < len(e.mutations); e.applied++ {
-		if m := &e.mutations[e.applied]; m.Op != mutation.Patch && m.Op != mutation.Check {
+		if m := &e.mutations[e.applied]; m.Op != mutation.Patch && m.Op != mutation.Check && m.Partition.Table < catalog.FirstUserTable {
 			next, _, err := catalogstore.Apply(e.Catalog, &row.Change{Partition: m.Partition, Key: m.Key, New: m.Row})
 			e.Catalog, e.err = cmp.Or(next, e.Catalog), err
 		}
