@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -223,7 +224,7 @@ func TestNeedsAreKnownBeforehand(t *testing.T) {
 				t.Fatalf("%s: %v", step.sql, err)
 			}
 			got := restarts()
-			if calls := c.exec("SELECT count(*) FROM trail"); calls != fmt.Sprint(step.calls) || got[restart.Method] != step.restarts || len(got) > min(1, step.restarts) {
+			if calls := c.exec("SELECT count(*) FROM trail"); calls != strconv.Itoa(step.calls) || got[restart.Method] != step.restarts || len(got) > min(1, step.restarts) {
 				t.Errorf("%s (PostgreSQL's dialect: %v): %s calls and the restarts %v, want %d and %d", step.sql, postgres, calls, got, step.calls, step.restarts)
 			}
 		}

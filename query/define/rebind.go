@@ -153,8 +153,9 @@ func (p *stepper) removeParts(ctx context.Context, parts []rebind.Dependent) err
 			a.SetExpression(place, nil)
 		case rebind.Index:
 			a.RemoveIndex(d.Name)
-		default:
+		case rebind.Key:
 			a.DropKeys(func(k *catalog.Key) bool { return k.Name == d.Name })
+		case rebind.Policy, rebind.View: // these are not parts
 		}
 	}
 	return p.step(ctx, func(d *ddl.Editor) error { return d.ReplaceTable(a.Table(), p.Now).Err() })
@@ -222,9 +223,10 @@ func isKept(d rebind.Dependent, next *catalog.Table, actions []parse.Alteration)
 		return next.Index(d.Name) != nil
 	case rebind.Default:
 		return !has(parse.SetDefault, parse.DropColumn)
-	default: // these need steps
-		return false
+	case rebind.Generated, rebind.Key: // these need steps
+	case rebind.Policy, rebind.View: // these are not parts
 	}
+	return false
 }
 
 // storePart replaces a part, or adds it again.
@@ -248,9 +250,11 @@ func (a *alteration) storePart(c *catalog.Catalog, d rebind.Dependent) error {
 			a.PutIndex(ix, a.Writer.Has(feature.Safeguards))
 		}
 		return err
-	default:
+	case rebind.Key:
 		return a.storeKey(d)
+	case rebind.Policy, rebind.View: // these are not parts
 	}
+	return nil
 }
 
 func (a *alteration) storeCheck(c *catalog.Catalog, d rebind.Dependent) error {

@@ -106,9 +106,9 @@ func dropOf(d rebind.Dependent) string {
 		return "ALTER TABLE " + table + " DROP COLUMN IF EXISTS " + name + " CASCADE"
 	case rebind.Default:
 		return "ALTER TABLE " + table + " ALTER COLUMN " + name + " DROP DEFAULT"
-	default:
-		return "DROP INDEX IF EXISTS " + sqlquote.Qualified(d.Table.Namespace, d.Name)
+	case rebind.Index, rebind.Key, rebind.View:
 	}
+	return "DROP INDEX IF EXISTS " + sqlquote.Qualified(d.Table.Namespace, d.Name)
 }
 
 // meaningOf returns what the inlined form of a function depends on.

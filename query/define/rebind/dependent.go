@@ -54,9 +54,9 @@ func (d Dependent) String() string {
 		return "column " + d.Name + " of table " + d.Table.Name
 	case Default:
 		return fmt.Sprintf("%s %s of table %s", d.Kind, d.Name, d.Table.Name)
-	default:
-		return fmt.Sprintf("%s %s on table %s", d.Kind, d.Name, d.Table.Name)
+	case Check, Policy:
 	}
+	return fmt.Sprintf("%s %s on table %s", d.Kind, d.Name, d.Table.Name)
 }
 
 // Object returns the object whose owner may change d.

@@ -292,8 +292,8 @@ func (r *rebinder) checkCondition(ctx context.Context, as identity.Caller, c *ca
 	if err == nil || sql != old {
 		return err
 	}
-	if _, invalid := policy.Check(r.before, as, p.Table, p.Policy.Schema, old); invalid != nil { // only an earlier release accepts it
-		return nil
+	if _, invalid := policy.Check(r.before, as, p.Table, p.Policy.Schema, old); invalid != nil {
+		return nil //nolint:nilerr // only an earlier release accepts the condition, so the change does not break it
 	}
 	return err
 }

@@ -102,7 +102,7 @@ func (r *rebinder) plainView(ctx context.Context, c *catalog.Catalog, d Dependen
 	before, broken := r.describe(ctx, r.before, d.View, nil)
 	switch {
 	case problem.As(broken) != nil:
-		return &next, nil
+		return &next, nil //nolint:nilerr // the view was already invalid, so the change does not break it
 	case err != nil || broken != nil || len(before) != len(after):
 		return &next, cmp.Or(err, broken)
 	}

@@ -135,7 +135,7 @@ func standardViews(s *snapshot, r *rows) {
 	}
 }
 
-func pgRewrite(s *snapshot, r *rows) {
+func pgRewrite(_ *snapshot, r *rows) {
 	for _, c := range r.classes(allKinds) {
 		if c.query != nil {
 			r.add("oid", ruleOID(c), "rulename", "_RETURN", "ev_class", c.oid, "ev_type", "1", "ev_enabled", "O", "is_instead", true)

@@ -72,7 +72,7 @@ func (v *View) load(previous *inventory) *inventory {
 	}
 	l.loadEnums()
 	l.loadTypes()
-	l.cron, l.triggered, l.owned = l.loadCron(), sync.OnceValue(l.inventory.withTriggers), sync.OnceValue(l.inventory.ownedSequences)
+	l.cron, l.triggered, l.owned = l.loadCron(), sync.OnceValue(l.withTriggers), sync.OnceValue(l.ownedSequences)
 	l.bytes.Store(int64(3 * bytesPerEntry * len(l.objects)))
 	return l.inventory
 }
@@ -167,11 +167,6 @@ func (l loader) loadEnums() {
 			l.namespaces = append(l.namespaces, when(!listed, []string{e.Namespace})...)
 		}
 	}
-}
-
-// ofKind returns the classes whose relkind is one of the given letters.
-func (in *inventory) ofKind(kinds string) []*class {
-	return filtered(in.classes, func(c *class) bool { return strings.Contains(kinds, c.kind) })
 }
 
 // tables returns the classes that are tables in Kalam.

@@ -42,7 +42,7 @@ func (s *snapshot) lastValue(c *class) (any, error) {
 	return when[any](called, value), err
 }
 
-func pgSequence(s *snapshot, r *rows) {
+func pgSequence(_ *snapshot, r *rows) {
 	for _, c := range r.classes("S") {
 		q := c.sequence
 		r.add("seqrelid", c.oid, "seqtypid", pgvalue.Of(q.Type).OID, "seqstart", q.Start, "seqincrement", q.Counter.Increment,

@@ -97,10 +97,15 @@ func (e *Env) WithSlice(whole Expr, low, high *Expr, value Expr) (_ Expr, err er
 		return whole, err
 	}
 	args, given := []*sqltree.Node{whole.Node, value.Node}, ""
-	for i, bound := range []*Expr{low, high} {
+	if low != nil {
+		given = "l"
+	}
+	if high != nil {
+		given += "h"
+	}
+	for _, bound := range []*Expr{low, high} {
 		index := Expr{Node: sqltree.Int(1)}
 		if bound != nil {
-			given += "lh"[i : i+1]
 			if index, err = e.Coerce(*bound, pgvalue.Builtin(pgvalue.Int4), Assignment); err != nil {
 				return whole, err
 			}

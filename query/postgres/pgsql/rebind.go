@@ -101,9 +101,9 @@ func (d *definer) forPurpose(n *pg.Node, e Expression) *pg.Node {
 		return d.columnDefault(n, e.Column)
 	case ForGeneration:
 		return d.generation(n, e.Column)
-	default:
-		return d.withSource(d.expr(n, d.scope).Node, n)
+	case ForIndex:
 	}
+	return d.withSource(d.expr(n, d.scope).Node, n)
 }
 
 // sourceOf returns the text of e in PostgreSQL's dialect, or "".

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -63,9 +64,9 @@ func relabeling(c *catalog.Catalog, l *rebind.Label) string {
 	if s.IsKey(place) || typ.Elem != nil || s.Columns[place].Generated != nil || !slices.ContainsFunc(c.DerivedFrom(l.Table), (*catalog.Table).AppendsResults) {
 		return ""
 	}
-	using := "CASE " + name + "::text"
+	var cases strings.Builder
 	for _, old := range slices.Sorted(maps.Keys(l.Names)) {
-		using += " WHEN " + sqlquote.String(old) + " THEN " + sqlquote.String(l.Names[old])
+		cases.WriteString(" WHEN " + sqlquote.String(old) + " THEN " + sqlquote.String(l.Names[old]))
 	}
-	return "ALTER COLUMN " + name + " TYPE " + typ.Declared() + " USING (" + using + " ELSE " + name + "::text END)::" + typ.Declared()
+	return "ALTER COLUMN " + name + " TYPE " + typ.Declared() + " USING (CASE " + name + "::text" + cases.String() + " ELSE " + name + "::text END)::" + typ.Declared()
 }
