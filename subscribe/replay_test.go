@@ -44,7 +44,9 @@ func newReplayRig(t *testing.T, partitions int) *replayRig {
 	r.store = objstore.NewDir(vfs.Default, r.dir)
 	strategies, err := shard.NewRegistry(4)
 	r.must(err)
-	r.flusher, err = flusher.New(flusher.Options{Log: r.log, State: r.state, Writer: r.writer, Store: r.store, Strategies: strategies, FileRows: 400})
+	r.flusher, err = flusher.New(flusher.Options{
+		Log: r.log, State: r.state, Writer: r.writer, Store: r.store, Strategies: strategies, FileRows: 400, CheckInterval: -1,
+	})
 	r.must(err)
 	t.Cleanup(func() { r.flusher.Close() })
 	r.registry.log.Archive = archive.New(archive.Options{

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -34,7 +35,7 @@ func (k *stack) tree() *catalog.Table {
 // tombstone.
 func (k *stack) commitBatches(topic string, batches ...[]string) {
 	k.t.Helper()
-	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic(topic))
+	c := k.client(kgo.TransactionalID("id"), kgo.DefaultProduceTopic(topic), kgo.RequestTimeoutOverhead(2*time.Minute))
 	err := c.BeginTransaction()
 	for _, values := range batches {
 		records := make([]*kgo.Record, len(values))
