@@ -49,3 +49,25 @@ func TestQueueWithAJoinFollowsItsColumns(t *testing.T) {
 	expect(t, c, "SELECT id, amount::float8, name FROM due ORDER BY id", "[[1.0 1.5 a] [3.0 0.30000000000000004 a] [4.5 2 a]]")
 	expect(t, c, "SELECT half::float8 FROM halves", "[[4.25]]")
 }
+
+func TestUndropProtectsTheViewsOfAProtectedSource(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE ROLE ann; CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE secrets (id int PRIMARY KEY, s text);
+		INSERT INTO t VALUES (1); CREATE VIEW plain AS SELECT id, s FROM secrets`, "[]")
+	for _, sql := range []string{
+		"CREATE MATERIALIZED VIEW direct AS SELECT id, s FROM t JOIN secrets USING (id)",
+		"CREATE MATERIALIZED VIEW above AS SELECT id, s FROM direct",
+		"CREATE MATERIALIZED VIEW published AS SELECT id, s FROM t JOIN secrets USING (id)",
+		"CREATE QUEUE jobs AS SELECT id, s FROM t JOIN plain USING (id)",
+		"ALTER TABLE published DISABLE ROW LEVEL SECURITY; GRANT SELECT ON direct, above, published, jobs TO ann",
+		"DROP TABLE t CASCADE; CREATE POLICY nobody ON secrets USING (false)",
+		"UNDROP TABLE t",
+		"INSERT INTO secrets VALUES (1, 'secret')",
+	} {
+		expect(t, c, sql, "[]")
+	}
+	for name, want := range map[string]string{"direct": "[]", "above": "[]", "jobs": "[]", "published": "[[secret]]"} {
+		expect(t, c, "RESET ROLE; SELECT s FROM "+name, "[[secret]]")
+		expect(t, c, "SET ROLE ann; SELECT s FROM "+name, want)
+	}
+}

@@ -17,8 +17,7 @@ func (d *derivation) protect(plan *read.Plan) error {
 	t := d.table
 	perUser := t.Kind == catalog.User && d.planned.PerUser
 	restricts := func(source *catalog.Table) bool {
-		return d.catalog.HasRowSecurity(source) || source.Kind == catalog.User && !perUser ||
-			source.Topic != nil && !authorize.For(d.catalog, identity.Caller{}).ShowsAllRows(source) // dead letters
+		return isProtected(d.catalog, source) || source.Kind == catalog.User && !perUser
 	}
 	if t.RowSecurity != "" || !slices.ContainsFunc(plan.Tables, restricts) {
 		return nil
@@ -31,6 +30,28 @@ func (d *derivation) protect(plan *read.Plan) error {
 			WithHint("decide first with ALTER TABLE ... ENABLE ROW LEVEL SECURITY, or DISABLE")
 	}
 	return nil
+}
+
+// isProtected reports whether t has row security, or has the dead letters of a table that hides rows.
+func isProtected(c *catalog.Catalog, t *catalog.Table) bool {
+	return c.HasRowSecurity(t) || t.Topic != nil && !authorize.For(c, identity.Caller{}).ShowsAllRows(t)
+}
+
+// ProtectRestored enables row security on a restored view or queue if a source was protected while it was
+// dropped. Each table must be protected after those that it reads.
+func ProtectRestored(s *proposal.Definition, d *ddl.Editor, t *catalog.Table) (warnings []string) {
+	c := d.Catalog
+	sources := Reach(c, &catalog.Generation{Uses: t.AsView().Uses}).Tables
+	if t.RowSecurity != "" || !slices.ContainsFunc(sources, func(source *catalog.Table) bool { return isProtected(c, source) }) {
+		return nil
+	}
+	a := ddl.Alter(t)
+	a.SetRowSecurity(catalog.RowSecurityEnabled)
+	d.ReplaceTable(a.Table(), s.Now)
+	if !authorize.For(c, s.Caller).Sees(t) {
+		return nil
+	}
+	return []string{protectedWarning(t)}
 }
 
 // ProtectDependents enables row security on the materialized views and queues that show rows of t,

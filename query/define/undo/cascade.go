@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -28,7 +29,7 @@ func (r *restore) types(t target) error {
 }
 
 // dependents restores the views and the objects, and returns the materialized views and queues among them.
-func (r *restore) dependents() (derived []target, _ error) {
+func (r *restore) dependents() (tables []target, _ error) {
 	for count := -1; count < len(r.views); { // a view can also read one from the record of a later table
 		count = len(r.views)
 		for _, t := range r.targets {
@@ -42,8 +43,8 @@ func (r *restore) dependents() (derived []target, _ error) {
 					r.regrant(t, v.View.Object(), v.View.Object())
 				} else {
 					old := r.before.DroppedTable(v.Table)
-					derived = append(derived, target{old, old.Namespace, old.Name})
-					r.edit.Add(nil, r.derivedTable(derived[len(derived)-1]))
+					tables = append(tables, target{old, old.Namespace, old.Name})
+					r.edit.Add(nil, r.derivedTable(tables[len(tables)-1]))
 				}
 				if err := r.edit.Apply(); err != nil {
 					return nil, err
@@ -53,7 +54,7 @@ func (r *restore) dependents() (derived []target, _ error) {
 	}
 	err := r.restoreObjects()
 	r.warnOfDependents()
-	return derived, err
+	return tables, err
 }
 
 // definitionOf returns a dropped view, or nil if it was materialized and has been cleared or restored.
@@ -129,6 +130,14 @@ func (r *restore) derivedTable(t target) error {
 	r.warnf("%s has got no rows for the changes of its sources since the drop", t.QualifiedName())
 	g.Start = catalog.FromCommit
 	return r.edit.ReplaceTable(ddl.WithActive(now, &g, ddl.Freeze(r.edit.Catalog, now)), r.Now).Err()
+}
+
+// protect gives a view or queue the row security that its sources would have given it since the drop.
+func (r *restore) protect(t target) error {
+	if t.Derived != nil {
+		r.warnings = append(r.warnings, derived.ProtectRestored(r.Definition, r.edit, r.current(t))...)
+	}
+	return r.edit.Err()
 }
 
 // restoreObjects restores the objects for which all that they depend on exists.

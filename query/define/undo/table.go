@@ -110,7 +110,7 @@ func (r *restore) plan(ctx context.Context) error {
 		return err
 	}
 	r.targets = append(r.targets, derived...)
-	if err := r.forEach(r.grants, r.policies, r.keys, r.objects, claim); err != nil {
+	if err := r.forEach(r.grants, r.policies, r.keys, r.objects, claim, r.protect); err != nil {
 		return err
 	}
 	if err := r.closeOutdated(); err != nil {
