@@ -71,3 +71,35 @@ func TestUndropProtectsTheViewsOfAProtectedSource(t *testing.T) {
 		expect(t, c, "SET ROLE ann; SELECT s FROM "+name, want)
 	}
 }
+
+func TestUndropRestoresNoOutdatedDefinition(t *testing.T) {
+	c := connect(t, startKalam(t))
+	for _, sql := range []string{
+		`CREATE ROLE ann; CREATE SCHEMA other; CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY);
+			INSERT INTO t VALUES (1), (2); GRANT SELECT ON t TO ann; CREATE VIEW other.v AS SELECT id FROM t;
+			CREATE VIEW low AS SELECT id FROM u; CREATE VIEW high AS SELECT id FROM low`,
+		"CREATE FUNCTION shown(n bigint) RETURNS bool IMMUTABLE RETURN n > 0",
+		"CREATE MATERIALIZED VIEW calling AS SELECT id FROM t WHERE shown(id)",
+		"CREATE MATERIALIZED VIEW nested AS SELECT id FROM t JOIN high USING (id)",
+		"CREATE POLICY p ON t USING (shown(id))",
+		"DROP TABLE t CASCADE",
+		"UNDROP TABLE t",
+	} {
+		expect(t, c, sql, "[]")
+	}
+	expect(t, c, "SELECT (SELECT count(*) FROM calling), (SELECT count(*) FROM nested), count(*) FROM other.v", "[[2 0 2]]")
+	expect(t, c, "SET ROLE ann; SELECT count(*) FROM t", "[[2]]")
+	for _, sql := range []string{
+		"RESET ROLE; DROP TABLE t CASCADE",
+		"CREATE OR REPLACE FUNCTION shown(n bigint) RETURNS bool IMMUTABLE RETURN n > 1",
+		"CREATE OR REPLACE VIEW low AS SELECT id FROM u WHERE id > 1",
+		"DROP SCHEMA other; CREATE SCHEMA other AUTHORIZATION ann",
+		"UNDROP TABLE t",
+	} {
+		expect(t, c, sql, "[]")
+	}
+	for _, name := range []string{"calling", "nested", "other.v"} {
+		expect(t, c, "TABLE "+name, "42P01")
+	}
+	expect(t, c, "SET ROLE ann; SELECT count(*) FROM t", "[[0]]")
+}

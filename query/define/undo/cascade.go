@@ -76,9 +76,11 @@ func (r *restore) obstacle(t target, v catalog.DroppedView) string {
 	switch {
 	case !c.HasNamespace(def.Namespace):
 		return "its schema was dropped"
+	case r.isInForeignSchema(t, def.Namespace):
+		return "its schema was created again, and has privileges"
 	case c.HasName(def.Namespace, def.Name):
 		return "its name is taken"
-	case !slices.Equal(v.Inputs, inputsOf(c, def)):
+	case !sameInputs(v.Inputs, inputsOf(c, def)):
 		return "what it reads is missing, renamed or changed"
 	case def.Table == nil && !survives(r.before, t.Table, def.Owner):
 		return "its owner was dropped"
@@ -167,6 +169,7 @@ func (r *restore) canRestore(t target, o *catalog.Object) bool {
 	switch {
 	case o.IsConnector(), // its secrets are gone
 		o.Namespace != "" && !c.HasNamespace(o.Namespace), c.Objects().HasNamesake(o), o.NamesUses && renamed,
+		o.Owner != "" && r.isInForeignSchema(t, o.Namespace),
 		o.Owner != "" && !survives(r.before, t.Table, o.Owner),
 		o.View != "" && !slices.Contains(r.views, o.Namespace+"."+o.View),
 		o.Table != 0 && c.TableByID(o.Table) == nil,
@@ -219,7 +222,7 @@ func (r *restore) readingPolicies(t target) error {
 		case on == nil, slices.ContainsFunc(c.Rights().Policies(old.Table), named):
 		case authorize.For(c, r.Caller).RequireOwner(on.Object()) != nil:
 			r.warnf("policy %q, which read %s, is not restored, because its table is no longer yours", old.Name, t.QualifiedName())
-		case !slices.Equal(old.Inputs, policyInputs(c, old.Policy)) || policy.CheckRecursion(c, old.Policy) != nil:
+		case !sameInputs(old.Inputs, policyInputs(c, old.Policy)) || policy.CheckRecursion(c, old.Policy) != nil:
 			r.warnf("policy %q of %s is not restored, because what it reads is missing, renamed or changed; it was %s",
 				old.Name, on.QualifiedName(), ddl.PolicyClauses(old.Policy))
 		default:

@@ -4,13 +4,17 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/define/derived"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+	"kalamlog.dev/kalam/query/routine/callback"
 )
 
 // This file records what CASCADE drops with a table. What depends on several tables is in the record of each,
@@ -80,12 +84,66 @@ func policyInputs(c *catalog.Catalog, p *rights.Policy) []catalog.PolicyInput {
 	if d.Apply() != nil {
 		return nil
 	}
-	return policy.Inputs(d.Catalog, c.TableByID(p.Table))
+	return append(policy.Inputs(d.Catalog, c.TableByID(p.Table)), inlinedByPolicies(c, p)...)
+}
+
+// functionInput begins the Type of an input that stands for the definition of an inlined function.
+const functionInput = "function "
+
+// inlinedBy returns the inputs for the functions whose bodies some stored queries or conditions contain.
+func inlinedBy(c *catalog.Catalog, texts ...string) (all []catalog.PolicyInput) {
+	var identities string
+	for _, text := range texts {
+		_, functions := pgsql.InlinedSource(text)
+		identities += functions
+	}
+	if identities == "" {
+		return nil
+	}
+	for _, o := range c.Objects().OfKind(catalog.RoutineObject) {
+		name := callback.RoutineOf(o).String()
+		if !strings.Contains(identities, name) {
+			continue
+		}
+		if o.ActsAsOwner {
+			name += o.Owner
+		}
+		digest := sha256.Sum256(append([]byte(name), o.Definition...))
+		all = append(all, catalog.PolicyInput{Type: functionInput + hex.EncodeToString(digest[:])})
+	}
+	return all
+}
+
+func inlinedByPolicies(c *catalog.Catalog, policies ...*rights.Policy) (all []catalog.PolicyInput) {
+	for _, p := range policies {
+		all = append(all, inlinedBy(c, p.Using, p.Check)...)
+	}
+	return all
+}
+
+// sameInputs reports whether a definition with the recorded inputs still has its meaning. A function may
+// be missing, but not replaced. The records of release 0.4 list no functions.
+func sameInputs(recorded, now []catalog.PolicyInput) bool {
+	isFunction := func(in catalog.PolicyInput) bool { return strings.HasPrefix(in.Type, functionInput) }
+	isReplaced := func(in catalog.PolicyInput) bool { return isFunction(in) && !slices.Contains(recorded, in) }
+	if slices.ContainsFunc(recorded, isFunction) && slices.ContainsFunc(now, isReplaced) {
+		return false
+	}
+	return slices.Equal(slices.DeleteFunc(slices.Clone(recorded), isFunction), slices.DeleteFunc(slices.Clone(now), isFunction))
 }
 
 // inputsOf returns what the names in the query of v resolve to. A name that does not resolve has a zero element.
 func inputsOf(c *catalog.Catalog, v *catalog.StoredView) (all []catalog.PolicyInput) {
-	for _, u := range v.Uses {
+	uses := v.Uses
+	if v.Table != nil { // its plan contains the plain views and the functions
+		for _, below := range derived.Reach(c, &catalog.Generation{Uses: v.Uses}).Views {
+			uses = slices.Concat(uses, below.Uses)
+		}
+		for _, g := range v.Table.Derived.Generations() {
+			all = append(all, inlinedBy(c, g.Query)...)
+		}
+	}
+	for _, u := range uses {
 		t := c.TableNamed(u.Namespace, u.Name)
 		if below := c.StoredView(u.Namespace, u.Name); below != nil {
 			digest := sha256.Sum256([]byte(below.Owner + "\x00" + below.Query))

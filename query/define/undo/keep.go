@@ -92,6 +92,9 @@ func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table, first bool)
 	if d.WithSchema {
 		d.SchemaGroup = c.GroupOfSchema(t.Namespace)
 	}
+	if s.Writer.Has(feature.Conversions) {
+		d.PolicyInputs = append(d.PolicyInputs, inlinedByPolicies(c, d.Policies...)...)
+	}
 	if t.Derived == nil && s.Writer.Has(feature.Conversions) {
 		d.Emptied = !d.WithSchema && parse.CommandOf(s.Text).Tag == "DROP SCHEMA"
 		d.Dependents = dependentsOf(c, after, t, first && (d.WithSchema || d.Emptied))

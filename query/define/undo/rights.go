@@ -125,15 +125,49 @@ func (r *restore) schema(t target) error {
 
 // checkNewSchema calls checkSchemaGrants if another schema has taken the name of that of t.
 func (r *restore) checkNewSchema(t target) error {
-	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(t.Namespace)})
-	if err != nil || t.Namespace == catalog.DefaultNamespace {
-		return err
+	if t.Namespace == catalog.DefaultNamespace {
+		return nil
 	}
-	stored, err := r.view.Row(r.before.TableByID(catalog.SystemNamespaces), 0, key)
-	if err != nil || !t.Dropped.WithSchema && stored.Row.Column(1).Int() < t.Dropped.At {
+	created, err := r.creationOf(t.Namespace)
+	if err != nil || !t.Dropped.WithSchema && created < t.Dropped.At {
 		return err
 	}
 	return r.checkSchemaGrants(t)
+}
+
+// creationOf returns the time in microseconds at which an existing schema was created.
+func (r *restore) creationOf(namespace string) (int64, error) {
+	key, err := row.EncodeKey(nil, []datum.Value{datum.TextOf(namespace)})
+	if err != nil {
+		return 0, err
+	}
+	stored, err := r.view.Row(r.before.TableByID(catalog.SystemNamespaces), 0, key)
+	if err != nil {
+		return 0, err
+	}
+	return stored.Row.Column(1).Int(), nil
+}
+
+// isInForeignSchema reports whether a dependent of t would return to another schema of the same name, whose
+// privileges would apply to it. checkSchemaGrants covers the schemas to which tables return.
+func (r *restore) isInForeignSchema(t target, namespace string) bool {
+	isChecked := func(t target) bool { return t.Derived == nil && t.Namespace == namespace && t.namespace == namespace }
+	if namespace == catalog.DefaultNamespace || !r.before.HasNamespace(namespace) || slices.ContainsFunc(r.targets, isChecked) {
+		return false
+	}
+	created, err := r.creationOf(namespace)
+	if err == nil && created < t.Dropped.At {
+		return false
+	}
+	return slices.ContainsFunc(r.before.Rights().GrantsOn(rights.Object{Schema: namespace}), func(g *rights.Grant) bool {
+		return givesAccess(r.before, g)
+	})
+}
+
+// givesAccess reports whether a grant on a schema lets a role other than a superuser use what the schema has.
+func givesAccess(c *catalog.Catalog, g *rights.Grant) bool {
+	role := c.Rights().Role(g.Role)
+	return g.Access != identity.Create && (role == nil || !role.Superuser)
 }
 
 // checkSchemaGrants fails if the schema would give a role more access to t than its former one did.
@@ -143,7 +177,7 @@ func (r *restore) checkSchemaGrants(t target) error {
 		covers := func(old *rights.Grant) bool {
 			return old.On() == schema && old.Role == g.Role && (old.Access&identity.Own != 0 || g.Access&^old.Access&^identity.Create == 0)
 		}
-		if role := c.Rights().Role(g.Role); g.Access == identity.Create || role != nil && role.Superuser {
+		if !givesAccess(c, g) {
 			continue
 		}
 		if !survives(c, t.Table, g.Role) || !slices.ContainsFunc(t.Dropped.Grants, covers) {
@@ -234,7 +268,7 @@ func (r *restore) closeOutdated() error {
 		count = len(closed)
 		for _, t := range r.targets {
 			inputs, policies := t.Dropped.PolicyInputs, c.Rights().Policies(t.ID)
-			if closed[t.ID] || slices.Equal(inputs, policy.Inputs(c, r.current(t))) &&
+			if closed[t.ID] || sameInputs(inputs, append(policy.Inputs(c, r.current(t)), inlinedByPolicies(c, policies...)...)) &&
 				!slices.ContainsFunc(inputs, func(in catalog.PolicyInput) bool {
 					return closed[in.Table] || in.Table != t.ID && slices.Contains(r.narrowed, in.Table)
 				}) &&
