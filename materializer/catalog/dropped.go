@@ -48,7 +48,7 @@ type Drop struct {
 type Dependents struct {
 	Views    []DroppedView   `json:"views,omitempty"` // each after those that it reads
 	Objects  []*Object       `json:"objects,omitempty"`
-	Policies []DroppedPolicy `json:"policies,omitempty"` // of tables that were not dropped
+	Policies []DroppedPolicy `json:"policies,omitempty"` // of other tables, and its own that an earlier CASCADE has dropped
 	Enums    []*datum.Enum   `json:"enums,omitempty"`
 }
 

@@ -2,6 +2,7 @@ package pgdialect
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -102,4 +103,32 @@ func TestUndropRestoresNoOutdatedDefinition(t *testing.T) {
 		expect(t, c, "TABLE "+name, "42P01")
 	}
 	expect(t, c, "SET ROLE ann; SELECT count(*) FROM t", "[[0]]")
+}
+
+func TestUndropLosesNoRestrictivePolicy(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE ROLE ann", "[]")
+	for i, test := range []struct{ steps, want string }{
+		{"ALTER TABLE docs DROP CONSTRAINT docs_pkey, ADD PRIMARY KEY (org, id); UNDROP TABLE members", "[[1]]"},
+		{"DROP TABLE docs; UNDROP TABLE members; UNDROP TABLE docs", "[[1]]"},
+		{"DROP TABLE docs; UNDROP TABLE docs; UNDROP TABLE members", "[[1]]"},
+		{"DROP TABLE docs; UNDROP TABLE docs, members", "[[1]]"},
+		{"DROP TABLE docs; CLEAR DROPPED TABLE members; UNDROP TABLE docs", "[[1] [2]]"},
+		{"DROP TABLE docs; UNDROP TABLE members; DROP TABLE members; UNDROP TABLE docs", "[]"},
+		{"ALTER TABLE docs RENAME TO papers; UNDROP TABLE members; ALTER TABLE papers RENAME TO docs", "[[1]]"},
+		{"ALTER TABLE docs ALTER org TYPE bigint; UNDROP TABLE members", "[]"},
+		{"UNDROP TABLE members AS former", "[]"},
+		{"UNDROP TABLE members; DROP TABLE members, banned CASCADE; UNDROP TABLE members", "[]"},
+		{"UNDROP TABLE members; DROP TABLE members, banned CASCADE; UNDROP TABLE members; UNDROP TABLE banned", "[[1]]"},
+	} {
+		expect(t, c, fmt.Sprintf("RESET ROLE; CREATE SCHEMA s%d; GRANT USAGE ON SCHEMA s%[1]d TO ann; SET search_path = s%[1]d", i), "[]")
+		expect(t, c, `CREATE TABLE members (org int PRIMARY KEY); CREATE TABLE banned (id int PRIMARY KEY); CREATE TABLE docs (id int PRIMARY KEY, org int);
+			INSERT INTO members VALUES (1); INSERT INTO docs VALUES (1, 1), (2, 2); GRANT SELECT ON members, banned, docs TO ann;
+			CREATE POLICY anyone ON docs USING (true);
+			CREATE POLICY tenant ON docs AS RESTRICTIVE TO ann USING (org IN (SELECT org FROM members) AND id NOT IN (SELECT id FROM banned))`, "[]")
+		for sql := range strings.SplitSeq("DROP TABLE members CASCADE; "+test.steps, ";") {
+			expect(t, c, sql, "[]")
+		}
+		expect(t, c, "SET ROLE ann; SELECT id FROM docs -- "+test.steps, test.want)
+	}
 }

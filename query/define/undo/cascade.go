@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"slices"
 
-	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/define/derived"
-	"kalamlog.dev/kalam/query/policy"
 )
 
 // This file restores catalog.Dependents. Whatever cannot return with its former meaning gets a warning.
@@ -207,30 +205,4 @@ func (r *restore) warnOfDependents() {
 			}
 		}
 	}
-}
-
-// readingPolicies restores the policies of other tables that read t.
-func (r *restore) readingPolicies(t target) error {
-	if t.Dropped.Dependents == nil {
-		return nil
-	}
-	for _, old := range t.Dropped.Dependents.Policies {
-		c := r.edit.Catalog
-		on := c.TableByID(old.Table)
-		named := func(p *rights.Policy) bool { return p.Name == old.Name }
-		switch {
-		case on == nil, slices.ContainsFunc(c.Rights().Policies(old.Table), named):
-		case authorize.For(c, r.Caller).RequireOwner(on.Object()) != nil:
-			r.warnf("policy %q, which read %s, is not restored, because its table is no longer yours", old.Name, t.QualifiedName())
-		case !sameInputs(old.Inputs, policyInputs(c, old.Policy)) || policy.CheckRecursion(c, old.Policy) != nil:
-			r.warnf("policy %q of %s is not restored, because what it reads is missing, renamed or changed; it was %s",
-				old.Name, on.QualifiedName(), ddl.PolicyClauses(old.Policy))
-		default:
-			r.restricts = true
-			if err := r.edit.PutPolicy(r.withSurvivors(t, on, old.Policy)).Apply(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

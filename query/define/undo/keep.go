@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -98,6 +99,10 @@ func (s *Undoer) record(c, after *catalog.Catalog, t *catalog.Table, first bool)
 	if t.Derived == nil && s.Writer.Has(feature.Conversions) {
 		d.Emptied = !d.WithSchema && parse.CommandOf(s.Text).Tag == "DROP SCHEMA"
 		d.Dependents = dependentsOf(c, after, t, first && (d.WithSchema || d.Emptied))
+	}
+	if awaited := awaitedPolicies(c, t); awaited != nil {
+		d.Dependents = cmp.Or(d.Dependents, new(catalog.Dependents))
+		d.Dependents.Policies = append(d.Dependents.Policies, awaited...)
 	}
 	for _, v := range d.Dependents.AllViews() {
 		if v.View != nil {

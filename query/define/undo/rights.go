@@ -248,14 +248,24 @@ func (r *restore) policies(t target) error {
 
 // withSurvivors returns a policy on a table, from the record of t, for the roles that still exist.
 func (r *restore) withSurvivors(t target, on *catalog.Table, old *rights.Policy) *rights.Policy {
-	p := *old
-	p.To = slices.DeleteFunc(slices.Clone(p.To), func(role string) bool { return !survives(r.before, t.Table, role) })
-	if p.Restrictive && len(p.To) < len(old.To) { // the former members of the role are unknown
-		p.To, r.narrowed = nil, append(r.narrowed, on.ID)
+	p := forSurvivors(r.before, t.Table, old)
+	if p.Restrictive && len(p.To) < len(old.To) {
+		r.narrowed = append(r.narrowed, on.ID)
 		r.warnf("policy %q of %s now restricts everybody, because one of its roles was dropped", p.Name, on.QualifiedName())
+	} else if len(p.To) > 0 && !slices.Contains(old.To, p.To[0]) {
+		r.warnf("policy %q of %s now applies only to root, because its roles were dropped", p.Name, on.QualifiedName())
+	}
+	return p
+}
+
+// forSurvivors is withSurvivors without warnings.
+func forSurvivors(c *catalog.Catalog, t *catalog.Table, old *rights.Policy) *rights.Policy {
+	p := *old
+	p.To = slices.DeleteFunc(slices.Clone(p.To), func(role string) bool { return !survives(c, t, role) })
+	if p.Restrictive && len(p.To) < len(old.To) { // the former members of the role are unknown
+		p.To = nil
 	} else if len(p.To) == 0 && len(old.To) > 0 { // an empty list would mean everybody
 		p.To = []string{rights.Root}
-		r.warnf("policy %q of %s now applies only to root, because its roles were dropped", p.Name, on.QualifiedName())
 	}
 	return &p
 }
@@ -264,6 +274,7 @@ func (r *restore) withSurvivors(t target, on *catalog.Table, old *rights.Policy)
 // changes the meaning of the policies that read it.
 func (r *restore) closeOutdated() error {
 	c, closed := r.edit.Catalog, map[log.TableID]bool{}
+	r.closed = closed
 	for count := -1; count < len(closed); {
 		count = len(closed)
 		for _, t := range r.targets {

@@ -38,6 +38,8 @@ type restore struct {
 
 	views     []string // the qualified names of the restored views and queues
 	restricts bool     // a table that is in use has got a policy
+
+	closed map[log.TableID]bool // the tables whose own policies are not restored
 }
 
 // Tables runs UNDROP TABLE and UNDROP SCHEMA.
