@@ -141,3 +141,23 @@ func TestNewKeyRepeatsNoJobs(t *testing.T) {
 	r.awaitText(`SELECT count(*) FROM q WHERE id = 4`, "1")
 	shows(t, r.server, map[string]string{`SELECT id FROM q ORDER BY id`: `[[3],[4]]`})
 }
+
+func TestConvertedKeyRepeatsNoJobs(t *testing.T) {
+	t.Parallel()
+	r := newSubscriptionRig(t, `CREATE TABLE t (id text PRIMARY KEY, n int); INSERT INTO t VALUES (gen_random_uuid(), 1);
+		CREATE TABLE u (id int PRIMARY KEY, n int); CREATE TABLE grouped (id int PRIMARY KEY, n int);
+		INSERT INTO u VALUES (1, 1); INSERT INTO grouped VALUES (1, 1); CREATE PUBLICATION p FOR ALL TABLES`)
+	r.subscribe("")
+	r.awaitComplete()
+	r.sql(`CREATE QUEUE of_t WITH (start = 'now') AS SELECT id FROM t; CREATE QUEUE of_u WITH (start = 'now') AS SELECT n FROM u;
+		CREATE QUEUE of_groups WITH (start = 'now') AS SELECT n, count(*) AS c FROM grouped GROUP BY n`)
+	r.source.MustExec(`ALTER TABLE grouped ALTER id TYPE text; INSERT INTO grouped VALUES ('b', 2)`)
+	r.awaitText(`SELECT string_agg(n::TEXT, ' ') FROM of_groups`, `"2"`)
+	r.source.MustExec(`ALTER TABLE t ALTER id TYPE uuid USING id::uuid; ALTER TABLE u ALTER id TYPE text`)
+	r.awaitText(tableStates, `[["grouped" "running"] ["t" "stopped"] ["u" "stopped"]]`)
+	r.awaitText(`SELECT error FROM system.connector_tables WHERE name = 't'`, "queue default.of_t would repeat its jobs")
+	shows(t, r.server, map[string]string{`SELECT id FROM of_t`: `[]`, `SELECT n FROM of_u`: `[]`})
+	r.sql(`DROP QUEUE of_t; DROP QUEUE of_u; ALTER SUBSCRIPTION s ENABLE`)
+	r.awaitComplete()
+	r.checkEqual("t", "u")
+}

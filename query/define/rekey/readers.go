@@ -83,6 +83,43 @@ func (r *Change) ignoresKey(t *catalog.Table, g *catalog.Generation, port int) b
 	return use == unused || use == passed && t.IsQueue()
 }
 
+// QueueOfKey returns a queue whose jobs are identified by the stored key of t, or nil.
+func QueueOfKey(c *catalog.Catalog, t *catalog.Table) *catalog.Table {
+	for _, reader := range c.Readers(t.ID) {
+		switch {
+		case !passesKey(t, reader):
+		case reader.IsQueue():
+			return reader
+		case reader.HasHiddenKey():
+			if queue := QueueOfKey(c, reader); queue != nil {
+				return queue
+			}
+		}
+	}
+	return nil
+}
+
+// passesKey reports whether the key of a source, or a column of that key, can identify the rows of a reader.
+func passesKey(source, reader *catalog.Table) bool {
+	s := source.Schema()
+	isKey := func(id int64) bool { return id >= 0 && s.IsKey(s.ColumnByID(uint32(id))) }
+	for _, g := range reader.Derived.Generations() {
+		for port, in := range g.Sources {
+			var plan dataflow.Plan
+			if in.Table == source.ID && (slices.ContainsFunc(in.Columns, isKey) || json.Unmarshal(g.Plan, &plan) != nil || reachesResult(plan.Root, port)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// reachesResult reports whether the rows of a source reach the output of n without being grouped.
+func reachesResult(n *flowplan.Node, port int) bool {
+	return n.Op == flowplan.Source && n.Source == port ||
+		n.Op != flowplan.Group && slices.ContainsFunc(n.Inputs, func(in *flowplan.Node) bool { return reachesResult(in, port) })
+}
+
 // keyUse tells what an operator and its inputs do with the keys of a source.
 type keyUse int
 

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/define/rekey"
 	"kalamlog.dev/kalam/query/write/connectortx"
 	"kalamlog.dev/kalam/service/connector"
 	"kalamlog.dev/kalam/service/connector/pgsource/copystore"
@@ -166,13 +167,22 @@ func (f *follower) store(ctx context.Context, x *connectortx.Transaction, s *cop
 		return nil, 0, blame(old, err)
 	}
 	t, emptied := target.with(old.state), !canCompare(own, old, target)
+	var queue *catalog.Table // it knows the removed rows by their key
 	if emptied {
-		if err := x.Replicate(ctx, func(emit emitter) error { return x.Removals(ctx, own, emit) }); err != nil {
+		removed, err := removeRows(ctx, x, own)
+		if err != nil {
 			return nil, 0, explainRefusal(t, err)
+		}
+		if removed && old.Key != nil && slices.Equal(old.Key, t.Key) {
+			queue = rekey.QueueOfKey(x.Catalog(), own)
 		}
 	}
 	if err := f.definer(x).alter(ctx, old, t, emptied); err != nil {
 		return nil, 0, blame(t, err)
+	}
+	if queue != nil && t.Local != own.ID { // the keys are stored in another form, so all rows would seem new
+		return nil, 0, blame(t, connector.Stopf("cannot follow the new type of the key of %s, because queue %s would repeat its jobs", t, queue.QualifiedName()).
+			WithHint("finish its jobs and drop the queue, run ALTER SUBSCRIPTION ... ENABLE, and create the queue again WITH (start = 'now')"))
 	}
 	compares := !emptied && slices.Max(f.endsOf(own)) > own.FirstOffset // otherwise it has never had rows
 	for {
@@ -189,6 +199,17 @@ func (f *follower) store(ctx context.Context, x *connectortx.Transaction, s *cop
 			return nil, 0, err
 		}
 	}
+}
+
+// removeRows removes all rows of a table, and reports whether it had any.
+func removeRows(ctx context.Context, x *connectortx.Transaction, t *catalog.Table) (removed bool, _ error) {
+	err := x.Replicate(ctx, func(emit emitter) error {
+		return x.Removals(ctx, t, func(m mutation.Mutation) error {
+			removed = true
+			return emit(m)
+		})
+	})
+	return removed, err
 }
 
 // storeRows writes the rows that the spool has of a table. If compares is set, it writes only the difference.
