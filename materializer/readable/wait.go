@@ -47,7 +47,10 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 			return w.tracker.AwaitRedefinition(ctx, id)
 		}
 		if t.Derived.Active == nil {
-			return errUnavailable(w.named, problem.UnknownTable, "is still being built")
+			if err := w.awaitSuccessor(ctx, t); err != nil {
+				return err
+			}
+			continue
 		}
 		ends := map[int][]log.Offset{}
 		for i, in := range matview.Inputs(c, t, t.Derived.Active) {
@@ -67,6 +70,39 @@ func (w *viewWait) await(ctx context.Context, id log.TableID) error {
 		}
 	}
 	return nil
+}
+
+// awaitSuccessor waits until a view that has replaced an earlier table of its own has an active generation, or is
+// dropped. A view that has never had rows is not awaited.
+func (w *viewWait) awaitSuccessor(ctx context.Context, t *catalog.Table) error {
+	if t.Predecessor().Index == 0 {
+		return errUnavailable(w.named, problem.UnknownTable, "is still being built")
+	}
+	timeout := time.After(viewTimeout)
+	for {
+		changed := w.tracker.ViewChanged(t.ID)
+		if t = w.tracker.state.Catalog().TableByID(t.ID); t == nil || t.Derived.Active != nil {
+			return nil
+		}
+		s, err := w.tracker.ViewStatus(t, t.Derived.Next)
+		if err != nil {
+			return err
+		}
+		if s.Stopped {
+			return errStopped(w.named, t)
+		}
+		select {
+		case <-changed:
+		case <-time.After(time.Second):
+		case <-timeout:
+			if !slices.ContainsFunc(t.Sources(), func(s catalog.Source) bool { return w.tracker.hasRecentSpan(s.Table) }) {
+				return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
+			}
+			timeout = time.After(viewTimeout)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // awaitGeneration waits until the active generation has published what it has received, including

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -65,7 +66,11 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 	}
 	t := b.catalog.TableByID(table)
 	if t == nil {
-		return nil, problem.New(problem.UnknownTable, "the table does not exist any more")
+		gone := problem.New(problem.UnknownTable, "the table does not exist any more")
+		if next := b.catalog.TableOrSuccessor(table); next != nil && next.IsMaterialized() {
+			return nil, gone.Because(restart.ErrCatalogChanged)
+		}
+		return nil, gone
 	}
 	out := &Bound{table: t, version: b.catalog.GeneralVersion()}
 	if !authorize.For(b.catalog, e.subject(caller)).HasPoliciesFor(t) {
