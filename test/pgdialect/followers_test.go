@@ -2,6 +2,7 @@ package pgdialect
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -32,4 +33,23 @@ func TestReadersWaitForAReplacedView(t *testing.T) {
 	}
 	close(done)
 	readers.Wait()
+}
+
+func TestKeyIsReplacedAfterAConversionUnderAView(t *testing.T) {
+	c := connect(t, startKalam(t))
+	for _, sql := range []string{
+		"CREATE TABLE t (id int PRIMARY KEY, org int); INSERT INTO t VALUES (1, 2)",
+		"CREATE MATERIALIZED VIEW v AS SELECT id, org FROM t",
+		"ALTER TABLE t ALTER id TYPE text",
+		"ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (org, id)",
+		"INSERT INTO t VALUES ('1', 3)",
+	} {
+		expect(t, c, sql, "[]")
+	}
+	expect(t, c, "SELECT id, org FROM v ORDER BY org", "[[1 2] [1 3]]")
+	results, err := c.Exec(t.Context(), "SHOW CREATE TABLE t").ReadAll()
+	must(t, err)
+	if got := fmt.Sprintf("%s", results[0].Rows); strings.Contains(got, "ADD CONSTRAINT") {
+		t.Errorf("the primary key is only a constraint: %s", got)
+	}
 }

@@ -73,7 +73,7 @@ func (r *Change) checkDependents(c *catalog.Catalog) error {
 		return Obstacle("another statement is altering it")
 	case r.Old.HasHiddenKey() && c.UsesHiddenKey(r.Old):
 		return Obstacle("a constraint, index, view or policy uses _key")
-	case r.Lossless && r.Transaction() != nil && slices.ContainsFunc(views, func(t *catalog.Table) bool { return !t.IsNew() }):
+	case r.Lossless && r.Transaction() != nil && slices.ContainsFunc(views, func(t *catalog.Table) bool { return !t.IsNew() && !c.AwaitsBuild(t) }):
 		return Obstacle("the transaction could no longer read its materialized views")
 	}
 	for _, t := range append(views, r.Old) {
