@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
+	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
@@ -175,9 +176,34 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 			unproven = err
 			all, err = ddl.Edit(d.Catalog).ReplaceTable(a.Table(), a.Now).Result()
 		}
-		return d.Add(all, err).Err()
+		if err := d.Add(all, err).Err(); err != nil {
+			return err
+		}
+		return a.binder().FollowColumns(d, c, changedColumns(t, a.Schema(), actions))
 	})
 	return d.Add(nil, cmp.Or(err, unproven)).Result()
+}
+
+// changedColumns returns the columns that actions have added to t or dropped from it, with the result next.
+func changedColumns(t *catalog.Table, next *row.Schema, actions []parse.Alteration) rebind.Columns {
+	notIn := func(s, other *row.Schema) (names []string) {
+		for _, c := range s.Columns {
+			if !c.Hidden && !slices.ContainsFunc(other.Columns, func(o row.Column) bool { return o.Number() == c.Number() }) {
+				names = append(names, c.Name)
+			}
+		}
+		return names
+	}
+	change := rebind.Columns{
+		Relation: catalog.ViewUse{Namespace: t.Namespace, Name: t.Name}, Added: notIn(next, t.Schema()), Dropped: notIn(t.Schema(), next),
+		Retypes: len(rebind.Retyped(t, next).Columns) > 0,
+	}
+	for _, a := range actions {
+		if a.Kind == parse.DropColumn && a.Cascade {
+			change.Cascading = append(change.Cascading, t.Schema().Spelling(a.Name))
+		}
+	}
+	return change
 }
 
 // settle returns the mutations that store the altered table and build its new keys, or errUnproven.

@@ -58,7 +58,11 @@ func (e *Engine) AlterSequence(ctx context.Context, of call.Statement, once writ
 		if err := s.setOwnedBy(d.Catalog, &q, st.Options.OwnedBy); err != nil {
 			return err
 		}
-		if err := s.changeSequence(ctx, d, q, st.Options); err != nil || q.Table == old.Table {
+		before := d.Catalog
+		if err := s.changeSequence(ctx, d, q, st.Options); err != nil {
+			return err
+		}
+		if err := s.binder().FollowSequences(d, before); err != nil || q.Table == old.Table {
 			return err
 		}
 		if q.Table != 0 {

@@ -22,7 +22,7 @@ func TestDependentsOfPolicies(t *testing.T) {
 		{"SET ROLE w", "[]"},
 		{"CREATE TABLE f (id int PRIMARY KEY, tn int); CREATE TABLE kid (id int PRIMARY KEY); INSERT INTO f VALUES (1, 1)", "[]"},
 		{"CREATE POLICY p ON f USING (tn = nullif(current_setting('app.t', true), '')::int)", "[]"},
-		{"CREATE FUNCTION has(x int) RETURNS bool STABLE SECURITY DEFINER LANGUAGE sql AS 'SELECT EXISTS (SELECT 1 FROM f WHERE f.id = x)'", "[]"},
+		{"CREATE FUNCTION has(x int) RETURNS bool STABLE SECURITY DEFINER RETURN EXISTS (SELECT 1 FROM f WHERE f.id = x)", "[]"},
 		{"CREATE POLICY q ON kid USING (has(id))", "[]"},
 		{"CREATE MATERIALIZED VIEW early AS SELECT id FROM f", "[]"},
 		{"ALTER TABLE f FORCE ROW LEVEL SECURITY", "only administrators can read"},

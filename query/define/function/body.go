@@ -9,8 +9,10 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/define/object"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/routine/routinedef"
@@ -104,6 +106,12 @@ func (s definer) bind(r *routinedef.Routine, n *pg.Node) (string, error) {
 		if all := v.Objects(r.Kind, schema, name); len(all) == 1 && name != r.Name && (schema != "" || !pgcatalog.IsBuiltinFunction(name)) {
 			x.Funcname = use(catalog.Use{Object: all[0].ID})
 		}
+	})
+	pgsql.RenameSequences(n, func(name parse.TableName) string {
+		if q := v.Catalog.Sequence(v.Find(name.Namespace, name.Name), name.Name); q != nil && !identity.IsTemporary(q.Namespace) {
+			return parse.QuotedName(v.Schema(q.Namespace), q.Name)
+		}
+		return ""
 	})
 	empty, _ := pg.Parse("") // for the version, which Deparse checks
 	return pg.Deparse(&pg.ParseResult{Version: empty.GetVersion(), Stmts: []*pg.RawStmt{{Stmt: n}}})

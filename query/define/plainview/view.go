@@ -93,6 +93,10 @@ func (s *Definer) replace(ctx context.Context, d *ddl.Editor, next *catalog.Stor
 	if err := cmp.Or(err, s.put(d, next, true, position)); err != nil {
 		return none, err
 	}
+	added := slices.DeleteFunc(slices.Clone(after), func(name string) bool { return slices.Contains(before, name) })
+	if err := s.Binder.FollowColumns(d, c, rebind.Columns{Relation: catalog.ViewUse{Namespace: old.Namespace, Name: old.Name}, Added: added}); err != nil {
+		return none, err
+	}
 	if len(retyped.Columns) > 0 {
 		binder := *s.Binder
 		binder.Derived = nil

@@ -1,11 +1,12 @@
 // Package rebind makes stored definitions follow the changes of what they use.
 //
 // A definition keeps its source beside its compiled form, or is its own source in Kalam's dialect. A
-// Dependent presents one definition of any kind with what it uses. Binder has the two operations:
+// Dependent presents one definition of any kind with what it uses. Binder has these operations:
 //
 //   - Rebind binds the sources again after a column has changed its type, a function its body, or an enum
 //     a label. The change is refused if a source no longer binds.
 //   - Rename edits the sources so that they keep their meaning under a new name.
+//   - FollowColumns does the same for added columns, and finds the routines that need dropped ones.
 //
 // Definitions are changed in place, so they keep their comments, owners and privileges.
 package rebind

@@ -197,7 +197,7 @@ func (b *Binder) Rebind(ctx context.Context, before *catalog.Catalog, change Cha
 				storePolicy(d, p, *p.Policy)
 			}
 		}
-		return cmp.Or(d.Err(), b.checkTranslations(change), r.checkTriggers(ctx, d))
+		return cmp.Or(d.Err(), b.checkTranslations(change), r.checkTriggers(ctx, d), r.checkRoutines(d.Catalog))
 	})
 }
 

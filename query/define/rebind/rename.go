@@ -50,6 +50,7 @@ type renamer struct {
 	Rename
 	edit     *ddl.Editor
 	before   *catalog.Catalog
+	edited   []*catalog.Object // the routines whose bodies have changed
 	warnings []string
 }
 
@@ -120,13 +121,44 @@ func (r *renamer) policies() error {
 	changed, err := policy.Rename{Before: r.before, After: r.edit.Catalog, Table: t.ID, From: r.From, To: r.To}.Policies(
 		func(p *rights.Policy, condition string) (string, error) {
 			d := policyOf(r.before, p)
+			if condition != p.Using && condition != p.Check {
+				if err := r.checkQuoted(d); err != nil {
+					return "", err
+				}
+			}
 			condition, err := r.sources(d.Table.Namespace).Policy(d.Table, condition)
 			return condition, d.Refusal(err)
 		})
+	if err != nil {
+		return err
+	}
 	for _, p := range changed {
 		r.edit.ReplacePolicy(p)
 	}
-	return cmp.Or(err, r.edit.Apply())
+	if err := r.edit.Add(nil, r.capturedSources(changed)).Apply(); err != nil {
+		return err
+	}
+	return r.checkInlining(r.before, r.edit.Catalog, r.edited)
+}
+
+// capturedSources qualifies the new name of a column in the sources of the policies that do not use that column.
+func (r *renamer) capturedSources(changed []*rights.Policy) error {
+	if r.From == "" {
+		return nil
+	}
+	for _, p := range policiesNaming(r.before, r.Old, r.To) {
+		if slices.ContainsFunc(changed, func(o *rights.Policy) bool { return o.Table == p.Table.ID && o.Name == p.Name }) {
+			continue
+		}
+		next, differs, err := withSources(p, r.sources(p.Table.Namespace).Policy)
+		if err != nil {
+			return p.Refusal(err)
+		}
+		if differs {
+			r.edit.ReplacePolicy(next)
+		}
+	}
+	return nil
 }
 
 // followIndirectly adapts the option event_time, and the digests of plain views that only the rename has

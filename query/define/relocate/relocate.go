@@ -124,8 +124,12 @@ func (m *move) sequence(q catalog.Sequence) error {
 			WithHint("it moves with the table %s", t.QualifiedName())
 	}
 	return m.apply("sequence", q.Object(), func() error {
+		before := m.edit.Catalog
 		q.Namespace = m.next.Namespace
-		return m.edit.PutSequence(q)
+		if err := m.edit.PutSequence(q); err != nil {
+			return err
+		}
+		return m.binder.FollowSequences(m.edit, before)
 	})
 }
 

@@ -74,9 +74,9 @@ func (a fromTranslator) fromItem(n *pg.Node, s *scope) from {
 			return confiner(a).confined(history(a).changes(f, item.RangeFunction.Alias, s), s)
 		}
 		if f, ok := caller(a).item(item.RangeFunction, s); ok {
-			return f
+			return a.bindings.noteItem(item.RangeFunction, f)
 		}
-		return a.functionItem(item.RangeFunction, s)
+		return a.bindings.noteItem(item.RangeFunction, a.functionItem(item.RangeFunction, s))
 	case *pg.Node_RangeSubselect:
 		sub := item.RangeSubselect
 		if !sub.Lateral {
@@ -232,7 +232,8 @@ func (a fromTranslator) using(j *pg.JoinExpr, left, right from, out *from) *sqlt
 		}
 		return &column{Column: pgvalue.Column{Name: name, Type: both[0].Type}, node: both[0].Node}
 	})
-	if out.columns = slices.Concat(merged, out.columns); j.JoinUsingAlias != nil {
+	out.columns = a.bindings.noteJoin(left, merged, slices.Concat(merged, out.columns))
+	if j.JoinUsingAlias != nil {
 		out.sources = append(out.sources, &source{name: j.JoinUsingAlias.Aliasname, columns: merged})
 	}
 	return sqltree.Chain("AND", conditions...)

@@ -10,6 +10,7 @@ import (
 	pg "github.com/pganalyze/pg_query_go/v6"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -65,7 +66,7 @@ func (r Rename) condition(t *catalog.Table, source string) *pg.Node {
 		require(tree.GetSelectStmt().FromClause[0].GetRangeVar() != nil)
 		return firstItem(tree)
 	}
-	tree, columns := queryTree(sql), resolveColumns(sql, r.Before)
+	tree, columns := queryTree(sql), bindingsOf(sql, r.Before).columns
 	own := tree.GetSelectStmt().FromClause[0].GetRangeVar()
 	visit(tree, func(ref *pg.ColumnRef) { // the table of a policy cannot have an alias
 		if c := columns[ref.Location]; r.isOld(own) && len(ref.Fields) > 1 && c != nil && c.of != nil && c.of.location == own.Location {
@@ -88,16 +89,20 @@ func (r Rename) tree(sql string) *pg.Node {
 		r.renameRelation(tree)
 		return tree
 	}
-	before := resolveColumns(sql, r.Before)
+	before := bindingsOf(sql, r.Before)
 	for _, qualified := range []bool{false, true} {
-		r.renameColumn(tree, before, qualified)
-		if !isNatural(tree) && succeeds(func() { require(r.sameColumns(before, resolveColumns(deparsed(tree), r.After))) }) {
+		keepingNames(tree, func() {
+			r.renameFields(tree, before)
+			r.renameColumn(tree, before, qualified)
+		})
+		if !isNatural(tree) && succeeds(func() { require(r.sameColumns(before.columns, bindingsOf(deparsed(tree), r.After).columns)) }) {
 			return tree
 		}
 		tree = parsed()
 	}
+	keepingNames(tree, func() { r.renameFields(tree, before) })
 	r.keepOldName(tree)
-	require(len(resolveColumns(deparsed(tree), r.After)) >= len(before))
+	require(len(bindingsOf(deparsed(tree), r.After).columns) >= len(before.columns))
 	return tree
 }
 
@@ -106,18 +111,7 @@ func isNatural(tree *pg.Node) (found bool) {
 	return found
 }
 
-// resolveColumns returns the columns that a statement names, by the locations of the references.
-func resolveColumns(sql string, o Options) map[int32]*column {
-	o.resolved = map[int32]*column{}
-	if o.Embedding != nil {
-		o.Embedding = new(*o.Embedding)
-	}
-	_, err := Translate(sql, o)
-	require(err == nil)
-	return o.resolved
-}
-
-// sameColumns reports whether two results of resolveColumns have the same columns in the same order.
+// sameColumns reports whether the bindings of two texts have the same columns in the same order.
 func (r Rename) sameColumns(before, after map[int32]*column) bool {
 	identities := func(columns map[int32]*column) []string {
 		return each(slices.Sorted(maps.Keys(columns)), func(at int32) string {
@@ -174,37 +168,49 @@ func (r Rename) renameRelation(tree *pg.Node) {
 	})
 }
 
-// renameColumn replaces the references to the column. With qualify, it also qualifies them, and those that
-// the new name could capture.
-func (r Rename) renameColumn(tree *pg.Node, columns map[int32]*column, qualify bool) {
-	names := map[*pg.ResTarget]string{}
-	keepNames := func(items []*pg.Node) {
-		for _, n := range items {
-			if t := n.GetResTarget(); t.Name == "" && !isStar(t.Val.GetColumnRef().GetFields()) {
-				names[t] = columnName(t.Val)
+// renameFields renames the column in the values of the relation's row type. A function in FROM keeps the
+// old name by an alias.
+func (r Rename) renameFields(tree *pg.Node, b *bindings) {
+	row := (&pgvalue.TypeName{Namespace: r.Old.Namespace, Name: r.Old.Name}).OID()
+	visit(tree, func(ref *pg.ColumnRef) {
+		if lastWord(ref.Fields) == r.From && rowOf(r.Before.Embedding, b.variables[ref.Location]).OID == row {
+			ref.Fields[len(ref.Fields)-1] = pg.MakeStrNode(r.To)
+		}
+	})
+	visit(tree, func(in *pg.A_Indirection) {
+		for i, name := range words(in.Indirection) {
+			if name == r.From && b.fields[selection{location(in.Arg), i}] == row {
+				in.Indirection[i] = pg.MakeStrNode(r.To)
 			}
 		}
-	}
-	visit(tree, func(n *pg.Node) {
-		keepNames(slices.Concat(n.GetInsertStmt().GetReturningList(), n.GetUpdateStmt().GetReturningList(), n.GetDeleteStmt().GetReturningList()))
-		r.renameTargets(n, columns)
 	})
-	visit(tree, func(s *pg.SelectStmt) { keepNames(s.TargetList) })
+	b.rowItems(tree, r.Old, r.Before, func(item *pg.RangeFunction, src *source) {
+		names := each(src.columns, func(c *column) string { return catalog.UnescapedName(c.Name) })
+		if i := slices.Index(names, r.From); i >= len(item.Alias.GetColnames()) {
+			item.Alias = &pg.Alias{Aliasname: src.name, Colnames: each(names[:i+1], pg.MakeStrNode)}
+		}
+	})
+}
+
+// renameColumn replaces the references to the column. With qualify, it also qualifies them, and the columns
+// and variables that the new name could capture.
+func (r Rename) renameColumn(tree *pg.Node, b *bindings, qualify bool) {
+	if qualify {
+		b.numberVariables(tree, r.Before.Embedding, r.To)
+	}
+	visit(tree, func(n *pg.Node) { r.renameTargets(n, b.columns) })
 	visit(tree, func(ref *pg.ColumnRef) {
-		c := columns[ref.Location]
+		c := b.columns[ref.Location]
 		if c == nil || c.of == nil {
 			return
 		}
-		if c.of.relation.String() == r.Old.String() && c.field == r.From && c.Name == r.From {
+		if c.isOf(r.Old) && c.field == r.From && c.Name == r.From {
 			ref.Fields[len(ref.Fields)-1] = pg.MakeStrNode(r.To)
 		}
 		if qualify && len(ref.Fields) == 1 && lastWord(ref.Fields) == r.To && c.of.name != "" {
 			ref.Fields = slices.Insert(ref.Fields, 0, pg.MakeStrNode(c.of.name))
 		}
 	})
-	for t, name := range names {
-		t.Name = when(columnName(t.Val) != name, name)
-	}
 }
 
 // renameTargets renames the column where n, if it is a write to the relation, names it without FROM.
@@ -240,6 +246,10 @@ func (r Rename) keepOldName(tree *pg.Node) {
 	all, named, whole := r.references(tree), map[string]bool{r.From: true}, isNatural(tree) || contains[*pg.A_Star](tree)
 	visit(tree, func(s *pg.String) { named[s.Sval] = true })
 	visit(tree, func(a *pg.Alias) { whole = whole || a.Colnames != nil })
+	visit(tree, func(ref *pg.ColumnRef) {
+		isRow := func(v *pg.RangeVar) bool { return cmp.Or(v.Alias.GetAliasname(), v.Relname) == lastWord(ref.Fields) }
+		whole = whole || slices.ContainsFunc(all, isRow)
+	})
 	relation, err := r.Before.Catalog.Relation(r.Old.Namespace, r.Old.Name)
 	require(err == nil)
 	var items []string

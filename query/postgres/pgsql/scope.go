@@ -139,22 +139,14 @@ func (a resolver) findColumn(ref *pg.ColumnRef, s *scope) *column {
 	table, name := qualified(ref.Fields)
 	if table != "" {
 		src, in := a.qualifier(ref, s)
-		return a.noteColumn(ref, in.use(pickInFrom(a.analyzer, from{sources: []*source{src}, columns: src.columns}, name, ref.Location)))
+		return a.bindings.noteColumn(ref, in.use(pickInFrom(a.analyzer, from{sources: []*source{src}, columns: src.columns}, name, ref.Location)))
 	}
 	for ; s != nil; s = s.parent {
 		if c := pickInFrom(a.analyzer, s.from, name, ref.Location); c != nil {
-			return a.noteColumn(ref, s.use(c))
+			return a.bindings.noteColumn(ref, s.use(c))
 		}
 	}
 	return nil
-}
-
-// noteColumn records in Options.resolved that ref names c, and returns c.
-func (o *Options) noteColumn(ref *pg.ColumnRef, c *column) *column {
-	if o.resolved != nil && c != nil && ref.Location >= 0 {
-		o.resolved[ref.Location] = c
-	}
-	return c
 }
 
 func (s *scope) use(c *column) *column {
@@ -182,6 +174,7 @@ func (a resolver) star(ref *pg.ColumnRef, s *scope) []*column {
 
 func (a resolver) columnRef(ref *pg.ColumnRef, s *scope) typed {
 	if path := embedder(a).pathOf(ref, s); path != nil {
+		a.bindings.noteVariable(ref, path)
 		return embedder(a).variable(path)
 	}
 	if c := a.findColumn(ref, s); c != nil {

@@ -112,7 +112,7 @@ func (a *analyzer) expand(n *pg.Node, s *scope) ([]target, bool) {
 		if (embedder{a}).pathOf(ref, s) != nil {
 			return a.fields(resolver{a}.columnRef(ref, s)), true
 		}
-		return each(resolver{a}.star(ref, s), columnTarget), true
+		return each(a.bindings.noteStar(ref, resolver{a}.star(ref, s)), columnTarget), true
 	}
 	if in := n.GetAIndirection(); isStar(in.GetIndirection()) {
 		return a.fields(exprTranslator{a}.indirection(in.Arg, in.Indirection[:len(in.Indirection)-1], s)), true

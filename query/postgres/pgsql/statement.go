@@ -64,8 +64,8 @@ type Options struct {
 	ordered bool
 	// named has the locations of the relations whose column _user the statement names, once they are known.
 	named map[int32]bool
-	// resolved, if not nil, receives the columns that the statement names, by the locations of their references.
-	resolved map[int32]*column
+	// bindings, if not nil, receives the meanings of the names in the statement.
+	bindings *bindings
 	// release04 reproduces the stored views of release 0.4.
 	release04 bool
 	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.

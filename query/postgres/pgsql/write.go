@@ -91,7 +91,7 @@ func (w writer) inserted(named []*pg.Node, n int) []*column {
 	if n > len(columns) {
 		w.fail(-1, problem.SyntaxError, "INSERT has more expressions than target columns")
 	}
-	return columns[:n]
+	return w.bindings.noteInserted(columns[:n])
 }
 
 func overriding(kind pg.OverridingKind) *sqltree.Node {

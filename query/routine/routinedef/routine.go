@@ -2,6 +2,7 @@
 package routinedef
 
 import (
+	"cmp"
 	"slices"
 
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -19,6 +20,8 @@ type Definition struct {
 	// Body is in PostgreSQL's dialect. If Atomic is set, it has the statements of RETURN or BEGIN ATOMIC.
 	Body   string `json:"body"`
 	Atomic bool   `json:"atomic,omitempty"`
+	// Original is the Body with which the routine was defined, if that has since followed a change of a table.
+	Original string `json:"original,omitempty"`
 
 	Procedure bool    `json:"procedure,omitempty"`
 	Params    []Param `json:"params,omitempty"`
@@ -91,6 +94,14 @@ func (d *Definition) Inputs() []Param {
 // Outputs returns the parameters that make up the result.
 func (d *Definition) Outputs() []Param {
 	return slices.DeleteFunc(slices.Clone(d.Params), func(p Param) bool { return !p.IsOutput() })
+}
+
+// Follow replaces the body with one that has the same meaning, statement by statement.
+func (d *Definition) Follow(body string) { d.Original, d.Body = cmp.Or(d.Original, d.Body), body }
+
+// Follows reports whether the body of d has resulted from that of old by Follow.
+func (d *Definition) Follows(old *Definition) bool {
+	return d.Original != "" && d.Original == cmp.Or(old.Original, old.Body)
 }
 
 // Noun returns "function" or "procedure".
