@@ -118,8 +118,13 @@ func (r *restater) expression() string {
 // query restates a query that has no record of its source.
 func (r *restater) query() string {
 	tree := withNullsLast(r.begin(r.SQL))
-	r.a.intercept = r.replace
+	r.a.intercept, r.a.bindings = r.replace, newBindings()
+	r.a.bindings.inPlace = true
 	q := r.a.subquery(tree, nil)
+	if r.a.bindings.reordered { // a star would have another order in PostgreSQL's dialect
+		r.a.bindings.expandStars(tree, func(*column) bool { return true })
+		visit(tree, func(j *pg.JoinExpr) { require(len(j.Alias.GetColnames()) == 0) })
+	}
 	visit(tree, func(*pg.RangeFunction) { require(false) }) // its call was not intercepted
 	require(r.Columns == nil || len(r.Columns) == len(q.targets))
 	want := r.translateQuery(tree, r.columnNames())
