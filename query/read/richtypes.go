@@ -37,10 +37,25 @@ func (p *planner) richTypes() {
 		}
 	}
 	var edits []edit
+	schemas := p.schemaBounds()
 	for _, e := range parse.RichEdits(p.Text, names) {
-		edits = append(edits, edit{at: e.Start, end: e.End, with: e.With})
+		if !schemas[e.Start] {
+			edits = append(edits, edit{at: e.Start, end: e.End, with: e.With})
+		}
 	}
 	p.plan.edits = slices.Concat(edits, p.plan.edits) // an insertion precedes a replacement at its offset
+}
+
+// schemaBounds returns the offsets at which the schemas of tables begin and end. parse.RichEdits takes a schema
+// that has the name of a JSONB value for that value.
+func (p *planner) schemaBounds() map[int]bool {
+	bounds := map[int]bool{}
+	for _, r := range p.Tables {
+		if names, starts, _ := p.tableName(r); len(names) > 1 {
+			bounds[starts[0]], bounds[parse.TokenAt(p.Text, starts[0]).End] = true, true
+		}
+	}
+	return bounds
 }
 
 func (p *planner) richNames() parse.RichNames {
