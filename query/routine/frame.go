@@ -29,6 +29,7 @@ type frame struct {
 	depth      int
 	bytes      *int // of the variables of all frames
 	activation *plpgsql.Activation
+	atomic     *catalog.Object // the routine at the start of the call, if it has RETURN or BEGIN ATOMIC
 
 	block *session.Block // nil without a transaction
 	base  *call.Call     // with the owner's rights, if the routine has them

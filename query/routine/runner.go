@@ -74,6 +74,9 @@ func (r *Runner) Invoke(ctx context.Context, c *call.Call, o *catalog.Object, ar
 		f.base.Frozen, f.call.Frozen = c.Frozen, c.Frozen // both are its own copies
 		f.snapshot = c.Isolation
 	}
+	if d.Atomic {
+		f.atomic = o
+	}
 	return f.as(o, func() error {
 		p, err := f.function(o, args, columns)
 		if err != nil {

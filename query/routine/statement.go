@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
@@ -19,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/routine/plpgsql"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -50,12 +52,35 @@ func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out r
 	}
 	err := f.base.Restarts.Replan(ctx, func() (err error) {
 		var params []datum.Value
-		if s, params, err = f.find(key, vars); err != nil {
+		if s, params, err = f.find(f.followed(key), vars); err != nil {
 			return err
 		}
 		return f.execute(ctx, s, params, out)
 	})
 	return s, err
+}
+
+// followed returns a statement of the body with the names of the current catalog. A rename may have changed
+// them during the call, for example while that waited for the lock of the table.
+func (f *frame) followed(key form) form {
+	if f.atomic == nil {
+		return key
+	}
+	current := f.catalog().Objects().ByID(f.atomic.ID)
+	if current == nil || current == f.atomic {
+		return key
+	}
+	old, errOld := catalog.DefinitionOf[routinedef.Definition](f.atomic)
+	next, errNext := catalog.DefinitionOf[routinedef.Definition](current)
+	if errOld != nil || errNext != nil || !next.Follows(old) {
+		return key
+	}
+	before, _ := parse.SplitVerbatim(old.Body) // both were printed from trees
+	after, _ := parse.SplitVerbatim(next.Body)
+	if i := slices.IndexFunc(before, func(p parse.Piece) bool { return p.Text() == key.Text }); i >= 0 && len(before) == len(after) {
+		key.Text = after[i].Text()
+	}
+	return key
 }
 
 // find returns the translation for the current types of the variables, and their values.

@@ -81,6 +81,17 @@ func TestStableFunctionsReadTheSnapshot(t *testing.T) {
 	}
 }
 
+func TestWaitingCallFollowsRename(t *testing.T) {
+	url := startKalam(t)
+	owner, caller := connect(t, url), connect(t, url)
+	expect(t, owner, `CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0);
+		CREATE FUNCTION bump() RETURNS int BEGIN ATOMIC UPDATE t SET n = n + 1; SELECT n FROM t; END`, "[]")
+	for i, rename := range []string{"RENAME n TO z", "RENAME TO u"} {
+		expect(t, owner, "BEGIN; ALTER TABLE t "+rename, "[]")
+		commitWhenBlocking(t, owner, func() { expect(t, caller, "SELECT bump()", fmt.Sprintf("[[%d]]", i+1)) })
+	}
+}
+
 // commitWhenBlocking commits the transaction of holder as soon as run waits for a lock.
 func commitWhenBlocking(t *testing.T, holder *pgconn.PgConn, run func()) {
 	t.Helper()
