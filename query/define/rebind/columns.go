@@ -101,7 +101,7 @@ func (b *Binder) followAdded(d *ddl.Editor, before *catalog.Catalog, change Colu
 		}
 		isCaptured := func(p routinedef.Param) bool { return slices.Contains(change.Added, p.Name) && mentions(sql, p.Name) }
 		if _, err := pgsql.UsageOf(sql, change.Relation, old.options); err != nil && !slices.ContainsFunc(old.Inputs(), isCaptured) {
-			return sql, nil //nolint:nilerr // the statement was already invalid, so the change does not break it
+			return sql, nil // the statement was already invalid, so the change does not break it
 		}
 		x.KeepsStars = last && returnsRows // the result grows too
 		return x.Statement(sql)

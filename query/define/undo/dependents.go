@@ -92,17 +92,17 @@ const functionInput = "function "
 
 // inlinedBy returns the inputs for the functions whose bodies some stored queries or conditions contain.
 func inlinedBy(c *catalog.Catalog, texts ...string) (all []catalog.PolicyInput) {
-	var identities string
+	var identities strings.Builder
 	for _, text := range texts {
 		_, functions := pgsql.InlinedSource(text)
-		identities += functions
+		identities.WriteString(functions)
 	}
-	if identities == "" {
+	if identities.Len() == 0 {
 		return nil
 	}
 	for _, o := range c.Objects().OfKind(catalog.RoutineObject) {
 		name := callback.RoutineOf(o).String()
-		if !strings.Contains(identities, name) {
+		if !strings.Contains(identities.String(), name) {
 			continue
 		}
 		if o.ActsAsOwner {

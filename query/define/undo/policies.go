@@ -73,7 +73,7 @@ func (r *restore) readingPolicy(t target, on *catalog.Table, old catalog.Dropped
 		return nil // another record has had it too
 	case authorize.For(c, r.Caller).RequireOwner(on.Object()) != nil:
 		r.warnf("policy %q, which read %s, is not restored, because its table is no longer yours", old.Name, t.QualifiedName())
-		return nil
+		return nil //nolint:nilerr // the warning reports it, and the rest is still restored
 	case namesake != nil && !isSubstitute(namesake, old.Policy):
 		r.warnf("policy %q of %s is not restored, because its name is taken; it was %s", old.Name, on.QualifiedName(), ddl.PolicyClauses(old.Policy))
 		return nil
