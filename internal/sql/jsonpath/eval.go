@@ -159,7 +159,8 @@ func (e *evaluator) collect(n *node, unwrap bool) (all []item, _ error) {
 // exists stops at the first item, unless a later error matters.
 func (e *evaluator) exists(n *node) (found bool, _ error) {
 	err := e.each(n, func(item) error {
-		if found = true; e.lax {
+		found = true
+		if e.lax {
 			return errFound
 		}
 		return nil
@@ -246,7 +247,8 @@ func (e *evaluator) access(n *node, x item, yield receiver) error {
 	outer := e.current
 	e.current = x
 	result, err := e.test(n.args[1])
-	if e.current = outer; err != nil || result != yes {
+	e.current = outer
+	if err != nil || result != yes {
 		return err
 	}
 	return yield(x)

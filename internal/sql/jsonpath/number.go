@@ -76,7 +76,8 @@ func (x number) apply(op string, y number) (number, error) {
 	default:
 		weight, first := x.leadingGroup()
 		otherWeight, otherFirst := y.leadingGroup()
-		if weight -= otherWeight; first <= otherFirst {
+		weight -= otherWeight
+		if first <= otherFirst {
 			weight--
 		}
 		z.value, z.scale = z.value.Quo(x.value, y.value), min(max(z.scale, divisionDigits-4*weight), maxDivisionScale)

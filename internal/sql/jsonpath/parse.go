@@ -188,7 +188,8 @@ func (p *parser) primary() *node {
 	switch token := p.next(); {
 	case token == "(":
 		n := p.binary(0)
-		if p.expect(")"); p.accept("is") == "" {
+		p.expect(")")
+		if p.accept("is") == "" {
 			return n
 		}
 		p.expect("unknown")
@@ -252,7 +253,8 @@ func (p *parser) member(input *node) *node {
 		first, last := &node{op: literal, text: "0"}, &node{op: "last"}
 		if p.accept("{") != "" {
 			first = p.level()
-			if last = first; p.accept("to") != "" {
+			last = first
+			if p.accept("to") != "" {
 				last = p.level()
 			}
 			p.expect("}")
@@ -320,7 +322,8 @@ func (p *parser) unquote(token string) string {
 		var units []uint16
 		for digits := range strings.FieldsFuncSeq(sequence, func(r rune) bool { return strings.ContainsRune(`\ux{}`, r) }) {
 			code, _ := strconv.ParseInt(digits, 16, 32) // the pattern admits only such digits
-			if units = append(units, uint16(code)); code > 0xFFFF {
+			units = append(units, uint16(code))
+			if code > 0xFFFF {
 				return string(rune(code))
 			}
 		}

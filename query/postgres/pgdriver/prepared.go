@@ -68,7 +68,8 @@ func (p *processor) takeLifted(values []datum.Value) {
 // literals into parameters of p.
 func (p *processor) translate(piece parse.Piece, s *Prepared) (t *translation, err error) {
 	var lifted []datum.Value
-	if own := p.Call; !p.Describe && piece.Params()+len(p.ParamTypes) == 0 {
+	if !p.Describe && piece.Params()+len(p.ParamTypes) == 0 {
+		own := p.Call
 		var template string
 		if template, lifted = lift.Integers(piece.Text()); len(lifted) > 0 {
 			p.takeLifted(lifted)

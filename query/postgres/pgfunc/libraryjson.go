@@ -170,7 +170,8 @@ func (e *Env) withShownTexts(x Expr) (Expr, error) {
 		items[i] = sqltree.Field.With("f"+strconv.Itoa(i+1), f.Node)
 		y.Type.Fields = append(y.Type.Fields, pgvalue.Column{Name: x.Type.Fields[i].Name, Type: f.Type})
 	}
-	if y.Node = sqltree.Call.With(parse.RecordFunction, items...); !isBuilt {
+	y.Node = sqltree.Call.With(parse.RecordFunction, items...)
+	if !isBuilt {
 		y.Node = sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN $2 END)", x.Node, y.Node)
 	}
 	return y, nil

@@ -83,7 +83,8 @@ func (a exprTranslator) arguments(f *pg.FuncCall, s *scope) pgfunc.Call {
 		}
 		c.Args = append(c.Args, a.expr(n, s))
 	}
-	if c.Order = orderTranslator(a).sortList(f.AggOrder, s); f.AggFilter != nil {
+	c.Order = orderTranslator(a).sortList(f.AggOrder, s)
+	if f.AggFilter != nil {
 		c.Filter = a.boolean(f.AggFilter, s, "FILTER")
 		for i, x := range c.Args {
 			if !c.WithinGroup {
