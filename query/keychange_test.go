@@ -122,7 +122,7 @@ func TestKeyChangeEndsTheHistoryOnlyOfAViewThatLosesItsKey(t *testing.T) {
 	s := openStack(t)
 	s.exec(`CREATE TABLE t (id INT, v INT); ALTER TABLE t ADD PRIMARY KEY (id); INSERT INTO t VALUES (1, 2);
 		CREATE MATERIALIZED VIEW m AS SELECT id, v FROM t; CREATE MATERIALIZED VIEW grouped AS SELECT v, max(id) AS top FROM t GROUP BY v`)
-	past := func() string { return fmt.Sprintf("SELECT * FROM m AS OF POSITION '%s'", s.log.Position()) }
+	past := func() string { return fmt.Sprintf("SELECT * FROM m AS OF POSITION '%s' ORDER BY 1", s.log.Position()) }
 	before := past()
 	s.exec("ALTER TABLE t DROP CONSTRAINT t_pkey; INSERT INTO t VALUES (3, 2)")
 	s.expectRows(strings.Replace(before, " m ", " grouped ", 1), "2 | 1\n")
@@ -130,7 +130,7 @@ func TestKeyChangeEndsTheHistoryOnlyOfAViewThatLosesItsKey(t *testing.T) {
 	if _, err := s.run(before); !problem.Is(err, problem.Trimmed) {
 		t.Errorf("the lost history gives %v", err)
 	}
-	if want, got := s.exec("SELECT * FROM m").lines(), s.exec(past()).lines(); got != want {
+	if want, got := s.exec("SELECT * FROM m ORDER BY 1").lines(), s.exec(past()).lines(); got != want {
 		t.Errorf("the new history has %q, want %q", got, want)
 	}
 }
