@@ -175,6 +175,23 @@ func TestPauseOutlastsTheWriteThatGivesUp(t *testing.T) {
 	})
 }
 
+func TestWritesStayInLineAfterTheFailingOneGivesUp(t *testing.T) {
+	var order writeOrder
+	first := order.enter("")
+	first.failed(errUnanswered)
+	turns := []*turn{order.enter("")}
+	first.leave(false)
+	for range 2 * catchUpWrites {
+		turns = append(turns, order.enter(""))
+	}
+	for i, u := range turns[:len(turns)-1] {
+		if u.ready != nil || turns[i+1].ready == nil {
+			t.Fatalf("write %d is not the only one that may be sent", i)
+		}
+		u.leave(false)
+	}
+}
+
 func TestShortConnectionsDoNotResetThePauses(t *testing.T) {
 	accepted := event("subscribed", "", columns) + event("ready", "1:1", "{}") + event("progress", "1:2", "{}")
 	for name, c := range map[string]struct {

@@ -38,7 +38,7 @@ type writeQueue struct {
 	inLine  int       // turns with that flag
 	failing int       // likewise
 	waiting int       // turns that may not be sent yet
-	room    int       // how many more may join the line while none is failing
+	room    int       // how many more may join the line after an outage
 
 	outage      error // the last failure since a write was answered; nil: none
 	outageBegan time.Time
@@ -83,7 +83,7 @@ func (o *writeOrder) enter(user string) *turn {
 		return t
 	}
 	t.hold()
-	if q.failing > 0 {
+	if q.failing > 0 || q.outage != nil { // an outage outlasts the writes that give up
 		t.joinLine()
 	} else if q.room > 0 {
 		q.room--

@@ -49,7 +49,7 @@ class WriteOrder:
         self._lock = threading.Lock()
         self._turns: deque[Turn] = deque()  # of unfinished writes, in the order of the calls
         self._latency = 0.0  # moving average of writes that were answered
-        self._room = 0  # how many more may join the line while none is failing
+        self._room = 0  # how many more may join the line after an outage
         self._outage: tuple[float, Exception] | None = None  # its start and its last failure
         self._resume = 0.0  # until when the server has asked for a pause
 
@@ -61,7 +61,7 @@ class WriteOrder:
                 first.in_line, self._room = True, _CATCH_UP_WRITES
             if not any(other.in_line for other in self._turns):
                 turn.ready.set()
-            elif any(other.failing for other in self._turns):
+            elif self._outage:  # it outlasts the writes that give up
                 turn.in_line = True
             elif self._room > 0:
                 turn.in_line, self._room = True, self._room - 1
