@@ -57,6 +57,7 @@ func longFunctions() []builtin.Extension {
 		defineLong("power", 2, stepsOfSeries, longPower),
 
 		define("pg_long_round(ANY, BIGINT, TEXT) JSONB", longRound),
+		define("pg_long_shorten(ANY, BIGINT) JSONB", longShorten),
 		define("pg_long_fit(ANY, BIGINT, BIGINT, TEXT) TEXT", longFit),
 		define("pg_long_text(ANY, BOOLEAN) TEXT", longText),
 		define("pg_long_scale(ANY, BIGINT) BIGINT", longScale),
@@ -254,6 +255,19 @@ func longRound(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			problem.Shorten(x.String()), scale).WithHint("round it")
 	}
 	return r.value()
+}
+
+// longShorten rounds a number to a scale, unless too few of its significant digits would remain.
+func longShorten(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+	const leastDigits = 10
+	x, err := longOperand(b, v[0], 0)
+	if err := cmp.Or(err, b.Spend(datum.Cost{Steps: stepsOfNumeric})); err != nil {
+		return datum.Value{}, err
+	}
+	if r, _ := x.rounded(min(x.scale, boundedScale(v[1].Int())), "round"); r.length() >= leastDigits {
+		x = r
+	}
+	return x.value()
 }
 
 // longFit returns the text for a cast to a DECIMAL. It takes its precision and scale, and a mode of divided.

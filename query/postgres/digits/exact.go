@@ -76,15 +76,15 @@ func (e *Exact) Widen(cast *sqltree.Node) {
 }
 
 // storeMarker is the name of a call that Apply removes. Its arguments are a value, the declared scale of
-// its column or -1, and whether that column refuses the digits that it cannot hold.
+// its column or -1, whether that column refuses the digits that it cannot hold, and Guard.IsApproximate.
 const storeMarker = "pg_long_stored"
 
 // Store marks the value of a numeric column, so that only the column rounds it. Apply must follow.
-func (e *Exact) Store(n *sqltree.Node, column pgvalue.Type) *sqltree.Node {
+func (e *Exact) Store(n *sqltree.Node, column pgvalue.Type, approximate bool) *sqltree.Node {
 	if !e.needed || !e.Writes {
 		return n
 	}
-	return sqltree.Call.With(storeMarker, n, sqltree.Int(declaredScale(column)), sqltree.Bool(column.Held.Width != 0))
+	return sqltree.Call.With(storeMarker, n, sqltree.Int(declaredScale(column)), sqltree.Bool(column.Held.Width != 0), sqltree.Bool(approximate))
 }
 
 // declaredScale returns -1 if t has none.

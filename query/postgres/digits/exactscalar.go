@@ -270,6 +270,8 @@ func (r *rewriter) stored(marker *sqltree.Node) *sqltree.Node {
 		return fit(f.node, datum.DecimalType(maxDigits, uint8(scale)), "round")
 	case scale >= 0:
 		f.node = long("round", f.node, marker.Args[1], sqltree.String.With("round"))
+	case marker.Args[3].Equal(sqltree.True):
+		f.node = long("shorten", f.node, sqltree.Int(datum.FineScale))
 	}
 	return sqltree.Call.With("pg_input", long("text", f.node, sqltree.True), sqltree.Int(pgvalue.Numeric))
 }

@@ -28,23 +28,37 @@ func (g *Guard) Link(reference *sqltree.Node, sources ...*sqltree.Node) {
 }
 
 // Store records that the value of n is stored with a scale.
-func (g *Guard) Store(n *sqltree.Node, scale int) { g.follow(n, scale, map[*sqltree.Node]bool{}) }
-
-func (g *Guard) follow(n *sqltree.Node, scale int, seen map[*sqltree.Node]bool) {
-	if seen[n] {
-		return
-	}
-	seen[n] = true
-	if rounds(n) && (!g.OnlyReturned || Returned(n) != nil) {
-		if g.casts == nil {
-			g.casts = map[string]int{}
+func (g *Guard) Store(n *sqltree.Node, scale int) {
+	for x := range g.origins(n, map[*sqltree.Node]bool{}) {
+		if rounds(x) && (!g.OnlyReturned || Returned(x) != nil) {
+			if g.casts == nil {
+				g.casts = map[string]int{}
+			}
+			text := x.String()
+			g.casts[text] = max(g.casts[text], scale)
 		}
-		text := n.String()
-		g.casts[text] = max(g.casts[text], scale)
 	}
-	for _, x := range slices.Concat(g.sources[n], inputs(n)) {
-		g.follow(x, scale, seen)
+}
+
+// IsApproximate reports whether n has digits that PostgreSQL rounds too, such as those of a quotient.
+func (g *Guard) IsApproximate(n *sqltree.Node) bool {
+	for x := range g.origins(n, map[*sqltree.Node]bool{}) {
+		if isInexactCast(x) && !x.Args[0].IsCall("pg_numeric_mul") {
+			return true
+		}
 	}
+	return false
+}
+
+// origins adds n and all expressions whose digits can reach it to a set, which it returns.
+func (g *Guard) origins(n *sqltree.Node, set map[*sqltree.Node]bool) map[*sqltree.Node]bool {
+	if !set[n] {
+		set[n] = true
+		for _, x := range slices.Concat(g.sources[n], inputs(n)) {
+			g.origins(x, set)
+		}
+	}
+	return set
 }
 
 // inputs returns the parts of n whose digits can become those of its value.

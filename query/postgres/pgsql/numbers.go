@@ -75,7 +75,7 @@ func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
 		a.staging.guard.Store(x.Node, cmp.Or(int(column.Held.Base().Scale), datum.FineScale))
 	}
 	if a.isExact() && x.Type.OID == pgvalue.Numeric && column.OID == pgvalue.Numeric && !isFixed(x) {
-		x.Node = a.staging.exact.Store(x.Node, column)
+		x.Node = a.staging.exact.Store(x.Node, column, a.staging.guard.IsApproximate(x.Node))
 	}
 	return x
 }
