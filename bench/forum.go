@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 const (
@@ -71,16 +73,23 @@ func (r *oltpRun) selected(path string) []statement {
 	return slices.DeleteFunc(readStatements(path), func(s statement) bool { return !r.oltp.match.MatchString(s.name) })
 }
 
-// latency repeats do for one turn, and returns its median time in microseconds.
-func (r *oltpRun) latency(next func() [][]byte, do func(params [][]byte) error) (float64, error) {
+// latency repeats do for one turn, and returns its median time in microseconds. With -cpu, it returns the
+// mean processor time of db.
+func (r *oltpRun) latency(db *database, next func() [][]byte, do func(params [][]byte) error) (float64, error) {
 	var times []time.Duration
-	for end := time.Now().Add(r.each / 32); len(times) == 0 || time.Now().Before(end); {
-		params := next()
-		began := time.Now()
-		if err := do(params); err != nil {
-			return 0, err
+	used, err := db.processorTime([]*pgconn.PgConn{db.conn}, func() (int, error) {
+		for end := time.Now().Add(r.each / 32); len(times) == 0 || time.Now().Before(end); {
+			params := next()
+			began := time.Now()
+			if err := do(params); err != nil {
+				return 0, err
+			}
+			times = append(times, time.Since(began))
 		}
-		times = append(times, time.Since(began))
+		return len(times), nil
+	})
+	if err != nil || r.oltp.cpu {
+		return used, err
 	}
 	return 1000 * summarise(times, 0).at(.5), nil
 }
@@ -101,7 +110,7 @@ func (r *oltpRun) forum(ctx context.Context) (failed error) {
 	ratios := samples{}
 	for _, s := range correct {
 		measured, err := r.alternate(r.databases, func(db *database, turn int) (float64, error) {
-			return r.latency(r.parameters(s, turn), func(params [][]byte) error { return db.execute(ctx, s, params) })
+			return r.latency(db, r.parameters(s, turn), func(params [][]byte) error { return db.execute(ctx, s, params) })
 		})
 		if err != nil {
 			return err
@@ -212,7 +221,7 @@ func (r *oltpRun) live(ctx context.Context) error {
 	for _, s := range r.selected("forum/live.sql") {
 		measured, err := r.alternate(ours, func(db *database, turn int) (float64, error) {
 			c := newClient(db.kalam.URL)
-			return r.latency(r.parameters(s, turn), func(params [][]byte) error {
+			return r.latency(db, r.parameters(s, turn), func(params [][]byte) error {
 				return c.awaitReady(ctx, strings.ReplaceAll(s.sql, "$1", string(params[0])))
 			})
 		})

@@ -174,6 +174,7 @@ func (b *bench) measurements() []measurement {
 		{"json-group", "GROUP BY over these rows, beside DuckDB on its own file", b.jsonWork((*jsonRun).group)},
 		{"json-fetch", "a new consumer of these rows, beside Apache Kafka", b.jsonWork((*jsonRun).fetch)},
 		{"oltp-forum", "short statements of three ORMs, beside PostgreSQL", b.oltpWork("forum", (*oltpRun).loadSQL, (*oltpRun).forum)},
+		{"oltp-chat", "the newest 50 messages of a room, beside PostgreSQL", b.oltpWork("chat", (*oltpRun).loadSQL, (*oltpRun).forum)},
 		{"oltp-live", "time to open a live query by key and by index", b.oltpWork("forum", (*oltpRun).loadSQL, (*oltpRun).live)},
 		{"oltp-function", "PL/pgSQL functions of five statements, beside PostgreSQL", b.oltpWork("function", (*oltpRun).loadFunctions, (*oltpRun).functions)},
 		{"oltp-triggers", "statements on many rows with row triggers, beside PostgreSQL", b.oltpWork("triggers", (*oltpRun).loadTriggers, (*oltpRun).triggers)},

@@ -32,6 +32,7 @@ type oltpOptions struct {
 	rows     int
 	cacheMiB int
 	cold     bool
+	cpu      bool
 	keep     string
 	pprof    string
 	match    regexp.Regexp
@@ -41,7 +42,8 @@ func oltpFlags() *oltpOptions {
 	o := new(oltpOptions)
 	flag.IntVar(&o.rows, "oltp-rows", 200_000, "`number` of rows of oltp, a multiple of 4000")
 	flag.IntVar(&o.cacheMiB, "cache", 512, "`MiB` of storage.cache and of PostgreSQL's shared_buffers in oltp")
-	flag.BoolVar(&o.cold, "cold", false, "skip the warm-up of the caches in oltp-forum")
+	flag.BoolVar(&o.cold, "cold", false, "measure oltp right after the load, without waiting for Kalam's background work or warming the caches")
+	flag.BoolVar(&o.cpu, "cpu", false, "compare the processor time of the servers in the statements and transactions of oltp, instead of their latency or rate")
 	flag.StringVar(&o.keep, "keep", "", "`directory` in which oltp keeps its loaded data for later runs; empty: none")
 	flag.StringVar(&o.pprof, "pprof", "", "`address` of the server's profiler in oltp, large, dump, mixed and live-idle; empty: none")
 	flag.TextVar(&o.match, "match", regexp.MustCompile(""), "`regexp` that selects statements, live queries and sysbench scripts of oltp by name")
@@ -124,8 +126,10 @@ func (r *oltpRun) open(ctx context.Context, name string, load oltpLoader) error 
 		return err
 	}
 	fmt.Fprintf(r.out, "  %s: loaded in %.1f s\n", name, time.Since(began).Seconds())
-	if err := db.settle(ctx); err != nil {
-		return err
+	if db.kalam == nil || !r.oltp.cold {
+		if err := db.settle(ctx); err != nil {
+			return err
+		}
 	}
 	return os.WriteFile(marker, nil, 0o644)
 }
@@ -167,6 +171,29 @@ func (db *database) rest(ctx context.Context) error {
 		return nil
 	}
 	return (&bench{server: db.kalam}).rest(ctx)
+}
+
+// processorTime returns the microseconds that a server spends on each of the n operations of work. For
+// PostgreSQL, it counts only the processes of conns.
+func (db *database) processorTime(conns []*pgconn.PgConn, work func() (n int, _ error)) (float64, error) {
+	var pids []int
+	for _, conn := range conns {
+		pids = append(pids, int(conn.PID()))
+	}
+	if db.kalam != nil {
+		pids = []int{db.kalam.PID()}
+	}
+	used := func() (sum float64, failed error) {
+		for _, pid := range pids {
+			seconds, err := processorSeconds(pid)
+			sum, failed = sum+seconds, errors.Join(failed, err)
+		}
+		return sum, failed
+	}
+	before, first := used()
+	n, err := work()
+	after, last := used()
+	return 1e6 * (after - before) / float64(n), errors.Join(first, err, last)
 }
 
 // alternate measures the databases in a different order in each turn, and returns the figures by name.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -24,19 +25,31 @@ var errNoRow = errors.New("no row")
 
 // tpcc runs the five transactions of TPC-C in its proportions, and then checks the totals.
 func (r *oltpRun) tpcc(ctx context.Context) error {
-	terminals := map[*database][]*terminal{}
+	terminals, conns := map[*database][]*terminal{}, map[*database][]*pgconn.PgConn{}
 	for _, db := range r.databases {
 		for i := range oltpClients {
 			t, err := openTerminal(ctx, db, i, r.oltp.rows)
 			if err != nil {
 				return fmt.Errorf("%s: %w", db.name, err)
 			}
-			terminals[db] = append(terminals[db], t)
+			terminals[db], conns[db] = append(terminals[db], t), append(conns[db], t.conn)
 		}
 	}
 	measured, err := r.alternate(r.databases, func(db *database, _ int) (float64, error) {
-		t, err := closedLoop(ctx, oltpClients, r.each/2, func(worker, _ int) error { return terminals[db][worker].transact(ctx) })
-		return t.rate(), errors.Join(err, db.rest(ctx))
+		var rate float64
+		var count atomic.Int64
+		used, err := db.processorTime(conns[db], func() (int, error) {
+			t, err := closedLoop(ctx, oltpClients, r.each/2, func(worker, _ int) error {
+				count.Add(1)
+				return terminals[db][worker].transact(ctx)
+			})
+			rate = t.rate()
+			return int(count.Load()), errors.Join(err, db.rest(ctx))
+		})
+		if r.oltp.cpu {
+			return used, err
+		}
+		return rate, err
 	})
 	if err != nil {
 		return err
@@ -50,7 +63,11 @@ func (r *oltpRun) tpcc(ctx context.Context) error {
 			return fmt.Errorf("%s: the totals are inconsistent: check.sql returns %s", db.name, checks)
 		}
 	}
-	r.compare("TPC-C-like mix", "transactions/s", measured)
+	unit := "transactions/s"
+	if r.oltp.cpu {
+		unit = "µs"
+	}
+	r.compare("TPC-C-like mix", unit, measured)
 	return nil
 }
 
