@@ -86,7 +86,7 @@ func (e *Engine) analyze(ctx context.Context, st call.Statement, of parse.Statem
 		return problem.New(problem.Unsupported, "EXPLAIN ANALYZE of this statement cannot be part of a transaction").WithHint("leave ANALYZE away")
 	}
 	counted, start := &counter{}, e.Clock.Now()
-	if err := e.execute(ctx, st, &read.Prepared{Parsed: parse.Parsed{Statement: of, Text: st.Text}}, terms, counted); err != nil {
+	if err := e.execute(ctx, st, &read.Prepared{Parsed: parse.Parsed{Statement: of, Text: st.Text}}, nil, terms, counted); err != nil {
 		return err
 	}
 	told.Add("rows", "%d", counted.rows)

@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -32,7 +31,7 @@ func (e *Engine) runLocking(ctx context.Context, c *call.Call, piece parse.Piece
 		return rows.Send(out, Summary{Position: e.Log.Position(), PlanCache: "miss", Warnings: warnings})
 	}
 	if piece, err = piece.Replace(q.Whole, constantQuery(rows)); err == nil {
-		err = e.runNative(ctx, c, read.NewStatement(piece), terms, out)
+		err = e.runNative(ctx, c, write.Prepare(piece), terms, out)
 	}
 	return piece.WithOriginalPosition(err)
 }

@@ -98,13 +98,13 @@ func (e *Engine) inDialect(ctx context.Context, c *call.Call, piece parse.Piece,
 			return err
 		}
 	}
-	return e.runNative(ctx, c, read.NewStatement(piece), terms, out)
+	return e.runNative(ctx, c, write.Prepare(piece), terms, out)
 }
 
 // translated implements pgdriver.Engine.
 type translated struct{ *Engine }
 
-func (e translated) Execute(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms, out Sink) error {
+func (e translated) Execute(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out Sink) error {
 	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil { // a routine may have changed the caller
 		return err
 	}
@@ -113,7 +113,7 @@ func (e translated) Execute(ctx context.Context, c *call.Call, s *read.Statement
 }
 
 // runNative makes one attempt to run a statement in Kalam's dialect.
-func (e *Engine) runNative(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms, out Sink) (err error) {
+func (e *Engine) runNative(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out Sink) (err error) {
 	switch {
 	case c.Describe && s.Piece.IsExecuteAs():
 		return e.describeAs(ctx, c, s.Piece, terms, out)
@@ -141,19 +141,19 @@ func (e *Engine) runNative(ctx context.Context, c *call.Call, s *read.Statement,
 
 // planned is a statement in Kalam's dialect that is ready for one execution.
 type planned struct {
-	*read.Statement
+	*write.Prepared
 	plan   *read.Prepared // nil for a locking query, or one that uses sequences
 	cached bool
 	needs  write.Needs
 }
 
 // plan finds the plan and the needs of a statement.
-func (e *Engine) plan(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms) (x planned, err error) {
-	x.Statement, x.needs.Callbacks = s, s.HasCallbacks
+func (e *Engine) plan(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms) (x planned, err error) {
+	x.Prepared, x.needs.Callbacks = s, s.HasCallbacks
 	if s.SelectsSequence || s.Locks && terms.Interactive() != nil {
 		return x, nil
 	}
-	if x.plan, x.cached, err = e.reads.PlanOf(ctx, c, s); err != nil {
+	if x.plan, x.cached, err = e.reads.PlanOf(ctx, c, s.Statement); err != nil {
 		return x, err
 	}
 	switch st := x.plan.Statement; st.(type) {
@@ -194,9 +194,9 @@ func (e *Engine) runPlanned(ctx context.Context, c *call.Call, x planned, terms 
 		st.PlanCache = "hit"
 	}
 	if tx := terms.Interactive(); tx != nil && classify.IsTransactionalDDL(x.plan.Statement) { // it may make several changes
-		return tx.Attempt(ctx, func() error { return e.execute(ctx, st, x.plan, terms, out) })
+		return tx.Attempt(ctx, func() error { return e.execute(ctx, st, x.plan, x.Prepared, terms, out) })
 	}
-	return e.execute(ctx, st, x.plan, terms, out)
+	return e.execute(ctx, st, x.plan, x.Prepared, terms, out)
 }
 
 // elsewhere adds in which schema a table is that does not exist where the statement looks for it, if

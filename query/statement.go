@@ -26,8 +26,8 @@ import (
 // else in answer. Without one it is refused as not supported. The case says in which package it
 // runs; its type is made in query/parse.
 
-// execute runs a prepared statement.
-func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepared, terms write.Terms, out Sink) error {
+// execute runs a prepared statement. w is the same statement, or nil.
+func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepared, w *write.Prepared, terms write.Terms, out Sink) error {
 	if err := checkParameters(p, st.Call); err != nil {
 		return err
 	}
@@ -59,11 +59,11 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 	case parse.Decode:
 		return e.topics.Decode(ctx, st, p.Query, terms, out)
 	case parse.Insert:
-		return rescale.InTable(st.Call, x.Table, e.writes.Insert(ctx, st, terms, x, out))
+		return rescale.InTable(st.Call, x.Table, e.writes.Insert(ctx, st, terms, w, x, out))
 	case parse.Update:
-		return rescale.InTable(st.Call, x.Table, e.writes.Update(ctx, st, terms, x, out))
+		return rescale.InTable(st.Call, x.Table, e.writes.Update(ctx, st, terms, w, x, out))
 	case parse.Delete:
-		return e.writes.Delete(ctx, st, terms, x, out)
+		return e.writes.Delete(ctx, st, terms, w, x, out)
 	case parse.Merge:
 		return rescale.InTable(st.Call, x.Table, e.writes.Merge(ctx, st, terms, x, out))
 	case parse.Truncate:

@@ -174,6 +174,12 @@ func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.A
 	if err != nil {
 		return nil, nil, placed(authorize.For(cat, c.Caller).Missing(a, c.NamespaceOf(name), name.Name, err), name.Position)
 	}
+	may, err := c.MayWrite(cat, t, name, a)
+	return t, may, err
+}
+
+// MayWrite is Writable for a name that is known to stand for t.
+func (c *Call) MayWrite(cat *catalog.Catalog, t *catalog.Table, name parse.TableName, a identity.Access) (*authorize.ColumnRights, error) {
 	may, err := authorize.For(cat, c.Caller).RequireSome(a, t)
 	if err == nil && t.Namespace == catalog.SystemNamespace {
 		err = problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName())
@@ -184,7 +190,7 @@ func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.A
 	if err == nil && !c.FiltersRows() && authorize.For(cat, c.Caller).HasPoliciesFor(t) {
 		err = ErrRowSecurity
 	}
-	return t, may, placed(err, name.Position)
+	return may, placed(err, name.Position)
 }
 
 // placed gives an error the position of the name that it is about.

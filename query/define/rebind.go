@@ -194,7 +194,7 @@ func (p *stepper) regenerate(ctx context.Context, name string) error {
 	differs := expr.Binary{Op: "IS DISTINCT FROM", L: expr.Column{Name: name}, R: t.PartNode(catalog.KeyPart{Expr: t.Schema().Columns[place].Generated.Expr})}
 	terms := p.x.Terms(p.Call)
 	terms.Backfill = true
-	return p.engine.Writes.Update(ctx, p.Statement, terms, parse.Update{Table: p.name, Set: []parse.Set{{Column: name}}, Where: differs}, new(result.Buffer))
+	return p.engine.Writes.Update(ctx, p.Statement, terms, nil, parse.Update{Table: p.name, Set: []parse.Set{{Column: name}}, Where: differs}, new(result.Buffer))
 }
 
 // bindParts adapts the parts of t that the actions have left to the new types of their columns.

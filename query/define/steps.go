@@ -176,7 +176,7 @@ func (p *stepper) fillColumn(ctx context.Context, c parse.ColumnDef) error {
 		fill := parse.Update{Table: p.name, Set: []parse.Set{{Column: c.Name}}}
 		terms := p.x.Terms(p.Call)
 		terms.Backfill = true
-		return p.engine.Writes.Update(ctx, p.Statement, terms, fill, new(result.Buffer))
+		return p.engine.Writes.Update(ctx, p.Statement, terms, nil, fill, new(result.Buffer))
 	}
 	t, numbers := p.table(), drafting.Numbers{IDs: p.IDs, Catalog: p.x.Catalog(), Drawn: p.Drawn}
 	place, _ := t.Schema().Column(c.Name)

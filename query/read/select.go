@@ -101,9 +101,13 @@ func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 
 // PlanSearch is like Plan for the query that a write composes, and uses the cache.
 func (e *Engine) PlanSearch(ctx context.Context, c *call.Call, sel parse.Select) (*Plan, error) {
+	return e.PlanOfSearch(ctx, c, sel, new(LastPlan))
+}
+
+func (e *Engine) prepareSearch(ctx context.Context, c *call.Call, sel parse.Select) (_ *Prepared, cached bool, _ error) {
 	r, err := e.reader()
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	cat := c.Catalog(e.Materializer)
 	key := planKey{
@@ -113,13 +117,13 @@ func (e *Engine) PlanSearch(ctx context.Context, c *call.Call, sel parse.Select)
 	if p, ok := e.Plans.find(key, c, cat); ok {
 		plan := *p.Query
 		plan.catalog = cat.Version()
-		return &plan, nil
+		return &Prepared{Query: &plan}, true, nil
 	}
 	p := new(Prepared)
 	if p.Query, err = e.Plan(ctx, withoutSnapshot(c), cat, sel); err == nil && p.fits(parse.NormalForm{}) {
 		e.Plans.keep(key, p)
 	}
-	return p.Query, err
+	return p, false, err
 }
 
 // PlanStored plans the query of v without the columns that its tables have gained since.

@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/read/exec"
+	"kalamlog.dev/kalam/query/write/compiled"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -33,8 +34,7 @@ const maxExpressionBytes = 16 << 20
 type changer struct {
 	*statement
 	table     *catalog.Table
-	where     expr.Node   // part of the mutations, and evaluated again when they are applied
-	filter    expr.Filter // where in compiled form
+	filter    compiled.Filter // part of the mutations, and evaluated again when they are applied
 	expect    expectation
 	returning *returning.Clause
 	mutation  func(address mutation.Mutation) (mutation.Mutation, error)
@@ -55,7 +55,7 @@ type changer struct {
 
 func (c *changer) run(ctx context.Context) error {
 	c.batch = c.statement.batch()
-	left := predicate.Filtered(c.table, c.filter, c.Restricted())
+	left := predicate.Limited(c.table, c.filter.Limits, c.Restricted())
 	keys, fixed := left.Keys()
 	if err := c.expect.check(fixed && len(keys) <= 1); err != nil {
 		return err
@@ -230,14 +230,14 @@ func (c *changer) found(ctx context.Context, w *writing, p log.PartitionID, row 
 	if shown, err := c.seen.Shows(&row.Row); !shown {
 		return err
 	}
-	if ok, err := c.filter.Match(c.search.Over(&row.Row)); err != nil || !ok {
+	if ok, err := c.filter.Match(c.search, &row.Row); err != nil || !ok {
 		return err
 	}
 	address := mutation.Mutation{
 		Op: mutation.Patch, Schema: c.table.Schema().Version, Version: mutation.AnyVersion,
 		Partition: log.Partition{Table: c.table.ID, ID: p}, Key: row.Key,
 	}
-	if err := c.add(address, c.where != nil); err != nil {
+	if err := c.add(address, c.filter.Where != nil); err != nil {
 		return err
 	}
 	c.versions = append(c.versions, row.Version)

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -11,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/read/freshness"
 	"kalamlog.dev/kalam/query/write/quotient"
 )
@@ -23,6 +25,13 @@ type composed struct {
 	parts     []copied
 	internal  []int               // see parse.Select
 	bytes     parse.ResultColumns // likewise
+
+	plain atomic.Bool // it is known to call no sequence function
+	plan  read.LastPlan
+}
+
+func (c *composed) selection() parse.Select {
+	return parse.Select{Text: c.String(), Internal: c.internal, Bytes: c.bytes}
 }
 
 // copied says where a part of the statement is in the query, from at to end, and where it begins in
@@ -31,6 +40,7 @@ type copied struct{ at, end, origin int }
 
 // compose prints a query that has excerpts of the statement.
 func (s *statement) compose(query *sqltree.Node) *composed {
+	s.Compilations.Add(1)
 	c := &composed{statement: s.Text, tree: query}
 	c.Grow(query.Size())
 	query.Print(&c.Builder, func(n *sqltree.Node) {
@@ -147,19 +157,22 @@ func (c *composed) located(err error) error {
 
 // query runs a composed query and sends its rows to out.
 func (s *statement) query(ctx context.Context, q *composed, out result.Sink) error {
-	uses, err := parse.SequenceUses(q.String())
-	if err != nil {
-		return q.located(err)
-	}
-	if uses != nil {
-		return q.located(s.queryWithSequences(ctx, q, uses, out))
+	if !q.plain.Load() {
+		uses, err := parse.SequenceUses(q.String())
+		if err != nil {
+			return q.located(err)
+		}
+		if uses != nil {
+			return q.located(s.queryWithSequences(ctx, q, uses, out))
+		}
+		q.plain.Store(true)
 	}
 	return s.plainQuery(ctx, q, out)
 }
 
 // plainQuery is query without sequence functions.
 func (s *statement) plainQuery(ctx context.Context, q *composed, out result.Sink) error {
-	plan, err := s.Reads.PlanSearch(ctx, s.Call, parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
+	plan, err := s.Reads.PlanOfSearch(ctx, s.Call, q.selection(), &q.plan)
 	if err == nil && len(plan.Tables) > 0 {
 		err = s.CatchUp.Wait(ctx)
 	}

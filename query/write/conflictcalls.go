@@ -27,7 +27,7 @@ type conflictCalls struct {
 // newUpdate returns the patcher of DO UPDATE.
 func (in *inserter) newUpdate(sets []parse.Set) (*patcher, error) {
 	if in.Calls == nil {
-		return newPatcher(in.statement, in.table, sets, in.UpdateWhere, true)
+		return newPatcher(in.statement, in.table, sets, in.UpdateWhere, keptPatch{in.assigned, in.kept.where}, true)
 	}
 	calls, found := &conflictCalls{sets: sets, where: in.UpdateWhere}, in.readChanges().Lags(in.table)
 	standIn := func(n, with expr.Node) expr.Node {
@@ -41,7 +41,7 @@ func (in *inserter) newUpdate(sets []parse.Set) (*patcher, error) {
 	for i, set := range sets {
 		sets[i].Value = standIn(set.Value, expr.Column{Name: set.Column})
 	}
-	p, err := newPatcher(in.statement, in.table, sets, standIn(calls.where, nil), true)
+	p, err := newPatcher(in.statement, in.table, sets, standIn(calls.where, nil), keptPatch{}, true)
 	if err == nil && found {
 		p.calls = calls
 	}
@@ -74,7 +74,7 @@ func (p *patcher) withResults(m *mutation.Mutation, excluded []datum.Value) (*pa
 	holds, err := p.evaluate(cmp.Or[expr.Node](p.calls.where, expr.Literal{Value: datum.BoolOf(true)}), &old.Row, excluded)
 	if err != nil || holds.IsNull() || !holds.Bool() {
 		skipping := *p
-		skipping.where = expr.Literal{Value: datum.BoolOf(false)}
+		skipping.filter.Where = expr.Literal{Value: datum.BoolOf(false)}
 		return &skipping, err
 	}
 	sets := slices.Clone(p.calls.sets)
@@ -87,7 +87,7 @@ func (p *patcher) withResults(m *mutation.Mutation, excluded []datum.Value) (*pa
 			sets[i].Value = expr.Literal{Value: v}
 		}
 	}
-	return newPatcher(p.statement, p.table, sets, nil, true)
+	return newPatcher(p.statement, p.table, sets, nil, keptPatch{}, true)
 }
 
 // evaluate computes a callback or a plain expression of DO UPDATE.

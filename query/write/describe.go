@@ -105,9 +105,7 @@ func (e *Engine) Describe(ctx context.Context, st call.Statement, of parse.State
 // otherFields returns the columns of other tables that RETURNING uses.
 func (o *outline) otherFields(ctx context.Context, s *statement, t *catalog.Table) (fields []datum.Field, err error) {
 	finder := searcher{statement: s, search: search{Search: o.search, items: o.returning}, table: t}
-	if err := finder.nameOthers(); err != nil {
-		return nil, err
-	}
+	finder.nameOthers()
 	for _, name := range finder.others {
 		columns, err := s.Reads.Describe(ctx, s.Call, o.selecting(s.Text, strings.Replace(sqlquote.Ident(name), ".", `"."`, 1)))
 		if err != nil {

@@ -3,6 +3,7 @@ package write
 import (
 	"net/url"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -49,6 +50,9 @@ type Options struct {
 // Engine runs the statements that change rows. It is safe for concurrent use.
 type Engine struct {
 	Options
+	// Compilations counts how often statements have compiled a clause or an expression, or composed a query.
+	Compilations atomic.Int64
+
 	retries *retry.Queues
 }
 
@@ -134,6 +138,9 @@ type statement struct {
 	blind   bool           // it changes rows by key without having read them
 	inserts bool           // it is an INSERT
 
+	prepared *Prepared // may be nil
+	kept     *resolved // set by writable
+
 	collected *searchMemory // nil unless it counts the rows that it finds
 
 	planned  *catalog.Catalog // set by writable
@@ -145,7 +152,7 @@ type statement struct {
 }
 
 func (e *Engine) start(st call.Statement, terms Terms, out result.Sink) *statement {
-	return &statement{Engine: e, Statement: st, Terms: terms, out: out}
+	return &statement{Engine: e, Statement: st, Terms: terms, out: out, kept: &unresolved}
 }
 
 // proposal is the batch of a statement. Its first mutations, silent in number, do not count as
@@ -183,7 +190,7 @@ func (s *statement) batch() *proposal { return &proposal{Batch: s.Once.Batch(s.C
 // rights that the statement needs on it or on its columns.
 func (s *statement) writable(name parse.TableName, st parse.Statement) (*catalog.Table, *authorize.ColumnRights, error) {
 	catalog, needs := s.Catalog(s.Materializer), privilege.Needs(st)
-	t, may, err := s.Writable(catalog, name, needs)
+	t, may, err := s.findTable(catalog, name, st)
 	if err == nil && (s.Local == nil || !s.Local.Feeds) {
 		err = catalog.CheckUnfed(t)
 	}

@@ -10,11 +10,12 @@ import (
 	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/write/compiled"
 )
 
 // Explain adds to x how a write finds its rows. isWrite is false for other statements.
 func (e *Engine) Explain(ctx context.Context, st call.Statement, of parse.Statement, changes *access.Pending, x *read.Explanation) (isWrite bool, err error) {
-	s := explainer{&statement{Engine: e, Statement: st}, changes, x}
+	s := explainer{e.start(st, Terms{}, nil), changes, x}
 	var t *catalog.Table
 	switch of := of.(type) {
 	case parse.Insert:
@@ -61,7 +62,9 @@ func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) e
 	}
 	where, _, err := s.expected(of.where)
 	if err == nil {
-		where, _, err = s.condition(t, where, false)
+		var filter compiled.Filter
+		filter, err = s.condition(t, where, nil, false)
+		where = filter.Where
 	}
 	if needsQuery(err) {
 		return s.addSearch(ctx, t, finder)
@@ -93,7 +96,7 @@ func (s explainer) addSearch(ctx context.Context, t *catalog.Table, write compos
 		return err
 	}
 	q := write.finder()
-	plan, err := s.Reads.PlanSearch(ctx, s.Call, parse.Select{Text: q.String(), Internal: q.internal, Bytes: q.bytes})
+	plan, err := s.Reads.PlanSearch(ctx, s.Call, q.selection())
 	var inner read.Explanation
 	if err == nil {
 		err = s.Reads.Explain(ctx, s.Statement, plan.From(q.tree), s.pending, false, &inner)

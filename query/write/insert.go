@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
@@ -13,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -23,18 +23,18 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
+	"kalamlog.dev/kalam/query/write/compiled"
 	"kalamlog.dev/kalam/query/write/privilege"
-	"kalamlog.dev/kalam/query/write/returning"
 )
 
 // inserter makes the mutations for the rows of an INSERT.
 type inserter struct {
 	*statement
 	parse.Insert
+	*insertion
 	table    *catalog.Table
 	schema   *row.Schema
 	may      *authorize.ColumnRights
-	places   []int // indexes of the columns that the rows have values for
 	serial   []int // for INSERT OR REPLACE, the indexes of the key columns that have a sequence
 	drafter  *drafting.Drafter
 	values   []datum.Value
@@ -43,10 +43,8 @@ type inserter struct {
 	update   *patcher          // makes the changes of ON CONFLICT DO UPDATE, else nil
 	mover    *mover            // not nil if update sets the key
 	allowed  *policy.Conflicts // for mover
-	arbiter  constraint.Arbiter
-	targets  map[string]bool // the values of the conflict target that are not set aside
+	targets  map[string]bool   // the values of the conflict target that are not set aside
 	programs keyPrograms
-	checks   []*expr.Program      // see checkProposed
 	refused  error                // why a row of the query cannot be inserted
 	bytes    int                  // size of the batch's rows
 	records  *kafkarecord.Drafter // of a topic, else nil
@@ -64,13 +62,25 @@ func newInserter(s *statement, t *catalog.Table, st parse.Insert) (*inserter, er
 		}
 		in.records = kafkarecord.NewDrafter(t, s.Now)
 	}
-	return in, in.resolve()
+	if in.insertion = s.kept.insertion.Load(); in.insertion != nil {
+		in.Conflict = in.insertion.target
+		return in, in.prepareUpdate()
+	}
+	in.insertion = &insertion{checks: make([]atomic.Pointer[expr.Program], len(t.Checks))}
+	if err := in.resolve(); err != nil {
+		return nil, err
+	}
+	if s.kept.keeps() && !st.ByName && !st.Replace && (st.Conflict == nil || compiled.Inputs(st.Conflict.Where) == nil) {
+		in.insertion.target = in.Conflict
+		s.kept.insertion.Store(in.insertion)
+	}
+	return in, nil
 }
 
 // Insert runs INSERT so that it inserts all rows or none. If the terms allow steps,
-// the rows of a query take several batches.
-func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, insert parse.Insert, out result.Sink) error {
-	err := e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, insert.Returning, s.insert(ctx, insert)) })
+// the rows of a query take several batches. p is the same statement, or nil.
+func (e *Engine) Insert(ctx context.Context, st call.Statement, terms Terms, p *Prepared, insert parse.Insert, out result.Sink) error {
+	err := e.runSearching(ctx, st, terms, p, out, func(s *statement) error { return s.conclude(ctx, insert.Returning, s.insert(ctx, insert)) })
 	if problem.Is(err, problem.DuplicateKey) && !insert.Replace {
 		return problem.As(err).WithHint("INSERT ... ON CONFLICT DO UPDATE changes the row that is there")
 	}
@@ -90,7 +100,7 @@ func (s *statement) insert(ctx context.Context, st parse.Insert) error {
 		return err
 	}
 	in.may, s.inserts = may, true
-	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
+	ret, err := s.returningOf(t, st.Returning, nil)
 	if err != nil {
 		return err
 	}
@@ -121,7 +131,7 @@ func (e *Engine) Fill(ctx context.Context, st call.Statement, t *catalog.Table, 
 	if x := TransactionOf(st.Call); x != nil {
 		return x.fill(ctx, st, t, insert)
 	}
-	s := &statement{Engine: e, Statement: st}
+	s := e.start(st, Terms{}, nil)
 	w := &writing{statement: s, table: t}
 	in, err := newInserter(s, t, insert)
 	if err == nil {
@@ -169,6 +179,7 @@ func (in *inserter) inRow(err error, i int) error {
 
 // resolve finds the columns of the statement and checks its ON CONFLICT clause.
 func (in *inserter) resolve() error {
+	in.Compilations.Add(1)
 	if in.ByName && len(in.Columns) == 0 {
 		return nil // Begin calls resolve again with the columns of the query
 	}
@@ -209,15 +220,23 @@ func (in *inserter) resolveConflict() error {
 	if in.Replace {
 		in.replaceGiven()
 	}
-	if in.OnConflict == parse.ConflictUpdate {
-		var err error
-		in.update, err = in.newUpdate(slices.DeleteFunc(slices.Clone(in.Update), in.keepsKey))
-		if err == nil && in.fires == nil && (in.update.calls != nil || slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey)) {
-			in.mover = newMover(in.statement, in.table)
-		}
-		return parse.ExplainSelectOnly(expr.InConflict, in.Text, err)
+	in.sets = slices.DeleteFunc(slices.Clone(in.Update), in.keepsKey)
+	if in.kept.keeps() {
+		in.assigned = assignments(in.table, in.sets)
 	}
-	return nil
+	return in.prepareUpdate()
+}
+
+// prepareUpdate prepares ON CONFLICT DO UPDATE, if the statement has it.
+func (in *inserter) prepareUpdate() (err error) {
+	if in.OnConflict != parse.ConflictUpdate {
+		return nil
+	}
+	in.update, err = in.newUpdate(in.sets)
+	if err == nil && in.fires == nil && (in.update.calls != nil || slices.ContainsFunc(slices.Concat(in.update.places, in.update.computed), in.schema.IsKey)) {
+		in.mover = newMover(in.statement, in.table)
+	}
+	return parse.ExplainSelectOnly(expr.InConflict, in.Text, err)
 }
 
 // replaceGiven makes the statement an ON CONFLICT DO UPDATE that sets all columns that the
@@ -261,7 +280,7 @@ func (in *inserter) draft(ctx context.Context) error {
 			if n == nil {
 				continue
 			}
-			v, err := in.constant(ctx, budget, n, in.schema.Columns[in.places[j]].Type)
+			v, err := in.constant(ctx, budget, n, in.keptValue(i, j), in.schema.Columns[in.places[j]].Type)
 			if needsQuery(err) {
 				in.Select, in.batch, in.bytes = in.Source, in.statement.batch(), 0
 				clear(in.targets)
@@ -367,9 +386,24 @@ func (in *inserter) makeRoom(oversized bool) error {
 
 // draftQuery adds the mutations of the rows that a query returns.
 func (in *inserter) draftQuery(ctx context.Context) error {
-	if rows := parse.ValueRows(in.Text, in.Select.Part); rows != nil && !in.ByName {
-		return in.draftValues(ctx, rows)
+	q := in.kept.source.Load()
+	if q == nil {
+		if rows := parse.ValueRows(in.Text, in.Select.Part); rows != nil && !in.ByName {
+			return in.draftValues(ctx, rows)
+		}
+		q = in.source()
+		if in.kept.keeps() {
+			in.kept.source.Store(q)
+		}
 	}
+	if err := in.query(ctx, q, in); in.refused == nil {
+		return err
+	}
+	return in.refused
+}
+
+// source composes the query of the statement.
+func (in *inserter) source() *composed {
 	query := in.excerpt(in.Select)
 	if !in.With.Empty() {
 		query = in.allRows(in.With, query)
@@ -385,10 +419,7 @@ func (in *inserter) draftQuery(ctx context.Context) error {
 			q.bytes.Indexes = append(q.bytes.Indexes, at)
 		}
 	}
-	if err := in.query(ctx, q, in); in.refused == nil {
-		return err
-	}
-	return in.refused
+	return q
 }
 
 // Begin implements result.Sink. The inserter is the sink for the rows of its query.

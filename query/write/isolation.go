@@ -54,16 +54,16 @@ func (c *changer) snapshot(ctx context.Context) (_ *materializer.View, err error
 
 // pathsTo returns the paths to the rows of the statement, and records them if the transaction is serializable.
 func (c *changer) pathsTo(ctx context.Context, in *catalog.Catalog, rows *predicate.Rows) []*access.Path {
-	paths := c.withinPolicies(ctx, in, c.table, &c.seen, c.where, read.PathsTo(ctx, in, rows, c.where))
+	paths := c.withinPolicies(ctx, in, c.table, &c.seen, c.filter.Where, read.PathsTo(ctx, in, rows, c.filter.Where))
 	if c.Isolation != nil && !c.Isolation.HasIndexes(c.table) {
 		paths = []*access.Path{access.Through(nil, rows, nil)}
 	}
 	if c.Isolation.IsSerializable() {
-		r := &readset.Read{Table: c.table, User: c.Restricted(), Retained: expr.Size(c.where)}
+		r := &readset.Read{Table: c.table, User: c.Restricted(), Retained: expr.Size(c.filter.Where)}
 		c.seen.Restrict(r)
 		filter := c.filter // the read outlives c
 		r.Where = func(x *row.Row) bool {
-			ok, err := filter.Match(x)
+			ok, err := filter.Match(nil, x)
 			return ok || err != nil
 		}
 		for _, p := range paths {

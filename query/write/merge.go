@@ -52,7 +52,7 @@ type merger struct {
 
 // Merge runs MERGE atomically.
 func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merge parse.Merge, out result.Sink) error {
-	return e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, nil, s.merge(ctx, merge)) })
+	return e.runSearching(ctx, st, terms, nil, out, func(s *statement) error { return s.conclude(ctx, nil, s.merge(ctx, merge)) })
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
@@ -149,7 +149,7 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 		if p.keys = a.Do == parse.MergeInsert; !p.keys && m.fires == nil && mayMove(m.table, set.Column) {
 			p.keys, m.mover = true, newMover(m.statement, m.table)
 		}
-		place, err := p.place(parse.Set{Column: set.Column, Position: set.Position})
+		place, err := p.place(parse.Set{Column: set.Column, Position: set.Position}, nil)
 		if err != nil {
 			return nil, err
 		}

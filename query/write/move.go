@@ -67,9 +67,9 @@ func (m *mover) assign(computed []int, place int, set parse.Set) []int {
 	return append(computed, place)
 }
 
-// kept returns the columns that the UPDATE does not change and that are not part of the key. The
+// unchanged returns the columns that the UPDATE does not change and that are not part of the key. The
 // query returns their values too, if rows may get other keys.
-func (s *searcher) kept() []int {
+func (s *searcher) unchanged() []int {
 	if s.mover == nil {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (s *searcher) moved(old mutation.Mutation, key, values []datum.Value) (muta
 	for i, place := range m.schema.Key {
 		m.row[place] = key[i]
 	}
-	for i, place := range s.kept() {
+	for i, place := range s.unchanged() {
 		m.row[place] = values[len(s.computed)+i]
 	}
 	var err error

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/compiled"
 )
 
 // patcher makes the Patch mutations for a SET clause.
@@ -28,8 +29,7 @@ type patcher struct {
 	places   []int           // indexes of the columns that are set
 	values   []expr.Node     // their values, with parameters bound
 	programs []*expr.Program // values, compiled
-	where    expr.Node       // evaluated when the patch is applied; nil for all rows
-	filter   expr.Filter     // where, compiled
+	filter   compiled.Filter // evaluated when the patch is applied
 	keys     bool            // columns of the key may be set
 	budget   *meter.Budget   // for compiling values; nil until the first one
 
@@ -43,65 +43,88 @@ type patcher struct {
 	extends   bool // a value needs extended
 }
 
+// keptPatch has what a prepared statement keeps of SET and WHERE. Both fields may be nil.
+type keptPatch struct {
+	sets  []assignment
+	where *compiled.Condition
+}
+
 // newPatcher checks a SET clause and a condition for a table. With excluded, expressions may use
 // excluded.column.
-func newPatcher(s *statement, t *catalog.Table, sets []parse.Set, where expr.Node, excluded bool) (*patcher, error) {
+func newPatcher(s *statement, t *catalog.Table, sets []parse.Set, where expr.Node, kept keptPatch, excluded bool) (*patcher, error) {
 	p := &patcher{statement: s, table: t, mayExtend: excluded && s.Translated}
-	for _, set := range sets {
-		p.keys = excluded && mayMove(t, set.Column)
-		if err := p.add(set, excluded); err != nil {
+	for i, set := range sets {
+		a := element(kept.sets, i)
+		p.keys = excluded && (a == nil || t.Schema().IsKey(a.place)) && mayMove(t, set.Column)
+		if err := p.add(set, a, excluded); err != nil {
 			return nil, err
 		}
 	}
 	var err error
-	if p.where, p.filter, err = s.condition(t, where, excluded); err != nil {
+	if p.filter, err = s.condition(t, where, kept.where, excluded); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
-func (p *patcher) add(set parse.Set, excluded bool) error {
-	s := p.table.Schema()
-	place, err := p.place(set)
+// add adds an assignment. kept may be nil.
+func (p *patcher) add(set parse.Set, kept *assignment, excluded bool) error {
+	place, err := p.place(set, kept)
 	if err != nil {
 		return err
 	}
-	n := set.Value
-	if c := &s.Columns[place]; n == nil && (c.Sequence() != "" || c.Generated != nil || p.Defaults.Of(c) != nil) {
+	n, c := set.Value, &p.table.Schema().Columns[place]
+	if n == nil && (c.Sequence() != "" || c.Generated != nil || p.Defaults.Of(c) != nil) {
 		p.computed, p.source = append(p.computed, place), p.numbers()
 		return nil
 	}
 	if n == nil {
-		n = defaultNode(s.Columns[place])
+		n = defaultNode(*c)
 	}
-	fields := fieldsOf(p.table, excluded)
-	bound, err := expr.Bind(p.Widen(n, fields), p.Params)
-	if err != nil {
-		return err
+	fields := func() []datum.Field { return fieldsOf(p.table, excluded) }
+	program, ok := compiled.Program{}, false
+	if kept != nil {
+		program, ok = kept.For(p.Call, n, fields, func(n expr.Node, fields []datum.Field) (expr.Node, *expr.Program, error) {
+			return p.forColumn(c.Type, n, func(n expr.Node) (*expr.Program, error) { return expr.Compile(n, fields) })
+		})
 	}
-	t := s.Columns[place].Type
-	bound = expr.ForColumn(bound, t)
-	program, err := p.check(place, bound, fields, set.Position)
+	if ok && p.check(c, program, set.Position) == nil {
+		n, err = expr.Bind(program.Node(), p.Params)
+	} else if n, err = expr.Bind(p.Widen(n, fields()), p.Params); err == nil {
+		n, program.Program, err = p.forColumn(c.Type, n, func(n expr.Node) (*expr.Program, error) { return p.compile(c, n, fields(), set.Position) })
+	}
+	if err == nil {
+		p.places, p.values, p.programs = append(p.places, place), append(p.values, n), append(p.programs, program.Program)
+	}
+	return err
+}
+
+// forColumn compiles a value for a column of type t, with the casts that it needs.
+func (s *statement) forColumn(t datum.Type, n expr.Node, compile func(expr.Node) (*expr.Program, error)) (expr.Node, *expr.Program, error) {
+	s.Compilations.Add(1)
+	n = expr.ForColumn(n, t)
+	program, err := compile(n)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || datum.HasOwnCast(program.Type(), t) ||
 		t.HoldsJSONB() && datum.HasExactCast(program.Type(), t) {
 		// A value without a cast is converted at apply as the first release did it, which accepts
 		// '1/2/24' as a date and rounds 0.575 to 0.57.
-		bound = expr.Cast{X: bound, Type: t.Plain()}
-		if program, err = p.check(place, bound, fields, set.Position); err != nil {
-			return err
-		}
+		n = expr.Cast{X: n, Type: t.Plain()}
+		program, err = compile(n)
 	}
-	p.places, p.values, p.programs = append(p.places, place), append(p.values, bound), append(p.programs, program)
-	return nil
+	return n, program, err
 }
 
-// place returns the index of the column that set changes.
-func (p *patcher) place(set parse.Set) (int, error) {
-	s := p.table.Schema()
-	place, ok := s.Column(set.Column)
+// place returns the index of the column that set changes. kept may be nil.
+func (p *patcher) place(set parse.Set, kept *assignment) (place int, _ error) {
+	s, ok := p.table.Schema(), kept != nil && kept.place >= 0
+	if ok {
+		place = kept.place
+	} else {
+		place, ok = s.Column(set.Column)
+	}
 	switch {
 	case !ok:
 		return 0, call.UnknownColumn(s.Fields(), set.Column, set.Position)
@@ -129,9 +152,8 @@ func readsDay(from, to datum.Type) bool {
 	return written && (to.Kind == datum.Date || to.Kind == datum.Timestamp || to.Kind == datum.TimestampTZ)
 }
 
-// check compiles an assignment, and evaluates it if it is constant, so that errors are found before
-// anything is proposed.
-func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position int) (*expr.Program, error) {
+// compile compiles and checks a value whose parameters are bound.
+func (p *patcher) compile(c *row.Column, n expr.Node, fields []datum.Field, position int) (*expr.Program, error) {
 	fixed, err := p.FixCalls(n)
 	if err != nil {
 		return nil, err
@@ -144,14 +166,18 @@ func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position i
 		p.extends = true
 		program, err = expr.CompileWithin(p.budget, extended(fixed), fields)
 	}
-	if err == nil {
-		err = cmp.Or(program.Misread(), p.checkRichTypes(program))
+	if err != nil {
+		return nil, p.Locate(err)
 	}
-	if err != nil || len(program.Columns()) > 0 {
-		return program, p.Locate(err)
+	return program, p.check(c, compiled.Program{Program: program}, position)
+}
+
+// check evaluates a value if it is constant, so that errors are found before anything is proposed.
+func (p *patcher) check(c *row.Column, program compiled.Program, position int) error {
+	if err := cmp.Or(program.Misread(), p.checkRichTypes(program.Program)); err != nil || program.ReadsRow() {
+		return p.Locate(err)
 	}
-	c := p.table.Schema().Columns[place]
-	v, err := program.Eval(datum.Values(nil))
+	v, err := program.Eval(program.Over(datum.Values(nil)))
 	if err == nil {
 		v, err = datum.CastInput(v, c.Type)
 	}
@@ -162,7 +188,7 @@ func (p *patcher) check(place int, n expr.Node, fields []datum.Field, position i
 	if err == nil && v.IsNull() && c.NotNull && p.fires == nil && (!p.Translated || p.keys) {
 		err = rejection.NullAssigned(p.table, c.Name, nil)
 	}
-	return program, call.At(err, position)
+	return call.At(err, position)
 }
 
 // extended returns an expression of DO UPDATE, whose calls are fixed, with all immutable functions.
@@ -213,12 +239,25 @@ func defaultNode(c row.Column) expr.Node {
 	return expr.Literal{Value: v}
 }
 
-// condition binds the parameters of a WHERE clause and compiles it.
-func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) (expr.Node, expr.Filter, error) {
+// condition binds the parameters of a WHERE clause and compiles it. kept may be nil.
+func (s *statement) condition(t *catalog.Table, where expr.Node, kept *compiled.Condition, excluded bool) (compiled.Filter, error) {
+	key := t.Schema().Key
+	if excluded { // the row is known
+		key = nil
+	}
+	compile := func(n expr.Node, fields []datum.Field) (expr.Node, *expr.Program, error) {
+		s.Compilations.Add(1)
+		program, err := expr.CompileFilter(n, fields)
+		return n, program, err
+	}
+	if f, ok := kept.For(s.Call, func() []datum.Field { return fieldsOf(t, excluded) }, key, compile); ok {
+		return f, s.checkRichTypes(f.Filter...)
+	}
+	s.Compilations.Add(1)
 	fields := fieldsOf(t, excluded)
 	fixed, err := s.Fix(s.Widen(where, fields))
 	if err != nil {
-		return nil, nil, err
+		return compiled.Filter{}, err
 	}
 	filter, err := expr.CompileWhere(fixed, fields)
 	if excluded && s.Translated && needsQuery(err) {
@@ -228,7 +267,7 @@ func (s *statement) condition(t *catalog.Table, where expr.Node, excluded bool) 
 	if err == nil {
 		err = cmp.Or(filter.Misread(), s.checkRichTypes(filter...))
 	}
-	return fixed, filter, s.Locate(err)
+	return compiled.FilterOf(fixed, filter), s.Locate(err)
 }
 
 // patch returns the mutation that applies the SET clause to the row with the key of m. row has the
@@ -260,8 +299,8 @@ func (p *patcher) patch(m mutation.Mutation, row []datum.Value) (_ mutation.Muta
 		}
 		out.Set = append(out.Set, mutation.Assignment{Column: place, Expr: n})
 	}
-	if p.where != nil {
-		out.Where = p.filter.ToStore(p.replaceExcluded(p.where, row))
+	if p.filter.Where != nil {
+		out.Where = p.filter.ToStore(p.replaceExcluded(p.filter.Where, row))
 	}
 	return out, nil
 }

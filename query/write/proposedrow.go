@@ -19,23 +19,22 @@ func (in *inserter) checkProposed(insert mutation.Mutation) error {
 	if err != nil {
 		return err
 	}
-	if in.checks == nil {
-		in.checks = make([]*expr.Program, len(in.table.Checks))
-	}
 	for i, c := range in.table.Checks {
 		if c.Guard != nil { // it belongs to a running migration
 			continue
 		}
-		if in.checks[i] == nil {
+		program := in.checks[i].Load()
+		if program == nil {
 			n, err := c.Node()
 			if err != nil {
 				return err
 			}
-			if in.checks[i], err = expr.CompileStored(n, in.table.Fields()); err != nil {
+			if program, err = expr.CompileStored(n, in.table.Fields()); err != nil {
 				return err
 			}
+			in.checks[i].Store(program)
 		}
-		v, err := in.checks[i].Eval(&r)
+		v, err := program.Eval(&r)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,6 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/write/quotient"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -50,16 +49,13 @@ func needsQuery(err error) bool {
 type searcher struct {
 	*statement
 	search
-	table    *catalog.Table
-	patch    *patcher     // for values that package expr evaluates
-	computed []int        // columns whose values the query computes, in the order of the query
-	others   []string     // columns of other tables that RETURNING uses
-	mover    *mover       // nil if the rows keep their keys
-	may      policy.Bound // which rows the caller may change
+	finding
+	table *catalog.Table
+	patch *patcher     // for values that package expr evaluates
+	mover *mover       // nil if the rows keep their keys
+	may   policy.Bound // which rows the caller may change
 
-	quotients quotient.Columns
-	expects   bool // finding no row is a version conflict
-	numbered  bool // the last column of the query is parse.ReturningOrder
+	expects bool // finding no row is a version conflict
 
 	matched bool
 	rows    []foundRow
@@ -92,19 +88,35 @@ func (s *statement) search(ctx context.Context, t *catalog.Table, st search) err
 	return err
 }
 
-// prepare decides which values the query returns.
+// prepare decides which values the query returns, and composes it.
 func (s *searcher) prepare() error {
 	s.patch = &patcher{statement: s.statement, table: s.table, keys: s.moves}
-	s.numbered = s.isNumbered()
 	if s.moves {
 		s.mover = newMover(s.statement, s.table)
 	}
-	for _, set := range s.sets {
-		if err := s.assign(set); err != nil {
+	kept := s.kept
+	assigned := kept.assignmentsOf(s.sets)
+	for i, set := range s.sets {
+		if err := s.assign(set, element(assigned, i)); err != nil {
 			return err
 		}
 	}
-	return s.nameOthers()
+	keeps := kept.keeps() && !s.moves && len(assigned) == len(s.sets)
+	if last := kept.finding.Load(); keeps && last != nil && slices.Equal(last.computed, s.computed) {
+		s.finding = *last
+	} else {
+		s.numbered = s.isNumbered()
+		s.nameOthers()
+		s.composed = s.composeFinder()
+		if keeps {
+			kept.finding.Store(new(s.finding))
+		}
+	}
+	if len(s.others) > 0 && s.Once.Key != "" {
+		return problem.New(problem.Unsupported, "with an idempotency key RETURNING gives columns of %s alone", s.table.QualifiedName()).
+			WithHint("a repeated request answers with what was changed the first time")
+	}
+	return nil
 }
 
 func (s *searcher) run(ctx context.Context) error {
@@ -163,8 +175,8 @@ func (s *searcher) batch() *proposal {
 
 // assign decides whether package expr evaluates an assignment, when the change is applied, or the
 // query.
-func (s *searcher) assign(set parse.Set) error {
-	place, err := s.patch.place(set)
+func (s *searcher) assign(set parse.Set, kept *assignment) error {
+	place, err := s.patch.place(set, kept)
 	if err != nil {
 		return err
 	}
@@ -176,7 +188,7 @@ func (s *searcher) assign(set parse.Set) error {
 		return nil
 	}
 	if !set.Beyond && set.Place == 0 && (s.From.Empty() || len(expr.ColumnsIn(set.Value)) == 0) {
-		if err := s.patch.add(set, false); !needsQuery(err) && !s.patch.dropHeavyValue() {
+		if err := s.patch.add(set, kept, false); !needsQuery(err) && !s.patch.dropHeavyValue() {
 			return err
 		}
 	}
@@ -191,9 +203,9 @@ func (s *searcher) isComputed(set parse.Set) bool {
 }
 
 // nameOthers finds the columns of other tables that RETURNING uses.
-func (s *searcher) nameOthers() error {
+func (s *searcher) nameOthers() {
 	if s.From.Empty() {
-		return nil
+		return
 	}
 	fields := returning.Fields(s.table.Schema())
 	for _, item := range s.items {
@@ -204,11 +216,6 @@ func (s *searcher) nameOthers() error {
 			}
 		}
 	}
-	if len(s.others) > 0 && s.Once.Key != "" {
-		return problem.New(problem.Unsupported, "with an idempotency key RETURNING gives columns of %s alone", s.table.QualifiedName()).
-			WithHint("a repeated request answers with what was changed the first time")
-	}
-	return nil
 }
 
 // Begin implements result.Sink. The searcher is the sink for the rows of its query.
@@ -225,7 +232,7 @@ func (s *searcher) Begin(columns []result.Column) error {
 		}
 		others = append(others, datum.Field{Name: name, Type: t})
 	}
-	s.result, s.refused = returning.Compile(s.Statement, s.table, s.items, others)
+	s.result, s.refused = s.returningOf(s.table, s.items, others)
 	return s.refused
 }
 

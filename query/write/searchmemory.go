@@ -33,11 +33,11 @@ func (m *searchMemory) count(rows, bytes int) error {
 }
 
 // runSearching runs a statement that may search for its rows.
-func (e *Engine) runSearching(ctx context.Context, st call.Statement, terms Terms, out result.Sink, run func(*statement) error) error {
+func (e *Engine) runSearching(ctx context.Context, st call.Statement, terms Terms, p *Prepared, out result.Sink, run func(*statement) error) error {
 	once := func(m *searchMemory) error {
 		s := e.start(st, terms, out)
 		defer s.close(ctx)
-		s.collected = m
+		s.collected, s.prepared = m, p
 		return run(s)
 	}
 	if x := terms.Transaction; x != nil {

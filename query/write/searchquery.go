@@ -10,9 +10,11 @@ import (
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
-// finder returns the query. Its columns are the row's version, its key, the computed values, the
-// columns that kept returns, those of other tables, and the number of the row.
-func (s *searcher) finder() *composed {
+func (s *searcher) finder() *composed { return s.composed }
+
+// composeFinder returns the query. Its columns are the row's version, its key, the computed values, the
+// columns that unchanged returns, those of other tables, and the number of the row.
+func (s *searcher) composeFinder() *composed {
 	schema := s.table.Schema()
 	items := append([]*sqltree.Node{identifier(s.Name, datafile.OffsetColumn)}, internalColumns(s.Name, schema, schema.Key)...)
 	rows := map[int][]parse.Set{} // the columns that one subquery sets, by the first of their items
@@ -31,7 +33,7 @@ func (s *searcher) finder() *composed {
 		}
 		items = append(items, s.fromRow(set, s.field(set)))
 	}
-	items = append(items, internalColumns(s.Name, schema, s.kept())...)
+	items = append(items, internalColumns(s.Name, schema, s.unchanged())...)
 	for _, o := range s.others {
 		items = append(items, identifier(strings.Split(o, ".")...))
 	}

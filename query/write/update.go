@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -10,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/compiled"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -25,9 +27,9 @@ const (
 // Update runs UPDATE atomically. If the condition names the keys, Update does not
 // read the rows first. Otherwise it finds them in the state, and the condition is evaluated again
 // when the batch is applied: a row that no longer fulfils it is not changed. If the terms allow
-// steps, many rows take several batches.
-func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, update parse.Update, out result.Sink) error {
-	return e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, update.Returning, s.update(ctx, update)) })
+// steps, many rows take several batches. p is the same statement, or nil.
+func (e *Engine) Update(ctx context.Context, st call.Statement, terms Terms, p *Prepared, update parse.Update, out result.Sink) error {
+	return e.runSearching(ctx, st, terms, p, out, func(s *statement) error { return s.conclude(ctx, update.Returning, s.update(ctx, update)) })
 }
 
 func (s *statement) update(ctx context.Context, st parse.Update) error {
@@ -38,7 +40,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	if err != nil {
 		return err
 	}
-	moves := s.fires == nil && s.setsKey(t, &st)
+	moves := s.fires == nil && (s.kept.setsKey || !s.kept.keeps()) && s.setsKey(t, &st)
 	search := search{Search: st.Search, where: st.Where, sets: st.Set, moves: moves, items: st.Returning}
 	if st.Search.Beyond || moves || s.readChanges().Lags(t) {
 		return s.search(ctx, t, search)
@@ -47,25 +49,25 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	if err != nil {
 		return err
 	}
-	p, err := newPatcher(s, t, st.Set, where, false)
-	if needsQuery(err) || err == nil && (s.isHeavy(t, p.where, e) || p.hasHeavyValues()) {
+	p, err := newPatcher(s, t, st.Set, where, keptPatch{s.kept.assignmentsOf(st.Set), s.keptCondition(e)}, false)
+	if needsQuery(err) || err == nil && (s.isHeavy(t, p.filter.Where, e) || p.hasHeavyValues()) {
 		return s.search(ctx, t, search)
 	}
 	if err != nil {
 		return err
 	}
-	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
+	ret, err := s.returningOf(t, st.Returning, nil)
 	if err != nil {
 		return err
 	}
-	c := &changer{statement: s, table: t, where: p.where, filter: p.filter, expect: e, returning: ret}
+	c := &changer{statement: s, table: t, filter: p.filter, expect: e, returning: ret}
 	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) { return p.patch(m, nil) }
 	return c.run(ctx)
 }
 
 // Delete runs DELETE. It finds and changes rows as Update does.
-func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, remove parse.Delete, out result.Sink) error {
-	return e.runSearching(ctx, st, terms, out, func(s *statement) error { return s.conclude(ctx, remove.Returning, s.delete(ctx, remove)) })
+func (e *Engine) Delete(ctx context.Context, st call.Statement, terms Terms, p *Prepared, remove parse.Delete, out result.Sink) error {
+	return e.runSearching(ctx, st, terms, p, out, func(s *statement) error { return s.conclude(ctx, remove.Returning, s.delete(ctx, remove)) })
 }
 
 func (s *statement) delete(ctx context.Context, st parse.Delete) error {
@@ -84,20 +86,20 @@ func (s *statement) delete(ctx context.Context, st parse.Delete) error {
 	if err != nil {
 		return err
 	}
-	where, filter, err := s.condition(t, where, false)
-	if needsQuery(err) || err == nil && s.isHeavy(t, where, e) {
+	filter, err := s.condition(t, where, s.keptCondition(e), false)
+	if needsQuery(err) || err == nil && s.isHeavy(t, filter.Where, e) {
 		return s.search(ctx, t, search)
 	}
 	if err != nil {
 		return err
 	}
-	ret, err := returning.Compile(s.Statement, t, st.Returning, nil)
+	ret, err := s.returningOf(t, st.Returning, nil)
 	if err != nil {
 		return err
 	}
-	c := &changer{statement: s, table: t, where: where, filter: filter, expect: e, returning: ret}
+	c := &changer{statement: s, table: t, filter: filter, expect: e, returning: ret}
 	c.mutation = func(m mutation.Mutation) (mutation.Mutation, error) {
-		m.Op, m.Where = mutation.Remove, filter.ToStore(where)
+		m.Op, m.Where = mutation.Remove, filter.ToStore(filter.Where)
 		return m, nil
 	}
 	return c.run(ctx)
@@ -110,4 +112,25 @@ func (s *statement) expectedIn(t *catalog.Table, where expr.Node) (expr.Node, ex
 		return where, expectation{}, nil
 	}
 	return s.expected(s.Widen(where, returning.Fields(t.Schema())))
+}
+
+// keptCondition returns the programs of WHERE, or nil if expected has removed a part of it.
+func (s *statement) keptCondition(e expectation) *compiled.Condition {
+	if e.given {
+		return nil
+	}
+	return s.kept.where
+}
+
+// returningOf compiles the RETURNING clause of the statement. others are columns of other tables.
+func (s *statement) returningOf(t *catalog.Table, items []parse.SelectItem, others []datum.Field) (*returning.Clause, error) {
+	kept := s.kept.returning
+	if len(others) > 0 { // their types can vary
+		kept = nil
+	}
+	r, err := returning.Recall(s.Statement, t, items, others, kept)
+	if r != nil {
+		s.Compilations.Add(r.Compilations)
+	}
+	return r, err
 }

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/write/compiled"
 	"kalamlog.dev/kalam/query/write/quotient"
 	"kalamlog.dev/kalam/query/write/sequencefunc"
 )
@@ -70,7 +71,7 @@ func (in *inserter) computes(ctx context.Context, budget *meter.Budget, value pa
 		return true
 	}
 	var err error
-	*v, err = in.constant(ctx, budget, n, t)
+	*v, err = in.constant(ctx, budget, n, nil, t)
 	return err == nil
 }
 
@@ -111,10 +112,36 @@ func (in *inserter) checkGenerated(place int) error {
 	return drafting.CheckAssignable(c)
 }
 
-// constant evaluates a value of VALUES for a column of type t.
-func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.Node, t datum.Type) (datum.Value, error) {
+// keptValue returns the programs of a value in a row of VALUES. It returns nil for one that needs none.
+func (in *inserter) keptValue(row, i int) *compiled.Expression {
+	switch in.Rows[row][i].(type) {
+	case expr.Literal, expr.Param:
+		return nil
+	}
+	return element(in.kept.values, row*len(in.Rows[0])+i)
+}
+
+// programOf is compiled.Expression.For for a value of VALUES and a column of type t.
+func (in *inserter) programOf(n expr.Node, kept *compiled.Expression, t datum.Type) (compiled.Program, bool) {
+	return kept.For(in.Call, n, func() []datum.Field { return nil }, func(n expr.Node, fields []datum.Field) (expr.Node, *expr.Program, error) {
+		in.Compilations.Add(1)
+		program, err := expr.Compile(expr.ForColumn(n, t), fields)
+		return n, program, err
+	})
+}
+
+// constant evaluates a value of VALUES for a column of type t. kept may be nil.
+func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.Node, kept *compiled.Expression, t datum.Type) (datum.Value, error) {
 	if v, ok := in.PlainValue(n); ok && v.Kind() == t.Kind {
 		return v, nil
+	}
+	if p, ok := in.programOf(n, kept, t); ok {
+		if v, err := p.Eval(p.Over(nil)); err == nil {
+			return v, nil
+		}
+	}
+	if kept != nil {
+		in.Compilations.Add(1)
 	}
 	n, err := in.sequencer(&in.drafter.Numbers).Resolve(ctx, n)
 	if err != nil {
@@ -127,17 +154,22 @@ func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.N
 // are drafted would waste the sequence values of the earlier rows.
 func (in *inserter) needsDuckDB() bool {
 	budget := meter.DefaultBudget()
-	return slices.ContainsFunc(in.Rows, func(values []expr.Node) bool {
+	for i, values := range in.Rows {
 		budget.Over(nil)
-		return slices.ContainsFunc(values, func(n expr.Node) bool {
+		for j, n := range values {
 			switch n.(type) {
 			case nil, expr.Literal, expr.Param:
-				return false
+				continue
 			}
-			_, err := in.ConstantWithin(budget, sequencefunc.WithoutSequences(n))
-			return needsQuery(err)
-		})
-	})
+			if _, ok := in.programOf(n, in.keptValue(i, j), in.schema.Columns[in.places[j]].Type); ok {
+				continue
+			}
+			if _, err := in.ConstantWithin(budget, sequencefunc.WithoutSequences(n)); needsQuery(err) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkPlaces finds a value for which a plain NUMERIC column must grow, before sequence values are drawn.

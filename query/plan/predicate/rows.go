@@ -53,13 +53,26 @@ func Of(t *catalog.Table, where expr.Node, user string) *Rows {
 
 // Filtered is like Of, for a WHERE clause that was compiled with the columns of t.
 func Filtered(t *catalog.Table, where expr.Filter, user string) *Rows {
+	return Limited(t, Limits(where), user)
+}
+
+// Limits returns the limit of each conjunct of a WHERE clause, or nil for one that has none.
+func Limits(where expr.Filter) []*operand.Limit {
+	limits := make([]*operand.Limit, len(where))
+	for i, p := range where {
+		limits[i] = p.Limit()
+	}
+	return limits
+}
+
+// Limited is like Filtered, for the Limits of the clause.
+func Limited(t *catalog.Table, limits []*operand.Limit, user string) *Rows {
 	r := &Rows{Table: t, schema: t.Schema()}
 	if t.Kind == catalog.User && user != "" {
 		r.user = user
 		r.column(r.schema.Key[0]).keep([]datum.Value{datum.TextOf(user)})
 	}
-	for _, p := range where {
-		l := p.Limit()
+	for _, l := range limits {
 		whole := l != nil && r.column(l.Column).take(l)
 		r.recheck = r.recheck || !whole || !slices.Contains(r.schema.Key, l.Column)
 	}

@@ -12,7 +12,6 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
-	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/routine/invoke"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -56,7 +55,7 @@ func (p *processor) invocation(c *call.Call, main invoke.Part) *invoke.Statement
 }
 
 // RunWithCalls runs a statement in Kalam's dialect with a handler for its callbacks.
-func (d *Driver) RunWithCalls(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms, out result.Sink) error {
+func (d *Driver) RunWithCalls(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out result.Sink) error {
 	if err := terms.Check(write.Needs{Transaction: true}); err != nil {
 		return err
 	}

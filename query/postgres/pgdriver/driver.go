@@ -25,7 +25,7 @@ import (
 // Engine runs the result of a translation.
 type Engine interface {
 	// Execute makes one attempt to run s.
-	Execute(ctx context.Context, c *call.Call, s *read.Statement, terms write.Terms, out result.Sink) error
+	Execute(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out result.Sink) error
 }
 
 // Driver runs statements in PostgreSQL's dialect. It is safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
-	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/write"
 )
 
 // Task is the engine's part of a statement that PostgreSQL's protocol runs itself: CopyFrom, CopyTable or
@@ -56,5 +56,5 @@ func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ 
 	}
 	c := *p.Call
 	c.Host, c.Translated, c.Postgres, c.Describe, c.Params = p.host, true, false, true, nil
-	return p.runTranslated(ctx, &c, &translation{Statement: t.Statement, native: read.NewStatement(pieces[0])}, new(result.Buffer))
+	return p.runTranslated(ctx, &c, &translation{Statement: t.Statement, native: write.Prepare(pieces[0])}, new(result.Buffer))
 }

@@ -14,7 +14,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
-	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/routine/invoke"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
@@ -23,7 +22,7 @@ import (
 // translation is a statement in PostgreSQL's dialect that is ready to run. It is safe for concurrent use.
 type translation struct {
 	*pgsql.Statement
-	native  *read.Statement // SQL, with its plan
+	native  *write.Prepared // SQL, with its plan
 	extra   call.Translation
 	columns []result.Column
 	needs   write.Needs    // besides those of native
@@ -62,7 +61,8 @@ func prepared(st *pgsql.Statement) (*translation, error) {
 	if len(pieces) > 0 {
 		piece = pieces[0].WithNormalForm().WithTree(cmp.Or(st.Write, st.Query), sqltree.Write(st.Write))
 	}
-	t.native = read.NewStatement(piece)
+	t.native = write.Prepare(piece)
+	t.native.Typed = st.Write != nil
 	if st.Query != nil {
 		t.extra.Built = sqltree.Built(st.Query, piece.Text()[st.QueryAt:])
 	}

@@ -4,6 +4,7 @@ package returning
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"kalamlog.dev/kalam/internal/format/size"
 	"kalamlog.dev/kalam/internal/problem"
@@ -17,31 +18,55 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/compiled"
 )
 
 // Clause is a compiled RETURNING clause.
 type Clause struct {
 	Columns  []result.Column
-	programs []*expr.Program
-	budget   *meter.Budget // for compiling them, and then for each row
-	limit    int           // bytes of one row
-	fields   []datum.Field // columns that the clause may use
+	programs []compiled.Program
+	kept     []compiled.Expression // of the columns; may be nil
+	budget   *meter.Budget         // for compiling them, and then for each row
+	limit    int                   // bytes of one row
+	fields   func() []datum.Field  // returns the columns that the clause may use
 	Items    []parse.SelectItem
 	// Others has, for each mutation of the batch, the values of other tables' columns. It is nil if
 	// the clause uses none.
 	Others [][]datum.Value
+	// Compilations is the number of columns that had no kept program.
+	Compilations int64
 }
 
 // Compile compiles a RETURNING clause that may also use others, which are columns of other
 // tables. It returns nil if there is no clause.
 func Compile(s call.Statement, t *catalog.Table, items []parse.SelectItem, others []datum.Field) (*Clause, error) {
+	return Recall(s, t, items, others, nil)
+}
+
+// Width returns the number of columns of a clause, including the hidden ones that * omits.
+func Width(t *catalog.Table, items []parse.SelectItem) int {
+	n := len(items)
+	for _, item := range items {
+		if item.Star {
+			n += len(t.Schema().Columns) - 1
+		}
+	}
+	return n
+}
+
+// Recall is Compile for a prepared statement. kept is nil, or has the Width of the clause.
+func Recall(s call.Statement, t *catalog.Table, items []parse.SelectItem, others []datum.Field, kept []compiled.Expression) (*Clause, error) {
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
-	r := &Clause{fields: append(Fields(t.Schema()), others...), budget: meter.DefaultBudget(), limit: s.RowLimit(), Items: items}
-	if _, taken := t.Schema().Column(parse.Xmax); s.Translated && !taken && len(others) == 0 {
-		r.fields = append(r.fields, datum.Field{Name: parse.Xmax, Type: datum.Type{Kind: datum.BigInt}})
-	}
+	r := &Clause{kept: kept, budget: meter.DefaultBudget(), limit: s.RowLimit(), Items: items}
+	r.fields = sync.OnceValue(func() []datum.Field {
+		fields := append(Fields(t.Schema()), others...)
+		if _, taken := t.Schema().Column(parse.Xmax); s.Translated && !taken && len(others) == 0 {
+			fields = append(fields, datum.Field{Name: parse.Xmax, Type: datum.Type{Kind: datum.BigInt}})
+		}
+		return fields
+	})
 	for _, item := range items {
 		if !item.Star {
 			if err := r.add(s, item.Expr, item.Alias); err != nil {
@@ -62,19 +87,30 @@ func Compile(s call.Statement, t *catalog.Table, items []parse.SelectItem, other
 }
 
 func (r *Clause) add(s call.Statement, n expr.Node, alias string) error {
-	fixed, err := s.Fix(s.Widen(n, r.fields))
-	if err != nil {
-		return err
+	compile := func(n expr.Node, fields []datum.Field) (expr.Node, *expr.Program, error) {
+		r.Compilations++
+		program, err := expr.CompileWithin(r.budget, n, fields)
+		if err != nil && s.Translated {
+			program, err = expr.CompileLocalWithin(r.budget, expr.Extend(n), fields)
+		}
+		if err == nil {
+			err = program.Misread()
+		}
+		return n, program, err
 	}
-	program, err := expr.CompileWithin(r.budget, fixed, r.fields)
-	if err != nil && s.Translated {
-		program, err = expr.CompileLocalWithin(r.budget, expr.Extend(fixed), r.fields)
+	var kept *compiled.Expression
+	if r.kept != nil {
+		kept = &r.kept[len(r.programs)]
 	}
-	if err == nil {
-		err = program.Misread()
-	}
-	if err != nil {
-		return err
+	program, ok := kept.For(s.Call, n, r.fields, compile)
+	if !ok {
+		fixed, err := s.Fix(s.Widen(n, r.fields()))
+		if err != nil {
+			return err
+		}
+		if _, program.Program, err = compile(fixed, r.fields()); err != nil {
+			return err
+		}
 	}
 	if alias == "" {
 		alias = nameOf(n)
@@ -175,6 +211,9 @@ func (r *Clause) Values(of datum.Row, columns int, c row.Change, place int) (_ [
 	r.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
 	over, room := r.budget.Over(&changed), r.limit
 	for i, p := range r.programs {
+		if p.HasInputs() {
+			over = r.budget.Over(p.Over(&changed))
+		}
 		if values[i], err = p.Eval(over); err != nil {
 			if cause := problem.As(err); cause != nil {
 				err = cause.WithHint("this error in RETURNING does not undo the write")
