@@ -28,7 +28,7 @@ func (s *stack) whileWriting(change func()) (rows int) {
 	}
 	insert()
 	writer.Go(func() {
-		for !done.Load() && rows < 1000 { // a build with a small budget may never catch up with an endless writer
+		for !done.Load() {
 			insert()
 		}
 	})

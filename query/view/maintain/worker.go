@@ -216,8 +216,9 @@ func (r *round) wait(ctx context.Context, changed <-chan struct{}) {
 	}
 }
 
+// pursue applies until a build is complete. Its last step, the switch, needs idle generations.
 func (r *round) pursue(s *matview.Status) {
-	if r.generation == r.table.Derived.Next {
+	if d := r.table.Derived; r.generation == d.Next || d.IsSwitching() {
 		r.pursuit.observe(s, r.generation.Budget)
 	} else {
 		r.pursuit = pursuit{}
