@@ -78,45 +78,34 @@ func (w *viewWait) awaitSuccessor(ctx context.Context, t *catalog.Table) error {
 	if t.Predecessor().Index == 0 {
 		return errUnavailable(w.named, problem.UnknownTable, "is still being built")
 	}
-	timeout := time.After(viewTimeout)
-	for {
-		changed := w.tracker.ViewChanged(t.ID)
-		if t = w.tracker.state.Catalog().TableByID(t.ID); t == nil || t.Derived.Active != nil {
-			return nil
-		}
-		s, err := w.tracker.ViewStatus(t, t.Derived.Next)
-		if err != nil {
-			return err
-		}
-		if s.Stopped {
-			return errStopped(w.named, t)
-		}
-		select {
-		case <-changed:
-		case <-time.After(time.Second):
-		case <-timeout:
-			if !slices.ContainsFunc(t.Sources(), func(s catalog.Source) bool { return w.tracker.hasRecentSpan(s.Table) }) {
-				return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
-			}
-			timeout = time.After(viewTimeout)
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	var sources []log.TableID
+	for _, s := range t.Sources() {
+		sources = append(sources, s.Table)
 	}
+	return w.until(ctx, t.ID, sources, func() (bool, error) {
+		now := w.tracker.state.Catalog().TableByID(t.ID)
+		if now == nil || now.Derived.Active != nil {
+			return true, nil
+		}
+		s, err := w.tracker.ViewStatus(now, now.Derived.Next)
+		if err == nil && s.Stopped {
+			err = errStopped(w.named, now)
+		}
+		return false, err
+	})
 }
 
 // awaitGeneration waits until the active generation has published what it has received, including
 // the changes before ends. It returns early if the generation is replaced.
 func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends map[int][]log.Offset) error {
-	var timeout <-chan time.Time
-	for g, target := t.Derived.Active, int64(0); ; {
-		changed := w.tracker.ViewChanged(t.ID)
+	g, target := t.Derived.Active, int64(0)
+	return w.until(ctx, t.ID, w.tables, func() (bool, error) {
 		s, err := w.tracker.ViewStatus(t, g)
 		if now := w.tracker.state.Catalog().TableByID(t.ID); err != nil || now == nil || now.Derived.Generation(g.Number) == nil {
-			return err
+			return true, err
 		}
 		if s.Stopped {
-			return errStopped(w.named, t)
+			return true, errStopped(w.named, t)
 		}
 		fed := true
 		for i, offsets := range ends {
@@ -125,8 +114,18 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		if fed && target == 0 {
 			target = max(1, s.Received)
 		}
-		if w.done[t.ID] = target > 0 && (s.Published >= target || w.lacksOnlySpans(t, &s)) && s.Whole(); w.done[t.ID] {
-			return nil
+		w.done[t.ID] = target > 0 && (s.Published >= target || w.lacksOnlySpans(t, &s)) && s.Whole()
+		return w.done[t.ID], nil
+	})
+}
+
+// until calls done after each change of a view. A large transaction of one of sources extends the timeout.
+func (w *viewWait) until(ctx context.Context, view log.TableID, sources []log.TableID, done func() (bool, error)) error {
+	var timeout <-chan time.Time
+	for {
+		changed := w.tracker.ViewChanged(view)
+		if ok, err := done(); ok || err != nil {
+			return err
 		}
 		if timeout == nil {
 			timeout = time.After(viewTimeout)
@@ -135,7 +134,7 @@ func (w *viewWait) awaitGeneration(ctx context.Context, t *catalog.Table, ends m
 		case <-changed:
 		case <-time.After(time.Second):
 		case <-timeout:
-			if !slices.ContainsFunc(w.tables, w.tracker.hasRecentSpan) {
+			if !slices.ContainsFunc(sources, w.tracker.hasRecentSpan) {
 				return errUnavailable(w.named, problem.Overloaded, "is too far behind its sources")
 			}
 			timeout = nil
