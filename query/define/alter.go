@@ -126,8 +126,9 @@ func (a *alteration) applyRenaming(ctx context.Context, c *catalog.Catalog, t *c
 	}
 	d, name := ddl.Edit(c), catalog.ViewUse{Namespace: t.Namespace, Name: t.Name}
 	rename := rebind.Rename{Old: name, Next: name, From: t.Schema().Spelling(actions[0].Name), To: actions[0].To}
-	warnings, err := a.binder().Rename(ctx, d, rename, func() error { return d.Add(a.applyAll(ctx, d.Catalog, t, actions, p)).Apply() })
-	a.warnings = append(a.warnings, warnings...)
+	b := a.binder()
+	err := b.Rename(ctx, d, rename, func() error { return d.Add(a.applyAll(ctx, d.Catalog, t, actions, p)).Apply() })
+	a.warnings = append(a.warnings, b.Warnings...)
 	return d.Add(nil, call.At(err, actions[0].Position)).Result()
 }
 
@@ -170,7 +171,8 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 	}
 	a.recheckRetyped(c)
 	var unproven error
-	err := a.withReaders(ctx, d, t, func() error {
+	b := a.binder()
+	err := a.withReaders(ctx, b, d, t, func() error {
 		all, err := a.settle(d.Catalog, t, p)
 		if errors.Is(err, errUnproven) { // the readers may refuse the change before any row is read
 			unproven = err
@@ -179,8 +181,9 @@ func (a *alteration) applyAll(ctx context.Context, c *catalog.Catalog, t *catalo
 		if err := d.Add(all, err).Err(); err != nil {
 			return err
 		}
-		return a.binder().FollowColumns(d, c, changedColumns(t, a.Schema(), actions))
+		return b.FollowColumns(d, c, changedColumns(t, a.Schema(), actions))
 	})
+	a.warnings = append(a.warnings, b.Warnings...)
 	return d.Add(nil, cmp.Or(err, unproven)).Result()
 }
 

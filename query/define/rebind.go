@@ -134,7 +134,9 @@ func (p *stepper) rebindReaders(ctx context.Context, before *catalog.Catalog, ch
 	if err := apply(); err != nil {
 		return err
 	}
-	return b.Rebind(ctx, before, change, func(f func(*ddl.Editor) error) error { return p.step(ctx, f) })
+	err := b.Rebind(ctx, before, change, func(f func(*ddl.Editor) error) error { return p.step(ctx, f) })
+	p.warnings = append(p.warnings, b.Warnings...)
+	return err
 }
 
 func (p *stepper) removeParts(ctx context.Context, parts []rebind.Dependent) error {
@@ -334,8 +336,8 @@ func columnsIn(next, old *row.Schema, ids []uint32) (all []uint32) {
 }
 
 // withReaders calls store, which adds the altered table to d, and makes the readers of t follow its new types.
-func (a *alteration) withReaders(ctx context.Context, d *ddl.Editor, t *catalog.Table, store func() error) error {
-	b, before, change := a.binder(), d.Catalog, rebind.Retyped(t, a.Schema())
+func (a *alteration) withReaders(ctx context.Context, b *rebind.Binder, d *ddl.Editor, t *catalog.Table, store func() error) error {
+	before, change := d.Catalog, rebind.Retyped(t, a.Schema())
 	if a.rebinds || len(change.Columns) == 0 {
 		return store()
 	}

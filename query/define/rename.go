@@ -3,6 +3,7 @@ package define
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -26,6 +27,7 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 	}
 	rename := rebind.Rename{Old: catalog.ViewUse{Namespace: namespace, Name: name}, Next: catalog.ViewUse{Namespace: namespace, Name: to}}
 	var warnings []string
+	b := s.binder()
 	sum, err := s.Edit(ctx, func(d *ddl.Editor) error {
 		c := d.Catalog
 		t, err := s.OwnTable(c, st.Table)
@@ -36,22 +38,20 @@ func (s *statement) renameRelation(ctx context.Context, st parse.AlterTable) (re
 			err = problem.New(problem.UnknownTable, "index %q does not exist in schema %q", name, namespace)
 		case v != nil:
 			if err = authorize.For(c, s.Caller).RequireOwner(v.Object()); err == nil {
-				_, err = s.binder().Rename(ctx, d, rename, func() error { return d.RenameView(v, namespace, to) })
-				return err
+				return b.Rename(ctx, d, rename, func() error { return d.RenameView(v, namespace, to) })
 			}
 		case err == nil && st.Noun == "view":
 			err = problem.New(problem.Unsupported, "%s is not a view", t.QualifiedName()).WithState(proposal.WrongObjectType)
 		case err == nil:
 			warnings = topicname.RenameWarnings(c, t)
-			_, err = s.binder().Rename(ctx, d, rename, func() error { return s.renameTable(ctx, d, t, to) })
-			return err
+			return b.Rename(ctx, d, rename, func() error { return s.renameTable(ctx, d, t, to) })
 		}
 		if st.IfExists && proposal.IsUnknownTable(err) {
 			return nil
 		}
 		return call.At(err, st.Table.Position)
 	})
-	sum.Warnings = warnings
+	sum.Warnings = slices.Concat(warnings, b.Warnings)
 	return sum, err
 }
 

@@ -114,7 +114,8 @@ func (p *stepper) step(ctx context.Context, f func(*ddl.Editor) error) error {
 
 // redefine applies actions that write no rows.
 func (p *stepper) redefine(ctx context.Context, actions ...parse.Alteration) error {
-	_, err := p.alterTable(ctx, parse.AlterTable{Table: p.name, Actions: actions}, true)
+	sum, err := p.alterTable(ctx, parse.AlterTable{Table: p.name, Actions: actions}, true)
+	p.warnings = append(p.warnings, sum.Warnings...)
 	return err
 }
 

@@ -36,12 +36,12 @@ func (e *Engine) CreateTable(ctx context.Context, of call.Statement, once write.
 	if err != nil {
 		return result.Summary{}, err
 	}
-	sum, err := s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum, err := s.Alter(ctx, s.binder().Resuming(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if st.IfNotExists && c.HasTable(def.Namespace, def.Name) && authorize.For(c, s.Caller).SeesName(def.Namespace, def.Name) {
 			return nil, nil
 		}
 		return s.createWithGenerated(ctx, c, def, st)
-	})
+	}))
 	sum.Warnings = warningsOf(def)
 	return sum, err
 }

@@ -41,9 +41,9 @@ func (e *Engine) CreateTableAs(ctx context.Context, of call.Statement, once writ
 	}
 	var sum result.Summary
 	if st.Empty {
-		sum, err = s.Alter(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+		sum, err = s.Alter(ctx, s.binder().Resuming(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 			return s.create(ctx, c, def, st.Table.Table)
-		})
+		}))
 	} else {
 		sum, err = s.fill(ctx, def, st)
 	}
@@ -84,13 +84,13 @@ func (s *statement) fill(ctx context.Context, def *catalog.Table, st parse.Creat
 	if sum, err = s.engine.Writes.Fill(ctx, s.Statement, t, parse.Insert{Table: st.Table.Table, Select: parse.Clause{Part: st.Query}}); err != nil {
 		return sum, asNamed(err, t, def)
 	}
-	sum.Position, err = s.Propose(ctx, write.Once{}, log.ProposeOptions{}, s.Audited(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
+	sum.Position, err = s.Propose(ctx, write.Once{}, log.ProposeOptions{}, s.Audited(s.binder().Resuming(func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		if c.TableByID(t.ID) == nil {
 			return nil, problem.New(problem.UnknownNamespace, "schema %q was dropped meanwhile", def.Namespace)
 		}
 		ms, err := s.topicNames().Rename(ctx, c, t, def.Name)
 		return ms, call.At(err, st.Table.Table.Position)
-	}))
+	})))
 	return sum, err
 }
 

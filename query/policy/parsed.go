@@ -20,6 +20,9 @@ func read(c *catalog.Catalog, p *rights.Policy) (*parsed, error) {
 	if t == nil {
 		return nil, problem.New(problem.UnknownTable, "the table of policy %q does not exist any more", p.Name)
 	}
+	if IsOutdated(p) {
+		return nil, errOutdated
+	}
 	out := new(parsed)
 	var err error
 	p = Restated(c, p)

@@ -52,7 +52,7 @@ func Kind(follow Rebind) object.Kind {
 
 // affected returns the definitions that must be dropped or bound again, or an error if one prevents the change.
 func affected(s *object.Statement, in *catalog.Catalog, function string, c object.Change) (all []rebind.Dependent, _ error) {
-	verb := ""
+	verb, unchanged := "", false
 	switch {
 	case c.New == nil && !c.Cascade:
 		verb = "drop"
@@ -60,13 +60,16 @@ func affected(s *object.Statement, in *catalog.Catalog, function string, c objec
 	case !callback.RoutineOf(c.Old).Names(c.New):
 		verb = "rename"
 	case meaningOf(c.Old) == meaningOf(c.New):
-		return nil, nil
+		unchanged = true
 	}
 	for _, d := range rebind.All(in) {
 		if !d.Calls(function) || verb == "" && c.New != nil && !d.Inlines() {
 			continue
 		}
 		owned := authorize.For(in, s.Caller).RequireOwner(d.Object()) == nil
+		if unchanged && (!owned || !d.IsOutdated()) {
+			continue
+		}
 		refusal := problem.New(problem.DependentObjects, "cannot %s function %s because other objects depend on it", verb, c.Old.Name)
 		switch {
 		case verb != "" && owned:

@@ -122,17 +122,19 @@ type planned struct{ catalog *catalog.Catalog }
 
 func (p planned) Catalog() *catalog.Catalog { return p.catalog }
 
-// checkBody validates the body of r, which c contains. In Kalam's dialect, which lacks
-// check_function_bodies, a missing object is only a warning, so that a dump can create it later.
+// checkBody validates the body of r, which c contains. A dump may have a body that needs a later object, or that a
+// change of a table has invalidated. That is only a warning in Kalam's dialect, which lacks check_function_bodies.
 func (s definer) checkBody(ctx context.Context, c *catalog.Catalog, r *routinedef.Routine) error {
-	if on, err := s.Local.Settings.Show("check_function_bodies", s.Settings); err != nil || on == "off" && !r.Atomic {
+	on, err := s.Local.Settings.Show("check_function_bodies", s.Settings)
+	if err != nil || on == "off" && !r.Atomic {
 		return err
 	}
 	inner := *s.Call
 	inner.Definitions = planned{c.Private()}
-	err := s.Routines.Check(ctx, &inner, c.Objects().ByID(r.ID))
-	outdated := object.IsMissing(err) || problem.Is(err, problem.UnknownColumn) || problem.Is(err, problem.TypeMismatch) || problem.Is(err, problem.InvalidDefinition)
-	if s.Native && !r.Atomic && outdated { // a dump may have such a body
+	err = s.Routines.Check(ctx, &inner, c.Objects().ByID(r.ID))
+	outdated := object.IsMissing(err) && !r.Atomic || problem.Is(err, problem.UnknownFunction) ||
+		problem.Is(err, problem.UnknownColumn) || problem.Is(err, problem.TypeMismatch) || problem.Is(err, problem.InvalidDefinition)
+	if (s.Native || on == "off") && outdated {
 		s.Summary.Warnings = append(s.Summary.Warnings, fmt.Sprintf("%s cannot run yet: %s", r.QualifiedName(), problem.As(err).Message))
 		return nil
 	}

@@ -1,11 +1,11 @@
 package rebind
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
@@ -18,7 +18,7 @@ type Columns struct {
 	Relation       catalog.ViewUse
 	Added, Dropped []string
 	Cascading      []string // the dropped ones that have CASCADE
-	Retypes        bool     // Rebind follows
+	Retypes        bool     // the same Binder calls Rebind next
 }
 
 // FollowColumns keeps the meaning of the bodies of routines and the sources of policies. d has the change, and
@@ -29,7 +29,7 @@ func (b *Binder) FollowColumns(d *ddl.Editor, before *catalog.Catalog, change Co
 	}
 	routines, policies := routinesUsing(before, change.Relation), policiesNaming(before, change.Relation, change.Added...)
 	if len(routines)+len(policies) == 0 {
-		return nil
+		return b.resume(d)
 	}
 	if err := d.Apply(); err != nil {
 		return err
@@ -52,28 +52,34 @@ func (b *Binder) FollowColumns(d *ddl.Editor, before *catalog.Catalog, change Co
 			return p.Refusal(err)
 		}
 	}
-	return b.checkInlining(before, d.Catalog, edited)
+	return cmp.Or(b.checkInlining(before, d.Catalog, edited), b.resume(d))
 }
 
-// followDropped drops a routine that needs a dropped column, or returns an error.
+// followDropped drops a routine that needs a dropped column. Without CASCADE, it warns of a body that becomes invalid,
+// because the next statement may replace it. It returns an error for one that would run with another meaning.
 func (b *Binder) followDropped(d *ddl.Editor, before *catalog.Catalog, change Columns, o *catalog.Object) error {
 	if len(change.Dropped) == 0 || b.feeds() || d.Catalog.Objects().ByID(o.ID) == nil {
 		return nil
 	}
 	needed := change.Dropped
-	broken, err := b.breaks(before, d.Catalog, o, change.Relation, func(u pgsql.Usage) bool {
+	breaks, alters, err := b.effectOn(before, d.Catalog, o, change.Relation, func(u pgsql.Usage) bool {
 		i := slices.IndexFunc(change.Dropped, func(column string) bool { return slices.Contains(u.Named, column) })
 		if i >= 0 {
 			needed = change.Dropped[i:]
 		}
 		return i >= 0
 	})
-	if err != nil || !broken {
+	if err != nil || !breaks && !alters {
 		return err
 	}
 	refusal := b.errBody(before, o, fmt.Sprintf("column %q of %s", needed[0], change.Relation))
-	if !slices.Contains(change.Cascading, needed[0]) {
-		return refusal.WithHint("drop the %s first, or use CASCADE", o.Kind)
+	switch {
+	case slices.Contains(change.Cascading, needed[0]):
+	case alters:
+		return refusal.WithHint("replace the %s first, or use CASCADE", o.Kind)
+	default:
+		b.warnf("%s; replace it", refusal.Message)
+		return nil
 	}
 	for _, user := range append(ddl.Users(d.Catalog, catalog.Use{Object: o.ID}), o) {
 		function := callback.RoutineOf(user).String()
@@ -117,8 +123,9 @@ func (b *Binder) followInPolicy(d *ddl.Editor, before *catalog.Catalog, change C
 	switch {
 	case err != nil || !changed:
 		return err
-	case change.Retypes: // Rebind would translate the old source
-		return problem.New(problem.Unsupported, "the new column must be added by a separate statement")
+	case change.Retypes:
+		b.qualified = append(b.qualified, qualifiedPolicy{p, next})
+		return nil
 	}
 	return d.ReplacePolicy(next).Apply()
 }

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
@@ -88,6 +89,9 @@ func (d Dependent) Calls(function string) bool {
 func (d Dependent) Inlines() bool {
 	return d.Table != nil && !slices.ContainsFunc(d.sources, func(s *expr.Source) bool { return s != nil && s.Called })
 }
+
+// IsOutdated reports whether d is a policy that fails until it is translated again.
+func (d Dependent) IsOutdated() bool { return d.Policy != nil && policy.IsOutdated(d.Policy) }
 
 // uses reports whether a part of a table depends on the type of one of its columns.
 func (d Dependent) uses(column string) bool {

@@ -6,8 +6,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/routine/callback"
@@ -61,7 +65,7 @@ func (b *Binder) checkInlining(before, after *catalog.Catalog, edited []*catalog
 		at := slices.IndexFunc(edited, func(o *catalog.Object) bool { return old.Calls(callback.RoutineOf(o).String()) })
 		all := after.Rights().Policies(old.Table.ID)
 		i := slices.IndexFunc(all, func(p *rights.Policy) bool { return p.Name == old.Name })
-		if at >= 0 && i >= 0 && !b.translates(after, policyOf(after, all[i])) && b.translates(before, old) {
+		if at >= 0 && i >= 0 && !policy.IsOutdated(all[i]) && !b.translates(after, policyOf(after, all[i])) && b.translates(before, old) {
 			return old.Refusal(problem.New(problem.DependentObjects, "it could no longer inline %s", b.nameOf(before, edited[at])))
 		}
 	}
@@ -70,36 +74,88 @@ func (b *Binder) checkInlining(before, after *catalog.Catalog, edited []*catalog
 
 // translates reports whether the sources of a policy have valid translations in c.
 func (b *Binder) translates(c *catalog.Catalog, p Dependent) bool {
-	o := b.options(c, p.Table.Namespace)
-	_, _, err := withSources(p, func(t *catalog.Table, stored string) (string, error) {
-		if source, _ := pgsql.InlinedSource(stored); source == "" {
-			return stored, nil
-		}
-		sql, err := pgsql.Rebinding{Before: o, After: o}.Policy(t, stored)
-		if err == nil {
-			_, err = policy.Check(c, o.Catalog.Caller, t, p.Policy.Schema, sql)
-		}
-		return sql, err
+	_, _, err := withSources(p, func(_ *catalog.Table, stored string) (string, error) {
+		return b.translated(c, p, stored, identity.Root)
 	})
 	return err == nil
 }
 
-// checkQuoted is called for a condition that the rename has changed. A quoted body keeps the old name, so the
-// function would read other rows than the policy as soon as another table or column takes that name.
-func (r *renamer) checkQuoted(p Dependent) error {
-	name := cmp.Or(r.From, r.Old.Name)
-	for _, o := range r.before.Objects().All() {
-		if o.Kind != catalog.RoutineObject || !p.Calls(callback.RoutineOf(o).String()) {
-			continue
+// translated returns a condition of p with the bodies that its functions have in c, if a caller may state that.
+func (b *Binder) translated(c *catalog.Catalog, p Dependent, stored string, as identity.Caller) (string, error) {
+	if source, _ := pgsql.InlinedSource(stored); source == "" {
+		return stored, nil
+	}
+	o := b.options(c, p.Table.Namespace)
+	if view := o.Catalog; len(view.Path) > 0 { // the policy may have been created with another path
+		view.Path = append(slices.Clip(view.Path), view.Schema(p.Policy.Schema))
+	}
+	sql, err := pgsql.Rebinding{Before: o, After: o}.Policy(p.Table, stored)
+	if err == nil {
+		_, err = policy.Check(c, as, p.Table, p.Policy.Schema, sql)
+	}
+	return policy.Translated + sql, err
+}
+
+// outdate marks the conditions that have followed the rename while a quoted body keeps the old name. The function
+// would read other rows than the policy as soon as another table or column takes that name.
+func (r *renamer) outdate(followed *rights.Policy) error {
+	c, name, next := r.edit.Catalog, cmp.Or(r.From, r.Old.Name), *followed
+	p, all := policyOf(c, followed), r.before.Rights().Policies(followed.Table)
+	old := all[slices.IndexFunc(all, func(o *rights.Policy) bool { return o.Name == p.Name })]
+	functions := c.Objects().OfKind(catalog.RoutineObject)
+	at := slices.IndexFunc(functions, func(o *catalog.Object) bool {
+		if !p.Calls(callback.RoutineOf(o).String()) {
+			return false
 		}
 		d, err := catalog.DefinitionOf[routinedef.Definition](o)
-		if err != nil {
-			return err
+		return err != nil || !d.Atomic && mentions(d.Body, name)
+	})
+	if at < 0 {
+		return nil
+	}
+	for i, condition := range []*string{&next.Using, &next.Check} {
+		was := []string{old.Using, old.Check}[i]
+		if _, outdated := policy.OutdatedNames(was); outdated || was == *condition {
+			continue
 		}
-		if !d.Atomic && mentions(d.Body, r.Old.Name) && mentions(d.Body, name) {
-			return problem.New(problem.DependentObjects, "policy %q of %s calls %s, whose quoted body names %q", p.Name, p.Table.QualifiedName(), r.nameOf(r.before, o), name).
-				WithHint("replace the function with one that has RETURN or BEGIN ATOMIC, or drop the policy first")
+		sql, err := r.translated(c, p, *condition, identity.Root)
+		if err != nil || policy.Names(c, followed, sql) != policy.Names(c, followed, *condition) {
+			*condition = policy.Outdate(*condition, policy.Names(r.before, old, was))
 		}
 	}
-	return nil
+	if next.Using == followed.Using && next.Check == followed.Check {
+		return nil
+	}
+	r.warnf("the quoted body of %s names %q; the policies that call it fail until you replace it", r.nameOf(c, functions[at]), name)
+	return r.edit.ReplacePolicy(&next).Apply()
+}
+
+// Resuming returns a change that is followed by resume.
+func (b *Binder) Resuming(f proposal.Change) proposal.Change {
+	return proposal.Edited(func(d *ddl.Editor) error { return b.resume(d.Add(f(d.Catalog))) })
+}
+
+// resume translates the outdated policies of the caller again if all of their old names exist after the edits of d.
+func (b *Binder) resume(d *ddl.Editor) error {
+	if !d.Catalog.Objects().Any() || !slices.ContainsFunc(inliningPolicies(d.Catalog), Dependent.IsOutdated) || d.Apply() != nil {
+		return d.Err()
+	}
+	c := d.Catalog
+	for _, p := range inliningPolicies(c) {
+		if !p.IsOutdated() || authorize.For(c, b.Caller).RequireOwner(p.Object()) != nil {
+			continue
+		}
+		next, changed, _ := withSources(p, func(_ *catalog.Table, stored string) (string, error) {
+			if names, _ := policy.OutdatedNames(stored); names != "" {
+				if sql, err := b.translated(c, p, stored, b.Caller); err == nil && policy.Names(c, p.Policy, sql) == names {
+					return sql, nil
+				}
+			}
+			return stored, nil
+		})
+		if changed && policy.CheckRecursion(c, next) == nil {
+			d.ReplacePolicy(next)
+		}
+	}
+	return d.Apply()
 }

@@ -3,6 +3,7 @@ package rebind
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -34,7 +35,30 @@ type Binder struct {
 	Derived     *derived.Definer
 	Translation Translation
 
-	checks []func() error // of the translations so far
+	Warnings []string // of the operations so far
+
+	checks    []func() error    // of the translations so far
+	qualified []qualifiedPolicy // which FollowColumns has left to Rebind
+}
+
+// qualifiedPolicy is a policy with the version of it in whose sources no added column captures a name.
+type qualifiedPolicy struct {
+	Dependent
+	next *rights.Policy
+}
+
+// newest returns p, or its version with qualified sources.
+func (b *Binder) newest(p Dependent) *rights.Policy {
+	if i := slices.IndexFunc(b.qualified, func(q qualifiedPolicy) bool { return q.Policy == p.Policy }); i >= 0 {
+		return b.qualified[i].next
+	}
+	return p.Policy
+}
+
+func (b *Binder) warnf(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(b.Warnings, text) {
+		b.Warnings = append(b.Warnings, text)
+	}
 }
 
 // Translation returns the context in which the definitions of a call are translated. Afterwards, check
@@ -192,12 +216,16 @@ func (b *Binder) Rebind(ctx context.Context, before *catalog.Catalog, change Cha
 				return err
 			}
 		}
-		for _, p := range policiesOn(before, views) {
+		others := policiesOn(before, views)
+		for _, q := range b.qualified {
+			others = append(others, q.Dependent)
+		}
+		for _, p := range others {
 			if !slices.ContainsFunc(affected, func(o Dependent) bool { return o.Policy == p.Policy }) {
-				storePolicy(d, p, *p.Policy)
+				storePolicy(d, p, *b.newest(p))
 			}
 		}
-		return cmp.Or(d.Err(), b.checkTranslations(change), r.checkTriggers(ctx, d), r.checkRoutines(d.Catalog))
+		return cmp.Or(d.Err(), b.checkTranslations(change), r.checkTriggers(ctx, d), r.warnOfRoutines(d.Catalog))
 	})
 }
 
@@ -219,8 +247,8 @@ func (r *rebinder) policy(ctx context.Context, d *ddl.Editor, p Dependent) error
 	if r.change.Label != nil {
 		translator.Edit = r.relabeled
 	}
-	standalone, _ := policy.Standalone(r.before, p.Policy)
-	next := *p.Policy
+	standalone, _ := policy.Standalone(r.before, r.newest(p))
+	next := *r.newest(p)
 	for i, condition := range []*string{&next.Using, &next.Check} {
 		old := []string{standalone.Using, standalone.Check}[i]
 		if old == "" {
@@ -230,7 +258,15 @@ func (r *rebinder) policy(ctx context.Context, d *ddl.Editor, p Dependent) error
 		switch {
 		case strings.Contains(*condition, policy.Translated):
 			sql, err = translator.Policy(t, old)
+			names, outdated := policy.OutdatedNames(*condition)
+			if outdated && err != nil && r.change.Function != "" {
+				err = nil // another of its functions may be replaced next
+				continue
+			}
 			*condition = policy.Translated + sql
+			if outdated && r.change.Function == "" {
+				*condition = policy.Outdate(*condition, names)
+			}
 		case r.change.Label != nil:
 			*condition, err = r.relabeled(*condition)
 			sql = ""

@@ -24,7 +24,7 @@ type Rename struct {
 
 // Rename calls apply, which adds a rename to d, and makes the views, queues, policies, routines and named
 // live queries follow it. The plans of incremental views refer to IDs, and remain as they are.
-func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply func() error) (warnings []string, _ error) {
+func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply func() error) error {
 	r := &renamer{Binder: b, Rename: name, edit: d, before: d.Catalog}
 	steps := []func() error{
 		func() error { return r.replaceViews(r.detached) }, // each mutation must leave the catalog valid
@@ -34,24 +34,24 @@ func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply f
 			return r.replaceViews(func(v *catalog.StoredView) (*catalog.StoredView, error) { return r.view(ctx, v) })
 		},
 		r.followIndirectly, r.policies,
+		func() error { return b.resume(d) },
 		func() error { return r.liveQueries(ctx) },
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return r.warnings, nil
+	return nil
 }
 
 // renamer holds the state of Binder.Rename.
 type renamer struct {
 	*Binder
 	Rename
-	edit     *ddl.Editor
-	before   *catalog.Catalog
-	edited   []*catalog.Object // the routines whose bodies have changed
-	warnings []string
+	edit   *ddl.Editor
+	before *catalog.Catalog
+	edited []*catalog.Object // the routines whose bodies have changed
 }
 
 // sources returns the editor for the sources of the definitions in a namespace.
@@ -121,11 +121,6 @@ func (r *renamer) policies() error {
 	changed, err := policy.Rename{Before: r.before, After: r.edit.Catalog, Table: t.ID, From: r.From, To: r.To}.Policies(
 		func(p *rights.Policy, condition string) (string, error) {
 			d := policyOf(r.before, p)
-			if condition != p.Using && condition != p.Check {
-				if err := r.checkQuoted(d); err != nil {
-					return "", err
-				}
-			}
 			condition, err := r.sources(d.Table.Namespace).Policy(d.Table, condition)
 			return condition, d.Refusal(err)
 		})
@@ -137,6 +132,11 @@ func (r *renamer) policies() error {
 	}
 	if err := r.edit.Add(nil, r.capturedSources(changed)).Apply(); err != nil {
 		return err
+	}
+	for _, p := range changed {
+		if err := r.outdate(p); err != nil {
+			return err
+		}
 	}
 	return r.checkInlining(r.before, r.edit.Catalog, r.edited)
 }

@@ -2,7 +2,6 @@ package rebind
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,14 +20,11 @@ import (
 )
 
 // The bodies of RETURN and BEGIN ATOMIC keep the meaning that they had when they were created. They are
-// stored as text, so a change edits them, or is refused. As in PostgreSQL, a quoted body is only text.
+// stored as text, so a change edits them, or warns of them. As in PostgreSQL, a quoted body is only text.
 
 // atomicRoutines returns the routines of c that have such a body.
 func atomicRoutines(c *catalog.Catalog) []*catalog.Object {
-	return slices.DeleteFunc(c.Objects().All(), func(o *catalog.Object) bool {
-		if o.Kind != catalog.RoutineObject {
-			return true
-		}
+	return slices.DeleteFunc(c.Objects().OfKind(catalog.RoutineObject), func(o *catalog.Object) bool {
 		d, err := catalog.DefinitionOf[routinedef.Definition](o)
 		return err != nil || !d.Atomic
 	})
@@ -147,7 +143,7 @@ func (r *renamer) routines() error {
 		case err != nil && r.From == "":
 			return r.errBody(r.before, o, r.Old.Name).Because(err)
 		case err != nil:
-			r.warnings = append(r.warnings, fmt.Sprintf("the body of %s does not follow the rename of column %q; replace it", r.nameOf(r.before, o), r.From))
+			r.warnf("the body of %s does not follow the rename of column %q; replace it", r.nameOf(r.before, o), r.From)
 		case changed:
 			r.edited = append(r.edited, o)
 		}
@@ -174,6 +170,11 @@ func (b *Binder) FollowSequences(d *ddl.Editor, before *catalog.Catalog) error {
 	if err := d.Apply(); err != nil {
 		return err
 	}
+	next := func(old *catalog.Sequence) *catalog.Sequence { return cmp.Or(d.Catalog.SequenceByID(old.ID), old) }
+	moved := func(old *catalog.Sequence) bool { return next(old).Object() != old.Object() }
+	if !slices.ContainsFunc(before.Sequences(), moved) {
+		return nil
+	}
 	view := &pgcatalog.View{Catalog: before}
 	for _, o := range atomicRoutines(d.Catalog) {
 		renamed := func(name parse.TableName) string {
@@ -181,13 +182,10 @@ func (b *Binder) FollowSequences(d *ddl.Editor, before *catalog.Catalog) error {
 			if name.Namespace == "" { // release 0.4 did not qualify it
 				old = cmp.Or(before.Sequence(o.Namespace, name.Name), before.Sequence(catalog.DefaultNamespace, name.Name))
 			}
-			if old == nil {
+			if old == nil || !moved(old) {
 				return ""
 			}
-			if q := d.Catalog.SequenceByID(old.ID); q != nil && q.Object() != old.Object() {
-				return parse.QuotedName(view.Schema(q.Namespace), q.Name)
-			}
-			return ""
+			return parse.QuotedName(view.Schema(next(old).Namespace), next(old).Name)
 		}
 		if _, err := b.editBody(d, o, func(sql string, _ bool) (string, error) {
 			if !mentions(sql, "nextval", "currval", "setval") {
@@ -201,24 +199,27 @@ func (b *Binder) FollowSequences(d *ddl.Editor, before *catalog.Catalog) error {
 	return nil
 }
 
-// breaks reports whether a change of a relation invalidates a body that was valid, or whether depends reports
-// true for one of its statements.
-func (b *Binder) breaks(before, after *catalog.Catalog, o *catalog.Object, relation catalog.ViewUse, depends func(pgsql.Usage) bool) (bool, error) {
+// effectOn reports whether a change of a relation invalidates a body that was valid, and whether depends reports
+// true for one of its statements that remain valid.
+func (b *Binder) effectOn(before, after *catalog.Catalog, o *catalog.Object, relation catalog.ViewUse, depends func(pgsql.Usage) bool) (breaks, alters bool, _ error) {
 	old, next, err := b.bodies(before, after, o)
 	if err != nil || len(old.statements) != len(next.statements) {
-		return false, err
+		return false, false, err
 	}
 	for i, sql := range old.statements {
 		was, invalid := pgsql.UsageOf(sql, relation, old.options)
 		if invalid != nil {
 			continue
 		}
+		dependent := depends(was)
 		is, broken := pgsql.UsageOf(next.statements[i], relation, next.options)
-		if broken != nil || depends(was) || i == len(old.statements)-1 && next.misfits(is.Result) > old.misfits(was.Result) {
-			return true, nil //nolint:nilerr // the error is the answer
+		if broken != nil || i == len(old.statements)-1 && next.misfits(is.Result) > old.misfits(was.Result) {
+			breaks = true
+		} else {
+			alters = alters || dependent
 		}
 	}
-	return false, nil
+	return breaks, alters, nil
 }
 
 // misfits counts the columns of the last statement that cannot become the result of the routine.
@@ -241,22 +242,22 @@ func (x *body) misfits(columns []pgvalue.Column) (count int) {
 	return count
 }
 
-// checkRoutines returns an error if a body is invalid for the new types, or would get another order of values.
-func (r *rebinder) checkRoutines(after *catalog.Catalog) error {
+// warnOfRoutines warns of the bodies that are invalid for the new types, or get another order of values.
+func (r *rebinder) warnOfRoutines(after *catalog.Catalog) error {
 	for _, column := range r.columns {
 		if column.Alike || r.change.Label != nil || r.feeds() {
 			continue
 		}
 		relation := catalog.ViewUse{Namespace: column.Namespace, Name: column.Name}
 		for _, o := range routinesUsing(r.before, relation) {
-			broken, err := r.breaks(r.before, after, o, relation, func(u pgsql.Usage) bool {
+			breaks, alters, err := r.effectOn(r.before, after, o, relation, func(u pgsql.Usage) bool {
 				return column.Reinterprets && slices.Contains(u.Ordered, column.Column)
 			})
 			if err != nil {
 				return err
 			}
-			if broken {
-				return r.errBody(r.before, o, fmt.Sprintf("the type of column %q of %s", column.Column, relation))
+			if breaks || alters {
+				r.warnf("the body of %s depends on the earlier type of column %q of %s; replace it", r.nameOf(r.before, o), column.Column, relation)
 			}
 		}
 	}

@@ -108,7 +108,8 @@ func (m *move) apply(noun string, on rights.Object, change func() error) error {
 }
 
 func (m *move) rename(ctx context.Context, apply func() error) error {
-	_, err := m.binder.Rename(ctx, m.edit, rebind.Rename{Old: m.old, Next: m.next}, apply)
+	err := m.binder.Rename(ctx, m.edit, rebind.Rename{Old: m.old, Next: m.next}, apply)
+	m.Summary.Warnings = append(m.Summary.Warnings, m.binder.Warnings...)
 	return err
 }
 

@@ -133,6 +133,9 @@ func (s *snapshot) policyCondition(c *class, p *rights.Policy, check, pretty boo
 	if either(check, p.Check, p.Using) == "" {
 		return ""
 	}
+	if _, outdated := policy.OutdatedNames(either(check, p.Check, p.Using)); outdated {
+		return "false" // its text would not load, and a table shows more rows without a restrictive policy
+	}
 	p, _ = policy.Standalone(s.Catalog, p) // SHOW CREATE warns of an inexact one
 	return s.restate(c, Definition{Kind: Policy, SQL: either(check, p.Check, p.Using), Pretty: pretty}, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)})
 }
