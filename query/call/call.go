@@ -74,6 +74,7 @@ type Call struct {
 	Grown        map[string]datum.Type           // see pgsql.Options
 	Host         func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
 	Defaults     row.LocalDefaults               // nil in Kalam's dialect
+	Names        *catalog.Catalog                // for which a query or a write was translated, or nil; see CheckNames
 	Translation
 
 	Execution
@@ -180,6 +181,9 @@ func (c *Call) Writable(cat *catalog.Catalog, name parse.TableName, a identity.A
 
 // MayWrite is Writable for a name that is known to stand for t.
 func (c *Call) MayWrite(cat *catalog.Catalog, t *catalog.Table, name parse.TableName, a identity.Access) (*authorize.ColumnRights, error) {
+	if err := c.CheckNames(cat, t); err != nil {
+		return nil, err
+	}
 	may, err := authorize.For(cat, c.Caller).RequireSome(a, t)
 	if err == nil && t.Namespace == catalog.SystemNamespace {
 		err = problem.New(problem.Forbidden, "%s belongs to the server and cannot be written", t.QualifiedName())

@@ -162,6 +162,9 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 // Run answers a query and sends the result to out. The query sees changes, which are those of its
 // transaction so far, or nil outside of a transaction.
 func (e *Engine) Run(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
+	if err := st.CheckNames(st.Catalog(e.Materializer), p.Tables...); err != nil {
+		return err
+	}
 	if err := e.checkRequest(st, p); err != nil {
 		return err
 	}

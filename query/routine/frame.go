@@ -35,6 +35,8 @@ type frame struct {
 	base  *call.Call     // with the owner's rights, if the routine has them
 	call  *call.Call     // base with the current transaction, role and settings
 	cache *cache         // for call
+	// names is the catalog of the last refresh, for which cache has the translations.
+	names *catalog.Catalog
 
 	snapshot *isolation.Transaction // of the calling statement, if the routine is not volatile; may be nil
 
@@ -71,9 +73,10 @@ func (r *Runner) newFrame(c *call.Call, relations []call.Relation) (*frame, erro
 // refresh follows whatever may have changed the transaction, the catalog, the role or a setting.
 func (f *frame) refresh() error {
 	c := f.block.Within(f.base)
-	c, err := c.Current(c.Catalog(f.driver.Materializer).Rights())
+	names := c.Catalog(f.driver.Materializer)
+	c, err := c.Current(names.Rights())
 	if err == nil {
-		f.call, f.cache = c, f.caches.of(f.driver.BasisOf(c))
+		f.call, f.cache, f.names = c, f.caches.of(f.driver.BasisOf(c)), names
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
@@ -52,7 +53,11 @@ func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out r
 	}
 	err := f.base.Restarts.Replan(ctx, func() (err error) {
 		var params []datum.Value
-		if s, params, err = f.find(f.followed(key), vars); err != nil {
+		s, params, err = f.find(f.followed(key), vars)
+		if pgdriver.IsMissingName(err) && f.catalog().Committed() != f.names.Committed() {
+			return cmp.Or(f.refresh(), restart.ErrCatalogChanged)
+		}
+		if err != nil {
 			return err
 		}
 		return f.execute(ctx, s, params, out)
@@ -60,13 +65,13 @@ func (f *frame) run(ctx context.Context, key form, vars plpgsql.Variables, out r
 	return s, err
 }
 
-// followed returns a statement of the body with the names of the current catalog. A rename may have changed
+// followed returns a statement of the body with the names of f.names. A rename may have changed
 // them during the call, for example while that waited for the lock of the table.
 func (f *frame) followed(key form) form {
 	if f.atomic == nil {
 		return key
 	}
-	current := f.catalog().Objects().ByID(f.atomic.ID)
+	current := f.names.Objects().ByID(f.atomic.ID)
 	if current == nil || current == f.atomic {
 		return key
 	}
@@ -171,7 +176,7 @@ func (f *frame) execute(ctx context.Context, s *statement, params []datum.Value,
 	}
 	ctx = pgdriver.WithTask(ctx, nil)
 	err := f.block.Nest(ctx, *f.call, f.snapshot, s.piece, func(c *call.Call, terms write.Terms) error {
-		c.Params, c.Caller.Behalf = params, s.behalf(c.Caller.Behalf)
+		c.Params, c.Names, c.Caller.Behalf = params, f.names, s.behalf(c.Caller.Behalf)
 		if s.Nested == nil {
 			return f.driver.Sessions.Run(ctx, c, s.piece, terms, out)
 		}

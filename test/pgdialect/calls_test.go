@@ -92,6 +92,27 @@ func TestWaitingCallFollowsRename(t *testing.T) {
 	}
 }
 
+// Two columns swap their names after the translation of a statement, and before it reaches their table.
+func TestWaitingStatementKeepsItsColumns(t *testing.T) {
+	t.Parallel()
+	url := startKalam(t)
+	owner, caller := connect(t, url), connect(t, url)
+	const wait = "WITH w AS (UPDATE gate SET n = n + 1 RETURNING n) "
+	expect(t, owner, `CREATE TABLE gate (n int); INSERT INTO gate VALUES (0);
+		CREATE TABLE t (id int PRIMARY KEY, a text, b text); INSERT INTO t VALUES (0, 'first', 'second');
+		CREATE FUNCTION shown() RETURNS text SECURITY DEFINER BEGIN ATOMIC `+wait+`SELECT a FROM t, w WHERE id = 0; END`, "[]")
+	for sql, want := range map[string]string{
+		"SELECT shown()": "[[first]]",
+		wait + "SELECT t.* FROM t, w WHERE id = 0":                "[[0 first second]]",
+		wait + "INSERT INTO t SELECT n, 'first', 'second' FROM w": "[]",
+	} {
+		expect(t, owner, `BEGIN; UPDATE gate SET n = n;
+			ALTER TABLE t RENAME a TO x; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME x TO b`, "[]")
+		commitWhenBlocking(t, owner, func() { expect(t, caller, sql, want) })
+	}
+	expect(t, owner, "SELECT DISTINCT first, second, n FROM t AS t (id, first, second), gate", "[[first second 3]]")
+}
+
 // commitWhenBlocking commits the transaction of holder as soon as run waits for a lock.
 func commitWhenBlocking(t *testing.T, holder *pgconn.PgConn, run func()) {
 	t.Helper()

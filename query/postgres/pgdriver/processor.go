@@ -10,8 +10,10 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
@@ -24,6 +26,7 @@ type processor struct {
 	driver *Driver
 	*call.Call
 	terms write.Terms
+	names *catalog.Catalog // the catalog just before the translation; see call.Call.Names
 	// volatile is set if the translation contains a value that its scope does not determine.
 	volatile  bool
 	inlined   []string // the parts of the session whose values it contains
@@ -48,6 +51,7 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out
 		return task.run(ctx, p, piece, out)
 	}
 	var err error
+	p.names = p.Catalog(p.driver.Materializer)
 	st := p.recall(s)
 	if st == nil {
 		if done, err := p.runUtility(ctx, piece, out); done {
@@ -122,6 +126,10 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	}
 	c := *p.Call
 	c.Host, c.Translated, c.Enclosed, c.Translation = p.host, true, false, st.extra
+	c.Names = nil // a definition changes the catalog itself
+	if st.Query != nil || st.Write != nil {
+		c.Names = p.names
+	}
 	if len(c.Aliases) > 0 {
 		if err := p.driver.Writer.Require(ctx, feature.Routines, "a column of this type"); err != nil {
 			return err
@@ -153,10 +161,19 @@ func (p *processor) runTranslated(ctx context.Context, c *call.Call, st *transla
 		return err
 	}
 	err := st.ExplainRefusal(st.ExplainCounts(p.disclose(p.driver.Engine.Execute(ctx, c, st.native, p.terms, out)), c.Params))
+	if IsMissingName(err) && c.NamesMayDiffer(c.Catalog(p.driver.Materializer)) {
+		return restart.ErrCatalogChanged
+	}
 	if q := problem.As(err); q != nil && q.Position > 0 && st.Analyzed {
 		return q.At(0).Because(err)
 	}
 	return st.native.Piece.WithOriginalPosition(err)
+}
+
+// IsMissingName reports whether a statement itself, and not one of its routines, lacks a table or a column.
+func IsMissingName(err error) bool {
+	p := problem.As(err)
+	return p != nil && p.Context == "" && (p.Code == problem.UnknownTable || p.Code == problem.UnknownColumn)
 }
 
 // disclose releases the values of a row that was refused before it reached the log.
