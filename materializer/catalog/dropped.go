@@ -50,6 +50,8 @@ type Dependents struct {
 	Objects  []*Object       `json:"objects,omitempty"`
 	Policies []DroppedPolicy `json:"policies,omitempty"` // of other tables, and its own that an earlier CASCADE has dropped
 	Enums    []*datum.Enum   `json:"enums,omitempty"`
+	// Inputs has what the names in the bodies of Objects have meant, by their IDs.
+	Inputs map[uint32][]PolicyInput `json:"inputs,omitempty"`
 }
 
 // AllViews returns d.Views. d may be nil.

@@ -163,10 +163,10 @@ func (r *restore) restoreObjects() error {
 
 func (r *restore) canRestore(t target, o *catalog.Object) bool {
 	c := r.edit.Catalog
-	renamed := slices.ContainsFunc(r.targets, func(t target) bool { return t.namespace != t.Namespace || t.name != t.Name })
 	switch {
 	case o.IsConnector(), // its secrets are gone
-		o.Namespace != "" && !c.HasNamespace(o.Namespace), c.Objects().HasNamesake(o), o.NamesUses && renamed,
+		o.Namespace != "" && !c.HasNamespace(o.Namespace), c.Objects().HasNamesake(o),
+		o.NamesUses && !slices.Equal(t.Dropped.Dependents.Inputs[o.ID], bodyInputs(c, o)),
 		o.Owner != "" && r.isInForeignSchema(t, o.Namespace),
 		o.Owner != "" && !survives(r.before, t.Table, o.Owner),
 		o.View != "" && !slices.Contains(r.views, o.Namespace+"."+o.View),

@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
@@ -12,9 +13,11 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/define/derived"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/routine/callback"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // This file records what CASCADE drops with a table. What depends on several tables is in the record of each,
@@ -23,7 +26,7 @@ import (
 // dependentsOf returns what depends on t in c, and is missing from after. With wholeSchema, it adds all else
 // that the schema of t has lost.
 func dependentsOf(c, after *catalog.Catalog, t *catalog.Table, wholeSchema bool) *catalog.Dependents {
-	all := new(catalog.Dependents)
+	all := &catalog.Dependents{Inputs: map[uint32][]catalog.PolicyInput{}}
 	views, objects := c.DependentViews(t.QualifiedName(), nil), ddl.Users(c, catalog.Use{Table: t.ID})
 	if wholeSchema {
 		for _, v := range c.Dependents() {
@@ -53,6 +56,9 @@ func dependentsOf(c, after *catalog.Catalog, t *catalog.Table, wholeSchema bool)
 		kept := o.Table != 0 && after.TableByID(o.Table) == nil // in the record of its own table
 		if !kept && !identity.IsTemporary(o.Namespace) && after.Objects().ByID(o.ID) == nil && !slices.Contains(all.Objects, o) {
 			all.Objects = append(all.Objects, o)
+			if o.NamesUses {
+				all.Inputs[o.ID] = bodyInputs(c, o)
+			}
 		}
 	}
 	for _, p := range policy.Dependents(c, t.ID) {
@@ -146,8 +152,7 @@ func inputsOf(c *catalog.Catalog, v *catalog.StoredView) (all []catalog.PolicyIn
 	for _, u := range uses {
 		t := c.TableNamed(u.Namespace, u.Name)
 		if below := c.StoredView(u.Namespace, u.Name); below != nil {
-			digest := sha256.Sum256([]byte(below.Owner + "\x00" + below.Query))
-			all = append(all, catalog.PolicyInput{Type: hex.EncodeToString(digest[:])})
+			all = append(all, viewInput(below))
 			continue
 		}
 		if t == nil {
@@ -161,6 +166,40 @@ func inputsOf(c *catalog.Catalog, v *catalog.StoredView) (all []catalog.PolicyIn
 				input.Column, input.Type = t.Schema().Columns[place].ID, t.Schema().Columns[place].Type.String()
 			}
 			all = append(all, input)
+		}
+	}
+	return all
+}
+
+func viewInput(v *catalog.StoredView) catalog.PolicyInput {
+	digest := sha256.Sum256([]byte(v.Owner + "\x00" + v.Query))
+	return catalog.PolicyInput{Type: hex.EncodeToString(digest[:])}
+}
+
+// bodyInputs returns the names that the uses of a routine have in c, and the columns that its body may name.
+func bodyInputs(c *catalog.Catalog, o *catalog.Object) (all []catalog.PolicyInput) {
+	d, err := catalog.DefinitionOf[routinedef.Definition](o)
+	if err != nil {
+		return nil
+	}
+	words := map[string]bool{}
+	for t := range parse.Tokens(d.Body) {
+		words[strings.ToLower(cmp.Or(t.Name(), t.Text))] = true
+	}
+	for _, u := range o.Uses {
+		namespace, name, _ := c.Used(u) // a missing object has no name
+		all = append(all, catalog.PolicyInput{Type: namespace + "." + name})
+		if v := c.StoredView(namespace, name); u.View != "" && v != nil {
+			all = append(all, viewInput(v))
+		}
+		t := c.TableByID(u.Table)
+		if u.Table == 0 || t == nil {
+			continue
+		}
+		for _, column := range t.Schema().Columns {
+			if words["*"] || words["natural"] || words[strings.ToLower(catalog.UnescapedName(column.Name))] {
+				all = append(all, catalog.PolicyInput{Table: t.ID, Column: column.ID, Type: column.Name + " " + column.Type.String()})
+			}
 		}
 	}
 	return all
