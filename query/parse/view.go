@@ -116,8 +116,9 @@ func (ts tokens) endWith(words ...string) bool {
 // CreateDerived is CREATE [OR REPLACE] {MATERIALIZED VIEW | QUEUE}.
 type CreateDerived struct {
 	CreateTableAs
-	Replace bool
-	Queue   bool
+	Replace     bool
+	Queue       bool
+	RowSecurity bool // it is enabled even if no source is protected
 }
 
 // Rebuild is REFRESH MATERIALIZED VIEW View or, with Cancel, ALTER MATERIALIZED VIEW View CANCEL.

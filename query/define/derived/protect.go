@@ -15,6 +15,9 @@ import (
 // protect enables row security if the query reads rows that not every reader of its sources sees.
 func (d *derivation) protect(plan *read.Plan) error {
 	t := d.table
+	if d.RowSecurity {
+		t.RowSecurity = catalog.RowSecurityEnabled
+	}
 	perUser := t.Kind == catalog.User && d.planned.PerUser
 	restricts := func(source *catalog.Table) bool {
 		return isProtected(d.catalog, source) || source.Kind == catalog.User && !perUser

@@ -19,7 +19,7 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 )
 
-// withoutDumpOptions replaces the options by which pg_dump states a queue and the key of a view.
+// withoutDumpOptions replaces the options by which pg_dump states a queue, row security and the key of a view.
 func withoutDumpOptions(st parse.CreateDerived) parse.CreateDerived {
 	if st.Queue {
 		return st
@@ -28,6 +28,8 @@ func withoutDumpOptions(st parse.CreateDerived) parse.CreateDerived {
 		switch {
 		case o.Name == "type" && o.Value == "queue":
 			st.Queue = true
+		case o.Name == dump.RowSecurityOption && o.Value == "enabled":
+			st.RowSecurity = true
 		case o.Name == dump.KeyOption && st.Table.Key == nil:
 			st.Table.Key = option.Names(o)
 		default:

@@ -63,6 +63,9 @@ func Options(t *catalog.Table) []string {
 // KeyOption is the option that declares a primary key.
 const KeyOption = "primary_key"
 
+// RowSecurityOption enables row security on a materialized view or a queue in the output of pg_dump.
+const RowSecurityOption = "row_security"
+
 // RequiredKey returns the columns of the primary key if t cannot be created without it, and otherwise nil.
 func RequiredKey(t *catalog.Table) []string {
 	if t.Derived != nil || t.Topic != nil || t.Kind == catalog.User || t.Kind == catalog.Shared && len(t.Options.PartitionBy) == 0 {

@@ -77,6 +77,9 @@ func (in *inventory) withTriggers() map[uint32]bool {
 // options returns the WITH options that differ from their defaults, and the storage parameters.
 func (s *snapshot) options(t *catalog.Table) (all []string) {
 	all = s.queueOptions(t)
+	if s.Dumping && !s.HidesOptions && t.Derived != nil && s.Catalog.HasRowSecurity(t) { // plain views must not show its rows
+		all = append(all, dump.RowSecurityOption+"=enabled")
+	}
 	for _, option := range when(!s.HidesOptions, dump.Options(t)) {
 		name, value, _ := strings.Cut(option, " = ")
 		if value[0] == '\'' {

@@ -19,3 +19,18 @@ func TestDumpRestoresRequiredKeysAndCalls(t *testing.T) {
 	postgres.psql(s.run("pg_dump", "-O", "-d", "options=-ckalam.table_options=off"))
 	s.equal(postgres.psql(sorted), s.psql(sorted))
 }
+
+func TestDumpKeepsAMaterializedViewProtected(t *testing.T) {
+	t.Parallel()
+	s, again := startKalam(t), startKalam(t)
+	s.psql(`CREATE ROLE ann; CREATE TABLE t (id int PRIMARY KEY, owner text); INSERT INTO t VALUES (1, 'ann'), (2, 'bob');
+		CREATE MATERIALIZED VIEW m AS SELECT id, owner FROM t; CREATE POLICY own ON m USING (owner = current_user);
+		CREATE VIEW v AS SELECT * FROM m; GRANT SELECT ON v TO ann;
+		CREATE MATERIALIZED VIEW middle AS SELECT median(id) FROM t; ALTER TABLE middle ENABLE ROW LEVEL SECURITY`)
+	const count = "SET ROLE ann; SELECT count(*) FROM v"
+	s.equal(s.psql(count), "1")
+	again.psql("CREATE ROLE ann; " + s.run("pg_dump"))
+	s.equal(again.psql(count), "0")
+	s.equal(again.psql("SELECT count(*) FROM m, middle"), "2")
+	s.equal(again.psql("SELECT count(*) FROM pg_class WHERE relrowsecurity"), "2")
+}
