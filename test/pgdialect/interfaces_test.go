@@ -108,3 +108,11 @@ func TestDumpKeepsRestrictedTypes(t *testing.T) {
 	expect(t, to, "INSERT INTO t VALUES ('Bob', 0)", "23514")
 	expect(t, to, "SET ROLE reader; SELECT _version, span, path FROM t WHERE name = 'ann'", "[[1 00:01:00 ($ + 1)]]")
 }
+
+func TestChangesKeepTheirSystemColumns(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE doc (id int PRIMARY KEY, _op text, _version int); INSERT INTO doc VALUES (1, 'x', 7)", "[]")
+	expect(t, c, `SELECT _op, c._op, "_op$", _version FROM changes(doc) c`, "[[insert insert x 7]]")
+	expect(t, c, "SELECT count(*) FROM changes(doc) c WHERE EXISTS (SELECT FROM doc WHERE _offset = c._offset + 1)", "[[0]]")
+}

@@ -129,6 +129,7 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 	}
 	for _, c := range rel.Columns {
 		own := &column{Column: c.Column, node: sqltree.Path.Of(src.alias, sqltree.Name.With(c.Name)), of: src, field: c.Name, hidden: c.Hidden, notNull: c.NotNull}
+		own.system = catalog.IsSystemName(c.Name)
 		own.trimmed = c.Trimmed && !a.defines && !a.stores // a definition outlives the mark
 		a.readsPadded = a.readsPadded || c.Type.OID == pgvalue.BPChar && !c.Trimmed
 		if src.columns = append(src.columns, own); c.Key {
@@ -173,6 +174,7 @@ func (a *analyzer) derived(item *sqltree.Node, name string, q *query, alias *pg.
 	src, columns := a.newSource(name, alias), q.columns()
 	for i, label := range q.labels() {
 		src.columns = append(src.columns, &column{Column: columns[i], node: sqltree.Path.Of(src.alias, label), of: src, notNull: q.targets[i].isNotNull()})
+		src.columns[i].system = q.targets[i].column != nil && q.targets[i].column.system
 		numerics{a}.link(src.columns[i].value(), q.targets[i].Node)
 	}
 	return fromTranslator{a}.named(sqltree.As.Of(item, src.alias), src, alias)
@@ -201,7 +203,7 @@ func (a fromTranslator) join(j *pg.JoinExpr, s *scope) from {
 	if j.Alias == nil {
 		return out
 	}
-	columns := each(visible(out.columns), func(c *column) *column { return &column{Column: c.Column, node: c.node} })
+	columns := each(visible(out.columns), func(c *column) *column { return &column{Column: c.Column, node: c.node, system: c.system} })
 	return a.named(out.node, &source{name: j.Alias.Aliasname, columns: columns}, j.Alias)
 }
 

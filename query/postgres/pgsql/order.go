@@ -224,8 +224,10 @@ func (a orderTranslator) grouping(n *pg.Node, q *query, s *scope) []typed {
 		})
 		return []typed{{Node: sqltree.GroupingSet.With(word, items...)}}
 	}
-	if table, name := qualified(n.GetColumnRef().GetFields()); table == "" && a.pick(s.columns, name, location(n)) != nil {
-		q = new(query) // an input column takes precedence
+	if table, name := qualified(n.GetColumnRef().GetFields()); table == "" {
+		if c := a.pick(s.columns, name, location(n)); c != nil && (!c.hidden || slices.Contains(s.used, c)) {
+			q = new(query) // an input column takes precedence, except for a system column that the query does not read
+		}
 	}
 	return []typed{a.key(n, q, s, "GROUP BY")}
 }

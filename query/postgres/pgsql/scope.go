@@ -68,6 +68,7 @@ type column struct {
 	of      *source // nil for a column of USING that is computed
 	field   string  // the name in a table's row type, which an alias does not change
 	hidden  bool
+	system  bool // it has the values of one of Kalam's system columns
 	notNull bool
 	trimmed bool // see pgfunc.Expr
 }
@@ -87,9 +88,17 @@ func (s *scope) seesOuterColumns() bool {
 	return s.parent != nil && (len(s.parent.sources) > 0 || s.parent.seesOuterColumns())
 }
 
+// isUsers reports whether c is a user's column with a name that Kalam reserves.
+func (c *column) isUsers(name string) bool {
+	return !c.hidden && !c.system && catalog.UnescapedName(c.Name) == name
+}
+
 // pick returns the column with a name, or nil.
 func (a *analyzer) pick(columns []*column, name string, at int32) (found *column) {
-	isOwn := func(c *column) bool { return !c.hidden && catalog.UnescapedName(c.Name) == name }
+	isOwn := func(c *column) bool {
+		isShown := func(o *column) bool { return o != c && o.system && !o.hidden && o.Name == name } // by CHANGES
+		return !c.hidden && catalog.UnescapedName(c.Name) == name && (c.Name == name || c.of == nil || !slices.ContainsFunc(c.of.columns, isShown))
+	}
 	hides := catalog.IsSystemName(name) && slices.ContainsFunc(columns, isOwn) // a user's column hides the system columns
 	for _, c := range columns {
 		if matches := hides && isOwn(c) || !hides && c.Name == name; matches && found != nil {
@@ -142,11 +151,16 @@ func (a resolver) findColumn(ref *pg.ColumnRef, s *scope) *column {
 		return a.bindings.noteColumn(ref, in.use(pickInFrom(a.analyzer, from{sources: []*source{src}, columns: src.columns}, name, ref.Location)))
 	}
 	for ; s != nil; s = s.parent {
-		if c := pickInFrom(a.analyzer, s.from, name, ref.Location); c != nil {
+		if c := pickInFrom(a.analyzer, s.from, name, ref.Location); c != nil && (!c.hidden || !c.system || !s.parent.hasUsersColumn(name)) {
 			return a.bindings.noteColumn(ref, s.use(c))
 		}
 	}
 	return nil
+}
+
+// hasUsersColumn reports whether a column of s or of an outer scope hides the system column with a name.
+func (s *scope) hasUsersColumn(name string) bool {
+	return s != nil && (slices.ContainsFunc(s.columns, func(c *column) bool { return c.isUsers(name) }) || s.parent.hasUsersColumn(name))
 }
 
 func (s *scope) use(c *column) *column {
