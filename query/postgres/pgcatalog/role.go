@@ -29,7 +29,21 @@ func RoleOID(name string) uint32 {
 // showsRole reports whether the caller may see the attributes and privileges of a role.
 func (s *snapshot) showsRole(name string) bool {
 	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name) ||
-		s.Catalog.Rights().IsWithin(s.Caller.SessionUser(), name) || s.Catalog.Rights().CreatesRoles(&s.Caller) || s.Catalog.Rights().IsStandard(name)
+		s.assumable()[name] || s.Catalog.Rights().CreatesRoles(&s.Caller) || s.Catalog.Rights().IsStandard(name)
+}
+
+// assumable returns the user of the session and all its groups.
+func (s *snapshot) assumable() map[string]bool {
+	if s.sessionRoles == nil {
+		s.sessionRoles = map[string]bool{}
+		for pending := []string{s.Caller.SessionUser()}; len(pending) > 0; pending = pending[1:] {
+			if !s.sessionRoles[pending[0]] {
+				s.sessionRoles[pending[0]] = true
+				pending = append(pending, s.Catalog.Rights().Groups(pending[0])...)
+			}
+		}
+	}
+	return s.sessionRoles
 }
 
 // knownRoles returns the roles that showsRole accepts, and those that visible objects name.

@@ -42,7 +42,8 @@ type snapshot struct {
 	*View
 	Server
 	*inventory
-	opened map[*hosted.Projection]*contents
+	opened       map[*hosted.Projection]*contents
+	sessionRoles map[string]bool // see assumable
 }
 
 // class is a row of pg_class.

@@ -206,6 +206,9 @@ func (d *definer) resolveObjects(n *pg.Node) bool {
 				return &pg.Node{Node: &pg.Node_AccessPriv{AccessPriv: &pg.AccessPriv{PrivName: name}}}
 			})
 		}
+		if g := s.GrantStmt; g.Objtype == pg.ObjectType_OBJECT_TABLE && d.areSequences(g.Objects) {
+			g.Objtype = pg.ObjectType_OBJECT_SEQUENCE
+		}
 		d.objects(pg.ObjectType_OBJECT_SCHEMA, s.GrantStmt.Objects...)
 	case *pg.Node_AlterDefaultPrivilegesStmt:
 		for _, o := range s.AlterDefaultPrivilegesStmt.Options {
@@ -218,6 +221,14 @@ func (d *definer) resolveObjects(n *pg.Node) bool {
 		return false
 	}
 	return true
+}
+
+// areSequences reports whether all objects of a GRANT name sequences.
+func (d *definer) areSequences(objects []*pg.Node) bool {
+	return !slices.ContainsFunc(objects, func(n *pg.Node) bool {
+		r := n.GetRangeVar()
+		return r == nil || d.Catalog.Catalog.Sequence(d.Catalog.Find(r.Schemaname, r.Relname), r.Relname) == nil
+	})
 }
 
 func (d *definer) objects(kind pg.ObjectType, objects ...*pg.Node) {
