@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/row"
@@ -18,7 +19,7 @@ import (
 func (s *statement) withFoldedKey(st parse.CreateTable) parse.CreateTable {
 	if !slices.ContainsFunc(st.Columns, func(c parse.ColumnDef) bool {
 		t, _ := s.columnType(c.Type) // the caller reports the error
-		return t.IgnoresCase() && slices.Contains(st.Key, c.Name)
+		return t.Contains(datum.Type.IgnoresCase) && slices.Contains(st.Key, c.Name)
 	}) {
 		return st
 	}
@@ -50,8 +51,16 @@ func refolded(k *catalog.Key, c row.Column) *catalog.Key {
 func checkFoldedKeys(t *catalog.Table) error {
 	for _, k := range t.DeclaredKeys() {
 		for _, p := range k.Parts {
-			if k.IsUnique() && p.Column != 0 && t.ColumnOf(p).Type.IgnoresCase() != (p.Expr != nil) {
-				return problem.New(problem.Unsupported, "constraint %q depends on the type of column %q", k.Name, t.ColumnOf(p).Name).
+			if !k.IsUnique() || p.Column == 0 {
+				continue
+			}
+			c := t.ColumnOf(p)
+			if !c.Type.IgnoresCase() && c.Type.Contains(datum.Type.IgnoresCase) {
+				return problem.New(problem.Unsupported, "constraint %q cannot compare the citext within column %q", k.Name, c.Name).
+					WithHint("create a unique index on the fields or elements instead")
+			}
+			if c.Type.IgnoresCase() != (p.Expr != nil) {
+				return problem.New(problem.Unsupported, "constraint %q depends on the type of column %q", k.Name, c.Name).
 					WithHint("drop the constraint first, and create it again after the change")
 			}
 		}

@@ -24,3 +24,16 @@ func TestPurgeWarnsOfCaseInCitext(t *testing.T) {
 		}
 	}
 }
+
+func TestUniqueKeyRefusesNestedCitext(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE EXTENSION citext; CREATE TYPE tagged AS (tag citext); CREATE TABLE t (id int PRIMARY KEY, pair tagged)", "[]")
+	for _, sql := range []string{
+		"CREATE TABLE u (pair tagged UNIQUE)", "CREATE TABLE u (pair tagged PRIMARY KEY)", "CREATE UNIQUE INDEX ON t (pair)", "ALTER TABLE t ADD UNIQUE (pair)",
+	} {
+		expect(t, c, sql, "0A000")
+	}
+	expect(t, c, "CREATE UNIQUE INDEX ON t (lower((pair).tag)); INSERT INTO t VALUES (1, ROW('a'))", "[]")
+	expect(t, c, "INSERT INTO t VALUES (2, ROW('A'))", "23505")
+}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -143,6 +144,8 @@ func appendKey(dst []byte, v datum.Value, t pgvalue.Type) (_ []byte, err error) 
 			dst, err = appendKey(dst, fields[i], t.Fields[i].Type)
 		}
 		return dst, err
+	case t.OID == pgvalue.Citext:
+		v = datum.TextOf(strings.ToLower(v.Str()))
 	case t.IsKeyed():
 		v, err = pgvalue.ParseText(v.RawString(), pgvalue.Builtin(t.OID), time.UTC)
 	}

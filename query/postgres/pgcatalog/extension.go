@@ -24,14 +24,15 @@ const (
 	StatementsExtension = "pg_stat_statements"
 )
 
-const citextExtension = "citext"
+// CitextExtension has the type citext and its operators.
+const CitextExtension = "citext"
 
 // builtinType returns a built-in type if a namespace has it, or the zero Type. citext is listed in pg_catalog, and
 // also belongs to the schema of its extension.
 func (v *View) builtinType(namespace, name string) pgvalue.Type {
 	t := pgvalue.Named(name)
-	if pgfunc.IgnoresCase(t) {
-		o := v.Installed(citextExtension)
+	if pgfunc.IsCitext(t) {
+		o := v.Installed(CitextExtension)
 		return when(o != nil && (namespace == pgCatalog || namespace == o.Namespace), t)
 	}
 	return when(namespace == pgCatalog, t)
@@ -41,7 +42,7 @@ func (v *View) builtinType(namespace, name string) pgvalue.Type {
 var Extensions = []Extension{
 	{Name: "btree_gin", Version: "1.3", Comment: "scalar columns in gin indexes"},
 	{Name: "btree_gist", Version: "1.7", Comment: "scalar columns in gist indexes"},
-	{Name: citextExtension, Version: "1.6", Comment: "texts that are compared without regard to case"},
+	{Name: CitextExtension, Version: "1.6", Comment: "texts that are compared without regard to case"},
 	{Name: "moddatetime", Version: "1.0", Comment: "a trigger that records the time of an update"},
 	{Name: cronExtension, Version: "1.6", Comment: "scheduled statements", Fixed: true},
 	{Name: StatementsExtension, Version: "1.10", Comment: "statistics of statements", Fixed: true},

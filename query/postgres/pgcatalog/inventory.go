@@ -59,7 +59,7 @@ func (v *View) load(previous *inventory) *inventory {
 	l.namespaces = append(slices.DeleteFunc(v.Catalog.Namespaces(), func(n string) bool {
 		return n == catalog.SystemNamespace || isBuiltin(n) || strings.HasPrefix(n, pgTemp+"_") && n != v.Temporary || !v.knows(n)
 	}), pgCatalog, informationSchema)
-	l.hasCitext = v.Installed(citextExtension) != nil
+	l.hasCitext = v.Installed(CitextExtension) != nil
 	l.loadGrants()
 	l.loadTables()
 	l.loadViewsAndSequences()

@@ -123,7 +123,10 @@ func (v *View) parseRoutine(text string) uint32 {
 
 // Printer returns a Printer that qualifies types only if search_path requires it.
 func (v *View) Printer(r *routinedef.Routine) routinedef.Printer {
-	return routinedef.Printer{Routine: r, Catalog: v.Catalog, Ident: Identifier, TypeName: func(namespace, name string) string {
+	builtin := func(t pgvalue.Type) string {
+		return either(t.OID == pgvalue.Citext, v.FormatType(t, -1), t.String())
+	}
+	return routinedef.Printer{Routine: r, Catalog: v.Catalog, Ident: Identifier, BuiltinName: builtin, TypeName: func(namespace, name string) string {
 		t, _ := v.Type("", name) // a missing type has no name
 		found := t.UserName()
 		return either(found != nil && found.Namespace == namespace, Identifier(name), v.Qualified(namespace, name))

@@ -221,8 +221,8 @@ func (v *View) FormatType(t pgvalue.Type, modifier int32) string {
 		return v.FormatType(t.Element(), modifier) + when(t.Element().OID != t.OID, "[]")
 	case t.UserName() != nil:
 		return either(v.isTypeVisible(t), Identifier(d.Name), v.Qualified(typeNamespace(t), d.Name))
-	case t.OID == pgvalue.Citext && v.ExtensionQualifier(citextExtension) != "":
-		return Identifier(v.ExtensionQualifier(citextExtension)) + "." + d.Name
+	case t.OID == pgvalue.Citext && v.ExtensionQualifier(CitextExtension) != "":
+		return Identifier(v.ExtensionQualifier(CitextExtension)) + "." + d.Name
 	default:
 		return t.Spell(modifier)
 	}

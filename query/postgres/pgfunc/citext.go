@@ -1,26 +1,47 @@
 package pgfunc
 
 import (
+	"slices"
+	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
 // A citext is held as it was written, and compared in lower case.
 
-// IgnoresCase reports whether t is citext or an array of it.
-func IgnoresCase(t pgvalue.Type) bool { return baseOf(t).OID == pgvalue.Citext }
+// IsCitext reports whether t is citext or an array of it.
+func IsCitext(t pgvalue.Type) bool { return baseOf(t).OID == pgvalue.Citext }
+
+// IgnoresCase is like IsCitext, but also looks at the fields of a row.
+func IgnoresCase(t pgvalue.Type) bool {
+	return IsCitext(t) || slices.ContainsFunc(baseOf(t).Fields, func(f pgvalue.Column) bool { return IgnoresCase(f.Type) })
+}
 
 // Folded returns the value by which a citext is compared. It returns other types unchanged.
 func Folded(x Expr) Expr {
 	switch {
 	case !IgnoresCase(x.Type):
 		return x
+	case x.Type.Name != nil:
+		return Ordered(x)
 	case x.Type.IsArray():
 		return mapElements(x, Folded(Expr{Node: LambdaItem, Type: baseOf(x.Type)}))
+	case x.Type.OID == pgvalue.Record:
+		return foldedRecord(x)
 	}
 	return Expr{Node: sqltree.Call.With("lower", x.Node), Type: x.Type}
+}
+
+func foldedRecord(x Expr) Expr {
+	fields := make([]*sqltree.Node, len(x.Type.Fields))
+	for i, f := range x.Type.Fields {
+		name := "f" + strconv.Itoa(i+1)
+		fields[i] = sqltree.Field.With(name, Folded(Expr{Node: sqltree.Call.With("struct_extract", x.Node, sqltree.String.With(name)), Type: f.Type}).Node)
+	}
+	return Expr{Node: sqltree.Fill("(CASE WHEN $1 IS NOT NULL THEN $2 END)", x.Node, sqltree.Call.With(parse.RecordFunction, fields...)), Type: x.Type}
 }
 
 func citextSignatures() []Signature {

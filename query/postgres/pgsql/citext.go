@@ -2,9 +2,11 @@ package pgsql
 
 import (
 	"slices"
+	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
@@ -12,6 +14,15 @@ import (
 // Where a query merges equal values of citext, it compares their lower case and returns one of them.
 
 func ignoresCase(x typed) bool { return pgfunc.IgnoresCase(x.Type) }
+
+// isCitextOperator reports whether PostgreSQL finds an operator in the extension citext.
+func isCitextOperator(op string, left, right pgvalue.Type) bool {
+	if left.OID == pgvalue.Unknown {
+		left, right = right, left
+	}
+	isPattern := slices.Contains([]string{"~", "~*", "~~", "~~*"}, strings.TrimPrefix(op, "!"))
+	return left.OID == pgvalue.Citext && (isPattern || isComparison(op) && (right.OID == pgvalue.Citext || right.OID == pgvalue.Unknown))
+}
 
 // distinctKeys returns the expressions of DISTINCT ON. A plain DISTINCT needs them for a citext.
 func (q *query) distinctKeys() []typed {

@@ -41,9 +41,10 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	case e.Lexpr.GetRowExpr() != nil && link.GetSubLinkType() == pg.SubLinkType_EXPR_SUBLINK:
 		return truth(a.compareWithRows(op, a.operands(e.Lexpr, s), a.subquery(link.Subselect, s), e.Location).node())
 	}
-	x := must(a.env.Operator(op, a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
+	left, right := a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)
+	x := must(a.env.Operator(op, left, right))
 	if a.defines {
-		markExtension(e, x.Type)
+		markExtension(e, left.Type, right.Type, x.Type)
 	}
 	return x
 }

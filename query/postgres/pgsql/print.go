@@ -197,7 +197,16 @@ func (p printer) binary(op string, left, right term) term {
 // between puts an operator between two converted operands.
 func (p printer) between(op string, operands []term) term {
 	outer := cmp.Or(map[string]form{"+": sumForm, "-": sumForm, "*": productForm, "/": productForm, "%": productForm}[op], operatorForm)
-	return term{sql: p.operand(operands[0], outer, true) + " " + op + " " + p.operand(operands[1], outer, false), form: outer}
+	return term{sql: p.operand(operands[0], outer, true) + " " + p.symbol(op, operands) + " " + p.operand(operands[1], outer, false), form: outer}
+}
+
+// symbol qualifies an operator of citext if search_path would find that of text instead.
+func (p printer) symbol(op string, operands []term) string {
+	schema := p.Catalog.ExtensionQualifier(when(isCitextOperator(op, operands[0].Type, operands[1].Type), pgcatalog.CitextExtension))
+	if schema == "" {
+		return op
+	}
+	return "OPERATOR(" + pgcatalog.Identifier(schema) + "." + op + ")"
 }
 
 func (p printer) quantified(op, word string, x, array term) term {
@@ -209,7 +218,7 @@ func (p printer) quantified(op, word string, x, array term) term {
 	if element := both[1].Type; element.OID != item.Type.OID {
 		array = p.converted(array, element.Array())
 	}
-	return term{sql: p.operand(both[0], anyForm, true) + " " + op + " " + word + " (" + p.operand(array, anyForm, false) + ")", form: anyForm}
+	return term{sql: p.operand(both[0], anyForm, true) + " " + p.symbol(op, both) + " " + word + " (" + p.operand(array, anyForm, false) + ")", form: anyForm}
 }
 
 // in collects the items without columns in an array, if there are several, and compares the others one by one.

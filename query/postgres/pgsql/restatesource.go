@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/digits"
@@ -121,7 +122,7 @@ func nameColumns(st *pg.SelectStmt, q *query, names []string) {
 
 func columnItem(t target) *pg.Node {
 	require(t.column.of != nil && t.column.of.name != "")
-	return pg.MakeResTargetNodeWithVal(pg.MakeColumnRefNode(each([]string{t.column.of.name, t.column.Name}, pg.MakeStrNode), -1), -1)
+	return pg.MakeResTargetNodeWithVal(pg.MakeColumnRefNode(each([]string{t.column.of.name, catalog.UnescapedName(t.column.Name)}, pg.MakeStrNode), -1), -1)
 }
 
 // cutSource separates a stored query from its quoted source, which is empty if there is none.
@@ -244,28 +245,31 @@ func (a *analyzer) verbatim(call *pg.Node) string {
 	return ""
 }
 
-// markExtension qualifies an operator of pg_trgm with that name, for the source of a view. Built-in
-// operators with the same symbols have other result types.
-func markExtension(e *pg.A_Expr, result pgvalue.Type) {
-	if op := lastWord(e.Name); (result.OID == pgvalue.Bool || result.OID == pgvalue.Float4) && pgfunc.ExtensionOf(op) != "" {
+// markExtension qualifies an operator of pg_trgm or citext with that name, for the source of a view.
+// Built-in operators with the symbols of pg_trgm have other result types.
+func markExtension(e *pg.A_Expr, left, right, result pgvalue.Type) {
+	switch op := lastWord(e.Name); {
+	case (result.OID == pgvalue.Bool || result.OID == pgvalue.Float4) && pgfunc.ExtensionOf(op) != "":
 		e.Name = each([]string{pgfunc.ExtensionOf(op), op}, pg.MakeStrNode)
+	case isCitextOperator(op, left, right):
+		e.Kind, e.Name = pg.A_Expr_Kind_AEXPR_OP, each([]string{pgcatalog.CitextExtension, op}, pg.MakeStrNode)
 	}
 }
 
 // qualifyExtensions gives the functions and marked operators of extensions the schema that PostgreSQL needs.
 func (r *restater) qualifyExtensions(tree *pg.Node) {
-	qualify := func(name string) []*pg.Node {
-		schema := r.Catalog.ExtensionQualifier(pgfunc.ExtensionOf(name))
+	qualify := func(extension, name string) []*pg.Node {
+		schema := r.Catalog.ExtensionQualifier(extension)
 		return each([]string{schema, name}[when(schema == "", 1):], pg.MakeStrNode)
 	}
 	visit(tree, func(f *pg.FuncCall) {
 		if schema, name := qualified(f.Funcname); schema == "" && name != "gen_random_uuid" {
-			f.Funcname = qualify(name)
+			f.Funcname = qualify(pgfunc.ExtensionOf(name), name)
 		}
 	})
 	visit(tree, func(e *pg.A_Expr) {
-		if mark, op := qualified(e.Name); mark != "" && mark == pgfunc.ExtensionOf(op) {
-			e.Name = qualify(op)
+		if mark, op := qualified(e.Name); mark == pgcatalog.CitextExtension || mark != "" && mark == pgfunc.ExtensionOf(op) {
+			e.Name = qualify(mark, op)
 		}
 	})
 }

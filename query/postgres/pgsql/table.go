@@ -81,7 +81,7 @@ func (d *definer) columnType(c *pg.ColumnDef) pgvalue.Type {
 	t := d.typeName(c.TypeName).WithDimensions(len(c.TypeName.ArrayBounds))
 	if name := t.UserName(); name != nil {
 		c.TypeName.Names = each([]string{name.Namespace, lastWord(c.TypeName.Names)}, pg.MakeStrNode)
-	} else if pgfunc.IgnoresCase(t) { // it may have the schema of its extension
+	} else if pgfunc.IsCitext(t) { // it may have the schema of its extension
 		c.TypeName.Names = each([]string{"pg_catalog", lastWord(c.TypeName.Names)}, pg.MakeStrNode)
 	}
 	if t.IsAliased() || t.IsIdentifier() || t.Domain != nil {

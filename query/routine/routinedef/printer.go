@@ -17,13 +17,15 @@ type Printer struct {
 	*Routine
 	Catalog *catalog.Catalog
 	Ident   func(name string) string
+	// BuiltinName returns the SQL name of a type that is built in.
+	BuiltinName func(pgvalue.Type) string
 	// TypeName returns the SQL name of a type that is not built in.
 	TypeName func(namespace, name string) string
 }
 
 // Printer returns a Printer that quotes and qualifies all names.
 func (r *Routine) Printer(c *catalog.Catalog) Printer {
-	return Printer{r, c, sqlquote.Ident, qualified}
+	return Printer{r, c, sqlquote.Ident, pgvalue.Type.String, qualified}
 }
 
 // SQL returns the statement that creates r.
@@ -42,7 +44,7 @@ func (p Printer) Type(t Type) string {
 		namespace, own, _ := p.Catalog.Used(p.Uses[t.Use])
 		name = p.TypeName(namespace, own)
 	} else if known := pgvalue.Named(name); known.OID != 0 {
-		name = known.String()
+		name = p.BuiltinName(known)
 	}
 	return name + when(t.List, "[]")
 }
