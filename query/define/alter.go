@@ -37,7 +37,7 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	}
 	c := s.Catalog(s.Materializer)
 	t, err := s.OwnTable(c, st.Table)
-	if err == nil && (s.Local == nil || !s.Local.Feeds) && changesColumns(c, t, st.Actions) && c.CheckUnfed(t) != nil {
+	if err == nil && (s.Local == nil || !s.Local.Feeds) && changesColumns(t, st.Actions) && c.CheckUnfed(t) != nil {
 		return result.Summary{}, problem.New(problem.WrongState, "%s follows %s, which defines its columns and key", t.QualifiedName(), c.Objects().Feeder(t.ID)).
 			WithHint("alter the table in the source, or compute further columns in a view")
 	}
@@ -47,14 +47,13 @@ func (e *Engine) AlterTable(ctx context.Context, of call.Statement, once write.O
 	return s.applyActions(ctx, c, st)
 }
 
-// changesColumns reports whether actions change the columns or the primary key of t. A generated column is exempt while
-// t does not follow its source, because its expression may be the cause.
-func changesColumns(c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration) bool {
+// changesColumns reports whether actions add a column to t, or change its primary key or a column that is not generated.
+func changesColumns(t *catalog.Table, actions []parse.Alteration) bool {
 	return slices.ContainsFunc(actions, func(a parse.Alteration) bool {
 		place, exists := t.Schema().Column(a.Name)
 		switch a.Kind {
 		case parse.DropColumn, parse.RenameColumn, parse.SetType:
-			return exists && (t.Schema().Columns[place].Generated == nil || c.Objects().OutdatedOf(t.ID) == "")
+			return exists && t.Schema().Columns[place].Generated == nil
 		case parse.AddKey:
 			return slices.ContainsFunc(a.Keys, func(k parse.Key) bool { return k.Primary })
 		case parse.DropConstraint:

@@ -145,9 +145,6 @@ func TestValuesKeepTheirMeaning(t *testing.T) {
 	shows(t, r.server, map[string]string{
 		`SELECT id, higher, longer, source_version FROM t WHERE level < 'editor' ORDER BY level`: `[[1,"owner","Éx",7],[3,"owner",null,null]]`,
 	})
-	r.refuses(`ALTER TABLE t DROP COLUMN longer`, "defines its columns")
-	r.sql(`ALTER SUBSCRIPTION s DISABLE`)
-	r.sql(`ALTER TABLE t DROP COLUMN longer`)
 }
 
 func TestVerifyCopiesWhatDiffers(t *testing.T) {
