@@ -9,14 +9,14 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
 
 // runLocking runs a statement with a locking clause. A locking subquery runs first, and its rows
 // replace it in the statement.
-func (e *Engine) runLocking(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	q, err := parse.ParseLocking(piece)
+func (e *Engine) runLocking(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out Sink) error {
+	piece := s.Piece
+	q, err := s.Locking()
 	if err == nil {
 		err = e.policies.RefreshCatalog(ctx, &c.Caller)
 	}

@@ -181,7 +181,7 @@ func (e *Engine) needsOfWrite(c *call.Call, st parse.Statement, terms write.Term
 func (e *Engine) runPlanned(ctx context.Context, c *call.Call, x planned, terms write.Terms, out Sink) (err error) {
 	switch {
 	case x.Locks && terms.Interactive() != nil:
-		return e.runLocking(ctx, c, x.Piece, terms, out)
+		return e.runLocking(ctx, c, x.Prepared, terms, out)
 	case x.SelectsSequence:
 		return e.selectSequences(ctx, c, x.Piece, terms, out)
 	case x.plan.Query == nil:

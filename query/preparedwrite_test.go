@@ -37,6 +37,8 @@ func TestSecondWriteCompilesNothing(t *testing.T) {
 		{"UPDATE t SET v = (SELECT count(*) FROM u WHERE a = t.id), s = $2 WHERE id = $1 RETURNING v, s", "1 e", "2 f", "3 | f"},
 		{"UPDATE t SET v = u.v FROM u WHERE u.a = t.id AND u.b = $2 AND t.id = $1 RETURNING t.v", "1 1", "2 3", "1"},
 		{"INSERT INTO u SELECT id, $2, v FROM t WHERE id = $1 RETURNING *", "1 8", "2 9", "2 | 9 | 1"},
+		{"SELECT b FROM u WHERE a = $1 ORDER BY b DESC LIMIT $2 FOR UPDATE", "1 1", "2 1", "9"},
+		{"UPDATE u SET v = 5 WHERE a = $1 AND b = (SELECT b FROM u WHERE a = $1 ORDER BY b LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING a, b", "1", "2", "2 | 1"},
 		{"DELETE FROM u WHERE a = $1 AND b IN ($2, $3) RETURNING a, b", "1 1 7", "2 7 2", "2 | 2"},
 	} {
 		run := c.prepare(step.sql)
@@ -109,17 +111,19 @@ func TestPreparedWritesFollowChanges(t *testing.T) {
 		ann.prepare("INSERT INTO t (id, v) VALUES ($1, $1 + 1) ON CONFLICT (id) DO UPDATE SET v = excluded.v RETURNING v"),
 		ann.prepare("UPDATE t SET v = v / 4 + $1 WHERE id = $1 RETURNING v"),
 		ann.prepare("UPDATE t SET v = (SELECT v FROM u WHERE u.id = t.id) WHERE id = $1 RETURNING v"),
+		ann.prepare("SELECT count(*) FROM (SELECT v FROM t WHERE id = $1 FOR UPDATE) locked"),
 		ann.prepare("DELETE FROM t WHERE id = $1 RETURNING *"),
 	}
 	for _, step := range []struct{ sql, want string }{
-		{"SELECT", "2, 1, 7, NULL | 1 | 7"},
-		{"ALTER TABLE t DROP gap", "2, 1, 7, 1 | 7"},
-		{"ALTER TABLE t ALTER v TYPE numeric(4, 1)", "2.0, 1.5, 7.0, 1 | 7.0"},
-		{"REVOKE SELECT ON u FROM ann", "2.0, 1.5, forbidden, 1 | 1.5"},
-		{"GRANT SELECT ON u TO ann; REVOKE UPDATE ON t FROM ann; GRANT UPDATE (id) ON t TO ann", "forbidden, forbidden, forbidden, "},
-		{"GRANT UPDATE ON t TO ann; CREATE POLICY p ON u USING (false); ALTER TABLE u ENABLE ROW LEVEL SECURITY", "2.0, 1.5, NULL, 1 | NULL"},
-		{"CREATE POLICY p ON t USING (v > 1.7); ALTER TABLE t ENABLE ROW LEVEL SECURITY", "2.0, forbidden, forbidden, 1 | 2.0"},
-		{"DROP TABLE t; CREATE TABLE t (v int, id int PRIMARY KEY); GRANT ALL ON t TO ann", "2, 1, NULL, NULL | 1"},
+		{"SELECT", "2, 1, 7, 1, NULL | 1 | 7"},
+		{"ALTER TABLE t DROP gap", "2, 1, 7, 1, 1 | 7"},
+		{"ALTER TABLE t ALTER v TYPE numeric(4, 1)", "2.0, 1.5, 7.0, 1, 1 | 7.0"},
+		{"REVOKE SELECT ON u FROM ann", "2.0, 1.5, forbidden, 1, 1 | 1.5"},
+		{"GRANT SELECT ON u TO ann; REVOKE UPDATE ON t FROM ann; GRANT UPDATE (id) ON t TO ann", "forbidden, forbidden, forbidden, 0, "},
+		{"REVOKE UPDATE (id) ON t FROM ann", "forbidden, forbidden, forbidden, forbidden, "},
+		{"GRANT UPDATE ON t TO ann; CREATE POLICY p ON u USING (false); ALTER TABLE u ENABLE ROW LEVEL SECURITY", "2.0, 1.5, NULL, 1, 1 | NULL"},
+		{"CREATE POLICY p ON t USING (v > 1.7); ALTER TABLE t ENABLE ROW LEVEL SECURITY", "2.0, forbidden, forbidden, 1, 1 | 2.0"},
+		{"DROP TABLE t; CREATE TABLE t (v int, id int PRIMARY KEY); GRANT ALL ON t TO ann", "2, 1, NULL, 1, NULL | 1"},
 	} {
 		root.exec(step.sql)
 		for range 2 {

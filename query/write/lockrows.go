@@ -4,11 +4,11 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -18,16 +18,14 @@ import (
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/policy"
-	"kalamlog.dev/kalam/query/read"
 )
 
 // rowLocker runs a query with a locking clause. The query also returns the keys of its rows, which
 // are then locked. If one of them has changed meanwhile, the query runs again.
 type rowLocker struct {
 	*statement
-	parse.Locking
+	*Locking
 	x      *Interactive
 	tables []lockedTable
 	wanted int  // LIMIT plus OFFSET, or noLimit
@@ -57,7 +55,7 @@ type lockedRow struct {
 }
 
 // LockRows runs a locking query in an interactive transaction.
-func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q parse.Locking) (out result.Table, warnings []string, _ error) {
+func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q *Locking) (out result.Table, warnings []string, _ error) {
 	l := &rowLocker{statement: e.start(st, terms, nil), Locking: q, x: terms.Interactive()}
 	offset, err := l.prepare(ctx)
 	for spare, done := 8, false; err == nil && !done; spare = min(2*spare, noLimit) {
@@ -83,8 +81,8 @@ func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q
 
 // prepare resolves and locks the tables, and evaluates LIMIT and OFFSET.
 func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
-	for _, item := range l.Tables {
-		t, _, err := l.Writable(l.Catalog(l.Materializer), item.Table, identity.Select|identity.Update)
+	for i, item := range l.Tables {
+		t, err := l.tableAt(i)
 		if err != nil {
 			return 0, err
 		}
@@ -100,8 +98,8 @@ func (l *rowLocker) prepare(ctx context.Context) (offset int, err error) {
 		}
 		l.tables = append(l.tables, locked)
 	}
-	if offset, err = l.rowCount(l.Offset, 0); err == nil {
-		l.wanted, err = l.rowCount(l.Limit, noLimit)
+	if offset, err = l.rowCount(l.offset, 0); err == nil {
+		l.wanted, err = l.rowCount(l.limit, noLimit)
 	}
 	if l.wanted = min(l.wanted+offset, noLimit); slices.ContainsFunc(l.tables, func(t lockedTable) bool { return t.busy && t.SkipLocked }) {
 		l.wanted = 0
@@ -136,16 +134,13 @@ func (l *rowLocker) keyClaims(t *lockedTable) []lock.Claim {
 	return []lock.Claim{l.x.Locks.LockingKeys(t.table.ID)}
 }
 
-func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
-	if sql == "" {
+func (l *rowLocker) rowCount(n expr.Node, absent int) (int, error) {
+	if n == nil {
 		return absent, nil
 	}
-	if n, err := strconv.Atoi(sql); err == nil && n >= 0 { // parsing takes longer than locking a row
-		return min(n, noLimit), nil
-	}
-	var v datum.Value
-	n, err := parse.Expr(sql)
-	if err == nil {
+	var err error
+	v, plain := l.PlainValue(n)
+	if !plain {
 		v, err = l.Constant(n)
 	}
 	if err != nil || v.IsNull() {
@@ -159,23 +154,15 @@ func (l *rowLocker) rowCount(sql string, absent int) (int, error) {
 
 // find runs the query for up to limit rows.
 func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Column, found []candidate, err error) {
-	var keys []*sqltree.Node
 	for i := range l.tables {
-		t := &l.tables[i]
-		if err := l.observe(ctx, t); err != nil {
+		if err := l.observe(ctx, &l.tables[i]); err != nil {
 			return nil, nil, err
 		}
-		for _, key := range internalColumns(t.Alias, t.table.Schema(), t.table.Schema().Key) {
-			keys = append(keys, sqltree.As.Of(key, identifier("_key_"+strconv.Itoa(len(keys)+1))))
-		}
 	}
-	var count *sqltree.Node
-	if limit < noLimit {
-		count = sqltree.Int(limit)
+	q, err := l.queryFor(limit)
+	if err != nil {
+		return nil, nil, err
 	}
-	head := sqltree.List.Of(append([]*sqltree.Node{l.excerpt(parse.Clause{Part: l.Head})}, keys...)...)
-	q := l.compose(sqltree.Query.Of(head, l.excerpt(parse.Clause{Part: l.Body}), sqltree.Limit.Of(count)))
-	q.tree = sqltree.Unlocked(sqltree.TreeOf(l.Tree), keys, count)
 	held := new(result.Buffer)
 	if err = l.run(ctx, q, held); problem.Is(err, problem.Grouping) {
 		err = problem.New(problem.Unsupported, "a locking clause is not allowed with aggregates")
@@ -184,7 +171,7 @@ func (l *rowLocker) find(ctx context.Context, limit int) (columns []result.Colum
 		return nil, nil, err
 	}
 	r := held.Tables[0]
-	n := len(r.Columns) - len(keys)
+	n := len(r.Columns) - q.keys
 	found = make([]candidate, len(r.Rows))
 	for i := 0; err == nil && i < len(found); i++ {
 		found[i].values = r.Rows[i][:n]
@@ -207,26 +194,6 @@ func (l *rowLocker) observe(ctx context.Context, t *lockedTable) (err error) {
 	}
 	t.may, err = l.policies().For(ctx, l.Caller, t.table, identity.Update)
 	return err
-}
-
-// run runs q through the plan cache. The caller needs SELECT on the key, since ORDER BY could name it.
-func (l *rowLocker) run(ctx context.Context, q *composed, out result.Sink) error {
-	pieces, err := parse.Split(q.String())
-	if err != nil {
-		return q.located(err)
-	}
-	p, _, err := l.Reads.Prepare(ctx, l.Call, pieces[0])
-	switch {
-	case err != nil:
-	case p.Query == nil:
-		err = problem.New(problem.Unsupported, "the query of this locking clause must be in parentheses")
-	case p.Params > len(l.Params):
-		err = problem.New(problem.BadRequest, "parameter $%d has no value", p.Params)
-	default:
-		l.sources = []*read.Plan{p.Query}
-		err = l.Reads.Run(ctx, call.Statement{Call: l.Call, Text: p.Text}, p.Query.From(q.tree), l.Changes(), out)
-	}
-	return q.located(err)
 }
 
 // rowsOf converts the key columns of a result row. An outer join can leave them NULL.

@@ -22,7 +22,8 @@ type Prepared struct {
 	// Typed is set for a write whose parameters have the types of PostgreSQL's dialect. No other keeps anything.
 	Typed bool
 
-	last atomic.Pointer[resolved]
+	last    atomic.Pointer[resolved]
+	locking atomic.Pointer[Locking]
 }
 
 // Prepare returns a statement that is not Typed.
