@@ -2,6 +2,8 @@ package rowapi
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -11,25 +13,30 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 )
 
-// This file finds rows by _key after an added primary key has replaced it.
+// This file finds rows by a key other than the stored one: by _key after an added primary key has replaced it,
+// and by a primary key that ignores case.
 
 // locate implements rowjson.Drafter.Locate. It runs a query, so privileges, policies and indexes apply.
-func (s *Handler) locate(ctx context.Context, t *catalog.Table, user, former datum.Value) ([]datum.Value, error) {
-	var names []string
+func (s *Handler) locate(ctx context.Context, t *catalog.Table, user datum.Value, places []int, values []datum.Value) ([]datum.Value, error) {
+	var names, tests []string
 	for _, place := range t.Schema().Key {
 		names = append(names, t.Schema().Columns[place].Name)
-	}
-	r := query.Request{
-		SQL:    "SELECT " + sqlquote.Idents(names) + " FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name) + " WHERE _key = $1",
-		Params: []datum.Value{former},
 	}
 	if t.Kind == catalog.User {
 		if caller, _ := identity.FromContext(ctx); user.IsNull() {
 			user = datum.TextOf(caller.Name)
 		}
-		r.SQL, r.Params = r.SQL+" AND _user = $2", append(r.Params, user)
+		places, values = append([]int{0}, places...), append([]datum.Value{user}, values...)
 	}
-	r.SQL += " LIMIT 1"
+	for i, place := range places {
+		c, format := t.Schema().Columns[place], "%s = $%d"
+		if c.Type.IgnoresCase() {
+			format = "lower(%s) = lower($%d)"
+		}
+		tests = append(tests, fmt.Sprintf(format, sqlquote.Ident(c.Name), i+1))
+	}
+	table := sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name)
+	r := query.Request{SQL: "SELECT " + sqlquote.Idents(names) + " FROM " + table + " WHERE " + strings.Join(tests, " AND ") + " LIMIT 1", Params: values}
 	if err := s.Log.NewCatchUp().Wait(ctx); err != nil {
 		return nil, err
 	}
@@ -40,7 +47,20 @@ func (s *Handler) locate(ctx context.Context, t *catalog.Table, user, former dat
 	return found.Tables[0].Rows[0], nil
 }
 
-// formerKeyIn returns the arguments of locate if a path may have a _key. A primary key that is a UUID
+// locateFolded is locate for the segments of a path, which may begin with the user.
+func (s *Handler) locateFolded(ctx context.Context, t *catalog.Table, places []int, segments []string, inBase64 bool) ([]datum.Value, error) {
+	var user datum.Value
+	if t.Kind == catalog.User && len(segments) > len(places) {
+		user, segments = datum.TextOf(segments[0]), segments[1:]
+	}
+	values, err := parseColumns(t, places, segments, inBase64)
+	if err != nil {
+		return nil, err
+	}
+	return s.locate(ctx, t, user, places, values)
+}
+
+// formerKeyIn returns the user and the _key that a path may have. A primary key that is a UUID
 // takes precedence, because each of its misses would otherwise cost a query.
 func formerKeyIn(t *catalog.Table, segments []string) (user, former datum.Value, ok bool) {
 	key := t.Schema().Key

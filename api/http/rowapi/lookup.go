@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/read/atleast"
+	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Get reads one row by its key. The ETag is its version.
@@ -74,17 +75,24 @@ func (s *Handler) findRow(ctx context.Context, namespace, table string, segments
 	}
 	var row query.Row
 	key, err := parseKey(t, segments, inBase64)
-	if err == nil {
+	isStored := err == nil
+	if isStored {
 		if row, err = s.Engine.LookupIn(ctx, t, may, key); !problem.Is(err, problem.KeyNotFound) {
 			return row, err
 		}
 	}
-	user, former, ok := formerKeyIn(t, segments)
-	if !ok {
+	user, former, isFormer := formerKeyIn(t, segments)
+	switch folded := rowjson.FoldedKey(t); {
+	case folded != nil && (!isStored || len(folded) == 1):
+		key, err = s.locateFolded(ctx, t, folded, segments, inBase64)
+	case isFormer:
+		place, _ := t.FormerKey()
+		key, err = s.locate(ctx, t, user, []int{place}, []datum.Value{former})
+	default:
 		return row, err
 	}
-	if key, err = s.locate(ctx, t, user, former); key == nil {
-		return row, cmp.Or[error](err, problem.New(problem.KeyNotFound, "%s has no row with the key %s", t.QualifiedName(), former))
+	if key == nil {
+		return row, cmp.Or[error](err, problem.New(problem.KeyNotFound, "%s has no row with the key %s", t.QualifiedName(), strings.Join(segments, "/")))
 	}
 	return s.Engine.LookupIn(ctx, t, may, key)
 }
@@ -123,14 +131,19 @@ func splitRowPath(u *url.URL) (namespace, table string, key []string, err error)
 // parseKey converts the segments of a key to the types of t's key columns. The user column of a
 // user table may be omitted, in which case Lookup uses the caller.
 func parseKey(t *catalog.Table, segments []string, inBase64 bool) ([]datum.Value, error) {
-	s := t.Schema()
-	columns := s.Key
+	columns := t.Schema().Key
 	if t.Kind == catalog.User && len(segments) == len(columns)-1 {
 		columns = columns[1:]
 	}
 	if len(columns) == 0 {
 		return nil, problem.New(problem.Unsupported, "%s has no key", t.QualifiedName())
 	}
+	return parseColumns(t, columns, segments, inBase64)
+}
+
+// parseColumns converts segments to the types of the columns at some places.
+func parseColumns(t *catalog.Table, columns []int, segments []string, inBase64 bool) ([]datum.Value, error) {
+	s := t.Schema()
 	if len(segments) != len(columns) {
 		return nil, problem.New(problem.BadRequest, "the key of %s has %d columns, the path has %d", t.QualifiedName(), len(columns), len(segments)).
 			WithHint("separate them by a slash; write a slash within a value as %%2F")

@@ -1,6 +1,7 @@
 package rowjson
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -64,9 +65,9 @@ type Drafter struct {
 	// source. It is called when a row lacks part of its key. It may be nil.
 	Rest func() ([]byte, error)
 
-	// Locate returns the primary key of the row with a value in catalog.Table.FormerKey, or nil if there
+	// Locate returns the stored key of the row that has values in the columns at some places, or nil if there
 	// is none. user is NULL unless the row names one. Locate may be nil.
-	Locate func(user, former datum.Value) ([]datum.Value, error)
+	Locate func(user datum.Value, places []int, values []datum.Value) ([]datum.Value, error)
 
 	// Columns restricts the columns that rows may write. It is nil if the caller's privileges cover
 	// the whole table.
@@ -127,7 +128,7 @@ func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err 
 	if err := d.decode(raw); err != nil {
 		return m, false, err
 	}
-	if err := d.followFormerKey(); err != nil {
+	if err := cmp.Or(d.followFormerKey(), d.followFoldedKey()); err != nil {
 		return m, false, err
 	}
 	cond, err := d.precondition()

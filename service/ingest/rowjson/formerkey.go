@@ -1,6 +1,8 @@
 package rowjson
 
 import (
+	"slices"
+
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -14,11 +16,7 @@ func (d *Drafter) followFormerKey() error {
 	if !ok || !set[place] || d.Locate == nil || d.Mode == Insert {
 		return nil
 	}
-	var user datum.Value
-	if d.Table.Kind == catalog.User && set[0] {
-		user = values[0].Clone()
-	}
-	key, err := d.Locate(user, values[place].Clone())
+	key, err := d.locate([]int{place})
 	if err != nil || key == nil && d.Mode == Upsert {
 		return err
 	}
@@ -27,6 +25,59 @@ func (d *Drafter) followFormerKey() error {
 	}
 	set[place] = d.Mode == Upsert
 	return d.setKey(key)
+}
+
+// FoldedKey returns the places of the columns of a primary key that ignores case, or nil if t has none. The
+// rows of such a table are stored by a hidden key.
+func FoldedKey(t *catalog.Table) (places []int) {
+	i := slices.IndexFunc(t.Keys, func(k *catalog.Key) bool {
+		return k.Primary && k.Guard == nil && slices.ContainsFunc(k.Parts, func(p catalog.KeyPart) bool { return p.Expr != nil })
+	})
+	if i < 0 {
+		return nil
+	}
+	for _, part := range t.ShownParts(t.Keys[i]) {
+		place, _ := t.Schema().Column(t.ColumnOf(t.Keys[i].Parts[part]).Name)
+		places = append(places, place)
+	}
+	return places
+}
+
+// followFoldedKey sets the hidden key of a decoded row that names its target only by FoldedKey.
+func (d *Drafter) followFoldedKey() error {
+	if d.Locate == nil || d.Mode == Insert {
+		return nil
+	}
+	set, places, stored := d.decoder.set, FoldedKey(d.Table), d.Table.Schema().Key
+	if places == nil || set[stored[len(stored)-1]] || slices.ContainsFunc(places, func(place int) bool { return !set[place] }) {
+		return nil
+	}
+	key, err := d.locate(places)
+	if err != nil || key == nil && d.Mode == Upsert {
+		return err
+	}
+	if key == nil {
+		return problem.New(problem.KeyNotFound, "%s has no row with this key", d.Table.QualifiedName())
+	}
+	for _, place := range places {
+		set[place] = d.Mode == Upsert
+	}
+	return d.setKey(key)
+}
+
+// locate calls Locate for some columns of the decoded row.
+func (d *Drafter) locate(places []int) (_ []datum.Value, err error) {
+	var user datum.Value
+	if d.Table.Kind == catalog.User && d.decoder.set[0] {
+		user = d.decoder.values[0].Clone()
+	}
+	values := make([]datum.Value, len(places))
+	for i, place := range places {
+		if values[i], err = drafting.AssignInput(d.Table.Schema().Columns[place], d.decoder.values[place].Clone()); err != nil {
+			return nil, err
+		}
+	}
+	return d.Locate(user, places, values)
 }
 
 // setKey completes the primary key of the decoded row, which must not contradict it.
