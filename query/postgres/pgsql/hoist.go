@@ -117,7 +117,7 @@ func needsQuery(n *sqltree.Node) bool {
 
 // differsByRow reports whether RETURNING has a function that a write would call once for all its rows.
 func differsByRow(n *sqltree.Node) bool {
-	return n.Calls(pgeval.RandomUUID, "uuid_v7", "pg_clock_timestamp")
+	return n.Calls(pgeval.RandomUUID, "pg_clock_timestamp")
 }
 
 // returned is a RETURNING clause that a query evaluates on the rows of its write.
@@ -131,9 +131,15 @@ func (a stager) returnedInputs(targets []target, s *scope) *query {
 	step := a.newStep()
 	q, row := a.numbered(a.all(step.Name))
 	h := &hoisting{byValue: s.values(), read: func(i int, t pgvalue.Type) *sqltree.Node { return a.field(step.Name, row, i, t).Node }}
+	generated := func(n *sqltree.Node) *sqltree.Node { // a query lacks these functions
+		if t := map[string]string{"ulid": "text", "snowflake_id": "int8"}[n.Text]; t != "" && n.Is(sqltree.Call) {
+			return caller(a).callback(callback.Builtin.Of(n.Text), pgvalue.Named(t)).Node
+		}
+		return nil
+	}
 	q.targets = each(targets, func(t target) target {
 		x := a.known(t.typed)
-		t.typed = typed{Node: h.apply(x.Node), Type: x.Type}
+		t.typed = typed{Node: h.apply(x.Node).Replace(generated), Type: x.Type}
 		return t
 	})
 	a.staging.returned = &returned{step, q}

@@ -8,7 +8,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -91,6 +94,9 @@ func (h *handler) builtin(kind callback.Kind, name string, args []datum.Value) (
 	compute := func() (datum.Value, error) {
 		if parse.IsSequenceFunction(name) {
 			return h.Writes.CallSequence(h.ctx, h.Statement.Call, h.Terms, name, h.qualified(args))
+		}
+		if builtin.FunctionKindOf(name) == funckind.Random {
+			return h.Statement.Call.Constant(expr.Call{Name: name})
 		}
 		v, err := h.Builtin(h.ctx, name, args)
 		return v, cmp.Or(err, h.ctx.Err())

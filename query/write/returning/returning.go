@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -35,6 +36,14 @@ type Clause struct {
 	Others [][]datum.Value
 	// Compilations is the number of columns that had no kept program.
 	Compilations int64
+
+	generators []generator
+}
+
+// generator is a column that generates IDs. They are constants in its program, so each row needs another.
+type generator struct {
+	column  int
+	compile func() (compiled.Program, error)
 }
 
 // Compile compiles a RETURNING clause that may also use others, which are columns of other
@@ -102,15 +111,22 @@ func (r *Clause) add(s call.Statement, n expr.Node, alias string) error {
 	if r.kept != nil {
 		kept = &r.kept[len(r.programs)]
 	}
+	fresh := func() (p compiled.Program, _ error) {
+		fixed, err := s.Fix(s.Widen(n, r.fields()))
+		if err == nil {
+			_, p.Program, err = compile(fixed, r.fields())
+		}
+		return p, err
+	}
 	program, ok := kept.For(s.Call, n, r.fields, compile)
 	if !ok {
-		fixed, err := s.Fix(s.Widen(n, r.fields()))
-		if err != nil {
+		var err error
+		if program, err = fresh(); err != nil {
 			return err
 		}
-		if _, program.Program, err = compile(fixed, r.fields()); err != nil {
-			return err
-		}
+	}
+	if _, plain := n.(expr.Column); !plain && expr.Calls(n, funckind.Random) {
+		r.generators = append(r.generators, generator{len(r.programs), fresh})
 	}
 	if alias == "" {
 		alias = nameOf(n)
@@ -209,6 +225,11 @@ func (r *Clause) Values(of datum.Row, columns int, c row.Change, place int) (_ [
 		changed.others = r.Others[place]
 	}
 	r.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
+	for _, g := range r.generators {
+		if r.programs[g.column], err = g.compile(); err != nil {
+			return nil, err
+		}
+	}
 	over, room := r.budget.Over(&changed), r.limit
 	for i, p := range r.programs {
 		if p.HasInputs() {
