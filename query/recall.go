@@ -8,8 +8,12 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/authorize"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
@@ -69,6 +73,40 @@ func (e recaller) answerWithoutResult(ctx context.Context, x transaction, failed
 	}
 	x.once.Note(r.WriteReceipt)
 	return result.Table{}.Send(x.out, Summary{Position: r.Position})
+}
+
+// answerWithKept lets a retry return the result that the commit of a single write has kept.
+func (e recaller) answerWithKept(ctx context.Context, x transaction, failed error) error {
+	if !problem.Is(failed, problem.AlreadyApplied) {
+		return failed
+	}
+	r, found, err := e.writes.RecallWhole(x.once, x.call.Now)
+	if !found {
+		return cmp.Or(err, failed)
+	}
+	if err := e.Log.Reach(ctx, r.Position); err != nil {
+		return x.blame(ctx, x.first, err)
+	}
+	t, kept := keptresult.Read(e.Log, e.Materializer.Catalog(), r.Applied)
+	if !kept || len(t.Rows) > 0 && !e.mayReadAgain(ctx, x, r.Applied) {
+		return failed
+	}
+	x.once.Note(r.WriteReceipt)
+	return t.Send(x.out, Summary{RowCount: t.RowCount, Position: r.Position})
+}
+
+// mayReadAgain reports whether the statement of x is still valid for its caller, who must also be able to
+// read the tables that it has changed, without row policies.
+func (e recaller) mayReadAgain(ctx context.Context, x transaction, applied []mutation.Applied) bool {
+	c := e.Materializer.Catalog()
+	may := authorize.For(c, x.call.Caller)
+	isHidden := func(a mutation.Applied) bool {
+		t := c.TableByID(a.Partition.Table)
+		return a.Done && a.Partition.Table >= catalog.FirstUserTable && (t == nil || may.Require(identity.Select, t) != nil || may.HasPoliciesFor(t))
+	}
+	described := *x.call
+	described.Describe = true
+	return !slices.ContainsFunc(applied, isHidden) && x.run(ctx, &described, x.pieces[x.first], write.Terms{}, new(result.Buffer)) == nil
 }
 
 // recall replaces the refusal of a request if an earlier request has applied the refused statement

@@ -192,7 +192,7 @@ func (e *Engine) runAll(ctx context.Context, all transaction, b *session.Block, 
 func (e *Engine) runAlone(ctx context.Context, x transaction, terms write.Terms) error {
 	piece := x.pieces[x.first]
 	if piece.Locks() {
-		return e.transactLocking(ctx, x)
+		return e.transactAlone(ctx, x)
 	}
 	err := x.run(ctx, x.call, piece, terms, x.out)
 	if !write.NeedsTransaction(err) {
@@ -202,7 +202,19 @@ func (e *Engine) runAlone(ctx context.Context, x transaction, terms write.Terms)
 		x.call.Restarts.Note(restart.Method)
 	}
 	x.triggers = write.FiresTriggers(err)
-	return e.answerTriggered(ctx, x, e.earlier.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
+	if x.triggers || !write.IsForeseen(err) {
+		return e.answerTriggered(ctx, x, e.earlier.answerWithoutResult(ctx, x, e.transactLocking(ctx, x)))
+	}
+	return e.transactAlone(ctx, x)
+}
+
+// transactAlone runs a statement in a transaction of its own. The commit of a write keeps its result for a retry.
+func (e *Engine) transactAlone(ctx context.Context, x transaction) error {
+	if x.once.Key == "" || !slices.Contains([]string{"insert", "update", "delete", "merge", "with"}, x.pieces[x.first].FirstWord()) {
+		return e.earlier.answerWithoutResult(ctx, x, e.transactLocking(ctx, x))
+	}
+	x.once.Result = new(keptresult.Recorder)
+	return e.earlier.answerWithKept(ctx, x, e.transactLocking(ctx, x))
 }
 
 // checkSyntax finds the syntax errors of a batch. A single statement's are found when it runs.

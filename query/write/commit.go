@@ -97,11 +97,13 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	return receipt, err
 }
 
-// keeping returns the mutations that store the result of a function call.
+// keeping returns the mutations that store once.Result.
 func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, error) {
 	switch {
 	case once.Result == nil || x.isLarge() || !x.engine.Writer.Has(feature.Routines):
 		return nil, nil
+	case unchanged && x.tx.target != 0 && x.notifications.Size() == 0 && x.attached == nil: // the group of its key
+		return once.Result.Mutations(x.Catalog(), x.engine.Log.GroupOf(log.Partition{Table: x.tx.target}))
 	case unchanged:
 		return once.Result.Mutations(x.Catalog(), 1)
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/write/keptresult"
 )
 
 // ErrRepeated answers the repetition of a request whose results cannot be reconstructed.
@@ -85,7 +86,7 @@ func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse
 	}
 	sum := result.Summary{RowCount: r.Rows, Batches: 1, Position: r.Position, PlanCache: "miss"}
 	for _, a := range r.Applied {
-		if !a.Done || a.Partition.Table == catalog.SystemNotifications {
+		if !a.Done || a.Partition.Table == catalog.SystemNotifications || keptresult.IsKept(a) {
 			continue
 		}
 		if t := tables.TableByID(a.Partition.Table); inserts && (t == nil || t.Topic != nil) {
