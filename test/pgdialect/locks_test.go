@@ -27,6 +27,11 @@ func TestLockedRows(t *testing.T) {
 		"SELECT * FROM (SELECT id AS n, s AS id FROM j WHERE id > 1 FOR UPDATE) c WHERE c.n < 5 AND id = 1",
 		"WITH c AS (SELECT * FROM j ORDER BY id FOR UPDATE SKIP LOCKED) SELECT * FROM c d WHERE d.id < 5 AND s >= 0 LIMIT 2",
 		"SELECT * FROM (" + skipping + ") c LIMIT 9223372036854775807 OFFSET 4",
+		"SELECT * FROM (" + skipping + ") c WHERE random() < 2 LIMIT 1",
+		"SELECT * FROM (" + skipping + ") c WHERE id > 1 + random() AND gen_random_uuid() IS NOT NULL LIMIT 2",
+		"SELECT * FROM (" + skipping + ") c WHERE is_late(id) AND clock_timestamp() > '2020-01-01' LIMIT 1",
+		"SELECT * FROM (" + skipping + ") c WHERE current_setting('app.absent', true) IS NULL LIMIT 1",
+		"WITH c AS (" + skipping + ") SELECT * FROM c WHERE random() < 2 LIMIT 1",
 		"SELECT claim(2)",
 		"SELECT first_free()",
 
@@ -43,6 +48,7 @@ func TestLockedRows(t *testing.T) {
 		worker, other := newScriptClient(t, url), newScriptClient(t, url)
 		must(t, worker.query(`CREATE TABLE j (id int PRIMARY KEY, s int);
 			INSERT INTO j SELECT n, n % 2 FROM generate_series(1, 6) n;
+			CREATE FUNCTION is_late(n int) RETURNS bool STABLE LANGUAGE plpgsql AS 'BEGIN RETURN n > 2; END';
 			CREATE FUNCTION claim(n int) RETURNS SETOF int LANGUAGE plpgsql AS
 				'BEGIN RETURN QUERY SELECT * FROM (`+skipping+`) c LIMIT n; END';
 			CREATE FUNCTION first_free() RETURNS int LANGUAGE plpgsql AS

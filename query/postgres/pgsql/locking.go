@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // PostgreSQL locks a row when the outer query reads it, but the engine runs a locking subquery to its end.
@@ -18,6 +19,7 @@ var mayLock = regexp.MustCompile(`(?i)\bfor\b`)
 
 // lockNarrower rewrites the tree of one statement.
 type lockNarrower struct {
+	caller
 	statement *pg.Node
 	// private has the WITH queries that the statement reads only once, by that reference.
 	private map[*pg.RangeVar]*pg.CommonTableExpr
@@ -32,7 +34,7 @@ func (a queryTranslator) narrowLocking(statement *pg.Node) {
 	if !mayLock.MatchString(a.text) || !contains[*pg.LockingClause](statement) {
 		return
 	}
-	l := lockNarrower{statement: statement, private: privateQueries(statement)}
+	l := lockNarrower{caller: caller(a), statement: statement, private: privateQueries(statement)}
 	visit(statement, l.pushConditions)
 	visit(statement, func(st *pg.SelectStmt) {
 		if l.isFixedCount(st, st.LimitCount) {
@@ -152,7 +154,7 @@ func (l lockNarrower) pushConditions(st *pg.SelectStmt) {
 	var kept []*pg.Node
 	pushed := conjuncts(inner.WhereClause)
 	for _, n := range conjuncts(st.WhereClause) {
-		if moved := withinSubquery(n, sub); moved != nil {
+		if moved := l.withinSubquery(n, sub); moved != nil {
 			pushed = append(pushed, moved)
 		} else {
 			kept = append(kept, n)
@@ -162,11 +164,9 @@ func (l lockNarrower) pushConditions(st *pg.SelectStmt) {
 }
 
 // withinSubquery returns a condition on the columns of a subquery in terms of its tables, or nil.
-func withinSubquery(condition *pg.Node, sub *pg.RangeSubselect) *pg.Node {
+func (l lockNarrower) withinSubquery(condition *pg.Node, sub *pg.RangeSubselect) *pg.Node {
 	moved, movable := proto.CloneOf(condition), !hasSubquery(condition)
-	visit(moved, func(f *pg.FuncCall) { // the volatile built-in functions have no arguments
-		movable = movable && pgfunc.IsScalar(lastWord(f.Funcname)) && (len(f.Args) > 0 || lastWord(f.Funcname) == "now")
-	})
+	visit(moved, func(f *pg.FuncCall) { movable = movable && l.hasNoEffects(f) })
 	visit(moved, func(ref *pg.ColumnRef) {
 		table, name := qualified(ref.Fields)
 		alias := sub.Alias.GetAliasname()
@@ -175,6 +175,14 @@ func withinSubquery(condition *pg.Node, sub *pg.RangeSubselect) *pg.Node {
 		ref.Fields = origin
 	})
 	return when(movable, moved)
+}
+
+// hasNoEffects reports whether f may be called for more rows than are locked.
+func (l lockNarrower) hasNoEffects(f *pg.FuncCall) bool {
+	if all := l.candidates(f); all != nil {
+		return !slices.ContainsFunc(all, func(r *routinedef.Routine) bool { return r.Set || r.Volatility == routinedef.Volatile })
+	}
+	return pgfunc.IsScalar(lastWord(f.Funcname)) || l.Functions(builtinName(f)) != nil
 }
 
 // originOf returns the name within st of one of its columns. It is nil unless that is a plain reference.
