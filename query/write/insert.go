@@ -257,7 +257,7 @@ func (in *inserter) draft(ctx context.Context) error {
 	if err := in.update.bindCalls(ctx); err != nil {
 		return err
 	}
-	if len(in.Rows) > 1 && slices.ContainsFunc(in.schema.Columns, func(c row.Column) bool { return c.Sequence() != "" }) && in.needsDuckDB() {
+	if in.drawsEarly() && in.needsDuckDB() {
 		in.Select = in.Source
 	}
 	if !in.Select.Empty() {

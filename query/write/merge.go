@@ -165,16 +165,19 @@ const dueColumn = "merge_action_due"
 // subqueryWord matches the text of a subquery. DuckDB also makes one of ANY or ALL of a list.
 var subqueryWord = regexp.MustCompile(`(?i)\b(select|any|all|some)\b`)
 
+// volatileCall matches the calls that have side effects for DuckDB.
+var volatileCall = regexp.MustCompile(`(random|uuid\w*|clock_timestamp|current_setting|\berror)\s*\(`)
+
 // finder returns the query. Its columns are the action, the version and the key of the table's row,
 // which are NULL if no row matches, and the values of all actions.
 func (m *merger) finder() *composed {
 	version := identifier(m.Name, datafile.OffsetColumn)
 	due := m.due(version)
 	from := sqltree.On.Of(sqltree.Join.With("LEFT", m.excerpt(m.Source), m.target(m.table, m.Target)), m.operand(m.On))
-	// A name of the select list cannot stand for an expression with a subquery or a callback, one of FROM can.
+	// A name of the select list cannot stand for an expression with a subquery or a volatile call, one of FROM can.
 	if slices.ContainsFunc(m.Actions, func(a parse.MergeAction) bool {
 		condition := strings.ToLower(a.Condition.Of(m.Text))
-		return subqueryWord.MatchString(condition) || strings.Contains(condition, callback.Function)
+		return subqueryWord.MatchString(condition) || volatileCall.MatchString(condition) || strings.Contains(condition, callback.Function)
 	}) {
 		from = sqltree.Join.With("CROSS", from, sqltree.Lateral.Of(subqueryAs(sqltree.Query.Of(selectOf(due)), "merge_action")))
 		due = identifier(dueColumn)

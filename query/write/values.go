@@ -150,8 +150,21 @@ func (in *inserter) constant(ctx context.Context, budget *meter.Budget, n expr.N
 	return in.ConstantWithin(budget, expr.ForColumn(n, t))
 }
 
+// drawsEarly reports whether a sequence may advance before all of VALUES is evaluated.
+func (in *inserter) drawsEarly() bool {
+	if len(in.Rows) > 1 && slices.ContainsFunc(in.schema.Columns, func(c row.Column) bool { return c.Sequence() != "" }) {
+		return true
+	}
+	return slices.ContainsFunc(in.Rows, func(values []expr.Node) bool {
+		return slices.ContainsFunc(values, func(n expr.Node) bool {
+			_, plain := in.PlainValue(n)
+			return n != nil && !plain && expr.CallsNamed(n, "nextval", "setval")
+		})
+	})
+}
+
 // needsDuckDB reports whether package expr lacks a function in VALUES. Finding that out while the rows
-// are drafted would waste the sequence values of the earlier rows.
+// are drafted would waste the sequence values that were drawn by then.
 func (in *inserter) needsDuckDB() bool {
 	budget := meter.DefaultBudget()
 	for i, values := range in.Rows {

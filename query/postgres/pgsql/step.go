@@ -1,6 +1,7 @@
 package pgsql
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,8 +68,9 @@ type staging struct {
 	guard digits.Guard
 	exact digits.Exact
 
-	embedded bool // the statement belongs to a routine
-	perUser  int  // counts the relations with the rows of users that it reads
+	embedded  bool // the statement belongs to a routine
+	readsView bool // it names a plain view
+	perUser   int  // counts the relations with the rows of users that it reads
 
 	onlyIndexed bool // no other functions are inlined
 	inlinings   int
@@ -139,7 +141,6 @@ func locks(query *sqltree.Node) bool {
 
 // hasPlainSequences reports whether the engine can evaluate the sequence functions of st without callbacks.
 func hasPlainSequences(st *Statement) bool {
-	isSequence := func(n *sqltree.Node) bool { return n.Is(sqltree.Call) && parse.IsSequenceFunction(n.Text) }
 	var fails func(*sqltree.Node) bool
 	failsAs := func(prefix string, n *sqltree.Node) bool {
 		_, err := parse.SequenceUses(prefix + n.String())
@@ -162,10 +163,27 @@ func hasPlainSequences(st *Statement) bool {
 		}
 		return true
 	}
+	if mixesSequences(cmp.Or(st.Write, st.Query)) {
+		return false
+	}
 	if st.Write == nil {
 		return !fails(st.Query)
 	}
 	return !slices.ContainsFunc(st.Write.Args, fails)
+}
+
+func isSequence(n *sqltree.Node) bool { return n.Is(sqltree.Call) && parse.IsSequenceFunction(n.Text) }
+
+// mixesSequences reports whether an expression of a tree has both a sequence function and a function that
+// only a query can compute, such as one with a time zone.
+func mixesSequences(n *sqltree.Node) bool {
+	switch {
+	case n == nil, isSequence(n):
+		return false
+	case slices.ContainsFunc([]sqltree.Kind{sqltree.Call, sqltree.Cast, sqltree.Case, sqltree.Infix}, n.Is):
+		return n.Contains(isSequence) && (isExtended(n) || needsQuery(n))
+	}
+	return slices.ContainsFunc(n.Args, mixesSequences)
 }
 
 // stager splits a statement into steps.
