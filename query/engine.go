@@ -318,6 +318,7 @@ func (e *Engine) connect() {
 		Reads: e.reads, Descriptions: e.descriptions, Sequences: e.sequences, Activity: e.activity, DefaultPartitions: e.DefaultPartitions,
 		Started: clock.Micros(e.Clock), Lookups: &e.translations,
 	}
+	e.reads.LocalView = e.postgres.LocalView
 	e.prepared = &prepare.Engine{Log: e.Log, Materializer: e.Materializer, Policies: e.policies, Reads: e.reads, Writes: e.writes, Columns: e.columns}
 }
 

@@ -40,7 +40,7 @@ func (e *Engine) runLive(ctx context.Context, q *read.LiveQuery, caller identity
 	caller.Subscribes = true
 	c := &call.Call{
 		Caller: caller, Params: q.Params, Now: e.Clock.Now().UnixMicro(), Namespace: q.Namespace, Quota: Quota{Memory: q.Memory},
-		Types: e.Materializer, Translated: q.Translated,
+		Types: e.Materializer, Translated: q.Translated, Translation: call.Translation{ViewZone: q.ViewZone},
 	}
 	ctx = identity.NewContext(ctx, caller)
 	ctx = e.Scheduler.BeginFor(ctx, admission.ClientOf(ctx)) // most executions have no connection

@@ -108,7 +108,7 @@ func (q *Request) restore(r *stored.Row) (err error) {
 		q.Since, q.From = nil, nil
 	}
 	if q.Source == "" {
-		q.SQL, q.Source, q.Translated = r.SQL, r.Options.Source, r.Options.Translated
+		q.SQL, q.Source, q.Translated, q.ViewZone = r.SQL, r.Options.Source, r.Options.Translated, r.Options.ViewZone
 	}
 	q.Replace, q.written = false, r.Options.Written
 	if q.From == nil && q.Since == nil {

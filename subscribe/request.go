@@ -56,6 +56,7 @@ type Request struct {
 
 	// These fields apply to a query that is executed again; see read.LiveQuery.
 	Translated bool
+	ViewZone   string
 	Timeout    time.Duration
 	Memory     size.Bytes
 

@@ -55,7 +55,7 @@ func (s *Subscription) openRerun(ctx context.Context, caller identity.Caller) er
 		sub.From = new(log.Position{}.WithTag(tag.Void))
 	}
 	p.Reader, err = r.reruns.Open(ctx, read.LiveQuery{
-		Piece: piece, Params: q.Params, Namespace: q.namespace(), Translated: q.Translated, Timeout: q.Timeout, Memory: q.Memory,
+		Piece: piece, Params: q.Params, Namespace: q.namespace(), Translated: q.Translated, ViewZone: q.ViewZone, Timeout: q.Timeout, Memory: q.Memory,
 	}, sub)
 	if err = cmp.Or(err, q.checkRerun()); err != nil {
 		p.Close()
@@ -63,7 +63,7 @@ func (s *Subscription) openRerun(ctx context.Context, caller identity.Caller) er
 	}
 	p.names = p.Names()
 	s.producer, s.entry.SQL, s.entry.Options.Reads = p, q.SQL, p.names
-	s.entry.Options.Rerun, s.entry.Options.Translated = true, q.Translated
+	s.entry.Options.Rerun, s.entry.Options.Translated, s.entry.Options.ViewZone = true, q.Translated, q.ViewZone
 	if sub.From != nil {
 		s.entry.StartAt(*sub.From)
 	} else if !sub.Snapshot {

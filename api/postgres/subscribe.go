@@ -90,7 +90,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 	}
 	defer release()
 	s.SQL, s.Params, s.Translated, s.Timeout, s.Memory = q.SQL, q.Values, true, c.limits.Statement, c.limits.QueryMemory
-	s.Functions = q.Inlined
+	s.Functions, s.ViewZone = q.Inlined, q.ViewZone
 	if q.Caller.Login.Session() != caller.Login.Session() {
 		q.Caller.Login.Temporary = ""
 		tenant := c.server.Live.Callers().Watch(q.Caller)

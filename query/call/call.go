@@ -105,6 +105,7 @@ type Translation struct {
 	Chars    map[int]row.Char
 	Aliases  map[int]datum.Type
 	Unlogged bool
+	ViewZone string
 }
 
 // Statement is one statement of a call. It is immutable, small and passed by value.

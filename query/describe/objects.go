@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/routine/routinedef"
@@ -77,8 +78,9 @@ func seesJobsOf(caller identity.Caller, owner string) bool {
 func schedules(c *catalog.Catalog, v *materializer.View, caller identity.Caller) (rows [][]datum.Value, _ error) {
 	var null datum.Value
 	jobs, err := schedule.Jobs(c, v)
+	all := caller.AllRows && caller.Login.Scope == nil && c.Rights().HasStandard(&caller, rights.ReadAllData) // as in pg_cron
 	for _, j := range jobs {
-		if seesJobsOf(caller, j.Owner) {
+		if all || seesJobsOf(caller, j.Owner) {
 			rows = append(rows, []datum.Value{
 				bigint(j.JobID), datum.TextOf(j.Schedule), datum.TextOf(j.Command), null, null, datum.TextOf("kalam"), datum.TextOf(j.Owner),
 				datum.BoolOf(j.Active), nonEmpty(j.Name),

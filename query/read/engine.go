@@ -9,11 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -38,6 +40,11 @@ type Options struct {
 type Engine struct {
 	Options
 	Plans *PlanCache
+	// LocalView returns the query of a plain view for a reader in a time zone. It must be set before a call
+	// has a ViewZone.
+	LocalView func(c *catalog.Catalog, v *catalog.StoredView, zone string) (string, error)
+
+	localViews *lru.Cache[localView, string]
 
 	mu       sync.Mutex // held while the DuckDB is replaced
 	current  atomic.Pointer[reader]
@@ -59,6 +66,9 @@ func New(o Options) (*Engine, error) {
 	var err error
 	if e.Plans, err = newPlanCache(o.MaxPlans); err != nil {
 		return nil, err
+	}
+	if e.localViews, err = lru.New[localView, string](o.MaxPlans); err != nil {
+		return nil, fmt.Errorf("create cache of views: %w", err)
 	}
 	r, err := e.newReader()
 	if err != nil {

@@ -31,6 +31,7 @@ type LiveQuery struct {
 	Params     []datum.Value
 	Namespace  string
 	Translated bool          // see call.Call
+	ViewZone   string        // likewise
 	Timeout    time.Duration // of each execution; 0: the engine's
 	Memory     size.Bytes    // of each execution; 0: the engine's
 

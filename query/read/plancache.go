@@ -25,6 +25,7 @@ const maxCachedText = 16 << 10
 type planKey struct {
 	text      string // normal form of a query; other statements as they were sent
 	namespace string
+	zone      string // in which views are read
 	// who sent a text with literals that has no normal form: replies say whether a plan was known,
 	// and would tell others what was sent
 	user     string
@@ -50,7 +51,7 @@ type Prepared struct {
 type spot struct{ at, end int }
 
 func keyOf(r *reader, c *call.Call, piece parse.Piece) (planKey, parse.NormalForm) {
-	k := planKey{text: piece.Text(), namespace: c.Namespace, watches: authorize.Watches(c.Caller), reader: r}
+	k := planKey{text: piece.Text(), namespace: c.Namespace, zone: c.ViewZone, watches: authorize.Watches(c.Caller), reader: r}
 	n, ok := piece.Normalize()
 	if ok {
 		k.text = n.Key

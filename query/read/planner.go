@@ -31,6 +31,8 @@ type planner struct {
 	past *moment // when a view's tables are read, nil for now
 	plan *Plan
 
+	viewQuery func(*catalog.StoredView) (string, error) // see Engine.viewQueries
+
 	repeatable *call.Snapshot // of the call, or nil
 	isolated   bool           // the call has an Isolation
 

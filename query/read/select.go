@@ -112,7 +112,7 @@ func (e *Engine) prepareSearch(ctx context.Context, c *call.Call, sel parse.Sele
 	cat := c.Catalog(e.Materializer)
 	key := planKey{
 		text: sel.Text, namespace: c.Namespace, user: c.Caller.Name, watches: authorize.Watches(c.Caller), reader: r,
-		private: cat.IsPrivate(), composed: fmt.Sprint(sel.Internal, sel.Bytes),
+		private: cat.IsPrivate(), composed: fmt.Sprint(sel.Internal, sel.Bytes), zone: c.ViewZone,
 	}
 	if p, ok := e.Plans.find(key, c, cat); ok {
 		plan := *p.Query
@@ -141,6 +141,7 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 		return nil, err
 	}
 	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
+	p.viewQuery = e.viewQueries(catalog, c.ViewZone)
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking}
 	p.repeatable, p.short, p.plan.short = c.Snapshot, new(shortPlans), new(shortText)
 	p.plan.source, p.isolated = sel.Text, c.Isolation != nil

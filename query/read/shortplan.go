@@ -214,7 +214,11 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 
 func (p *Plan) parseView(v *catalog.StoredView) (*parse.Relational, error) {
 	return p.planner.short.views.get(v, func() (*parse.Relational, error) {
-		return parse.ParseRelational(ViewQuery(v))
+		text, err := p.planner.viewQuery(v)
+		if err != nil {
+			return nil, err
+		}
+		return parse.ParseRelational(text)
 	})
 }
 

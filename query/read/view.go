@@ -27,12 +27,16 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
-	sh, err := references.Of(ctx, p.db, ViewQuery(v))
+	text, err := p.viewQuery(v)
+	if err != nil {
+		return "", nil, inView(err, v)
+	}
+	sh, err := references.Of(ctx, p.db, text)
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
 	invoker := cmp.Or(p.invoker, &p.caller)
-	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewReader(p.catalog, v, *invoker), invoker: invoker, within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated}
+	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewReader(p.catalog, v, *invoker), invoker: invoker, within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated, viewQuery: p.viewQuery}
 	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) && !v.Invoker {
 		return "", nil, ownerDenied(v, err)
@@ -53,6 +57,32 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 
 // ViewQuery returns the text that stands for a plain view in a query.
 func ViewQuery(v *catalog.StoredView) string { return parse.WholeNumbers(queryOf(v)) }
+
+// localView identifies a result of Engine.LocalView.
+type localView struct {
+	view *catalog.StoredView
+	zone string
+}
+
+// viewQueries returns ViewQuery for a reader in a time zone. Without one, views keep those of their creators.
+func (e *Engine) viewQueries(c *catalog.Catalog, zone string) func(*catalog.StoredView) (string, error) {
+	return func(v *catalog.StoredView) (text string, err error) {
+		if zone == "" {
+			return ViewQuery(v), nil
+		}
+		text, known := e.localViews.Get(localView{v, zone})
+		if known {
+			return text, nil
+		}
+		local := *v
+		if local.Query, err = e.LocalView(c, v, zone); err != nil {
+			return "", err
+		}
+		text = ViewQuery(&local)
+		e.localViews.Add(localView{v, zone}, text)
+		return text, nil
+	}
+}
 
 // queryOf returns the query of a view as DuckDB is to read it. An earlier release may have stored
 // it with fewer replacements. They would change the name that DuckDB gives to an expression, so a

@@ -90,8 +90,8 @@ func keyOf(c *identity.Caller) callerKey {
 
 // statementKey identifies what a subscriber has requested.
 type statementKey struct {
-	sql, namespace, params string
-	translated             bool
+	sql, namespace, params, zone string
+	translated                   bool
 }
 
 // queryKey is equal for the subscribers that always have the same result.
@@ -126,7 +126,7 @@ func (qs *Queries) Close() {
 
 // acquire returns a reference to the query that a caller requests.
 func (qs *Queries) acquire(r *read.LiveQuery, caller *identity.Caller) *query {
-	key := queryKey{keyOf(caller), statementKey{r.Piece.Text(), r.Namespace, compiled.ParamsKey(r.Params), r.Translated}}
+	key := queryKey{keyOf(caller), statementKey{r.Piece.Text(), r.Namespace, compiled.ParamsKey(r.Params), r.ViewZone, r.Translated}}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q := qs.queries[key]

@@ -148,6 +148,7 @@ type QueryOptions struct {
 	Reads [][2]string `json:"reads,omitempty"`
 
 	Translated bool   `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
+	ViewZone   string `json:"view_zone,omitempty"`  // in which it reads plain views
 	Source     string `json:"source,omitempty"`     // the original text, if the translation has inlined functions
 
 	Written *livequery.Written `json:"written,omitempty"` // nil unless a rename has changed the query

@@ -63,3 +63,21 @@ func TestSetSchemaInKalamsDialect(t *testing.T) {
 	s.expect("CREATE TOPIC news; ALTER TABLE kafka.news SET SCHEMA b", "", "cannot move")
 	s.expect("ALTER TABLE b.t SET SCHEMA public; SELECT count(*) FROM t", "results.1.rows", "[[2]]")
 }
+
+func TestViewFollowsTheZoneOfItsReader(t *testing.T) {
+	s := startTriggered(t)
+	expect(t, s.conn, `CREATE TABLE e (at timestamptz); INSERT INTO e VALUES ('2024-03-31 20:00Z'); CREATE USER ann;
+		SET timezone = 'Asia/Tokyo'; CREATE VIEW days AS SELECT at::date AS day FROM e; GRANT SELECT ON days TO ann`, "[]")
+	s.expect("SELECT day FROM days", "results.0.rows", `[["2024-04-01"]]`) // Kalam's dialect has no zone of its own
+	for zone, want := range map[string]string{"UTC": "2024-03-31", "Pacific/Auckland": "2024-04-01", "Europe/Paris": "2024-03-31"} {
+		c := connect(t, urlOf(s.Server))
+		expect(t, c, "SET timezone = '"+zone+"'; SET ROLE ann; TABLE days", "[["+want+"]]")
+		expect(t, c, "TABLE e", "42P01")
+		results, err := c.Exec(t.Context(), `RESET ROLE; BEGIN; DECLARE c CURSOR FOR SUBSCRIBE TO SELECT day FROM days;
+			FETCH 1 FROM c WITH (timeout = '120s')`).ReadAll()
+		must(t, err)
+		if got := fmt.Sprintf("%s", results[3].Rows); !strings.Contains(got, want) {
+			t.Errorf("a live query in %s: got %s, want %s", zone, got, want)
+		}
+	}
+}

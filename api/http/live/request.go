@@ -135,6 +135,6 @@ func (s *Handler) fromPostgres(ctx context.Context, q *subscribe.Request) error 
 	if q.Functions = task.Inlined; len(q.Functions) > 0 {
 		q.Source = q.SQL
 	}
-	q.SQL, q.Params, q.Translated = task.SQL, task.Values, true
+	q.SQL, q.Params, q.Translated, q.ViewZone = task.SQL, task.Values, true, task.ViewZone
 	return nil
 }

@@ -47,7 +47,7 @@ func (s *snapshot) callDependencies(r *rows) {
 func (s *snapshot) viewCalls(r *rows, id string, function address) {
 	constant, quoted := strings.ReplaceAll(strings.TrimSuffix(id, "}"), "'", "''"), strings.Trim(strconv.Quote(id), `"`)
 	for _, c := range s.classes {
-		if c.query != nil && (strings.Contains(c.query.Query, constant) || strings.Contains(c.query.Query, quoted)) && s.owns(c.object) {
+		if c.query != nil && (strings.Contains(c.query.Query, constant) || strings.Contains(c.query.Query, quoted)) && s.showsQuery(c) {
 			r.depends(address{"pg_rewrite", ruleOID(c), 0}, function, "n")
 		}
 	}

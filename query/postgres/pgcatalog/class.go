@@ -26,10 +26,10 @@ func pgClass(s *snapshot, r *rows) {
 		}
 		if c.table != nil {
 			r.set("relrowsecurity", s.Catalog.HasRowSecurity(c.table), "relforcerowsecurity", c.table.ForceRowSecurity,
-				"reloptions", lazy(func() (any, error) { return s.options(c.table), nil }),
+				"reloptions", lazy(func() (any, error) { return append(s.options(c.table), s.zoneOption(c)...), nil }),
 				"relreplident", c.table.Tuning.ReplicaIdentity)
 		} else if c.query != nil {
-			r.set("reloptions", c.query.Options())
+			r.set("reloptions", lazy(func() (any, error) { return append(c.query.Options(), s.zoneOption(c)...), nil }))
 		}
 	}
 }
@@ -90,6 +90,17 @@ func (s *snapshot) options(t *catalog.Table) (all []string) {
 		}
 	}
 	return append(all, t.Tuning.Parameters...)
+}
+
+// ZoneOption gives a view of any kind its time zone in a dump.
+const ZoneOption = "time_zone"
+
+func (s *snapshot) zoneOption(c *class) []string {
+	if !s.Dumping || s.HidesOptions || c.query == nil {
+		return nil
+	}
+	zone := s.ViewZone(c.query)
+	return when(zone != "", []string{ZoneOption + "=" + zone})
 }
 
 func pgTables(s *snapshot, r *rows) {
@@ -158,7 +169,7 @@ func viewTableUsage(s *snapshot, r *rows) {
 
 // sources returns the relations that the query of c reads, if the caller may see that query.
 func (s *snapshot) sources(c *class) (all []*class) {
-	if c.query == nil || !s.owns(c.object) {
+	if c.query == nil || !s.showsQuery(c) {
 		return nil
 	}
 	for _, u := range c.query.Uses {

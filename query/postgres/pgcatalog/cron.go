@@ -24,7 +24,9 @@ type dumpedCron struct {
 
 // loadCron returns nil unless the extension is installed or a dump has schedules.
 func (l loader) loadCron() *dumpedCron {
-	visible := func(o *catalog.Object) bool { return l.Caller.Admin || o.Owner == l.Caller.Name }
+	visible := func(o *catalog.Object) bool {
+		return l.Caller.Admin || l.Caller.AllRows && l.ReadsAll() || o.Owner == l.Caller.Name
+	}
 	dumped := l.Dumping && slices.ContainsFunc(l.Catalog.Objects().OfKind(catalog.ScheduleObject), visible)
 	if !dumped && l.Installed(cronExtension) == nil || l.classIn(cronSchema, cronJobs) != nil {
 		return nil

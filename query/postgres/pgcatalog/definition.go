@@ -38,6 +38,7 @@ type Definition struct {
 	// Columns has the columns of a Query, if they are known, and otherwise one with the type of the result.
 	Columns []pgvalue.Column
 	Pretty  bool // omit redundant parentheses
+	Default bool // it is that of a column
 	// Source, if not nil, is printed instead of SQL, which may then be empty.
 	Source *expr.Source
 }
@@ -65,7 +66,7 @@ func printNodeTree(s *snapshot, a arguments) (any, error) {
 
 // restate prints a definition that belongs to c, which is nil for one that reads no columns.
 func (s *snapshot) restate(c *class, d Definition, result pgvalue.Column) string {
-	inputs := []any{d.Kind, strconv.Quote(d.SQL), d.Source, d.Pretty, result.Type.OID}
+	inputs := []any{d.Kind, strconv.Quote(d.SQL), d.Source, d.Pretty, d.Default, result.Type.OID}
 	if c != nil {
 		d.Namespace, d.Name, inputs = c.namespace, c.name, append(inputs, when(d.Kind != Expression, c.oid))
 	}
@@ -102,7 +103,7 @@ func (s *snapshot) columnDefault(c *class, a Column, pretty bool) string {
 	case q != nil:
 		return "nextval(" + literal(s.relationName(q.Namespace, q.Name)) + "::regclass)"
 	}
-	d := Definition{Source: stored.Default.Source, Pretty: pretty}
+	d := Definition{Source: stored.Default.Source, Pretty: pretty, Default: true}
 	switch {
 	case d.Source.HasFunctions():
 	case stored.Default.Func != "":
@@ -140,9 +141,11 @@ func (s *snapshot) policyCondition(c *class, p *rights.Policy, check, pretty boo
 	return s.restate(c, Definition{Kind: Policy, SQL: either(check, p.Check, p.Using), Pretty: pretty}, pgvalue.Column{Type: pgvalue.Builtin(pgvalue.Bool)})
 }
 
-// viewDefinition returns nil unless c has a query and the caller owns it.
+func (s *snapshot) showsQuery(c *class) bool { return s.owns(c.object) || s.ReadsAll() }
+
+// viewDefinition returns nil unless c has a query that the caller may read.
 func (s *snapshot) viewDefinition(c *class) (any, error) {
-	if c.query == nil || !s.owns(c.object) {
+	if c.query == nil || !s.showsQuery(c) {
 		return nil, nil
 	}
 	key := s.Qualified(c.namespace, c.name)

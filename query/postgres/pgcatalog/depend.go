@@ -123,7 +123,7 @@ type Grouping struct {
 // dumpedColumns is columnsOf with the types of a Grouping.
 func (s *snapshot) dumpedColumns(c *class) []Column {
 	all := s.columnsOf(c)
-	if c.query == nil || c.table != nil || !s.owns(c.object) {
+	if c.query == nil || c.table != nil || !s.showsQuery(c) {
 		return all
 	}
 	if types := s.Grouping(c.query.Query).Types; len(types) == len(all) {
@@ -136,7 +136,7 @@ func (s *snapshot) dumpedColumns(c *class) []Column {
 
 // neededKeys returns the primary keys that a dump must create before the query of c.
 func (s *snapshot) neededKeys(c *class) (all []*constraint) {
-	if !s.owns(c.object) {
+	if !s.showsQuery(c) {
 		return nil
 	}
 	for _, u := range s.Grouping(c.query.Query).Keys {

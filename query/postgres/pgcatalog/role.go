@@ -26,9 +26,14 @@ func RoleOID(name string) uint32 {
 	return hashedOID("role", name)
 }
 
+// ReadsAll reports whether the caller may read all definitions and privileges, as a complete dump requires.
+func (v *View) ReadsAll() bool {
+	return v.Caller.Login.Scope == nil && v.Catalog.Rights().HasStandard(&v.Caller, rights.ReadAllData)
+}
+
 // showsRole reports whether the caller may see the attributes and privileges of a role.
 func (s *snapshot) showsRole(name string) bool {
-	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.Catalog.Rights().IsMember(&s.Caller, name) ||
+	return name == s.Caller.Name || authorize.Watches(s.Caller) || s.ReadsAll() || s.Catalog.Rights().IsMember(&s.Caller, name) ||
 		s.assumable()[name] || s.Catalog.Rights().CreatesRoles(&s.Caller) || s.Catalog.Rights().IsStandard(name)
 }
 

@@ -28,6 +28,8 @@ type Server struct {
 	Standalone func(*catalog.StoredView) (string, error)
 	// Restate returns a definition in PostgreSQL's dialect.
 	Restate func(Definition) string
+	// ViewZone returns the time zone that a dump must state for a view, or "".
+	ViewZone func(*catalog.StoredView) string
 	// Grouping analyzes the GROUP BY of a stored query.
 	Grouping func(query string) Grouping
 	// Locks returns the locks of the sessions that the caller may see.

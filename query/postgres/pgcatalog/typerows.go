@@ -126,7 +126,8 @@ type domainCheck struct {
 }
 
 func (s *snapshot) domainCondition(t *definedType, k catalog.DomainExpression, pretty bool) string {
-	d := Definition{Kind: DomainCheck, Source: &expr.Source{SQL: k.SQL}, Pretty: pretty}
+	n, _ := expr.Decode(k.Expr) // the server has encoded it
+	d := Definition{Kind: DomainCheck, SQL: expr.SQL(n), Source: &expr.Source{SQL: k.SQL}, Pretty: pretty}
 	return s.restate(nil, d, pgvalue.Column{Type: pgvalue.Of(t.domain.Type.WithoutDomain())})
 }
 

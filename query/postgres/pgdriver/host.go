@@ -28,8 +28,20 @@ func (p *processor) server(ctx context.Context, o pgsql.Options) pgcatalog.Serve
 			query, _, err := p.driver.Reads.Restate(ctx, o.Catalog.Catalog, stored)
 			return query, err
 		},
-		Locks:    func() ([]lock.Listed, error) { return p.listLocks(ctx) },
-		Grouping: func(query string) pgcatalog.Grouping { return pgsql.Grouping(query, o) },
-		Restate:  func(d pgcatalog.Definition) string { return pgsql.Restate(d, o) },
+		Locks: func() ([]lock.Listed, error) { return p.listLocks(ctx) },
+		ViewZone: func(v *catalog.StoredView) string {
+			return pgsql.ViewZone(v, p.driver.viewOptions(o.Catalog.Catalog, v, o.Zone))
+		},
+		Grouping: func(query string) pgcatalog.Grouping { return pgsql.Grouping(query, forPrinting(o)) },
+		Restate:  func(d pgcatalog.Definition) string { return pgsql.Restate(d, forPrinting(o)) },
 	}
+}
+
+// forPrinting lets a caller who may read all definitions analyze those whose functions it may not call.
+func forPrinting(o pgsql.Options) pgsql.Options {
+	if o.Catalog.ReadsAll() {
+		o.Catalog = new(*o.Catalog)
+		o.Catalog.Caller.Admin = true
+	}
+	return o
 }

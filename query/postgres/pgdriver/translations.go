@@ -56,7 +56,7 @@ func prepared(st *pgsql.Statement) (*translation, error) {
 	}
 	t := &translation{Statement: st, columns: postgresColumns(st.Columns)}
 	t.needs.Transaction = st.Procedure != nil || st.Calls && (st.Transacts || slices.ContainsFunc(st.Builtins, invoke.BuiltinWrites))
-	t.extra = call.Translation{Unscaled: st.Unscaled, Chars: st.Chars, Aliases: st.Aliases, Unlogged: st.Unlogged}
+	t.extra = call.Translation{Unscaled: st.Unscaled, Chars: st.Chars, Aliases: st.Aliases, Unlogged: st.Unlogged, ViewZone: st.ViewZone}
 	var piece parse.Piece
 	if len(pieces) > 0 {
 		piece = pieces[0].WithNormalForm().WithTree(cmp.Or(st.Write, st.Query), sqltree.Write(st.Write))

@@ -80,10 +80,7 @@ func (e *Env) convert(x Expr, to pgvalue.Type) (Expr, error) {
 		}
 		return e.convert(x.current(), to)
 	case from.OID == pgvalue.Unknown:
-		if s := e.LiteralStyle; s != nil {
-			e = &Env{Zone: s.Zone, Notation: s.Notation, Functions: e.Functions}
-		}
-		return e.castFromText(x, to)
+		return e.convertLiteral(x, to)
 	case from.IsArray() && to.IsArray():
 		return e.convertArray(x, baseOf(to))
 	case categoryOf(from) == 'S', categoryOf(to) == 'S':
@@ -126,7 +123,8 @@ func (e *Env) convertNumber(x Expr, to pgvalue.Type) (Expr, error) {
 	return castAs(x.Node, to), nil
 }
 
-func (e *Env) zoneIsUTC() bool {
+// IsUTC reports whether the time zone is UTC under any of its usual names.
+func (e *Env) IsUTC() bool {
 	return slices.Contains([]string{"UTC", "Etc/UTC", "GMT"}, e.Zone.String())
 }
 
@@ -143,9 +141,9 @@ func (e *Env) convertTime(x Expr, to pgvalue.Type) Expr {
 		return castAs(sqltree.Fill("CAST($1 AS TEXT)", x.Node), to)
 	case x.Type.OID == pgvalue.Interval:
 		return Expr{Node: sqltree.Fill("(CAST('00:00:00' AS TIME) + $1)", x.Node), Type: to}
-	case e.zoneIsUTC() && to.OID == pgvalue.Time:
+	case e.IsUTC() && to.OID == pgvalue.Time:
 		x = heldAs(x, local)
-	case e.zoneIsUTC():
+	case e.IsUTC():
 	case x.Type.OID == pgvalue.TimestampTZ:
 		x = Expr{Node: sqltree.Call.With("pg_to_local", x.Node, e.zoneName()), Type: local}
 	case to.OID == pgvalue.TimestampTZ:
@@ -330,7 +328,7 @@ func (e *Env) formatCall(name string, t pgvalue.Type, args ...*sqltree.Node) *sq
 	style := e.Notation.Affecting(baseOf(t), name == "pg_input")
 	escapes := baseOf(t).OID == pgvalue.Bytea && style != "" // replicas of earlier releases would ignore this style
 	zoned := baseOf(t).Subtype().OID == pgvalue.TimestampTZ || t.OID == pgvalue.TimeTZ && name == "pg_input"
-	if escapes || zoned && (!e.zoneIsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
+	if escapes || zoned && (!e.IsUTC() || style != "" && e.Zone.String() == "GMT") { // a style may show the name
 		name, args = name+"_in_zone", append(args, e.zoneName())
 	}
 	if style != "" {

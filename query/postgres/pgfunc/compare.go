@@ -103,7 +103,7 @@ func (e *Env) comparands(op string, l, r Expr, leftMode, rightMode string) (left
 }
 
 func (e *Env) comparand(x Expr, t pgvalue.Type) (Expr, error) {
-	if x.Type.Held.Kind.IsInteger() && t.Held.Kind.IsInteger() || x.Type.OID == pgvalue.Timestamp && e.zoneIsUTC() {
+	if x.Type.Held.Kind.IsInteger() && t.Held.Kind.IsInteger() || x.Type.OID == pgvalue.Timestamp && e.IsUTC() {
 		return x, nil
 	}
 	x, err := e.Coerce(x, t, Implicit)

@@ -101,7 +101,7 @@ func (e *Env) inStyle(name string, t pgvalue.Type, args ...*sqltree.Node) Expr {
 // restyles reports whether the session shows the values of t in another form than the canonical one.
 func (e *Env) restyles(t pgvalue.Type) bool {
 	t = baseOf(t)
-	return t.Subtype().OID == pgvalue.TimestampTZ && !e.zoneIsUTC() || e.Notation.Affecting(t, false) != "" ||
+	return t.Subtype().OID == pgvalue.TimestampTZ && !e.IsUTC() || e.Notation.Affecting(t, false) != "" ||
 		slices.ContainsFunc(t.Fields, func(f pgvalue.Column) bool { return e.restyles(f.Type) })
 }
 

@@ -65,6 +65,8 @@ type Env struct {
 	Constrain func(x Expr, domain pgvalue.TypeName) Expr
 	// Once makes an expression evaluate each volatile operand only once, however often it has that node.
 	Once func(Expr) Expr
+	// OnInstant, if not nil, gets the Constant of each literal that is read in the time zone, and its text with offsets.
+	OnInstant func(literal *string, text string)
 	// Functions returns further overloads of a name, which depend on the catalog or the session.
 	Functions func(name string) []Signature
 }

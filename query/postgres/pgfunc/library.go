@@ -33,7 +33,7 @@ func (o *overloadSet) set(names, types, declaration string, f emitter) {
 // on the session's time zone.
 func (e *Env) spell(template string, c Call) (Result, error) {
 	open := "_in_zone($z, "
-	if e.zoneIsUTC() {
+	if e.IsUTC() {
 		open = "("
 	}
 	template = strings.NewReplacer("$Z(", open, "$n", c.Name).Replace(template)

@@ -140,7 +140,7 @@ func numericSeries(e *Env, c Call) (Result, error) {
 // timeSeries leaves positive constant steps to DuckDB, whose series have no limit.
 func timeSeries(e *Env, c Call) (Result, error) {
 	t, step := withoutModifier(c.Args[0].Type), c.Args[2].Constant
-	if e = e.zoneFor(t); step != nil && *step != "00:00:00" && !strings.Contains(*step, "-") && (e.zoneIsUTC() || !strings.Contains(*step, " ")) {
+	if e = e.zoneFor(t); step != nil && *step != "00:00:00" && !strings.Contains(*step, "-") && (e.IsUTC() || !strings.Contains(*step, " ")) {
 		return nativeSeries("CAST($1 AS TIMESTAMP), CAST($2 AS TIMESTAMP), $3")(e, c)
 	}
 	r, err := e.spell("pg_time_series$Z($*)", c)

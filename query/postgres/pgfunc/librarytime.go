@@ -61,7 +61,7 @@ func timeOperators() []Signature {
 func shiftInstant(e *Env, c Call) (Result, error) {
 	if text := c.Args[1].Constant; text != nil {
 		v, err := pgvalue.ParseText(*text, c.Args[1].Type, e.Zone)
-		if months, days, _ := v.IntervalParts(); err == nil && months == 0 && (days == 0 || e.zoneIsUTC()) {
+		if months, days, _ := v.IntervalParts(); err == nil && months == 0 && (days == 0 || e.IsUTC()) {
 			return e.spell("($1 $n $2)", c)
 		}
 	}
@@ -168,7 +168,7 @@ func extractField(e *Env, c Call) (Result, error) {
 		native = "date_part('" + unit + "', CAST($2 AS TIMESTAMP))"
 	}
 	switch {
-	case !e.zoneIsUTC() && unit != "epoch" || oneOf(x.Type, pgvalue.Interval, pgvalue.Time):
+	case !e.IsUTC() && unit != "epoch" || oneOf(x.Type, pgvalue.Interval, pgvalue.Time):
 	case unit == "epoch":
 		template = "pg_$n($*)"
 	case isAmong(unit, "quarter month week day dow isodow doy"), isAmong(unit, "hour minute") && x.Type.OID != pgvalue.Date:
@@ -199,7 +199,7 @@ func fieldType(unit string, from pgvalue.Type) pgvalue.Type {
 
 func truncateTime(e *Env, c Call) (Result, error) {
 	unit, t, template := constantUnit(c.Args[0]), withoutModifier(c.Args[1].Type), "pg_date_trunc$Z($2, $1)"
-	if e = e.zoneFor(t); e.zoneIsUTC() && isAmong(unit, "year quarter month week day hour minute second") {
+	if e = e.zoneFor(t); e.IsUTC() && isAmong(unit, "year quarter month week day hour minute second") {
 		template = "date_trunc('" + unit + "', $2)"
 	}
 	return e.spell("CAST("+template+" AS "+t.Held.String()+")", c)

@@ -84,6 +84,19 @@ func Parameter(name *sqltree.Node, t *pgvalue.Type) Expr {
 	return x
 }
 
+// convertLiteral gives a type to a value that has none.
+func (e *Env) convertLiteral(x Expr, to pgvalue.Type) (Expr, error) {
+	reader := e
+	if s := e.LiteralStyle; s != nil {
+		reader = &Env{Zone: s.Zone, Notation: s.Notation, Functions: e.Functions}
+	}
+	y, err := reader.castFromText(x, to)
+	if e.OnInstant != nil && x.Constant != nil && y.Constant != nil && baseOf(to).Subtype().OID == pgvalue.TimestampTZ {
+		e.OnInstant(x.Constant, *y.Constant)
+	}
+	return y, err
+}
+
 // parseLiteral translates a constant of a type without modifier.
 func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 	if categoryOf(t) == 'D' && strings.EqualFold(strings.TrimSpace(text), "now") {

@@ -80,7 +80,10 @@ func (t TypeDefinition) Expression(n *pg.Node, base datum.Type, isCheck bool) (x
 		d.scope = valueScope(typed{Node: sqltree.Name.With(catalog.DomainValue), Type: pgvalue.Of(base.WithoutDomain())})
 		var node *sqltree.Node
 		if isCheck {
-			node = d.condition(n, d.scope, "CHECK")
+			n = d.inOwnZone(n, func(n *pg.Node) *pg.Node {
+				d.withOffsets(!d.env.IsUTC(), func() { node = d.condition(n, d.scope, "CHECK") })
+				return n
+			})
 		} else {
 			node, _ = d.value(n, catalog.DomainValue)
 		}

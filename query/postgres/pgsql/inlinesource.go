@@ -78,7 +78,9 @@ func SourceText(s *expr.Source) (sql string) {
 
 // policyCondition translates an optional condition of a policy.
 func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
-	functions := caller{d.analyzer}.functionsIn(func() { condition = d.condition(n, d.scope, "POLICY") })
+	functions := caller{d.analyzer}.functionsIn(func() {
+		d.withOffsets(!d.env.IsUTC(), func() { condition = d.condition(n, d.scope, "POLICY") })
+	})
 	if len(functions) == 0 {
 		return condition
 	}

@@ -21,11 +21,15 @@ type printer struct {
 
 // print returns the text of an expression of the definition.
 func (r *restater) print(n *pg.Node, s *scope) string {
+	zone := r.neededZone(n, s)
 	r.a.stores = true // users' functions need not be inlined
 	p := printer{r, s}
 	t := p.term(r.withShortNames(n))
 	if t.Type.OID == pgvalue.Unknown {
 		t = p.converted(t, r.Columns[0].Type)
+	}
+	if zone != "" {
+		t = term{sql: zoneFunction + "(" + literal(zone) + ", " + p.item(t) + ")"}
 	}
 	return p.finished(t)
 }

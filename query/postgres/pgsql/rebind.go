@@ -202,6 +202,7 @@ func (r Rebinding) View(v *catalog.StoredView, standalone func() (string, error)
 	if source, err = r.edited(source); err != nil {
 		return "", nil, err
 	}
+	r.After = r.After.in(form.Zone)
 	r.After.narrowColumns = form.narrowColumns || form.release04 // its readers depend on its types
 	return translateView(v, source, r.After)
 }
@@ -214,7 +215,7 @@ func recordedSource(v *catalog.StoredView, o Options) (source string, form Optio
 	if err != nil {
 		return "", o, false
 	}
-	forms := storedForms(o)
+	forms := storedForms(stored, o)
 	i := slices.IndexFunc(forms, func(form Options) bool {
 		query, _, err := translateView(v, source, form)
 		return err == nil && strings.TrimSpace(withoutSource(query)) == strings.TrimSpace(stored)

@@ -39,6 +39,7 @@ func (r Rename) View(v, next *catalog.StoredView) (query string) {
 		return ""
 	}
 	if source, err := r.Statement(source); err == nil {
+		r.After = r.After.in(form.Zone)
 		r.After.narrowColumns, r.After.release04 = form.narrowColumns, form.release04
 		query, _, _ = translateView(next, source, r.After) // it is empty after an error
 	}

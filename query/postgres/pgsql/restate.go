@@ -3,6 +3,7 @@ package pgsql
 import (
 	"slices"
 	"strings"
+	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/proto"
@@ -22,13 +23,17 @@ func Restate(d pgcatalog.Definition, o Options) (sql string) {
 	if source, _ := InlinedSource(d.SQL); d.Kind == pgcatalog.Policy && source != "" {
 		d.Source = &expr.Source{SQL: source}
 	}
-	r := &restater{Options: o, Definition: d, typesLiterals: d.Kind != pgcatalog.Query}
+	r := &restater{Options: o, Definition: d, sessionZone: o.Zone, typesLiterals: d.Kind != pgcatalog.Query}
+	guess := func(zone *time.Location) bool {
+		r.Zone, r.work = zone, 0
+		return succeeds(func() { sql = r.print(r.tableScope(r.expression())) })
+	}
 	switch hasSource := d.Source != nil && d.Source.SQL != ""; {
 	case hasSource && succeeds(func() { sql = r.printSource() }):
 		return sql
-	case hasSource && d.SQL == "":
+	case hasSource && (d.SQL == "" || d.Kind == pgcatalog.DomainCheck):
 		return SourceText(d.Source)
-	case d.Kind != pgcatalog.Query && succeeds(func() { sql = r.print(r.tableScope(r.expression())) }):
+	case d.Kind != pgcatalog.Query && slices.ContainsFunc(r.zones(), guess):
 		return sql
 	case d.Kind != pgcatalog.Query:
 		return verbatimFunction + "(" + literal(d.SQL) + ")::" + o.Catalog.CastType(d.Columns[0].Type, -1)
@@ -47,7 +52,8 @@ type restater struct {
 	found map[*pg.Node]*pg.Node
 	work  int
 
-	materialized bool // see recordedQuery
+	materialized bool           // see recordedQuery
+	sessionZone  *time.Location // Zone is that of the current guess
 
 	// printed counts the bytes of all terms so far.
 	printed int
@@ -99,6 +105,9 @@ func (r *restater) printSource() string {
 		if r.Kind == pgcatalog.TriggerCondition {
 			s.from = fromTranslator{r.a}.beside(requalified(table, "old", nil), requalified(table, "new", nil))
 		}
+	}
+	if r.Source.Zone == "" && r.keepsZone() {
+		r.findZone(n, s)
 	}
 	return r.print(n, s)
 }

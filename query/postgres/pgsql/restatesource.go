@@ -32,7 +32,7 @@ func (a ddlTranslator) viewBody(n *pg.Node, names []*pg.Node) (columns, sql stri
 		return when(len(names) > 0, " ("+commas(words(names), quote)+")"), a.verbatim(call)
 	}
 	var q *query
-	functions := caller(a).functionsIn(func() { q = a.stored(n, names) })
+	functions := caller(a).functionsIn(func() { a.withOffsets(!a.env.IsUTC(), func() { q = a.stored(n, names) }) })
 	sql = a.viewQuery(q).String()
 	succeeds(func() {
 		require(!readsHistory(n))
@@ -76,10 +76,14 @@ func (a ddlTranslator) replacesNarrowColumn(q *query) bool {
 }
 
 // storedForms returns the options with which an existing view may have been translated, starting with o.
-func storedForms(o Options) []Options {
-	narrow, old := o, o
-	narrow.narrowColumns, old.release04 = true, true
-	return []Options{o, narrow, old}
+func storedForms(stored string, o Options) (all []Options) {
+	for _, zone := range zonesOf(stored, o.Zone) {
+		plain := o.in(zone)
+		narrow, old := plain, plain
+		narrow.narrowColumns, old.release04 = true, true
+		all = append(all, plain, narrow, old)
+	}
+	return all
 }
 
 // qualifyNames makes a tree independent of search_path.
@@ -164,7 +168,8 @@ func (r *restater) recordedQuery() string {
 		tree := r.begin(source)
 		a := newAnalyzer(source, r.Options)
 		a.materializes = r.materialized
-		targets := ddlTranslator{a}.stored(proto.CloneOf(tree), nil).targets
+		var targets []target
+		a.withOffsets(r.Zone != r.sessionZone || !a.env.IsUTC(), func() { targets = ddlTranslator{a}.stored(tree, nil).targets })
 		for i, c := range r.Columns {
 			require(i < len(targets) && targets[i].name == c.Name)
 		}
@@ -172,7 +177,7 @@ func (r *restater) recordedQuery() string {
 	}
 	given := r.Options
 	defer func() { r.Options, r.materialized = given, false }()
-	for _, r.Options = range storedForms(given) {
+	for _, r.Options = range storedForms(sql, given) {
 		for _, r.materialized = range []bool{false, true} { // a Definition does not tell
 			if succeeds(restate) {
 				return sql

@@ -135,8 +135,9 @@ func RetranslateView(stored string, materialized bool, before, after Options) (s
 		require(strings.TrimSpace(withoutSource(sql)) == strings.TrimSpace(old))
 	}
 	var err error
-	for _, o := range storedForms(before) {
+	for _, o := range storedForms(stored, before) {
 		if err = analyzeDefinition(source, o, verify); err == nil {
+			after = after.in(o.Zone)
 			after.narrowColumns = o.narrowColumns || o.release04 // its readers depend on its types
 			break
 		}

@@ -94,6 +94,9 @@ type Statement struct {
 	Stable    bool              // it calls a STABLE routine
 	Transacts bool              // it needs an interactive transaction
 	Modifies  bool              // it has a write in WITH
+	// ViewZone is the time zone in which the statement reads plain views. It is empty for a definition, and
+	// if there are none.
+	ViewZone string
 	// NamesUser reports that the statement names the column _user of a table or view, except in RETURNING.
 	NamesUser bool
 	// PlanAsJSON is set for EXPLAIN (FORMAT JSON), whose SQL returns the plan as rows.
@@ -215,6 +218,9 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 	if len(reserved) == 0 && slices.ContainsFunc(a.documents, func(name string) bool { return a.names[strings.ToLower(name)] > 0 }) {
 		each(a.documents, reserved.add)
 		return translate(text, o, reserved)
+	}
+	if a.staging.readsView && !a.defines {
+		a.out.ViewZone = o.Zone.String()
 	}
 	a.out.Params = a.paramTypes()
 	for _, s := range a.out.Steps {

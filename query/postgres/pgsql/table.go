@@ -25,11 +25,10 @@ func (d *definer) translateExpressions(n *pg.Node) bool {
 			e := n.GetIndexElem()
 			d.checkCollation(e.Collation, -1)
 			if e.Collation = nil; e.Expr != nil {
-				e.Expr = d.withSource(d.expr(e.Expr, d.scope).Node, e.Expr)
+				e.Expr = d.inOwnZone(e.Expr, func(n *pg.Node) *pg.Node { return d.withSource(d.expr(n, d.scope).Node, n) })
 			}
 		}
-		where := s.IndexStmt.WhereClause
-		s.IndexStmt.WhereClause = d.withSource(d.condition(where, d.scope, "WHERE"), where)
+		s.IndexStmt.WhereClause = d.storedCondition(s.IndexStmt.WhereClause, "WHERE")
 	case *pg.Node_CreatePolicyStmt:
 		d.scope = &scope{from: d.table(s.CreatePolicyStmt.Table)}
 		d.policyConditions(&s.CreatePolicyStmt.Qual, &s.CreatePolicyStmt.WithCheck)
@@ -44,8 +43,13 @@ func (d *definer) translateExpressions(n *pg.Node) bool {
 
 func (d *definer) policyConditions(nodes ...**pg.Node) {
 	for _, n := range nodes {
-		*n = d.placeholder(d.policyCondition(*n))
+		*n = d.inOwnZone(*n, func(n *pg.Node) *pg.Node { return d.placeholder(d.policyCondition(n)) })
 	}
+}
+
+// storedCondition returns the placeholder of an optional condition and its source.
+func (d *definer) storedCondition(n *pg.Node, clause string) *pg.Node {
+	return d.inOwnZone(n, func(n *pg.Node) *pg.Node { return d.withSource(d.condition(n, d.scope, clause), n) })
 }
 
 func (d *definer) useColumnsOf(r *pg.RangeVar) {
@@ -110,9 +114,9 @@ func (d *definer) element(n *pg.Node) {
 		switch c := n.GetConstraint(); {
 		case c.GetRawExpr() == nil:
 		case c.Contype == pg.ConstrType_CONSTR_CHECK:
-			c.RawExpr = d.withSource(d.condition(c.RawExpr, d.scope, "CHECK"), c.RawExpr)
+			c.RawExpr = d.storedCondition(c.RawExpr, "CHECK")
 		case c.Contype == pg.ConstrType_CONSTR_GENERATED:
-			c.RawExpr = d.generation(c.RawExpr, def.GetColname())
+			c.RawExpr = d.inOwnZone(c.RawExpr, func(n *pg.Node) *pg.Node { return d.generation(n, def.GetColname()) })
 		default:
 			c.RawExpr = d.columnDefault(c.RawExpr, def.GetColname())
 		}

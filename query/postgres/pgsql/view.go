@@ -21,6 +21,7 @@ func (a ddlTranslator) view(s *pg.ViewStmt) string {
 	if s.WithCheckOption != pg.ViewCheckOption_NO_CHECK_OPTION {
 		a.unsupported(-1, "WITH CHECK OPTION")
 	}
+	s.Options = a.takeZone(s.Options)
 	columns, body := a.viewBody(s.Query, s.Aliases)
 	return "CREATE " + when(s.Replace, "OR REPLACE ") + "VIEW " + a.newName(s.View) + columns + options(s.Options) + " AS " + body
 }
@@ -30,7 +31,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	name := when(s.IfNotExists, "IF NOT EXISTS ") + a.newName(s.Into.Rel)
 	a.onCommit(s.Into.OnCommit, s.Into.Rel)
 	if s.Objtype == pg.ObjectType_OBJECT_MATVIEW {
-		a.materializes = true
+		a.materializes, s.Into.Options = true, a.takeZone(s.Into.Options)
 		a.replaced, _ = a.Catalog.Relation(s.Into.Rel.Schemaname, s.Into.Rel.Relname) // it need not exist
 		columns, body := a.viewBody(s.Query, s.Into.ColNames)
 		columns = a.withViewKey(columns)
@@ -38,6 +39,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
 	q := a.stored(s.Query, s.Into.ColNames)
+	a.out.ViewZone = when(a.staging.readsView, a.Zone.String())
 	if a.readsPadded { // it may read a view, whose length is outdated after its source is widened
 		for i := range a.out.Chars {
 			a.out.Chars[i] = row.Char{}

@@ -1,0 +1,32 @@
+package pgdriver
+
+import (
+	"time"
+
+	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
+)
+
+// LocalView implements read.Engine.LocalView.
+func (d *Driver) LocalView(c *catalog.Catalog, v *catalog.StoredView, zone string) (string, error) {
+	location, err := pgvalue.Zone(zone)
+	if err != nil {
+		return "", err
+	}
+	return pgsql.LocalView(v, d.viewOptions(c, v, location)), nil
+}
+
+// viewOptions returns the context in which the source of a view is translated, which is the same for all
+// readers. The engine authorizes the result like the stored query.
+func (d *Driver) viewOptions(c *catalog.Catalog, v *catalog.StoredView, zone *time.Location) pgsql.Options {
+	p := &processor{driver: d, Call: &call.Call{Caller: identity.Root, Namespace: v.Home, Local: new(call.Local)}}
+	if identity.IsTemporary(v.Namespace) {
+		p.Caller.Login.Temporary = v.Namespace
+	}
+	o := p.options(c)
+	o.Zone = zone
+	return o
+}
