@@ -84,6 +84,7 @@ func IsAlias(text string) bool {
 // Changes is a call of CHANGES(table [, since => value] [, until => value]).
 type Changes struct {
 	At           int    // byte at which the name of the table begins
+	Start, End   int    // the bytes of the whole call
 	Since, Until string // the texts of expressions, or empty
 }
 
@@ -104,6 +105,7 @@ func ChangesCalls(text string) (rest string, found []Changes, err error) {
 				if err != nil {
 					return text, nil, err
 				}
+				c.Start, c.End = t.Start, closing.End
 				copy(out[t.Start:], strings.Repeat(" ", name.Start-t.Start))
 				copy(out[name.End:], strings.Repeat(" ", closing.End-name.End))
 				found, ts = append(found, c), after

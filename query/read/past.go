@@ -39,7 +39,7 @@ func (p *planner) momentAt(r *references.Table, end int) (*moment, error) {
 	if c := p.changesOf(r); c != nil {
 		return p.changesMoment(c)
 	}
-	i := slices.IndexFunc(p.AsOf, func(m parse.AsOf) bool { return m.At >= end && parse.IsAlias(p.Text[end:m.At]) })
+	i := p.asOfAfter(end)
 	if i < 0 {
 		return p.past, nil
 	}
@@ -181,6 +181,11 @@ func (p *planner) changesOf(r *references.Table) *parse.Changes {
 		return &p.Changes[i]
 	}
 	return nil
+}
+
+// asOfAfter returns the index of the clause that belongs to the table whose name ends at a byte, or -1.
+func (p *planner) asOfAfter(end int) int {
+	return slices.IndexFunc(p.AsOf, func(m parse.AsOf) bool { return m.At >= end && parse.IsAlias(p.Text[end:m.At]) })
 }
 
 // checkChanges rejects calls of CHANGES that do not stand for a table.

@@ -16,7 +16,7 @@ import (
 func (e *Engine) Retarget(ctx context.Context, c *catalog.Catalog, v *catalog.StoredView, from, to catalog.ViewUse) (*catalog.StoredView, error) {
 	return e.followRename(ctx, c, v, from.String(), func(p *planner, use *catalog.ViewUse) bool {
 		use.Namespace, use.Name = to.Namespace, to.Name
-		return p.replaceTable(from.Namespace, from.Name, func(*references.Table) string { return sqlquote.Ident(to.Namespace) + "." + sqlquote.Ident(to.Name) })
+		return p.replaceTable(from.Namespace, from.Name, func(r *references.Table) string { return p.takeHistory(r, to.Namespace, to.Name) })
 	})
 }
 
@@ -47,8 +47,8 @@ func (e *Engine) followRename(ctx context.Context, c *catalog.Catalog, v *catalo
 	next := *v
 	next.Uses = slices.Clone(v.Uses)
 	use := &next.Uses[slices.IndexFunc(v.Uses, func(u catalog.ViewUse) bool { return u.String() == relation })]
-	p := &planner{reader: r, catalog: c, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: sh.Text}}
-	complete := sh.Text == queryOf(v) && follow(p, use)
+	p := &planner{reader: r, catalog: c, within: v, namespace: v.Home, Shape: sh, plan: &Plan{Text: queryOf(v)}}
+	complete := follow(p, use)
 	if err = p.plan.apply(); err == nil {
 		_, err = references.Of(ctx, r.db, p.plan.sql)
 	}
@@ -83,6 +83,23 @@ func (p *planner) replaceTable(namespace, table string, replacement func(*refere
 	return found
 }
 
+// takeHistory removes the CHANGES or AS OF around r from the text, and returns the name of a table with it.
+func (p *planner) takeHistory(r *references.Table, namespace, name string) string {
+	_, _, end := p.tableName(r)
+	item := sqlquote.Ident(namespace) + "." + sqlquote.Ident(name)
+	take := func(at, end int) string {
+		p.plan.edits = append(p.plan.edits, edit{at: at, end: end})
+		return p.plan.Text[at:end]
+	}
+	if c := p.changesOf(r); c != nil {
+		return take(c.Start, c.At) + item + take(end, c.End)
+	}
+	if i := p.asOfAfter(end); i >= 0 {
+		return item + " " + take(p.AsOf[i].At, p.AsOf[i].End)
+	}
+	return item
+}
+
 // renameReferences replaces the references to a column, if that keeps the meaning of the query.
 func (p *planner) renameReferences(t *catalog.Table, from, to string) bool {
 	isTable := func(r *references.Table) bool { return p.isNamed(r, t.Namespace, t.Name) }
@@ -107,8 +124,13 @@ func (p *planner) renameReferences(t *catalog.Table, from, to string) bool {
 // withOldName returns a subquery that has the used columns of t as they were before a rename. It
 // returns "" if that would change the columns of a star.
 func (p *planner) withOldName(r *references.Table, t *catalog.Table, used []string, from, to string) string {
-	hidden := p.namedHidden(r)
-	if len(hidden) > 0 && p.needs(r, "") || r.Listed && len(p.Stars) > 0 && slices.ContainsFunc(p.within.Columns, isNamedAfterSubquery) {
+	hidden, source := p.namedHidden(r), " FROM "+p.takeHistory(r, t.Namespace, t.Name)+")"
+	switch {
+	case r.Listed && len(p.Stars) > 0 && slices.ContainsFunc(p.within.Columns, isNamedAfterSubquery):
+		return ""
+	case p.changesOf(r) != nil: // its star has the system columns
+		return "(SELECT * RENAME (" + sqlquote.Ident(to) + " AS " + sqlquote.Ident(from) + ")" + source
+	case len(hidden) > 0 && p.needs(r, ""):
 		return ""
 	}
 	var items []string
@@ -120,7 +142,7 @@ func (p *planner) withOldName(r *references.Table, t *catalog.Table, used []stri
 			items = append(items, sqlquote.Ident(c))
 		}
 	}
-	return "(SELECT " + strings.Join(items, ", ") + " FROM " + sqlquote.Ident(t.Namespace) + "." + sqlquote.Ident(t.Name) + ")"
+	return "(SELECT " + strings.Join(items, ", ") + source
 }
 
 func isNamedAfterSubquery(c catalog.ViewColumn) bool { return strings.Contains(c.Source, "(SELECT ") }

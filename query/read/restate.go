@@ -57,11 +57,15 @@ func (p *planner) restateTable(r *references.Table) {
 		kept := slices.DeleteFunc(slices.Clone(all), func(c string) bool { return slices.Contains(later, c) })
 		if before := p.tokenBefore(starts[0]); before.Is("table") { // TABLE does not accept a subquery
 			starts[0], with = before.Start, "SELECT "+sqlquote.Idents(kept)+" FROM "+with
-		} else if !p.expandStar(r, kept, later) {
+		} else if p.changesOf(r) != nil || !p.expandStar(r, kept, later) {
 			if !p.needs(r, "") { // no star would show them
 				kept = append(kept, p.namedHidden(r)...)
 			}
-			with = "(SELECT " + sqlquote.Idents(kept) + " FROM " + with + ")"
+			items := sqlquote.Idents(kept)
+			if p.changesOf(r) != nil { // its star has the system columns
+				items = "* EXCLUDE (" + sqlquote.Idents(later) + ")"
+			}
+			with = "(SELECT " + items + " FROM " + p.takeHistory(r, namespace, name) + ")"
 			if r.Alias == "" {
 				with += " AS " + sqlquote.Ident(name)
 			}

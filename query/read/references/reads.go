@@ -168,7 +168,11 @@ func (r *resolver) isIn(s *source) bool {
 // resolveName looks up a name from the innermost query outward. At each level it may be a column,
 // optionally preceded by a table or followed by fields, or else the whole row of a table.
 func (r *resolver) resolveName() {
-	last := len(r.names) - 1
+	last, mayBeRow := len(r.names)-1, true
+	if last > 0 { // msg.room is a column of msg, even within a subquery that reads a table called room
+		_, table := nearest(r.in, r.names[last-1])
+		mayBeRow = table == nil
+	}
 	for in := r.in; in != nil; in = in.outer {
 		found := false
 		qualified := last > 0 && !in.lateral && slices.ContainsFunc(in.sources, r.isIn)
@@ -186,7 +190,7 @@ func (r *resolver) resolveName() {
 			}
 		}
 		for _, s := range in.sources {
-			if !found && strings.EqualFold(s.alias, r.names[last]) {
+			if !found && mayBeRow && strings.EqualFold(s.alias, r.names[last]) {
 				r.readRow(s)
 			}
 		}
