@@ -75,8 +75,22 @@ func (s definer) put(ctx context.Context, d *ddl.Editor, r *routinedef.Routine) 
 		return problem.New(problem.Forbidden, "a limited token cannot define a routine with SECURITY DEFINER").
 			WithHint("the routine would have all privileges of its owner")
 	}
-	r.Detail, r.ActsAsOwner = r.Printer(d.Catalog).InputTypes(","), r.Definer
+	r.Detail, r.ActsAsOwner = detailOf(d.Catalog, r), r.Definer
 	return s.Put(ctx, d, *r.Object, &r.Definition)
+}
+
+// detailOf returns what distinguishes r from its overloads. Callers store it, so it keeps the names that the
+// types had when r was created. Other types may have taken these since.
+func detailOf(c *catalog.Catalog, r *routinedef.Routine) string {
+	detail := r.Printer(c).InputTypes(",")
+	if old := c.Objects().ByID(r.ID); old != nil {
+		detail = old.Detail
+	}
+	isTaken := func(o *catalog.Object) bool { return o.ID != r.ID && o.Detail == detail }
+	for slices.ContainsFunc(c.Objects().Named(r.Kind, r.Namespace, r.Name), isTaken) {
+		detail += ","
+	}
+	return detail
 }
 
 // replace gives r the identity of the existing routine with its input types, if there is one.

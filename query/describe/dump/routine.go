@@ -2,10 +2,12 @@ package dump
 
 import (
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
+	"kalamlog.dev/kalam/query/routine/callback"
 	"kalamlog.dev/kalam/query/routine/routinedef"
 	"kalamlog.dev/kalam/query/routine/schedule"
 )
@@ -21,6 +23,38 @@ func (s *Script) routine(o *catalog.Object) (name string, _ error) {
 		s.routineGrants(o, name)
 	}
 	return name, nil
+}
+
+// renewCalls gives the stored calls in all statements the identities that their functions get when they are
+// restored. These differ from the present ones after the type of a parameter has been renamed.
+func (s *Script) renewCalls() {
+	var pairs []string
+	for _, o := range s.Catalog.Objects().OfKind(catalog.RoutineObject) {
+		r, err := routinedef.Decode(o)
+		if err != nil { // routine has warned of it
+			continue
+		}
+		old, next := callback.RoutineOf(o), callback.RoutineOf(o)
+		if next.Detail = r.Printer(s.Catalog).InputTypes(","); next.Detail == old.Detail {
+			continue
+		}
+		before, after := spellings(old), spellings(next)
+		for i := range before {
+			pairs = append(pairs, before[i], after[i])
+		}
+	}
+	renewer := strings.NewReplacer(pairs...)
+	for i, statement := range s.Statements {
+		s.Statements[i] = renewer.Replace(statement)
+	}
+}
+
+// spellings returns how the identity of a function begins in a call, in the source of an expression, and in
+// that of a view or policy.
+func spellings(r callback.Routine) []string {
+	id := strings.TrimSuffix(r.String(), "}")
+	escaped := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(id)
+	return []string{strings.ReplaceAll(id, "'", "''"), strings.ReplaceAll(escaped, "'", "''"), escaped}
 }
 
 // warnOfLegacyRoutines names the routines whose behavior no statement can restore.

@@ -98,6 +98,7 @@ func (s *Script) All(ctx context.Context) error {
 	}
 	err := s.sequencePositions(ctx)
 	s.objects(func(*catalog.Object) bool { return true }) // a job can run as soon as it exists
+	s.renewCalls()
 	return err
 }
 
