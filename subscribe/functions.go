@@ -22,18 +22,18 @@ func (s *Subscription) followFunctions(c *catalog.Catalog) {
 	}
 }
 
-// matches reports whether q has the query of a row, whose functions may have been replaced since.
+// matches reports whether q has the query of a row, whose translation may have become outdated since.
 func (q *Request) matches(row *stored.Row) bool {
-	sql := q.SQL
-	if q.Source != "" && q.Source == row.Options.Source {
+	sql, written := q.SQL, row.Options.Written
+	if q.Source != "" && (q.Source == row.Options.Source || !q.Replace && written != nil && q.Source == written.Source) {
 		sql = row.SQL
 	}
 	return row.Matches(sql, q.namespace(), q.Params)
 }
 
-// renewFunctions gives a query that is resumed without its text the present bodies of its functions.
-func (q *Request) renewFunctions(ctx context.Context) error {
-	if q.Source == "" || len(q.Functions) > 0 || q.Translate == nil {
+// retranslate adapts a stored translation to the present types of its columns and bodies of its functions.
+func (q *Request) retranslate(ctx context.Context) error {
+	if !q.outdated || q.Translate == nil {
 		return nil
 	}
 	q.SQL = q.Source

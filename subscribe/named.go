@@ -107,7 +107,8 @@ func (q *Request) restore(r *stored.Row) (err error) {
 	if q.Ack == stored.AckClient && !q.Replace && r.Position != nil && q.Since != nil && (*q.Since == Earliest || *q.Since == Latest || q.offset != nil) {
 		q.Since, q.From = nil, nil
 	}
-	if q.Source == "" {
+	if q.Source == "" || q.Source != r.Options.Source && r.Options.Written != nil { // only the row has followed the catalog
+		q.outdated = r.Options.Source != ""
 		q.SQL, q.Source, q.Translated, q.ViewZone = r.SQL, r.Options.Source, r.Options.Translated, r.Options.ViewZone
 	}
 	q.Replace, q.written = false, r.Options.Written

@@ -143,7 +143,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err != nil {
 		return nil, err
 	}
-	if err := q.renewFunctions(ctx); err != nil {
+	if err := q.retranslate(ctx); err != nil {
 		return nil, err
 	}
 	q.prepareMarks()

@@ -60,14 +60,15 @@ type Request struct {
 	Timeout    time.Duration
 	Memory     size.Bytes
 
-	// Functions are those whose bodies the translation has put into SQL. Source is then the client's text.
+	// Functions are those whose bodies the translation has put into SQL.
 	Functions []*catalog.Object
-	Source    string
+	Source    string // the text of which SQL is the translation, or empty
 	// Translate translates SQL from PostgreSQL's dialect, when a stored query with a Source is resumed.
 	Translate func(context.Context, *Request) error
 
 	offset *log.Offset // of the first change to send; it overrides the value of Since
 
+	outdated bool // SQL is a stored translation of Source
 	withheld bool // authorizeStart has replaced From with a position that causes a reset
 
 	key      string             // of the row that Name or ID refers to; set by Registry.resolve

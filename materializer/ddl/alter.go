@@ -175,8 +175,9 @@ func (a *Alteration) RenameColumn(name, to string) error {
 	if err := a.checkFree(to, place); err != nil {
 		return err
 	}
-	if slices.Contains(a.table.Options.PartitionBy, name) {
-		return problem.New(problem.InvalidDefinition, "column %q cannot be renamed: %s is partitioned by it", name, a.table.QualifiedName())
+	if by := &a.table.Options.PartitionBy; slices.Contains(*by, name) {
+		*by = slices.Clone(*by)
+		(*by)[slices.Index(*by, name)] = to
 	}
 	for i := range a.table.Checks {
 		k := &a.table.Checks[i]

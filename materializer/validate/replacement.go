@@ -13,8 +13,7 @@ import (
 // Replacement verifies that t is a valid successor of old. Its schema versions must extend
 // those of old, and the properties on which stored rows depend must be unchanged.
 func Replacement(old, t *catalog.Table) error {
-	if t.ID != old.ID || t.Kind != old.Kind || t.Partitions != old.Partitions || t.FirstOffset != old.FirstOffset ||
-		!slices.Equal(t.Options.PartitionBy, old.Options.PartitionBy) {
+	if t.ID != old.ID || t.Kind != old.Kind || t.Partitions != old.Partitions || t.FirstOffset != old.FirstOffset || !samePartitioning(old, t) {
 		return invalid("the id, type, partitions and partitioning of %s cannot be changed", old.QualifiedName())
 	}
 	if err := checkTopicReplacement(old, t); err != nil {
@@ -29,6 +28,15 @@ func Replacement(old, t *catalog.Table) error {
 		}
 	}
 	return cmp.Or(checkIndexedTypes(old, t), checkKeyTypes(old, t))
+}
+
+// samePartitioning reports whether two definitions are partitioned by the same parts of their keys, whatever their names.
+func samePartitioning(old, t *catalog.Table) bool {
+	part := func(t *catalog.Table, name string) int {
+		place, _ := t.Schema().Column(name)
+		return slices.Index(t.Schema().Key, place)
+	}
+	return slices.EqualFunc(old.Options.PartitionBy, t.Options.PartitionBy, func(a, b string) bool { return part(old, a) == part(t, b) })
 }
 
 // checkTopicReplacement verifies that the topic of t is a valid successor of that of old.

@@ -119,13 +119,20 @@ func (s *statement) alterTable(ctx context.Context, st parse.AlterTable, fills b
 	return result.Summary{Position: position, Warnings: warnings}, rejection.WithDetail(s.Catalog(s.Materializer), s.Caller, err)
 }
 
-// applyRenaming is applyAll, and makes the dependents follow if the action is RENAME COLUMN.
+// applyRenaming is applyAll, and makes the dependents follow if the action renames a column or a constraint.
 func (a *alteration) applyRenaming(ctx context.Context, c *catalog.Catalog, t *catalog.Table, actions []parse.Alteration, p *proofs) ([]mutation.Mutation, error) {
+	if first := actions[0]; first.Kind == parse.RenameConstraint {
+		d := ddl.Edit(c).Add(a.applyAll(ctx, c, t, actions, p))
+		return d.Add(nil, a.binder().FollowConstraint(d, t, first.Name, first.To)).Result()
+	}
 	if actions[0].Kind != parse.RenameColumn {
 		return a.applyAll(ctx, c, t, actions, p)
 	}
 	d, name := ddl.Edit(c), catalog.ViewUse{Namespace: t.Namespace, Name: t.Name}
 	rename := rebind.Rename{Old: name, Next: name, From: t.Schema().Spelling(actions[0].Name), To: actions[0].To}
+	if slices.Contains(t.Options.PartitionBy, rename.From) {
+		d.Add(nil, a.Writer.Require(ctx, feature.Conversions, "renaming a column of partition_by"))
+	}
 	b := a.binder()
 	err := b.Rename(ctx, d, rename, func() error { return d.Add(a.applyAll(ctx, d.Catalog, t, actions, p)).Apply() })
 	a.warnings = append(a.warnings, b.Warnings...)

@@ -121,7 +121,10 @@ func (p *stepper) retype(ctx context.Context, actions []parse.Alteration) error 
 		if err != nil {
 			return err
 		}
-		return p.restoreParts(ctx, parts)
+		if err := p.restoreParts(ctx, parts); err != nil {
+			return err
+		}
+		return p.unhideKey(ctx, t, change.Views(before))
 	})
 }
 

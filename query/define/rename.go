@@ -70,5 +70,5 @@ func (s *statement) renameIndex(ctx context.Context, d *ddl.Editor, t *catalog.T
 		return err
 	}
 	a.RenameIndex(name, to)
-	return d.ReplaceTable(a.Table(), s.Now).Apply()
+	return s.binder().FollowConstraint(d.ReplaceTable(a.Table(), s.Now), t, name, to)
 }

@@ -147,6 +147,19 @@ func (p *stepper) hideKey(ctx context.Context) error {
 	return refuseKeyChange(t, err)
 }
 
+// unhideKey undoes hideKey before materialized views are planned again, because their keys follow from that
+// of their source. old is the table before the statement. A queue must be planned first, because the copy lacks
+// the conversions. alterKeyed then undoes it.
+func (p *stepper) unhideKey(ctx context.Context, old *catalog.Table, readers []*catalog.StoredView) error {
+	materialized := func(v *catalog.StoredView) bool { return v.Table != nil }
+	appends := func(v *catalog.StoredView) bool { return materialized(v) && v.Table.AppendsResults() }
+	if old.HasHiddenKey() || p.engine.KeepHiddenKey || !p.Writer.Has(feature.Recovery) ||
+		!slices.ContainsFunc(readers, materialized) || slices.ContainsFunc(readers, appends) {
+		return nil
+	}
+	return p.storeByNewKey(ctx, p.name, true, new(result.Summary)) // alterKeyed warns of an obstacle
+}
+
 // applyAnywhere is applyActions, but can also drop a primary key outside the Raft group of the
 // catalog. No transaction can do that, so the table is copied first, if the actions are valid.
 func (s *statement) applyAnywhere(ctx context.Context, c *catalog.Catalog, t *catalog.Table, st parse.AlterTable) (none result.Summary, _ error) {

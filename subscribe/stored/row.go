@@ -149,7 +149,7 @@ type QueryOptions struct {
 
 	Translated bool   `json:"translated,omitempty"` // its text is a translation of PostgreSQL's dialect
 	ViewZone   string `json:"view_zone,omitempty"`  // in which it reads plain views
-	Source     string `json:"source,omitempty"`     // the original text, if the translation has inlined functions
+	Source     string `json:"source,omitempty"`     // the original text, which is translated again when it is resumed
 
 	Written *livequery.Written `json:"written,omitempty"` // nil unless a rename has changed the query
 }

@@ -1,6 +1,7 @@
 package composition
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -13,15 +14,20 @@ import (
 )
 
 // TestTranscripts runs definitions whose sources are hard to follow, and changes that must be refused. The
-// commands kalam and postgres send each line as a request in that dialect. poll subscribes under a name.
+// commands kalam and postgres send each line as a request in that dialect. poll subscribes under a name,
+// which a dialect may follow. restore continues on a new server with the dumped definitions.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
 		x := &trial{ctx: t.Context(), server: startServer(t)}
 		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
 			var out strings.Builder
+			if d.Cmd == "restore" {
+				printError(&out, x.restore(startServer(t)))
+				return out.String()
+			}
 			if d.Cmd == "poll" {
 				x.schema = d.CmdArgs[0].Key
-				x.printEvents(&out, d.Input)
+				x.printEvents(&out, d.Input, d.HasArg("postgres"))
 				return out.String()
 			}
 			for line := range strings.Lines(d.Input) {
@@ -30,6 +36,28 @@ func TestTranscripts(t *testing.T) {
 			return out.String()
 		})
 	})
+}
+
+// restore copies the definitions to another server, which replaces that of x.
+func (x *trial) restore(to *process.Server) error {
+	dump, err := x.run("", "SHOW CREATE ALL")
+	if err != nil {
+		return err
+	}
+	x.server = to
+	if err := x.exec("DROP USER ann"); err != nil {
+		return err
+	}
+	for _, row := range dump[0].Rows {
+		var statement string
+		if err := json.Unmarshal(row[0], &statement); err != nil {
+			return err
+		}
+		if _, err := to.SQL(x.ctx, statement); err != nil {
+			return fmt.Errorf("%s: %w", statement, err)
+		}
+	}
+	return nil
 }
 
 func (x *trial) printResults(out *strings.Builder, dialect, sql string) {
@@ -45,8 +73,11 @@ func (x *trial) printResults(out *strings.Builder, dialect, sql string) {
 	printError(out, err)
 }
 
-func (x *trial) printEvents(out *strings.Builder, sql string) {
+func (x *trial) printEvents(out *strings.Builder, sql string, postgres bool) {
 	q := url.Values{}
+	if postgres {
+		q.Set("dialect", "postgres")
+	}
 	if sql != "" {
 		q.Set("sql", sql)
 	}

@@ -132,9 +132,7 @@ func (s *Handler) fromPostgres(ctx context.Context, q *subscribe.Request) error 
 	if err := s.Engine.Run(ctx, r, new(result.Buffer)); err != nil {
 		return err
 	}
-	if q.Functions = task.Inlined; len(q.Functions) > 0 {
-		q.Source = q.SQL
-	}
+	q.Source, q.Functions = q.SQL, task.Inlined
 	q.SQL, q.Params, q.Translated, q.ViewZone = task.SQL, task.Values, true, task.ViewZone
 	return nil
 }

@@ -27,6 +27,9 @@ func (b *Binder) FollowColumns(d *ddl.Editor, before *catalog.Catalog, change Co
 	if len(change.Added)+len(change.Dropped) == 0 {
 		return nil
 	}
+	if err := b.followInLiveQueries(d, before, change); err != nil {
+		return err
+	}
 	routines, policies := routinesUsing(before, change.Relation), policiesNaming(before, change.Relation, change.Added...)
 	if len(routines)+len(policies) == 0 {
 		return b.resume(d)

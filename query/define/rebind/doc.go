@@ -7,6 +7,7 @@
 //     a label. The change is refused if a source no longer binds.
 //   - Rename edits the sources so that they keep their meaning under a new name.
 //   - FollowColumns does the same for added columns, and finds the routines that need dropped ones.
+//   - FollowConstraint edits the bodies that name a renamed constraint.
 //   - Resuming translates the policies again that a rename has outdated.
 //
 // Definitions are changed in place, so they keep their comments, owners and privileges.

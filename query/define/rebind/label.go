@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -51,12 +52,39 @@ func (l *Label) columnsOfView(v *catalog.StoredView) (all []read.TypeChange) {
 	return all
 }
 
+// ReplacedEnum is the name of an enum while RENAME VALUE converts its columns to the one that replaces it.
+const ReplacedEnum = "enum_before_rename_value"
+
+// relabeling returns the change of labels between two definitions of a table, or nil if there is none.
+func relabeling(old, next *catalog.Table) *pgsql.Relabeling {
+	for _, c := range old.Schema().Columns {
+		from := c.Type.BaseEnum()
+		place, ok := next.Schema().Column(c.Name)
+		if from == nil || from.Name != ReplacedEnum || !ok {
+			continue
+		}
+		if to := next.Schema().Columns[place].Type.BaseEnum(); to != nil && len(to.Labels) == len(from.Labels) {
+			l := &Label{Names: map[string]string{}}
+			for i, label := range from.Labels {
+				if label != to.Labels[i] {
+					l.Names[label] = to.Labels[i]
+				}
+			}
+			return &pgsql.Relabeling{From: from, To: to, Constant: l.renamed}
+		}
+	}
+	return nil
+}
+
 var arrayElement = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[^{},\s][^{},]*`)
 
 // renamed returns a constant, which may be the text of an array, with the new labels.
 func (l *Label) renamed(constant string) string {
-	if label, ok := l.Names[constant]; ok || !strings.HasPrefix(constant, "{") {
-		return cmp.Or(label, constant)
+	if label, ok := l.Names[constant]; ok {
+		return label
+	}
+	if !strings.HasPrefix(constant, "{") {
+		return constant
 	}
 	return arrayElement.ReplaceAllStringFunc(constant, func(element string) string {
 		label, ok := l.Names[strings.NewReplacer(`\\`, `\`, `\"`, `"`, `"`, "").Replace(strings.TrimSpace(element))]

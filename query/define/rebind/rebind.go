@@ -136,7 +136,7 @@ func (b *Binder) BindParts(before, after *catalog.Catalog, change Change, parts 
 		if err != nil {
 			return nil, err
 		}
-		d.Expressions = slices.Clone(d.Expressions)
+		r.Labels, d.Expressions = relabeling(d.Table, next), slices.Clone(d.Expressions)
 		for i, e := range d.Expressions {
 			// Without a source, an expression is taken for one in the dialect of the statement. Generated
 			// columns seldom record theirs.

@@ -33,7 +33,7 @@ func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply f
 		func() error {
 			return r.replaceViews(func(v *catalog.StoredView) (*catalog.StoredView, error) { return r.view(ctx, v) })
 		},
-		r.followIndirectly, r.policies,
+		r.regclasses, r.followIndirectly, r.policies,
 		func() error { return b.resume(d) },
 		func() error { return r.liveQueries(ctx) },
 	}

@@ -158,7 +158,7 @@ func (r *renamer) routine(o *catalog.Object) (changed bool, _ error) {
 	}
 	sources := pgsql.Rename{Before: old.options, After: next.options, Old: r.Old, Next: r.Next, From: r.From, To: r.To}
 	return r.editBody(r.edit, o, func(sql string, _ bool) (string, error) {
-		if r.From != "" && !mentions(sql, r.From, r.To, "natural") {
+		if r.From != "" && !mentions(sql, r.From, r.To, "natural") && !strings.Contains(sql, "*") {
 			return sql, nil
 		}
 		return sources.Statement(sql)

@@ -20,6 +20,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -110,7 +111,7 @@ func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt) error {
 	if s.Transaction() == nil {
 		return write.ErrNeedsTransaction
 	}
-	const replaced = "enum_before_rename_value"
+	const replaced = rebind.ReplacedEnum
 	var next *datum.Enum
 	err := s.Edit(ctx, func(d *ddl.Editor) error {
 		e, err := s.enum(st.TypeName)
@@ -128,6 +129,9 @@ func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt) error {
 	old := s.View().Catalog.Enum(next.Namespace, replaced)
 	for _, t := range s.View().Catalog.Types().TablesWith(old) {
 		if err := s.alterTable(ctx, t, conversions(t, old, next, st)); err != nil {
+			if p := problem.As(err); p != nil {
+				p.Message = strings.ReplaceAll(p.Message, replaced, next.Name)
+			}
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ type bindings struct {
 	columns   map[int32]*column
 	variables map[int32][]string
 	stars     map[int32][]*column
+	rows      map[int32]*source    // the references to whole rows
 	items     map[int32]*source    // the functions in FROM
 	fields    map[selection]uint32 // the OIDs of the rows
 	joined    map[string]bool      // the columns of USING and NATURAL
@@ -32,10 +33,18 @@ type selection struct {
 	step int
 }
 
+// selectionOf identifies a step after an expression, which may itself end with steps.
+func selectionOf(n *pg.Node, step int) selection {
+	for in := n.GetAIndirection(); in != nil; in = n.GetAIndirection() {
+		n, step = in.Arg, step+len(in.Indirection)
+	}
+	return selection{location(n), step}
+}
+
 func newBindings() *bindings {
 	return &bindings{
 		columns: map[int32]*column{}, variables: map[int32][]string{}, stars: map[int32][]*column{},
-		items: map[int32]*source{}, fields: map[selection]uint32{}, joined: map[string]bool{},
+		rows: map[int32]*source{}, items: map[int32]*source{}, fields: map[selection]uint32{}, joined: map[string]bool{},
 	}
 }
 
@@ -87,10 +96,17 @@ func itemLocation(item *pg.RangeFunction) int32 {
 	return location(item.Functions[0].GetList().Items[0])
 }
 
-func (b *bindings) noteField(at int32, step int, row pgvalue.Type) {
-	if b != nil && at >= 0 {
-		b.fields[selection{at, step}] = row.OID
+func (b *bindings) noteField(of selection, row pgvalue.Type) {
+	if b != nil && of.at >= 0 {
+		b.fields[of] = row.OID
 	}
+}
+
+func (b *bindings) noteRow(ref *pg.ColumnRef, src *source) *source {
+	if b != nil && ref.Location >= 0 {
+		b.rows[ref.Location] = src
+	}
+	return src
 }
 
 func (b *bindings) noteInserted(columns []*column) []*column {
@@ -224,9 +240,7 @@ func keepingNames(tree *pg.Node, edit func()) {
 			}
 		}
 	}
-	visit(tree, func(n *pg.Node) {
-		keep(slices.Concat(n.GetInsertStmt().GetReturningList(), n.GetUpdateStmt().GetReturningList(), n.GetDeleteStmt().GetReturningList()))
-	})
+	visit(tree, func(n *pg.Node) { keep(returningList(n)) })
 	visit(tree, func(s *pg.SelectStmt) { keep(s.TargetList) })
 	edit()
 	for t, name := range names {

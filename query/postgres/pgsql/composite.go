@@ -125,7 +125,7 @@ func (a exprTranslator) indirection(n *pg.Node, steps []*pg.Node, s *scope) type
 			if place < 0 {
 				a.fail(at, problem.UnknownColumn, "could not identify column %q in record data type", name)
 			}
-			a.bindings.noteField(at, i, x.Type)
+			a.bindings.noteField(selectionOf(n, i), x.Type)
 			x = fields[place].typed
 		case index.IsSlice && len(steps) > 1:
 			a.unsupported(at, "a slice of several dimensions")

@@ -25,6 +25,8 @@ type Rebinding struct {
 	Before, After Options
 	// Edit, if not nil, changes the source of a view or policy before it is bound.
 	Edit func(source string) (string, error)
+	// Labels, if not nil, changes the source of an Expression.
+	Labels *Relabeling
 }
 
 var errNoSource = problem.New(problem.Unsupported, "its text in PostgreSQL's dialect is unknown")
@@ -120,7 +122,9 @@ func (r Rebinding) sourceOf(old, next *catalog.Table, e Expression) (text string
 			tree = firstItem(queryTree("SELECT " + guessExpression(pgcatalog.Expression, old, expr.SQL(e.Node), r.Before)))
 		}
 		d.dropIdleCasts(tree, d.scope)
-		if pinned := proto.CloneOf(tree); e.Purpose != ForGeneration && succeeds(func() { d.pinCasts(pinned, d.scope, d.recast(next)) }) {
+		if r.Labels != nil {
+			r.Labels.apply(d, tree)
+		} else if pinned := proto.CloneOf(tree); e.Purpose != ForGeneration && succeeds(func() { d.pinCasts(pinned, d.scope, d.recast(next)) }) {
 			tree = pinned
 		}
 		text = parenthesized(tree)

@@ -34,14 +34,23 @@ func (r Rename) Statement(sql string) (renamed string, _ error) {
 
 // View returns the stored query of v after the rename, or "" unless it has a valid source. next is v in After.
 func (r Rename) View(v, next *catalog.StoredView) (query string) {
-	source, form, ok := recordedSource(v, r.Before)
+	return editedView(v, next, r.Before, r.After, r.Statement)
+}
+
+// EditView is like Rename.View for another edit of the source, within one catalog.
+func EditView(v *catalog.StoredView, edit func(source string) string, o Options) (query string) {
+	return editedView(v, v, o, o, func(source string) (string, error) { return edit(source), nil })
+}
+
+func editedView(v, next *catalog.StoredView, before, after Options, edit func(string) (string, error)) (query string) {
+	source, form, ok := recordedSource(v, before)
 	if !ok {
 		return ""
 	}
-	if source, err := r.Statement(source); err == nil {
-		r.After = r.After.in(form.Zone)
-		r.After.narrowColumns, r.After.release04 = form.narrowColumns, form.release04
-		query, _, _ = translateView(next, source, r.After) // it is empty after an error
+	if source, err := edit(source); err == nil {
+		after = after.in(form.Zone)
+		after.narrowColumns, after.release04 = form.narrowColumns, form.release04
+		query, _, _ = translateView(next, source, after) // it is empty after an error
 	}
 	return query
 }
@@ -67,11 +76,14 @@ func (r Rename) condition(t *catalog.Table, source string) *pg.Node {
 		require(tree.GetSelectStmt().FromClause[0].GetRangeVar() != nil)
 		return firstItem(tree)
 	}
-	tree, columns := queryTree(sql), bindingsOf(sql, r.Before).columns
+	tree, b := queryTree(sql), bindingsOf(sql, r.Before)
 	own := tree.GetSelectStmt().FromClause[0].GetRangeVar()
 	visit(tree, func(ref *pg.ColumnRef) { // the table of a policy cannot have an alias
-		if c := columns[ref.Location]; r.isOld(own) && len(ref.Fields) > 1 && c != nil && c.of != nil && c.of.location == own.Location {
+		if c := b.columns[ref.Location]; r.isOld(own) && len(ref.Fields) > 1 && c != nil && c.of != nil && c.of.location == own.Location {
 			ref.Fields = each([]string{r.After.Catalog.Schema(r.Next.Namespace), r.Next.Name, c.Name}, pg.MakeStrNode)
+		}
+		if src := b.rows[ref.Location]; r.isOld(own) && src != nil && src.location == own.Location {
+			ref.Fields = append([]*pg.Node{pg.MakeStrNode(r.Next.Name)}, when(isStar(ref.Fields), ref.Fields[len(ref.Fields)-1:])...)
 		}
 	})
 	r.renameRelation(firstItem(tree))
@@ -80,18 +92,63 @@ func (r Rename) condition(t *catalog.Table, source string) *pg.Node {
 
 // tree returns the renamed statement. It panics if it cannot.
 func (r Rename) tree(sql string) *pg.Node {
-	parsed := func() *pg.Node {
-		tree, err := Parse(sql)
-		require(err == nil && tree != nil && !readsHistory(tree))
-		return tree
-	}
-	tree := parsed()
+	tree := printableTree(sql)
 	if r.From == "" {
 		r.renameRelation(tree)
 		return tree
 	}
-	before := bindingsOf(sql, r.Before)
+	// The stars of a routine remain if that is possible, because its result may grow with its table.
+	before, texts := bindingsOf(sql, r.Before), []string{sql}
+	isDerived := func(src *source) bool { return src.relation.Name == "" }
+	switch expanded := r.withoutStars(sql, before); {
+	case expanded == sql:
+	case r.Before.Embedding == nil || slices.ContainsFunc(slices.Collect(maps.Values(before.rows)), isDerived):
+		texts = []string{expanded}
+	default:
+		texts = []string{sql, expanded}
+	}
+	for _, text := range texts {
+		if edited := r.inPlace(text); edited != nil {
+			return edited
+		}
+	}
+	keepingNames(tree, func() { r.renameFields(tree, before) })
+	r.keepOldName(tree)
+	require(len(bindingsOf(deparsed(tree), r.After).columns) >= len(before.columns))
+	return tree
+}
+
+// withoutStars expands the stars that include the column, whose results would get its new name. The result of a
+// routine has no names.
+func (r Rename) withoutStars(sql string, b *bindings) string {
+	tree, stars, found := printableTree(sql), &bindings{stars: maps.Clone(b.stars)}, false
+	for _, n := range when(r.Before.Embedding != nil, slices.Concat(tree.GetSelectStmt().GetTargetList(), returningList(tree))) {
+		if ref := n.GetResTarget().Val.GetColumnRef(); ref != nil {
+			delete(stars.stars, ref.Location)
+		}
+	}
+	stars.expandStars(tree, func(c *column) bool {
+		found = found || r.isRenamed(c)
+		return r.isRenamed(c)
+	})
+	if !found {
+		return sql
+	}
+	return deparsed(tree)
+}
+
+func (r Rename) isRenamed(c *column) bool {
+	return c.isOf(r.Old) && c.field == r.From && c.Name == r.From
+}
+
+// inPlace returns a statement with the new name in the references to the column, or nil if that has another meaning.
+func (r Rename) inPlace(sql string) *pg.Node {
+	_, before, err := bind(sql, r.Before)
+	if err != nil {
+		return nil //nolint:nilerr // the columns of a star may have no valid names
+	}
 	for _, qualified := range []bool{false, true} {
+		tree := printableTree(sql)
 		keepingNames(tree, func() {
 			r.renameFields(tree, before)
 			r.renameColumn(tree, before, qualified)
@@ -99,12 +156,8 @@ func (r Rename) tree(sql string) *pg.Node {
 		if !isNatural(tree) && succeeds(func() { require(r.sameColumns(before.columns, bindingsOf(deparsed(tree), r.After).columns)) }) {
 			return tree
 		}
-		tree = parsed()
 	}
-	keepingNames(tree, func() { r.renameFields(tree, before) })
-	r.keepOldName(tree)
-	require(len(bindingsOf(deparsed(tree), r.After).columns) >= len(before.columns))
-	return tree
+	return nil
 }
 
 func isNatural(tree *pg.Node) (found bool) {
@@ -180,7 +233,7 @@ func (r Rename) renameFields(tree *pg.Node, b *bindings) {
 	})
 	visit(tree, func(in *pg.A_Indirection) {
 		for i, name := range words(in.Indirection) {
-			if name == r.From && b.fields[selection{location(in.Arg), i}] == row {
+			if name == r.From && b.fields[selectionOf(in.Arg, i)] == row {
 				in.Indirection[i] = pg.MakeStrNode(r.To)
 			}
 		}
@@ -205,7 +258,7 @@ func (r Rename) renameColumn(tree *pg.Node, b *bindings, qualify bool) {
 		if c == nil || c.of == nil {
 			return
 		}
-		if c.isOf(r.Old) && c.field == r.From && c.Name == r.From {
+		if r.isRenamed(c) {
 			ref.Fields[len(ref.Fields)-1] = pg.MakeStrNode(r.To)
 		}
 		if qualify && len(ref.Fields) == 1 && lastWord(ref.Fields) == r.To && c.of.name != "" {

@@ -209,7 +209,7 @@ func (a resolver) columnRef(ref *pg.ColumnRef, s *scope) typed {
 		}
 		a.fail(ref.Location, problem.UnknownColumn, "column %s does not exist", name)
 	}
-	return a.wholeRow(src, in, ref.Location)
+	return a.wholeRow(a.bindings.noteRow(ref, src), in, ref.Location)
 }
 
 func (a resolver) wholeRow(src *source, s *scope, at int32) typed {

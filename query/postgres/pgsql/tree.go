@@ -1,6 +1,8 @@
 package pgsql
 
 import (
+	"slices"
+
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/proto"
 
@@ -38,6 +40,17 @@ func queryTree(text string) *pg.Node {
 	tree, err := Parse(text)
 	require(err == nil && tree.GetSelectStmt() != nil && !readsHistory(tree))
 	return tree
+}
+
+// printableTree parses a statement that can be printed again. It panics for any other.
+func printableTree(text string) *pg.Node {
+	tree, err := Parse(text)
+	require(err == nil && tree != nil && !readsHistory(tree))
+	return tree
+}
+
+func returningList(n *pg.Node) []*pg.Node {
+	return slices.Concat(n.GetInsertStmt().GetReturningList(), n.GetUpdateStmt().GetReturningList(), n.GetDeleteStmt().GetReturningList())
 }
 
 func require(condition bool) {

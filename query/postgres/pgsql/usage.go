@@ -8,7 +8,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
-	"kalamlog.dev/kalam/query/parse"
 )
 
 // Usage tells how a statement depends on the columns of a relation.
@@ -61,37 +60,4 @@ func orderedOperands(tree *pg.Node) (all []*pg.Node) {
 		all = append(append(all, n.GetSortBy().GetNode()), n.GetMinMaxExpr().GetArgs()...)
 	})
 	return slices.DeleteFunc(all, func(n *pg.Node) bool { return n == nil })
-}
-
-// RenameSequences replaces the constant names in the calls of sequence functions with the results of f, unless
-// these are empty. As in PostgreSQL, a constant that is cast to text is not such a name.
-func RenameSequences(tree *pg.Node, f func(parse.TableName) string) (changed bool) {
-	visit(tree, func(call *pg.FuncCall) {
-		if len(call.Args) == 0 || !slices.Contains([]string{"nextval", "currval", "setval"}, builtinName(call)) {
-			return
-		}
-		n := call.Args[0]
-		if lastWord(n.GetTypeCast().GetTypeName().GetNames()) == "regclass" {
-			n = n.GetTypeCast().Arg
-		}
-		constant := n.GetAConst().GetSval()
-		name, err := parse.NameIn(constant.GetSval())
-		if constant == nil || err != nil {
-			return
-		}
-		if next := f(name); next != "" {
-			constant.Sval, changed = next, true
-		}
-	})
-	return changed
-}
-
-// WithRenamedSequences applies RenameSequences to the text of a statement.
-func WithRenamedSequences(sql string, f func(parse.TableName) string) string {
-	succeeds(func() { // sql remains if it cannot be printed
-		tree, err := Parse(sql)
-		require(err == nil && tree != nil && !readsHistory(tree) && RenameSequences(tree, f))
-		sql = deparsed(tree)
-	})
-	return sql
 }
