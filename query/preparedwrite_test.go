@@ -66,8 +66,12 @@ func TestKeptProgramsServeAllValues(t *testing.T) {
 	}
 	for sql, executions := range map[string][]execution{
 		"UPDATE t SET s = $2 WHERE id = $1 RETURNING s": {
-			{[]string{"3", "a"}, "a", ""}, {[]string{"3", "long"}, "", problem.OutOfRange}, {[]string{"3", "1.5"}, "1.5", ""},
-			{[]string{"NULL", "b"}, "", ""}, {[]string{"4", "b"}, "", ""}, {[]string{"3", "NULL"}, "NULL", ""},
+			{[]string{"3", "a"}, "a", ""},
+			{[]string{"3", "long"}, "", problem.OutOfRange},
+			{[]string{"3", "1.5"}, "1.5", ""},
+			{[]string{"NULL", "b"}, "", ""},
+			{[]string{"4", "b"}, "", ""},
+			{[]string{"3", "NULL"}, "NULL", ""},
 		},
 		"UPDATE t SET n = n * $2 / $2 WHERE id = $1 RETURNING n": {
 			{[]string{"2", "3"}, "2", ""}, {[]string{"2", "30000"}, "", problem.OutOfRange}, {[]string{"1", "30000"}, "1", ""},

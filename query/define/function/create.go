@@ -88,7 +88,7 @@ func detailOf(c *catalog.Catalog, r *routinedef.Routine) string {
 	}
 	isTaken := func(o *catalog.Object) bool { return o.ID != r.ID && o.Detail == detail }
 	for slices.ContainsFunc(c.Objects().Named(r.Kind, r.Namespace, r.Name), isTaken) {
-		detail += ","
+		detail += "," //nolint:perfsprint // once for each renamed type with that name
 	}
 	return detail
 }

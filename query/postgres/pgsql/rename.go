@@ -145,7 +145,7 @@ func (r Rename) isRenamed(c *column) bool {
 func (r Rename) inPlace(sql string) *pg.Node {
 	_, before, err := bind(sql, r.Before)
 	if err != nil {
-		return nil //nolint:nilerr // the columns of a star may have no valid names
+		return nil // the columns of a star may have no valid names
 	}
 	for _, qualified := range []bool{false, true} {
 		tree := printableTree(sql)
