@@ -23,6 +23,7 @@ import (
 
 const (
 	localBudget  = 2 << 20
+	totalBudget  = 4 * localBudget
 	valueBytes   = 1000
 	segmentCount = `SELECT count(*) FROM system.data_files WHERE strategy = 'segment'`
 	localStart   = `SELECT max(start_offset) FROM system.log_starts WHERE partition = 32768`
@@ -102,6 +103,20 @@ func loggedBytes(data string) (bytes int64) {
 	return bytes
 }
 
+// firstWithin returns the first offset of the newest remote segments that fit into budget together with
+// the active segment of the log. The sizes of segments depend on how the batches have arrived.
+func (s *served) firstWithin(budget int) int {
+	s.t.Helper()
+	const active = ` FROM system.segments WHERE "table" = 'cold' AND batches AND NOT sealed`
+	s.await(`SELECT max((offsets->'32768'->>'last')::BIGINT) + 1 FROM system.data_files WHERE strategy = 'segment'`, s.cell(`SELECT base_offset`+active))
+	first, err := strconv.Atoi(s.cell(fmt.Sprintf(`
+		WITH remote AS (SELECT (offsets->'32768'->>'first')::BIGINT AS base, bytes FROM system.data_files WHERE strategy = 'segment')
+		SELECT min(base) FROM (SELECT base, sum(bytes) OVER (ORDER BY base DESC) AS kept FROM remote) newest
+		WHERE kept + %s <= %d`, s.cell(`SELECT bytes`+active), budget)))
+	must(s.t, err)
+	return first
+}
+
 func testTieredTopic(t *testing.T, r *remoteRig) {
 	const records = 10 * localBudget / valueBytes
 	c := testConfig(t.TempDir())
@@ -126,10 +141,9 @@ ListOffsets v7 Topic=cold Timestamp=-3 -> Offset=%d`, firstTime+5000, records-1)
 	n.until("the new node has only the local part", func() bool { return loggedBytes(n.settings["server.data"]) < 2*localBudget })
 	s.exits(0, "verify", "--url", s.url)
 
-	s.script(`IncrementalAlterConfigs v1 ResourceType=2 ResourceName=cold Name=retention.bytes Value=%d`, 4*localBudget)
-	s.await(`SELECT sum(bytes) BETWEEN 4e6 AND 8388608 FROM system.data_files WHERE strategy = 'segment'`, "true")
-	first, err := strconv.Atoi(s.cell(`SELECT min((offsets->'32768'->>'first')::BIGINT) FROM system.data_files WHERE strategy = 'segment'`))
-	must(t, err)
+	first := s.firstWithin(totalBudget)
+	s.script(`IncrementalAlterConfigs v1 ResourceType=2 ResourceName=cold Name=retention.bytes Value=%d`, totalBudget)
+	s.await(`SELECT min((offsets->'32768'->>'first')::BIGINT) FROM system.data_files WHERE strategy = 'segment'`, strconv.Itoa(first))
 	s.script("Fetch v12 Topic=cold FetchOffset=%d -> Error=OFFSET_OUT_OF_RANGE", first-1)
 	s.wantNumbers(first, records)
 
