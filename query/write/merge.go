@@ -10,8 +10,10 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -165,8 +167,11 @@ const dueColumn = "merge_action_due"
 // subqueryWord matches the text of a subquery. DuckDB also makes one of ANY or ALL of a list.
 var subqueryWord = regexp.MustCompile(`(?i)\b(select|any|all|some)\b`)
 
-// volatileCall matches the calls that have side effects for DuckDB.
-var volatileCall = regexp.MustCompile(`(random|uuid\w*|clock_timestamp|current_setting|\berror)\s*\(`)
+// isVolatile reports whether a function has side effects for DuckDB. The macro for settings may call error().
+func isVolatile(function string) bool {
+	return builtin.FunctionKindOf(function) == funckind.Random || function == builtin.SettingFunction || function == callback.Function ||
+		slices.ContainsFunc(builtin.Extensions(), func(f *builtin.Extension) bool { return f.Volatile && f.Name == function })
+}
 
 // finder returns the query. Its columns are the action, the version and the key of the table's row,
 // which are NULL if no row matches, and the values of all actions.
@@ -176,8 +181,7 @@ func (m *merger) finder() *composed {
 	from := sqltree.On.Of(sqltree.Join.With("LEFT", m.excerpt(m.Source), m.target(m.table, m.Target)), m.operand(m.On))
 	// A name of the select list cannot stand for an expression with a subquery or a volatile call, one of FROM can.
 	if slices.ContainsFunc(m.Actions, func(a parse.MergeAction) bool {
-		condition := strings.ToLower(a.Condition.Of(m.Text))
-		return subqueryWord.MatchString(condition) || volatileCall.MatchString(condition) || strings.Contains(condition, callback.Function)
+		return subqueryWord.MatchString(a.Condition.Of(m.Text)) || m.excerpt(a.Condition).CallsAny(isVolatile)
 	}) {
 		from = sqltree.Join.With("CROSS", from, sqltree.Lateral.Of(subqueryAs(sqltree.Query.Of(selectOf(due)), "merge_action")))
 		due = identifier(dueColumn)

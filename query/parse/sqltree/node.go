@@ -6,6 +6,7 @@ package sqltree
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/query/parse"
 )
@@ -158,14 +159,21 @@ func (n *Node) Contains(test func(*Node) bool) bool {
 
 // Calls reports whether the tree calls one of some scalar functions.
 func (n *Node) Calls(names ...string) bool {
+	return n.CallsAny(func(name string) bool { return slices.Contains(names, name) })
+}
+
+// CallsAny reports whether the tree calls a scalar function whose name satisfies a test.
+func (n *Node) CallsAny(test func(name string) bool) bool {
 	return n.Contains(func(n *Node) bool {
-		if n.Kind != Opaque {
-			return n.IsCall(names...)
+		if n.Kind != Opaque && (n.Kind != Excerpt || n.Arg(0) != nil) {
+			return n.Kind == Call && test(n.Text)
 		}
+		var last parse.Token
 		for t := range parse.Tokens(n.Text) {
-			if slices.ContainsFunc(names, t.Is) && parse.TokenAt(n.Text, t.End).IsSymbol("(") {
+			if t.IsSymbol("(") && last.Name() != "" && test(strings.ToLower(last.Name())) {
 				return true
 			}
+			last = t
 		}
 		return false
 	})

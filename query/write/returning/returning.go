@@ -10,7 +10,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -37,13 +36,7 @@ type Clause struct {
 	// Compilations is the number of columns that had no kept program.
 	Compilations int64
 
-	generators []generator
-}
-
-// generator is a column that generates IDs. They are constants in its program, so each row needs another.
-type generator struct {
-	column  int
-	compile func() (compiled.Program, error)
+	call *call.Call // generates the IDs of each row
 }
 
 // Compile compiles a RETURNING clause that may also use others, which are columns of other
@@ -68,7 +61,7 @@ func Recall(s call.Statement, t *catalog.Table, items []parse.SelectItem, others
 	if len(items) == 0 {
 		return nil, nil //nolint:nilnil // no clause is not an error
 	}
-	r := &Clause{kept: kept, budget: meter.DefaultBudget(), limit: s.RowLimit(), Items: items}
+	r := &Clause{call: s.Call, kept: kept, budget: meter.DefaultBudget(), limit: s.RowLimit(), Items: items}
 	r.fields = sync.OnceValue(func() []datum.Field {
 		fields := append(Fields(t.Schema()), others...)
 		if _, taken := t.Schema().Column(parse.Xmax); s.Translated && !taken && len(others) == 0 {
@@ -111,22 +104,12 @@ func (r *Clause) add(s call.Statement, n expr.Node, alias string) error {
 	if r.kept != nil {
 		kept = &r.kept[len(r.programs)]
 	}
-	fresh := func() (p compiled.Program, _ error) {
-		fixed, err := s.Fix(s.Widen(n, r.fields()))
-		if err == nil {
-			_, p.Program, err = compile(fixed, r.fields())
-		}
-		return p, err
-	}
 	program, ok := kept.For(s.Call, n, r.fields, compile)
 	if !ok {
 		var err error
-		if program, err = fresh(); err != nil {
+		if program, err = compiled.ForCall(s.Call, n, r.fields(), compile); err != nil {
 			return err
 		}
-	}
-	if _, plain := n.(expr.Column); !plain && expr.Calls(n, funckind.Random) {
-		r.generators = append(r.generators, generator{len(r.programs), fresh})
 	}
 	if alias == "" {
 		alias = nameOf(n)
@@ -225,14 +208,10 @@ func (r *Clause) Values(of datum.Row, columns int, c row.Change, place int) (_ [
 		changed.others = r.Others[place]
 	}
 	r.budget.Reset(meter.AllowanceOf(meter.DefaultSteps))
-	for _, g := range r.generators {
-		if r.programs[g.column], err = g.compile(); err != nil {
-			return nil, err
-		}
-	}
 	over, room := r.budget.Over(&changed), r.limit
 	for i, p := range r.programs {
 		if p.HasInputs() {
+			p.Redraw(r.call)
 			over = r.budget.Over(p.Over(&changed))
 		}
 		if values[i], err = p.Eval(over); err != nil {
