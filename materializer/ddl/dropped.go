@@ -58,7 +58,7 @@ func (e *Editor) RestoreTable(t *catalog.Table, now int64) (lost []string, _ err
 	c, old, a := e.Catalog, e.Catalog.DroppedTable(t.ID), Alter(t)
 	if c.HasName(t.Namespace, t.Name) {
 		return nil, problem.New(problem.DuplicateTable, "%s already exists", t.QualifiedName()).
-			WithHint("rename or drop it first; UNDROP TABLE ... AS name also works, but restores no views, queues or functions")
+			WithHint("rename or drop it first; UNDROP TABLE ... AS name also works")
 	}
 	lost = dropDefaults(a.schema, func(id string) bool { return c.SequenceByID(id) == nil })
 	a.columns = lost != nil

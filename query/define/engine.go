@@ -126,7 +126,8 @@ func (e *Engine) Undoer(of call.Statement, once write.Once) *undo.Undoer {
 	alter := func(ctx context.Context, text string, st parse.AlterTable) (result.Summary, error) {
 		return e.AlterTable(ctx, call.Statement{Call: of.Call, Text: text}, write.Once{}, st)
 	}
-	return &undo.Undoer{Definition: e.proposer.Begin(of, once), Options: e.Undo, AlterTable: alter}
+	s := e.begin(of, once)
+	return &undo.Undoer{Definition: s.Definition, Options: e.Undo, AlterTable: alter, Binder: s.binder}
 }
 
 func (s *statement) derived() *derived.Definer {

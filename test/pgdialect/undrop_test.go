@@ -117,7 +117,8 @@ func TestUndropLosesNoRestrictivePolicy(t *testing.T) {
 		{"DROP TABLE docs; UNDROP TABLE members; DROP TABLE members; UNDROP TABLE docs", "[]"},
 		{"ALTER TABLE docs RENAME TO papers; UNDROP TABLE members; ALTER TABLE papers RENAME TO docs", "[[1]]"},
 		{"ALTER TABLE docs ALTER org TYPE bigint; UNDROP TABLE members", "[]"},
-		{"UNDROP TABLE members AS former", "[]"},
+		{"UNDROP TABLE members AS former", "[[1]]"},
+		{"CREATE TABLE members AS SELECT 2 AS org; UNDROP TABLE members AS former", "[[1]]"},
 		{"UNDROP TABLE members; DROP TABLE members, banned CASCADE; UNDROP TABLE members", "[]"},
 		{"UNDROP TABLE members; DROP TABLE members, banned CASCADE; UNDROP TABLE members; UNDROP TABLE banned", "[[1]]"},
 	} {

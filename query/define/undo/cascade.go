@@ -40,7 +40,7 @@ func (r *restore) dependents() (tables []target, _ error) {
 					r.edit.CreateView(v.View, false, v.View.Created)
 					r.regrant(t, v.View.Object(), v.View.Object())
 				} else {
-					old := r.before.DroppedTable(v.Table)
+					old := r.definitionOf(v).Table
 					tables = append(tables, target{old, old.Namespace, old.Name})
 					r.edit.Add(nil, r.derivedTable(tables[len(tables)-1]))
 				}
@@ -57,7 +57,7 @@ func (r *restore) dependents() (tables []target, _ error) {
 
 // definitionOf returns a dropped view, or nil if it was materialized and has been cleared or restored.
 func (r *restore) definitionOf(v catalog.DroppedView) *catalog.StoredView {
-	if t := r.before.DroppedTable(v.Table); t != nil {
+	if t := cmp.Or(r.renamed[v.Table], r.before.DroppedTable(v.Table)); t != nil {
 		return t.AsView()
 	}
 	return v.View

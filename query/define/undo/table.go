@@ -39,7 +39,8 @@ type restore struct {
 	views     []string // the qualified names of the restored views and queues
 	restricts bool     // a table that is in use has got a policy
 
-	closed map[log.TableID]bool // the tables whose own policies are not restored
+	closed  map[log.TableID]bool           // the tables whose own policies are not restored
+	renamed map[log.TableID]*catalog.Table // the dropped views and queues whose queries have the new names
 }
 
 // Tables runs UNDROP TABLE and UNDROP SCHEMA.
@@ -52,6 +53,9 @@ func (s *Undoer) Tables(ctx context.Context, st parse.UndropTables) (result.Summ
 		}
 		defer r.view.Close()
 		if err := r.choose(st); err != nil {
+			return err
+		}
+		if err := r.followNames(ctx); err != nil {
 			return err
 		}
 		return r.plan(ctx)

@@ -29,6 +29,7 @@ import (
 	"kalamlog.dev/kalam/materializer/validate"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
@@ -50,6 +51,8 @@ type Undoer struct {
 
 	// AlterTable runs an ALTER TABLE as the caller, with the given text in the audit log.
 	AlterTable func(ctx context.Context, text string, st parse.AlterTable) (result.Summary, error)
+	// Binder returns a new binder for the statement.
+	Binder func() *rebind.Binder
 
 	warnings []string
 }
