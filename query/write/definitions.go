@@ -63,6 +63,12 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 	return err
 }
 
+// LockCatalog excludes the permanent definitions of other transactions. The statement starts again if c, from
+// which it was planned, is outdated by then.
+func (x *Interactive) LockCatalog(ctx context.Context, c *catalog.Catalog) error {
+	return x.lockDefinitions(ctx, c, materializer.CatalogClaim())
+}
+
 // lockDefinitions takes the locks of a statement that was planned with c. It fails if c was outdated
 // before the transaction had them.
 func (x *Interactive) lockDefinitions(ctx context.Context, c *catalog.Catalog, claims ...lock.Claim) error {

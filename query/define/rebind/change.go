@@ -76,7 +76,7 @@ func (change Change) Views(c *catalog.Catalog) []*catalog.StoredView {
 	var all []*catalog.StoredView
 	for _, v := range c.Dependents() {
 		direct := slices.ContainsFunc(change.columns(), func(column read.TypeChange) bool { return column.IsReadBy(v) }) ||
-			change.Function != "" && v.Table != nil && viewOf(c, v).Calls(change.Function)
+			change.isNamedBy(v) || change.Function != "" && v.Table != nil && viewOf(c, v).Calls(change.Function)
 		if direct && !slices.Contains(all, v) {
 			all = append(c.DependentViews(v.QualifiedName(), all), v)
 		}
@@ -85,11 +85,13 @@ func (change Change) Views(c *catalog.Catalog) []*catalog.StoredView {
 	return all
 }
 
-// policies returns the policies that read one of some columns, or have inlined the replaced function.
+// policies returns the policies that read one of some columns, have inlined the replaced function, or name the
+// replaced enum.
 func (change Change) policies(c *catalog.Catalog, columns []read.TypeChange) (all []Dependent) {
 	if change.Function != "" {
 		return slices.DeleteFunc(All(c), func(d Dependent) bool { return d.Policy == nil || !d.Calls(change.Function) })
 	}
+	all = change.castingPolicies(c)
 	for _, column := range columns {
 		t := c.TableNamed(column.Namespace, column.Name)
 		if t == nil || column.Alike {

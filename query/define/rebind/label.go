@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/read"
 )
 
-// Label is the renaming of labels in one column. Its enum must already have the new ones.
+// Label is the renaming of labels in one column, whose enum must already have the new ones. See also EnumLabel.
 type Label struct {
 	Table  *catalog.Table
 	Column string
@@ -23,14 +23,25 @@ type Label struct {
 	// Convert gives the rows and their past versions the new labels, while the readers are set aside. If it is
 	// nil, a queue that names a label cannot follow, because it would take the updated rows for new ones.
 	Convert func() error
+
+	// These replace Table and Column in an EnumLabel.
+	whole     *datum.Enum
+	tables    []*catalog.Table
+	constants *pgsql.RenamedLabel
 }
 
 func (l *Label) enum() *datum.Enum {
+	if l.whole != nil {
+		return l.whole
+	}
 	place, _ := l.Table.Schema().Column(l.Column)
 	return l.Table.Schema().Columns[place].Type.BaseEnum()
 }
 
 func (l *Label) columns() []read.TypeChange {
+	if l.whole != nil {
+		return l.enumColumns()
+	}
 	return []read.TypeChange{{Namespace: l.Table.Namespace, Name: l.Table.Name, Column: l.Column}}
 }
 
@@ -99,10 +110,17 @@ func (l *Label) renamed(constant string) string {
 // label if it is compared with one of the columns that have them. Constants have no types, so the result is
 // an error if one could be a label and is not compared with any column.
 func (r *rebinder) relabeled(sql string) (string, error) {
-	l := r.change.Label
-	if l == nil {
+	if r.change.Label == nil {
 		return sql, nil
 	}
+	return r.change.Label.apply(sql, func(_ parse.Token, column string) (isLabel, known bool) {
+		return slices.ContainsFunc(r.columns, func(c read.TypeChange) bool { return strings.EqualFold(c.Column, column) }), column != ""
+	})
+}
+
+// apply returns sql with the new labels. classify gets each constant that resembles an old one, and the name of
+// the column with which it is compared, or "".
+func (l *Label) apply(sql string, classify func(constant parse.Token, column string) (isLabel, known bool)) (string, error) {
 	tokens := slices.Collect(parse.Tokens(sql))
 	for i, t := range slices.Backward(tokens) {
 		if t.Kind != parse.TokenString || !strings.HasPrefix(t.Text, "'") {
@@ -113,11 +131,11 @@ func (r *rebinder) relabeled(sql string) (string, error) {
 		if next == constant {
 			continue
 		}
-		column := cmp.Or(comparedBefore(tokens[:i]), comparedAfter(tokens[i+1:]))
-		if column == "" {
+		isLabel, known := classify(t, cmp.Or(comparedBefore(tokens[:i]), comparedAfter(tokens[i+1:])))
+		if !known {
 			return "", problem.New(problem.DependentObjects, "it is unknown whether its constant %s has a renamed label", t.Text)
 		}
-		if slices.ContainsFunc(r.columns, func(c read.TypeChange) bool { return strings.EqualFold(c.Column, column) }) {
+		if isLabel {
 			sql = sql[:t.Start] + sqlquote.String(next) + sql[t.End:]
 		}
 	}

@@ -106,6 +106,9 @@ func (b *Binder) checkTranslations(change Change) (err error) {
 func (b *Binder) rebinding(before, after *catalog.Catalog, change Change, d Dependent) (pgsql.Rebinding, error) {
 	namespace := d.Object().Schema
 	r := pgsql.Rebinding{Before: b.options(before, namespace), After: b.options(after, namespace)}
+	if change.replacesEnum() {
+		r.Label = change.Label.constants
+	}
 	if change.Function == "" {
 		return r, nil
 	}
@@ -180,7 +183,11 @@ func In(d *ddl.Editor) Editing {
 // their policies, because the catalog must be valid after each mutation. Rebind must follow.
 func (b *Binder) SetAside(ctx context.Context, d *ddl.Editor, change Change) error {
 	views := change.Views(d.Catalog)
-	for _, p := range policiesOn(d.Catalog, views) {
+	policies := policiesOn(d.Catalog, views)
+	if change.replacesEnum() {
+		policies = append(policies, change.policies(d.Catalog, change.columns())...)
+	}
+	for _, p := range policies {
 		closed := *p.Policy
 		for _, condition := range []*string{&closed.Using, &closed.Check} {
 			if *condition != "" {
@@ -189,7 +196,11 @@ func (b *Binder) SetAside(ctx context.Context, d *ddl.Editor, change Change) err
 		}
 		d.ReplacePolicy(&closed)
 	}
-	return b.Derived.SetAside(ctx, d, views)
+	if err := b.Derived.SetAside(ctx, d, views); err != nil || !change.replacesEnum() {
+		return err
+	}
+	emptyViews(d, views)
+	return d.Apply()
 }
 
 // Rebind adapts the views, queues, policies and triggers of before to a change that has been made.
@@ -266,6 +277,14 @@ func (r *rebinder) policy(ctx context.Context, d *ddl.Editor, p Dependent) error
 			*condition = policy.Translated + sql
 			if outdated && r.change.Function == "" {
 				*condition = policy.Outdate(*condition, names)
+			}
+		case r.change.replacesEnum():
+			sql = translator.Label.Apply(old, func(sql string, c *catalog.Catalog) bool {
+				_, err := policy.Check(c, identity.Root, c.TableByID(p.Table.ID), p.Policy.Schema, sql)
+				return err == nil
+			})
+			if sql != old {
+				*condition = sql
 			}
 		case r.change.Label != nil:
 			*condition, err = r.relabeled(*condition)

@@ -24,7 +24,8 @@ import (
 
 // view binds a view of any kind again, if what it reads has changed.
 func (r *rebinder) view(ctx context.Context, d *ddl.Editor, dependent Dependent) error {
-	v, affected := dependent.View, r.change.Function != "" && dependent.Table != nil && dependent.Calls(r.change.Function)
+	v := dependent.View
+	affected := r.change.isNamedBy(v) || r.change.Function != "" && dependent.Table != nil && dependent.Calls(r.change.Function)
 	for _, column := range r.columns {
 		if column.Alike || !column.IsReadBy(v) {
 			continue
@@ -68,7 +69,12 @@ func (r *rebinder) refusal(d Dependent, cause error) error {
 
 // query returns the query of a view for c. st is nil unless that is a translation.
 func (r *rebinder) query(ctx context.Context, c *catalog.Catalog, d Dependent) (query string, st *pgsql.Statement, err error) {
-	if !pgsql.IsTranslatedView(d.View.Query) {
+	switch {
+	case pgsql.IsTranslatedView(d.View.Query):
+	case r.change.replacesEnum():
+		query, err = r.relabeledView(d.View)
+		return query, nil, err
+	default:
 		query, err = r.relabeled(d.View.Query)
 		return query, nil, err
 	}

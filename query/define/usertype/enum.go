@@ -21,7 +21,6 @@ import (
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/define/rebind"
-	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -46,17 +45,11 @@ func (s definer) enum(names []*pg.Node) (*datum.Enum, error) {
 	}
 	_, err = s.ownedTables(e.Namespace, e.Name)
 	for _, t := range s.View().Catalog.DerivedTables() {
-		if slices.ContainsFunc(t.EnumCopies(), e.Is) || castsTo(t.AsView().Query, t.AsView().Home, e) {
+		if slices.ContainsFunc(t.EnumCopies(), e.Is) || rebind.CastsTo(t.AsView().Query, t.AsView().Home, e) {
 			err = cmp.Or[error](err, t.AsView().Prevents("uses type %s", e).WithHint("drop the %s first", t.Noun()))
 		}
 	}
 	return e, err
-}
-
-func castsTo(sql, home string, e *datum.Enum) bool {
-	return slices.ContainsFunc(parse.TypeUses(sql), func(use parse.TypeUse) bool {
-		return use.Name.Name == e.Name && cmp.Or(use.Name.Namespace, home) == e.Namespace
-	})
 }
 
 // planEnumMove returns nil for a domain or composite type. An empty namespace or name stays the same.
@@ -106,21 +99,32 @@ func (s definer) moveEnum(d *ddl.Editor, e *datum.Enum, namespace, name string) 
 	return d.RenameEnum(e, namespace, name, s.renaming(pgvalue.TypeName{Namespace: e.Namespace, Name: e.Name}, namespace, name), s.Now)
 }
 
-// renameLabel replaces the enum and converts its columns, because rows store their labels.
-func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt) error {
+// renameLabel runs RENAME VALUE. The views and policies that use the enum are set aside until it is replaced.
+func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt, rebinder Rebinder) error {
 	if s.Transaction() == nil {
 		return write.ErrNeedsTransaction
 	}
+	c := s.Transaction().Catalog()
+	s.View().Catalog = c
+	e, err := s.enum(st.TypeName)
+	if err != nil {
+		return err
+	}
+	next, err := relabeled(c, e, st)
+	if err == nil && !identity.IsTemporary(e.Namespace) {
+		err = s.Transaction().LockCatalog(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	label := rebind.EnumLabel(c, e, st.OldVal, st.NewVal, func() error { return s.replaceEnum(ctx, e, next, st) })
+	return rebinder(ctx, s.Definition, c, rebind.Change{Label: label})
+}
+
+// replaceEnum puts next in the place of e and converts its columns, because rows store their labels.
+func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.AlterEnumStmt) error {
 	const replaced = rebind.ReplacedEnum
-	var next *datum.Enum
 	err := s.Edit(ctx, func(d *ddl.Editor) error {
-		e, err := s.enum(st.TypeName)
-		if err == nil {
-			next, err = relabeled(d.Catalog, e, st)
-		}
-		if err != nil {
-			return err
-		}
 		return cmp.Or(s.moveEnum(d, e, e.Namespace, replaced), d.PutEnum(next, s.Now).Err())
 	})
 	if err != nil {
@@ -146,9 +150,8 @@ func relabeled(c *catalog.Catalog, e *datum.Enum, st *pg.AlterEnumStmt) (*datum.
 		return nil, problem.New(problem.InvalidValue, "%q is not an existing enum label", st.OldVal).WithState("22023")
 	}
 	inType := func(o *catalog.Object) bool { return slices.Contains(o.Uses, catalog.EnumUse(e)) }
-	inView := func(v *catalog.StoredView) bool { return castsTo(v.Query, v.Home, e) }
-	if slices.ContainsFunc(c.Types().UserTypes(), inType) || slices.ContainsFunc(c.StoredViews(), inView) {
-		return nil, problem.New(problem.DependentObjects, "a view or another type uses the labels of type %s", e).WithHint("drop it first")
+	if slices.ContainsFunc(c.Types().UserTypes(), inType) {
+		return nil, problem.New(problem.DependentObjects, "another type uses the labels of type %s", e).WithHint("drop it first")
 	}
 	labels[i] = st.NewVal
 	return datum.NewEnum(e.Namespace, e.Name, labels)

@@ -23,18 +23,23 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
+// Rebinder makes the dependents of a catalog follow a change, in the transaction of a statement.
+type Rebinder func(context.Context, *proposal.Definition, *catalog.Catalog, rebind.Change) error
+
 // Kind returns the statements of types.
-func Kind() object.Kind {
-	return object.Kind{Define: plan, Types: []pg.ObjectType{pg.ObjectType_OBJECT_TYPE, pg.ObjectType_OBJECT_DOMAIN}, Find: find, OnChange: follow}
+func Kind(rebinder Rebinder) object.Kind {
+	define := func(s *object.Statement, n *pg.Node) object.Action { return plan(s, n, rebinder) }
+	return object.Kind{Define: define, Types: []pg.ObjectType{pg.ObjectType_OBJECT_TYPE, pg.ObjectType_OBJECT_DOMAIN}, Find: find, OnChange: follow}
 }
 
 type definer struct{ *object.Statement }
 
-func plan(statement *object.Statement, n *pg.Node) object.Action {
+func plan(statement *object.Statement, n *pg.Node, rebinder Rebinder) object.Action {
 	s := definer{statement}
 	switch rename, move := n.GetRenameStmt(), n.GetAlterObjectSchemaStmt(); {
 	case n.GetCreateDomainStmt() != nil:
@@ -50,7 +55,7 @@ func plan(statement *object.Statement, n *pg.Node) object.Action {
 	case rename.GetRenameType() == pg.ObjectType_OBJECT_ATTRIBUTE:
 		return action(s.renameAttribute, rename)
 	case n.GetAlterEnumStmt() != nil && len(parse.Keywords(s.Text, "to")) > 0:
-		return action(s.renameLabel, n.GetAlterEnumStmt())
+		return func(ctx context.Context) error { return s.renameLabel(ctx, n.GetAlterEnumStmt(), rebinder) }
 	case rename.GetRenameType() == pg.ObjectType_OBJECT_TYPE:
 		return s.planEnumMove(rename.Object, "", rename.Newname)
 	case move.GetObjectType() == pg.ObjectType_OBJECT_TYPE:

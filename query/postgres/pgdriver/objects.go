@@ -28,7 +28,7 @@ import (
 // objectKinds lists the statements of each kind of catalog.Object.
 func (d *Driver) objectKinds() []object.Kind {
 	return []object.Kind{
-		usertype.Kind(),
+		usertype.Kind(d.Definitions.Rebind),
 		database.Kind(),
 		function.Kind(),
 		extension.Kind(),

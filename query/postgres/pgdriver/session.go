@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
@@ -84,6 +85,17 @@ func (p *processor) sessionRows(relation string) []map[string]string {
 // inline records that the translation contains the current value of a part of the session.
 func (p *processor) inline(name string) { p.volatile, p.inlined = true, append(p.inlined, name) }
 
+// aside implements pgsql.Options.Aside. Custom settings are read when a statement runs.
+func (p *processor) aside(translate func()) (readsSession bool) {
+	before := p.inlined
+	translate()
+	readsSession = slices.ContainsFunc(p.inlined[len(before):], func(name string) bool { return !setting.IsCustom(name) })
+	if readsSession {
+		p.inlined = before
+	}
+	return readsSession
+}
+
 // checkInlined refuses a definition that would keep the values of this session.
 func (p *processor) checkInlined(piece parse.Piece) error {
 	if p.inlined == nil || !classify.IsDDL(piece) {
@@ -106,7 +118,7 @@ func (p *processor) refuseInlined(allowsCustom bool) error {
 	for _, name := range p.inlined {
 		if !setting.IsCustom(name) || !allowsCustom {
 			return problem.New(problem.Unsupported, "this definition cannot read %s, which depends on the session", name).
-				WithHint("policies, defaults and plain views can use current_user, jwt('claim') and custom settings such as app.tenant")
+				WithHint("policies and plain views can use current_user, jwt('claim') and custom settings such as app.tenant")
 		}
 	}
 	return nil

@@ -32,6 +32,8 @@ type LiveQuery struct {
 	*pgsql.Statement
 	Values []datum.Value   // of the parameters, unless the request only describes
 	Caller identity.Caller // with the role and the settings of the session
+
+	Types *pgsql.ColumnTypes // for which the translation is valid
 }
 
 func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ result.Sink) (err error) {
@@ -43,6 +45,7 @@ func (t *LiveQuery) run(ctx context.Context, p *processor, piece parse.Piece, _ 
 	if len(t.Columns) == 0 {
 		return problem.New(problem.Unsupported, "SUBSCRIBE needs a SELECT that has columns and no side effects")
 	}
+	t.Types = t.ColumnTypes(o.Catalog.Catalog)
 	if p.Describe {
 		return nil
 	}

@@ -120,6 +120,9 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 		src.alias = sqltree.Name.With(as.Alias(a.names.add("t")))
 	}
 	src.relation, src.location = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}, r.Location
+	if a.Standing {
+		a.staging.relations = append(a.staging.relations, src.relation)
+	}
 	a.staging.readsView = a.staging.readsView || a.Catalog.Catalog.StoredView(rel.Namespace, rel.Name) != nil
 	if hasUserRows(a.Catalog.Catalog, src.relation) {
 		a.userSources = append(a.userSources, src)

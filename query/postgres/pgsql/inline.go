@@ -122,10 +122,17 @@ func (a caller) inline(r *pgfunc.RoutineCall, at int32, translate func(inliner))
 	err := attempt(func() { translate(a.newInliner(r)) })
 	if p := problem.As(err); p != nil && !errors.Is(err, errNotInlinable) {
 		err = problem.New(problem.Unsupported, "function %s cannot be used in a definition or a live query: %s", r.Name, p.Message).
-			WithHint("such a function must consist of one query, or of assignments, IF, CASE and RETURN, and have no effects").Because(errNotInlinable)
+			WithHint("such a function must consist of one query, or of assignments, IF, CASE, RAISE and RETURN, and have no effects").Because(errNotInlinable)
 	}
 	a.check(cmp.Or(when(a.depth > 0, int32(-1)), at), err)
 	a.staging.inlined = append(a.staging.inlined, r.Routine)
+}
+
+// attemptInlining is attempt for an expression that can also be computed with calls.
+func (d *definer) attemptInlining(f func()) error {
+	d.staging.prefersCalls = true
+	defer func() { d.staging.prefersCalls = false }()
+	return attempt(f)
 }
 
 // attempt returns the error with which a part of the analysis fails.

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/funckind"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/routine/callback"
@@ -45,22 +46,32 @@ func isIndexed(c *catalog.Catalog, r *routinedef.Routine) bool {
 	})
 }
 
-// sourceComment returns the comment that records a source.
-func sourceComment(source string, functions []string) string {
-	source += when(len(functions) > 0, functionsComment+strings.Join(functions, " "))
+// sourceComment returns the comment that records a source, which may be empty, and its time zone.
+func (a *analyzer) sourceComment(source string, functions []string) string {
+	source += a.zoneRecord() + when(len(functions) > 0, functionsComment+strings.Join(functions, " "))
 	return sourceBegin + quoteSource(source) + sourceEnd
 }
 
 // InlinedSource returns the source of a stored view or policy, and a text that contains the identities of
 // the functions that it has inlined. Both are empty if there are no such functions.
 func InlinedSource(stored string) (source, functions string) {
+	source = commentedSource(stored)
+	at := strings.LastIndex(source, functionsComment+"{")
+	if at < 0 || !strings.HasSuffix(source, "}") {
+		return "", ""
+	}
+	if line := strings.LastIndexByte(source[:at], '\n'); line >= 0 && strings.HasPrefix(source[line:], zoneComment) {
+		at = line
+	}
+	return source[:at], source[at:]
+}
+
+// commentedSource returns the text in the sourceComment of a stored view or policy, or "".
+func commentedSource(stored string) string {
 	_, rest, _ := strings.Cut(stored, sourceBegin)
 	quoted, _, _ := strings.Cut(rest, sourceEnd)
-	source, _ = strconv.Unquote(quoted) // empty after an error
-	if at := strings.LastIndex(source, functionsComment+"{"); at >= 0 && strings.HasSuffix(source, "}") {
-		return source[:at], source[at:]
-	}
-	return "", ""
+	source, _ := strconv.Unquote(quoted) // empty after an error
+	return source
 }
 
 // SourceText returns a source with the names of its columns. It is empty unless that is one expression.
@@ -81,24 +92,47 @@ func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
 	functions := caller{d.analyzer}.functionsIn(func() {
 		d.withOffsets(!d.env.IsUTC(), func() { condition = d.condition(n, d.scope, "POLICY") })
 	})
-	if len(functions) == 0 {
+	var source string
+	switch {
+	case len(functions) > 0:
+		d.qualifyNames(n)
+		source = parenthesized(n)
+	case condition == nil || d.env.IsUTC() || commentedSource(condition.String()) != "": // kalam_sql may quote a record
 		return condition
 	}
-	d.qualifyNames(n)
-	return sqltree.Group.Of(sqltree.Joined.Of(sqltree.Opaque.With(sourceComment(parenthesized(n), functions)), condition))
+	return sqltree.Group.Of(sqltree.Joined.Of(sqltree.Opaque.With(d.sourceComment(source, functions)), condition))
 }
 
-// columnDefault returns the placeholder of a default. One that calls users' functions is not translated,
-// unless they can be inlined and every interface can compute the result.
+// columnDefault returns the placeholder of a default. One that reads the catalog or the session is not
+// translated. Neither is one that calls users' functions, unless they can be inlined and every interface can
+// compute the result.
 func (d *definer) columnDefault(n *pg.Node, column string) *pg.Node {
 	var node *sqltree.Node
 	var source *pg.Node
 	var inlined []string
-	err := attempt(func() { inlined = caller{d.analyzer}.functionsIn(func() { node, source = d.value(n, column) }) })
-	if !errors.Is(err, errNotInlinable) && (len(inlined) == 0 || source != nil && isPortable(node)) {
+	var err error
+	readsSession := d.aside(func() {
+		err = d.attemptInlining(func() { inlined = caller{d.analyzer}.functionsIn(func() { node, source = d.value(n, column) }) })
+	})
+	if !readsSession && !node.Calls(duck.HostFunction) && !errors.Is(err, errNotInlinable) && (len(inlined) == 0 || source != nil && isPortable(node)) {
 		d.check(-1, err)
 		return d.withSource(node, source)
 	}
+	d.aside(func() { n = d.calledDefault(n, column) })
+	return n
+}
+
+// aside is Options.Aside, which may be nil.
+func (d *definer) aside(translate func()) (readsSession bool) {
+	if d.Aside == nil {
+		translate()
+		return false
+	}
+	return d.Aside(translate)
+}
+
+// calledDefault returns the placeholder of a default whose source each write evaluates as a query.
+func (d *definer) calledDefault(n *pg.Node, column string) *pg.Node {
 	if hasSubquery(n) {
 		d.fail(location(n), problem.Unsupported, "cannot use subquery in DEFAULT expression")
 	}

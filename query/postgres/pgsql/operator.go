@@ -53,7 +53,12 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 // must accept it even if the elements need a conversion, for which a query uses a lambda.
 func (a operatorTranslator) withElements(op string, e *pg.A_Expr, s *scope) typed {
 	all := e.Kind == pg.A_Expr_Kind_AEXPR_OP_ALL
-	x := a.must(e.Location)(a.env.Quantified(op, a.expr(e.Lexpr, s), branchGuard(a).quantifiedArray(e.Rexpr, s), all))
+	left, array := a.expr(e.Lexpr, s), branchGuard(a).quantifiedArray(e.Rexpr, s)
+	x, element := a.must(e.Location)(a.env.Quantified(op, left, array, all)), array.Type
+	if element.IsArray() {
+		element = element.Element()
+	}
+	a.noteCitext(op, citextTest{at: e.Location}, []typed{left}, element)
 	items, isIn := e.Rexpr.GetAArrayExpr().GetElements(), op == "=" && !all || op == "<>" && all
 	if a.defines && !a.stores && isIn && len(items) > 0 && x.Node.Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.Lambda) }) {
 		return a.in(op, &pg.A_Expr{Lexpr: e.Lexpr, Rexpr: pg.MakeListNode(items), Location: e.Location}, s)
@@ -115,6 +120,9 @@ func tuple(fields []*sqltree.Node) *sqltree.Node {
 func (a operatorTranslator) between(words string, e *pg.A_Expr, s *scope) typed {
 	x, bounds := a.operands(e.Lexpr, s), e.Rexpr.GetList().Items
 	low, high := a.operands(bounds[0], s), a.operands(bounds[1], s)
+	for i, bound := range [][]typed{low, high} {
+		a.noteCitext("<=", citextTest{e.Location, i}, x, each(bound, typeOfValue)...)
+	}
 	within := func(low, high []typed) *sqltree.Node {
 		return sqltree.Fill("($1 AND $2)", a.compare(">=", x, low, e.Location).Node, a.compare("<=", x, high, e.Location).Node)
 	}
@@ -131,6 +139,9 @@ func (a operatorTranslator) in(op string, e *pg.A_Expr, s *scope) typed {
 	if list := slices.Concat(items...); len(left) == 1 && len(list) == len(items) {
 		a.resolveItems(left[0], list, e.Location)
 		items = each(list, func(x typed) []typed { return []typed{x} })
+		for i, x := range list {
+			a.noteCitext(op, citextTest{e.Location, i}, left, x.Type)
+		}
 		if x, ok := a.inList(left[0], list, e.Location); ok {
 			return truth(sqltree.Infix.With(when(op == "<>", "NOT ")+"IN", x.Node, sqltree.Group.Of(pgfunc.Nodes(list)...)))
 		}
@@ -211,6 +222,7 @@ func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query,
 	if len(left) != len(q.targets) {
 		a.fail(link.Location, problem.SyntaxError, "subquery has %d columns instead of %d", len(q.targets), len(left))
 	}
+	a.noteCitext(op, citextTest{at: link.Location}, left, each(valuesOf(q.targets), typeOfValue)...)
 	test := cmp.Or(when(op == "=" && word == "ANY", "IN"), op+" "+word)
 	// DuckDB has IN for rows only with an independent subquery. Policies and incremental queries need that form.
 	byRow := test != "IN" || correlated && !caller(a).mustInline()

@@ -25,6 +25,8 @@ type Rebinding struct {
 	Before, After Options
 	// Edit, if not nil, changes the source of a view or policy before it is bound.
 	Edit func(source string) (string, error)
+	// Label, if not nil, replaces Edit.
+	Label *RenamedLabel
 	// Labels, if not nil, changes the source of an Expression.
 	Labels *Relabeling
 }
@@ -159,27 +161,70 @@ func guessExpression(kind pgcatalog.DefinitionKind, t *catalog.Table, sql string
 	return r.expression()
 }
 
-// Policy returns a translated condition of a policy on t for After. Its tables must be qualified.
-func (r Rebinding) Policy(t *catalog.Table, stored string) (sql string, err error) {
-	source, _ := InlinedSource(stored)
-	if source == "" && !succeeds(func() { source = guessExpression(pgcatalog.Policy, t, stored, r.Before) }) {
+// Policy returns a translated condition of a policy on t for After, in its own time zone. Its tables must be
+// qualified.
+func (r Rebinding) Policy(t *catalog.Table, stored string) (string, error) {
+	source, before, ok := policySource(t, stored, r.Before)
+	if !ok {
 		return "", errNoSource
 	}
-	if source, err = r.edited(source); err != nil {
+	source, err := r.edited(source, before, func(source string, o Options) error {
+		_, err := translatePolicy(t, source, o)
+		return err
+	})
+	if err != nil {
 		return "", err
 	}
-	err = analyzeDefinition("SELECT "+source, r.After, func(d *definer) {
+	return translatePolicy(t, source, r.After.in(before.Zone))
+}
+
+// policySource returns the source of a stored condition, and o in the time zone in which it was translated.
+func policySource(t *catalog.Table, stored string, o Options) (source string, _ Options, ok bool) {
+	o = o.forDefinition(stored)
+	source, _ = InlinedSource(stored)
+	for _, zone := range zonesOf(stored, o.Zone) {
+		if source == "" {
+			if succeeds(func() { source = guessExpression(pgcatalog.Policy, t, stored, o.in(zone)) }) {
+				return source, o.in(zone), true
+			}
+		} else if sql, err := translatePolicy(t, source, o.in(zone)); err == nil && slices.Equal(bareTokens(sql), bareTokens(stored)) {
+			return source, o.in(zone), true
+		}
+	}
+	return source, o, source != "" // one of its functions may have been replaced
+}
+
+func translatePolicy(t *catalog.Table, source string, o Options) (sql string, _ error) {
+	err := analyzeDefinition("SELECT "+source, o, func(d *definer) {
 		d.scope = &scope{from: d.table(&pg.RangeVar{Schemaname: t.Namespace, Relname: t.Name, Location: -1})}
 		sql = d.policyCondition(firstItem(queryTree(d.text))).String()
 	})
 	return sql, err
 }
 
-func (r Rebinding) edited(source string) (string, error) {
-	if r.Edit == nil {
-		return source, nil
+// bareTokens returns the tokens of a text without its parentheses.
+func bareTokens(sql string) (all []string) {
+	for t := range parse.Tokens(sql) {
+		if !t.IsSymbol("(") && !t.IsSymbol(")") {
+			all = append(all, t.Text)
+		}
 	}
-	return r.Edit(source)
+	return all
+}
+
+// edited applies Edit or Label to a source that translate accepts with the options o.
+func (r Rebinding) edited(source string, o Options, translate func(string, Options) error) (string, error) {
+	switch {
+	case r.Label != nil:
+		o.Catalog = new(*o.Catalog)
+		return r.Label.Apply(source, func(variant string, c *catalog.Catalog) bool {
+			o.Catalog.Catalog = c
+			return translate(variant, o) == nil
+		}), nil
+	case r.Edit != nil:
+		return r.Edit(source)
+	}
+	return source, nil
 }
 
 // IsTranslatedView reports whether the stored query of a view has a source in PostgreSQL's dialect.
@@ -192,6 +237,7 @@ func IsTranslatedView(query string) bool {
 // the recorded source is outdated, it guesses one from the result of standalone, which has the stored query
 // with qualified names.
 func (r Rebinding) View(v *catalog.StoredView, standalone func() (string, error)) (query string, st *Statement, err error) {
+	r.Before = r.Before.forDefinition(v.Query)
 	source, form, ok := recordedSource(v, r.Before)
 	if !ok {
 		guesser := &restater{Options: r.Before, materialized: v.Table != nil}
@@ -203,7 +249,11 @@ func (r Rebinding) View(v *catalog.StoredView, standalone func() (string, error)
 			return "", nil, errNoSource
 		}
 	}
-	if source, err = r.edited(source); err != nil {
+	source, err = r.edited(source, form, func(source string, o Options) error {
+		_, _, err := translateView(v, source, o)
+		return err
+	})
+	if err != nil {
 		return "", nil, err
 	}
 	r.After = r.After.in(form.Zone)

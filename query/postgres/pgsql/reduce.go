@@ -61,6 +61,8 @@ func (r *reducer) run(path []syntax.Statement) (x typed) {
 		x = r.choose(*s, path[1:])
 	case *syntax.Return:
 		x = r.evaluate(s.Value, r.called.Result)
+	case *syntax.Raise:
+		x = r.raise(s, path[1:])
 	default:
 		r.need(false, "it uses "+path[0].Name)
 	}

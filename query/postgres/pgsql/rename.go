@@ -43,7 +43,7 @@ func EditView(v *catalog.StoredView, edit func(source string) string, o Options)
 }
 
 func editedView(v, next *catalog.StoredView, before, after Options, edit func(string) (string, error)) (query string) {
-	source, form, ok := recordedSource(v, before)
+	source, form, ok := recordedSource(v, before.forDefinition(v.Query))
 	if !ok {
 		return ""
 	}

@@ -55,6 +55,8 @@ type restater struct {
 	materialized bool           // see recordedQuery
 	sessionZone  *time.Location // Zone is that of the current guess
 
+	citextTests map[citextTest]bool // of the last translateQuery
+
 	// printed counts the bytes of all terms so far.
 	printed int
 	// typesLiterals tells that print adds the types of literals, except in subqueries, so guesses need not.
@@ -147,7 +149,8 @@ func (r *restater) columnNames() []*pg.Node {
 
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
 	a := newAnalyzer(r.a.text, r.Options)
-	a.materializes = r.materialized
+	r.citextTests = map[citextTest]bool{}
+	a.materializes, a.citextTests = r.materialized, r.citextTests
 	return ddlTranslator{a}.viewQuery(ddlTranslator{a}.stored(proto.CloneOf(tree), names)).String()
 }
 
@@ -156,7 +159,7 @@ func (r *restater) printQuery(tree *pg.Node, translation string) string {
 	sql := deparsed(r.withShortNames(tree))
 	pieces, err := parse.Split(r.translateQuery(r.begin(sql), nil) + ";" + translation)
 	require(err == nil && len(pieces) == 2 && strings.TrimSpace(pieces[0].Text()) == strings.TrimSpace(pieces[1].Text()))
-	return sql
+	return r.withCitextOperators(sql)
 }
 
 // replace turns an expression in Kalam's dialect into one in PostgreSQL's, and translates that.

@@ -38,7 +38,7 @@ func (a ddlTranslator) viewBody(n *pg.Node, names []*pg.Node) (columns, sql stri
 		require(!readsHistory(n))
 		nameColumns(n.GetSelectStmt(), q, words(names))
 		a.qualifyNames(n)
-		sql = strings.Replace(sql, " ", sourceComment(deparsed(n), functions)+" ", 1)
+		sql = strings.Replace(sql, " ", a.sourceComment(deparsed(n), functions)+" ", 1)
 	})
 	return "", sql
 }

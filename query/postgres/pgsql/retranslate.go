@@ -88,17 +88,10 @@ func RetranslateGeneration(t *catalog.Table, c row.Column, next pgvalue.Type, o 
 // source that has the stored translation in the old one.
 func RetranslatePolicy(t *catalog.Table, stored string, before, after Options) (sql string, _ error) {
 	var n *pg.Node
+	before, after = before.forDefinition(stored), after.forDefinition(stored)
 	translate := func(d *definer) {
 		d.scope = &scope{from: d.table(&pg.RangeVar{Schemaname: t.Namespace, Relname: t.Name})}
 		sql = d.policyCondition(proto.CloneOf(n)).String()
-	}
-	tokens := func(sql string) (all []string) {
-		for t := range parse.Tokens(sql) {
-			if !t.IsSymbol("(") && !t.IsSymbol(")") {
-				all = append(all, t.Text)
-			}
-		}
-		return all
 	}
 	err := analyzeDefinition(stored, before, func(d *definer) {
 		if source, _ := InlinedSource(stored); source == "" {
@@ -107,7 +100,7 @@ func RetranslatePolicy(t *catalog.Table, stored string, before, after Options) (
 			n = firstItem(queryTree("SELECT " + source))
 		}
 		translate(d)
-		require(slices.Equal(tokens(sql), tokens(stored)))
+		require(slices.Equal(bareTokens(sql), bareTokens(stored)))
 	})
 	if err == nil {
 		err = analyzeDefinition(stored, after, translate)
@@ -135,7 +128,7 @@ func RetranslateView(stored string, materialized bool, before, after Options) (s
 		require(strings.TrimSpace(withoutSource(sql)) == strings.TrimSpace(old))
 	}
 	var err error
-	for _, o := range storedForms(stored, before) {
+	for _, o := range storedForms(stored, before.forDefinition(stored)) {
 		if err = analyzeDefinition(source, o, verify); err == nil {
 			after = after.in(o.Zone)
 			after.narrowColumns = o.narrowColumns || o.release04 // its readers depend on its types

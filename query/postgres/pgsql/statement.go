@@ -41,6 +41,9 @@ type Options struct {
 	Value func(number int) datum.Value
 	// Functions returns the overloads of a function that reads the session.
 	Functions func(name string) []pgfunc.Signature
+	// Aside calls translate, and reports whether it has put a value of the session into a translation. That
+	// translation must be discarded, and does not make a definition invalid.
+	Aside func(translate func()) (readsSession bool)
 	// Effects returns the declarations of a function that changes the session or waits.
 	Effects func(name string) []string
 	// JSONAsText makes the SQL return JSON columns as text. The events of a live query could not
@@ -107,6 +110,8 @@ type Statement struct {
 	Analyzed bool
 	// Temporary reports that the statement creates an object in the session's temporary schema.
 	Temporary bool
+	// relations are those that a live query reads.
+	relations []catalog.ViewUse
 	// Unlogged reports that the new table is declared UNLOGGED.
 	Unlogged bool
 	// HasLike reports that the statement has no SQL, and must be passed to ExpandLike.
@@ -151,7 +156,8 @@ type analyzer struct {
 	mergesUser  bool                             // see mergedValues
 	lockedRows  map[*pg.SelectStmt]*sqltree.Node // see confined
 
-	groupedKeys []catalog.ViewUse // see Grouping
+	groupedKeys []catalog.ViewUse   // see Grouping
+	citextTests map[citextTest]bool // nil unless a restater needs them
 
 	replaced *pgcatalog.Relation // the materialized view that has the new one's name, or nil
 

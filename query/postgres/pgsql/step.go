@@ -72,10 +72,13 @@ type staging struct {
 	readsView bool // it names a plain view
 	perUser   int  // counts the relations with the rows of users that it reads
 
-	onlyIndexed bool // no other functions are inlined
-	inlinings   int
-	inlined     []*routinedef.Routine // where that was required
-	homes       map[string]string     // the schemas of the called functions, by name; "" for several
+	onlyIndexed  bool // no other functions are inlined
+	prefersCalls bool // a function that cannot be inlined exactly is called instead
+	inlinings    int
+	inlined      []*routinedef.Routine // where that was required
+	homes        map[string]string     // the schemas of the called functions, by name; "" for several
+
+	relations []catalog.ViewUse // that a live query reads
 }
 
 // begin prepares for the statement n.
@@ -116,6 +119,7 @@ func (g *staging) finish(st *Statement) {
 	}
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
 	st.Steps, st.Builtins, st.Stable = g.steps, g.builtins, g.stable
+	st.relations = g.relations
 	st.Inlined = each(g.inlined, func(r *routinedef.Routine) *catalog.Object { return r.Object })
 	st.Transacts = g.transacts || st.Query == nil || slices.ContainsFunc(g.steps, func(s *Step) bool { return s.Write != nil || locks(s.Query) })
 }

@@ -19,7 +19,7 @@ import (
 // if only a query can compute it.
 func (d *definer) using(n *pg.Node, to pgvalue.Column) (x typed) {
 	at := location(n)
-	err := attempt(func() { x = d.must(at)(d.env.Assign(d.expr(n, d.scope), to)) })
+	err := d.attemptInlining(func() { x = d.must(at)(d.env.Assign(d.expr(n, d.scope), to)) })
 	onlyInQuery := func(n *sqltree.Node) bool {
 		return n.Is(sqltree.Lambda) || n.IsCall(duck.HostFunction, parse.RecordFunction) || n.Is(sqltree.Call) && parse.IsSequenceFunction(n.Text)
 	}

@@ -15,8 +15,27 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
 
-// A definition is translated for the time zone of its creator. A translation that depends on a zone other
-// than UTC names it, so the zone needs no record of its own.
+// A definition is translated for the time zone of its creator. Unless that is UTC, a view or policy records it
+// in a comment on a line of its source. Those of earlier releases have no record, but a translation that
+// depends on a zone other than UTC names it.
+const zoneComment = "\n-- time zone: "
+
+// zoneRecord returns the line that records the current time zone, or "".
+func (a *analyzer) zoneRecord() string {
+	return when(!a.env.IsUTC(), zoneComment+a.env.Zone.String())
+}
+
+// forDefinition returns o in the recorded time zone of a stored view or condition of a policy, or else in UTC.
+func (o Options) forDefinition(stored string) Options {
+	source := commentedSource(stored)
+	if at := strings.LastIndex(source, zoneComment); at >= 0 {
+		name, _, _ := strings.Cut(source[at+len(zoneComment):], "\n")
+		if zone, err := pgvalue.Zone(name); err == nil {
+			return o.in(zone)
+		}
+	}
+	return o.in(time.UTC)
+}
 
 // zoneFunction gives an expression of a definition its time zone in a dump.
 const zoneFunction = "kalam_in_zone"

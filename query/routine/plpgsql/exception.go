@@ -2,10 +2,7 @@ package plpgsql
 
 import (
 	"cmp"
-	_ "embed" // for the names of conditions
 	"slices"
-	"strings"
-	"sync"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -14,25 +11,6 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgerror"
 	"kalamlog.dev/kalam/query/routine/plpgsql/syntax"
 )
-
-//go:embed conditions.txt
-var conditionList string
-
-var conditions = sync.OnceValue(func() map[string][]string {
-	all := map[string][]string{}
-	for pair := range slices.Chunk(strings.Fields(conditionList), 2) {
-		all[pair[1]] = append(all[pair[1]], pair[0])
-	}
-	return all
-})
-
-// statesOf returns the SQLSTATEs of a condition, which may be one itself.
-func statesOf(condition string) []string {
-	if len(condition) == 5 && strings.Trim(condition, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" {
-		return []string{condition}
-	}
-	return conditions()[condition]
-}
 
 // isInterruption reports whether an error concerns the request or the server, and not a statement.
 func isInterruption(p *problem.Error) bool {
@@ -63,7 +41,7 @@ func catches(condition string, p *problem.Error) bool {
 	if condition == "others" {
 		return state != "57014" && state != "P0004" && (p.Code == problem.Raised || state != "0A000" && state != "54000" && state != "53200")
 	}
-	return slices.ContainsFunc(statesOf(condition), func(s string) bool { return s == state || s == state[:2]+"000" })
+	return slices.ContainsFunc(syntax.StatesOf(condition), func(s string) bool { return s == state || s == state[:2]+"000" })
 }
 
 // protect runs the body of a block that has handlers.

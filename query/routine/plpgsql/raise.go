@@ -20,10 +20,10 @@ func (a *Activation) raise(x *syntax.Raise) {
 	}
 	var state string
 	if condition, ok := o["ERRCODE"]; ok {
-		if statesOf(condition) == nil {
+		if syntax.StatesOf(condition) == nil {
 			fail("42704", "unrecognized exception condition %q", condition)
 		}
-		state = statesOf(condition)[0]
+		state = syntax.StatesOf(condition)[0]
 	}
 	if x.Level == "" && (state == "" || state == "00000") {
 		state = "P0001"
