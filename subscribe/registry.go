@@ -185,7 +185,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		before.life.Dismiss(resumedElsewhere(s.ID()))
 	}
 	s.producer.CatchUp()
-	s.followFunctions(r.options.Materializer.Catalog())
+	s.checkTranslation(r.options.Materializer.Catalog())
 	s.followMarks()
 	return s, nil
 }
@@ -278,10 +278,13 @@ func (r *Registry) remove(s *Subscription) {
 
 // followCatalog notifies all subscriptions that the catalog has changed.
 func (r *Registry) followCatalog(c *catalog.Catalog) {
+	all := r.all()
+	for _, s := range all { // an outdated translation must not produce the rows of a reset
+		s.checkTranslation(c)
+	}
 	r.results.FollowCatalog(c)
-	for _, s := range r.all() {
+	for _, s := range all {
 		s.producer.FollowCatalog(c)
-		s.followFunctions(c)
 		s.followMarks()
 	}
 }

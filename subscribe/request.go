@@ -63,6 +63,8 @@ type Request struct {
 	// Functions are those whose bodies the translation has put into SQL.
 	Functions []*catalog.Object
 	Source    string // the text of which SQL is the translation, or empty
+	// Retyped, if not nil, reports whether a column has another type in a catalog than the translation assumes.
+	Retyped func(*catalog.Catalog) bool
 	// Translate translates SQL from PostgreSQL's dialect, when a stored query with a Source is resumed.
 	Translate func(context.Context, *Request) error
 

@@ -148,6 +148,9 @@ func (s *Subscription) work(ctx context.Context) error {
 		return nil
 	}
 	err := s.producer.Advance(s.registry.options.Scheduler.BeginFor(ctx, s.client))
+	if s.request.Retyped != nil { // Advance may have met a catalog that the registry has not followed yet
+		s.checkTranslation(s.registry.options.Materializer.Catalog())
+	}
 	if s.request.Name != "" {
 		if reset := s.out.FirstReset(); reset != nil {
 			s.entry.StoreReset(ctx, s.producer.TablePart(reset.Cursor))

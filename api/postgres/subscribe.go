@@ -90,7 +90,7 @@ func (c *conn) subscribe(ctx context.Context, r query.Request, out stream) error
 	}
 	defer release()
 	s.SQL, s.Params, s.Translated, s.Timeout, s.Memory = q.SQL, q.Values, true, c.limits.Statement, c.limits.QueryMemory
-	s.Functions, s.ViewZone = q.Inlined, q.ViewZone
+	s.Functions, s.Retyped, s.ViewZone = q.Inlined, q.Types.DifferIn, q.ViewZone
 	if q.Caller.Login.Session() != caller.Login.Session() {
 		q.Caller.Login.Temporary = ""
 		tenant := c.server.Live.Callers().Watch(q.Caller)
@@ -182,6 +182,9 @@ func (r *eventRows) send(e *event.Event) error {
 	operation, member := string(e.Type), "row"
 	switch e.Type {
 	case event.Failed:
+		if e.Problem == subscribe.ErrTypeChanged {
+			return errColumnsChanged()
+		}
 		return e.Problem
 	case event.Warnings:
 		r.warnings.update(e)
@@ -190,7 +193,7 @@ func (r *eventRows) send(e *event.Event) error {
 		r.warnings.update(e)
 		before := r.announced
 		if r.announced = gjson.GetBytes(e.Data, "columns").Raw; before != "" && before != r.announced {
-			return pgError("0A000", "the columns of the subscription have changed").WithHint("subscribe again")
+			return errColumnsChanged()
 		}
 		return nil
 	case event.InitialRow:
@@ -244,4 +247,8 @@ func eventValue(member gjson.Result, t pgvalue.Type) (_ datum.Value, err error) 
 		return datum.ListOf(values), err
 	}
 	return datum.FromJSON([]byte(member.Raw), t.Held)
+}
+
+func errColumnsChanged() error {
+	return pgError("0A000", "the columns of the subscription have changed").WithHint("subscribe again")
 }

@@ -132,7 +132,7 @@ func (s *Handler) fromPostgres(ctx context.Context, q *subscribe.Request) error 
 	if err := s.Engine.Run(ctx, r, new(result.Buffer)); err != nil {
 		return err
 	}
-	q.Source, q.Functions = q.SQL, task.Inlined
+	q.Source, q.Functions, q.Retyped = q.SQL, task.Inlined, task.Types.DifferIn
 	q.SQL, q.Params, q.Translated, q.ViewZone = task.SQL, task.Values, true, task.ViewZone
 	return nil
 }

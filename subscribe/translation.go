@@ -9,12 +9,21 @@ import (
 	"kalamlog.dev/kalam/subscribe/stored"
 )
 
-// errFunctionChanged has a code after which the clients subscribe again by themselves.
-var errFunctionChanged = problem.New(problem.Overloaded, "a function of the live query was replaced or dropped").
-	WithState("40001").WithHint("subscribe again")
+// ErrTypeChanged ends a translated query when one of its columns gets another type.
+var ErrTypeChanged = errOutdated("a column of the live query has changed its type")
 
-// followFunctions ends s if its text has the body of a function that differs in c.
-func (s *Subscription) followFunctions(c *catalog.Catalog) {
+var errFunctionChanged = errOutdated("a function of the live query was replaced or dropped")
+
+// errOutdated returns an error after which the clients subscribe again by themselves.
+func errOutdated(reason string) *problem.Error {
+	return problem.New(problem.Overloaded, "%s", reason).WithState("40001").WithHint("subscribe again")
+}
+
+// checkTranslation ends s if its text was translated for a type or the body of a function that differs in c.
+func (s *Subscription) checkTranslation(c *catalog.Catalog) {
+	if s.request.Retyped != nil && s.request.Retyped(c) {
+		s.life.Dismiss(ErrTypeChanged)
+	}
 	for _, then := range s.request.Functions {
 		if now := c.Objects().ByID(then.ID); now == nil || !bytes.Equal(now.Definition, then.Definition) {
 			s.life.Dismiss(errFunctionChanged)
