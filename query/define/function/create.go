@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/define/rebind"
 	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
@@ -33,6 +34,10 @@ func (s definer) create(ctx context.Context, st *pg.CreateFunctionStmt) error {
 			}
 		}
 		s.keepCallerRows(r)
+		r.Detail = detailOf(d.Catalog, r)
+		if err := rebind.FixTimes(d.Catalog, r, s.Options); err != nil {
+			return err
+		}
 		if err := s.put(ctx, d, r); err != nil {
 			return err
 		}

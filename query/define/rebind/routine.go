@@ -61,16 +61,23 @@ func (b *Binder) bodyIn(c *catalog.Catalog, o *catalog.Object) (*body, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &body{Routine: r, options: b.options(c, o.Namespace)}
+	return newBody(r, b.options(c, o.Namespace))
+}
+
+// newBody edits the view of o. A quoted body has no statements.
+func newBody(r *routinedef.Routine, o pgsql.Options) (x *body, err error) {
+	x = &body{Routine: r, options: o}
 	x.options.Embedding = &pgsql.Embedding{Variables: parameters{r}, Conflict: "use_column"}
 	view := x.options.Catalog // overloaded functions are not qualified
-	view.Path = append(slices.Clip(view.Path), view.Schema(o.Namespace))
+	view.Path = append(slices.Clip(view.Path), view.Schema(r.Namespace))
 	for _, s := range r.Settings {
 		if s.Name == "search_path" {
 			view.Path = s.Path()
 		}
 	}
-	x.statements, err = statementsOf(r.Body)
+	if r.Atomic {
+		x.statements, err = statementsOf(r.Body)
+	}
 	return x, err
 }
 

@@ -67,6 +67,8 @@ type Env struct {
 	Once func(Expr) Expr
 	// OnInstant, if not nil, gets the Constant of each literal that is read in the time zone, and its text with offsets.
 	OnInstant func(literal *string, text string)
+	// OnTime is like OnInstant for each literal whose value may depend on the time zone or a style.
+	OnTime func(literal *string, text string)
 	// Functions returns further overloads of a name, which depend on the catalog or the session.
 	Functions func(name string) []Signature
 }

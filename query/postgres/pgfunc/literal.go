@@ -94,7 +94,17 @@ func (e *Env) convertLiteral(x Expr, to pgvalue.Type) (Expr, error) {
 	if e.OnInstant != nil && x.Constant != nil && y.Constant != nil && baseOf(to).Subtype().OID == pgvalue.TimestampTZ {
 		e.OnInstant(x.Constant, *y.Constant)
 	}
+	if e.OnTime != nil && x.Constant != nil && y.Constant != nil && needsSettings(*x.Constant, to) {
+		e.OnTime(x.Constant, *y.Constant)
+	}
 	return y, err
+}
+
+// needsSettings reports whether the settings of a session can affect the value of a literal.
+func needsSettings(text string, t pgvalue.Type) bool {
+	t = baseOf(t).Subtype()
+	return oneOf(t, pgvalue.Date, pgvalue.Timestamp, pgvalue.TimestampTZ, pgvalue.TimeTZ) ||
+		t.OID == pgvalue.Interval && strings.Contains(text, "-")
 }
 
 // parseLiteral translates a constant of a type without modifier.

@@ -21,6 +21,8 @@ type bindings struct {
 	fields    map[selection]uint32 // the OIDs of the rows
 	joined    map[string]bool      // the columns of USING and NATURAL
 	inserted  []*column
+	literals  map[*string]literalAt // by their Constant
+	times     map[literalAt]string  // the texts that mean the same under all settings
 
 	// inPlace leaves the columns of USING at their positions in the left table, as Kalam's dialect does.
 	// reordered then reports that PostgreSQL has another order.
@@ -45,6 +47,7 @@ func newBindings() *bindings {
 	return &bindings{
 		columns: map[int32]*column{}, variables: map[int32][]string{}, stars: map[int32][]*column{},
 		rows: map[int32]*source{}, items: map[int32]*source{}, fields: map[selection]uint32{}, joined: map[string]bool{},
+		literals: map[*string]literalAt{}, times: map[literalAt]string{},
 	}
 }
 

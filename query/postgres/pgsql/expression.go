@@ -111,6 +111,7 @@ func (a exprTranslator) node(n *pg.Node, s *scope) typed {
 func (a exprTranslator) constant(c *pg.A_Const) typed {
 	switch v := c.Val.(type) {
 	case *pg.A_Const_Sval:
+		a.bindings.noteLiteral(c)
 		return typed{Node: sqltree.String.With(v.Sval.Sval), Type: null.Type, Constant: &v.Sval.Sval}
 	case *pg.A_Const_Ival:
 		return a.must(c.Location)(pgfunc.Number(strconv.Itoa(int(v.Ival.Ival))))

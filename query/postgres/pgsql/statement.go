@@ -171,6 +171,9 @@ func newAnalyzer(text string, o Options) *analyzer {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
 	a.env.ExactCharArrays = o.release04 || o.LacksCurrentUser // replicas of that release lack lambda functions
+	if o.bindings != nil {
+		a.env.OnTime = o.bindings.noteTime
+	}
 	a.env.Constrain, a.env.Once = a.constrain, func(x typed) typed { return caller{a}.once(x, -1) }
 	return a
 }
