@@ -49,6 +49,9 @@ func bindsAlike(a, b row.Column) bool {
 // equality. A condition such as n < '10' would still bind, but select other rows.
 func reinterprets(from, to datum.Type) bool {
 	from, to = from.Base(), to.Base()
+	if from.Enum != nil && from.Enum.Name == ReplacedEnum {
+		return false
+	}
 	isText := from.Kind == datum.Text && from.Enum == nil && from.Format() == nil
 	return !isText && (to.Kind == datum.Text || to.Kind.IsJSON() && !from.Kind.IsJSON())
 }

@@ -10,5 +10,8 @@
 //   - FollowConstraint edits the bodies that name a renamed constraint.
 //   - Resuming translates the policies again that a rename has outdated.
 //
+// Routines, triggers and named live queries are stored as text. SetAside gives their literals a renamed
+// label, and FixTimes makes the dates and times of a new routine independent of its callers' settings.
+//
 // Definitions are changed in place, so they keep their comments, owners and privileges.
 package rebind

@@ -30,7 +30,7 @@ const (
 type liveQuery struct{ sql, options string }
 
 // editLiveQueries calls edit for the named live queries of c that read a relation, and adds to d those for which
-// it returns true. Any user can store one, so it never prevents a change.
+// it returns true. A zero relation selects all. Any user can store one, so it never prevents a change.
 func (b *Binder) editLiveQueries(d *ddl.Editor, c *catalog.Catalog, relation catalog.ViewUse, edit func(*proposal.LiveQuery) bool) error {
 	queries := map[liveQuery][]string{}
 	_, err := b.LiveQueries(func(stored row.Row) bool {
@@ -43,7 +43,8 @@ func (b *Binder) editLiveQueries(d *ddl.Editor, c *catalog.Catalog, relation cat
 	for stored, ids := range queries {
 		q := proposal.DecodeLiveQuery(c, stored.sql, stored.options)
 		q.Written = cmp.Or(q.Written, &livequery.Written{SQL: q.SQL, Source: q.Source, Reads: slices.Clone(q.Reads)})
-		if !q.Named || !slices.Contains(q.Tables(), [2]string{relation.Namespace, relation.Name}) || !edit(&q) {
+		reads := relation.Name == "" || slices.Contains(q.Tables(), [2]string{relation.Namespace, relation.Name})
+		if !q.Named || !reads || !edit(&q) {
 			continue
 		}
 		options, invalid := merged(stored.options, q)
@@ -64,22 +65,26 @@ func hasText(column, text string) expr.Node {
 	return expr.Binary{Op: "=", L: expr.Cast{X: expr.Column{Name: column}, Type: datum.Type{Kind: datum.Text}}, R: expr.Literal{Value: datum.TextOf(text)}}
 }
 
+// liveOptions returns the context in which q is translated for c.
+func (b *Binder) liveOptions(c *catalog.Catalog, q *proposal.LiveQuery) pgsql.Options {
+	o := b.options(c, q.Namespace)
+	o.Catalog.Path = []string{o.Catalog.Schema(q.Namespace)}
+	for _, name := range q.Tables() { // its owner may have a search_path
+		o.Catalog.Path = append(o.Catalog.Path, o.Catalog.Schema(name[0]))
+	}
+	return o
+}
+
 // editSource applies edit to the source of q, if it has one, and reports whether that has succeeded.
 func (b *Binder) editSource(q *proposal.LiveQuery, before, after *catalog.Catalog, edit func(sql string, before, after pgsql.Options) (string, error)) bool {
 	if q.Source == "" {
 		return true
 	}
-	old, next := b.options(before, q.Namespace), b.options(after, q.Namespace)
-	path := []string{old.Catalog.Schema(q.Namespace)}
-	for _, name := range q.Tables() { // its owner may have a search_path
-		path = append(path, old.Catalog.Schema(name[0]))
-	}
-	old.Catalog.Path, next.Catalog.Path = path, path
 	piece, err := parse.SubscribedQuery(q.Source)
 	if err != nil {
 		return false
 	}
-	source, err := edit(piece.Text(), old, next)
+	source, err := edit(piece.Text(), b.liveOptions(before, q), b.liveOptions(after, q))
 	if err == nil && source != piece.Text() {
 		q.Source = source
 	}

@@ -186,6 +186,9 @@ func (b *Binder) SetAside(ctx context.Context, d *ddl.Editor, change Change) err
 	policies := policiesOn(d.Catalog, views)
 	if change.replacesEnum() {
 		policies = append(policies, change.policies(d.Catalog, change.columns())...)
+		if err := b.relabelTexts(d, change); err != nil {
+			return err
+		}
 	}
 	for _, p := range policies {
 		closed := *p.Policy

@@ -125,7 +125,11 @@ func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt, rebinder
 func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.AlterEnumStmt) error {
 	const replaced = rebind.ReplacedEnum
 	err := s.Edit(ctx, func(d *ddl.Editor) error {
-		return cmp.Or(s.moveEnum(d, e, e.Namespace, replaced), d.PutEnum(next, s.Now).Err())
+		if err := cmp.Or(s.moveEnum(d, e, e.Namespace, replaced), d.PutEnum(next, s.Now).Apply()); err != nil {
+			return err
+		}
+		// The functions come first, because the indexes and triggers of converted tables call them.
+		return d.ReplaceUse(catalog.EnumUse(d.Catalog.Enum(e.Namespace, replaced)), catalog.EnumUse(next)).Err()
 	})
 	if err != nil {
 		return err
@@ -140,7 +144,7 @@ func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.Al
 		}
 	}
 	return s.Edit(ctx, func(d *ddl.Editor) error {
-		return d.ReplaceUse(catalog.EnumUse(old), catalog.EnumUse(next)).CopyEnumOwner(old, next, s.Now).DropEnum(old).Apply()
+		return d.CopyEnumOwner(old, next, s.Now).DropEnum(old).Apply()
 	})
 }
 
@@ -154,12 +158,16 @@ func relabeled(c *catalog.Catalog, e *datum.Enum, st *pg.AlterEnumStmt) (*datum.
 		return nil, problem.New(problem.DependentObjects, "another type uses the labels of type %s", e).WithHint("drop it first")
 	}
 	labels[i] = st.NewVal
-	return datum.NewEnum(e.Namespace, e.Name, labels)
+	next, err := datum.NewEnum(e.Namespace, e.Name, labels)
+	if err == nil {
+		next.Ranks = e.Ranks // so that the opposite rename yields the enum of a dropped table again
+	}
+	return next, err
 }
 
 // conversions returns the actions of ALTER TABLE that convert the columns of an enum and their defaults.
 func conversions(t *catalog.Table, old, next *datum.Enum, st *pg.AlterEnumStmt) string {
-	var actions []string
+	var actions, defaults []string // dependents are bound once for consecutive type changes
 	from, to := sqlquote.String(st.OldVal), sqlquote.String(st.NewVal)
 	for _, c := range t.Schema().Columns {
 		if !old.Is(c.Type.BaseEnum()) {
@@ -175,8 +183,8 @@ func conversions(t *catalog.Table, old, next *datum.Enum, st *pg.AlterEnumStmt) 
 		actions = append(actions, fmt.Sprintf("ALTER %s TYPE %s USING %s", name, typ, convert(name)))
 		if v, _, err := datum.DecodeValue(cmp.Or(c.Default, new(row.Default)).Literal); err == nil {
 			text := pgvalue.AppendText(nil, v, new(pgvalue.Of(c.Type)), time.UTC)
-			actions = append(actions, fmt.Sprintf("ALTER %s SET DEFAULT %s", name, convert(sqlquote.String(string(text)))))
+			defaults = append(defaults, fmt.Sprintf("ALTER %s SET DEFAULT %s", name, convert(sqlquote.String(string(text)))))
 		}
 	}
-	return strings.Join(actions, ", ")
+	return strings.Join(append(actions, defaults...), ", ")
 }

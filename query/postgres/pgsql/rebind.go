@@ -65,11 +65,7 @@ func (r Rebinding) Expression(old, next *catalog.Table, e Expression) (Expressio
 	var sql string
 	err := analyzeDefinition("SELECT "+text, r.After, func(d *definer) {
 		d.enter(old, e)
-		for _, f := range pgcatalog.RowType(next).Fields {
-			if c := d.pick(d.scope.columns, f.Name, -1); c != nil {
-				c.Type = f.Type
-			}
-		}
+		d.retypeColumns(next)
 		sql = d.expressions[lastWord(d.forPurpose(firstItem(queryTree(d.text)), e).GetColumnRef().GetFields())]
 	})
 	if err != nil {
@@ -93,6 +89,15 @@ func (d *definer) enter(t *catalog.Table, e Expression) {
 	d.useColumnsOf(&pg.RangeVar{Schemaname: t.Namespace, Relname: t.Name, Location: -1})
 	if e.Source != nil {
 		d.useSettings(e.Source)
+	}
+}
+
+// retypeColumns gives the columns of d the types that they have in next.
+func (d *definer) retypeColumns(next *catalog.Table) {
+	for _, f := range pgcatalog.RowType(next).Fields {
+		if c := d.pick(d.scope.columns, f.Name, -1); c != nil {
+			c.Type = f.Type
+		}
 	}
 }
 
@@ -125,7 +130,7 @@ func (r Rebinding) sourceOf(old, next *catalog.Table, e Expression) (text string
 		}
 		d.dropIdleCasts(tree, d.scope)
 		if r.Labels != nil {
-			r.Labels.apply(d, tree)
+			r.Labels.apply(d, tree, next)
 		} else if pinned := proto.CloneOf(tree); e.Purpose != ForGeneration && succeeds(func() { d.pinCasts(pinned, d.scope, d.recast(next)) }) {
 			tree = pinned
 		}

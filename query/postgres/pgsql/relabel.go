@@ -17,28 +17,38 @@ type Relabeling struct {
 	Constant func(string) string
 }
 
-// apply edits an expression in the scope of d, whose columns have the type From. A constant has that type
-// too if the new label makes the expression invalid.
-func (l *Relabeling) apply(d *definer, tree *pg.Node) {
-	labels := map[*pg.String]string{}
-	visit(tree, func(c *pg.A_Const) {
-		if c.GetSval() == nil {
-			return
-		}
-		constant, old := c.GetSval(), c.GetSval().Sval
-		if constant.Sval = l.Constant(old); constant.Sval != old && !succeeds(func() { d.expr(tree, d.scope) }) {
-			labels[constant] = constant.Sval
-		}
-		constant.Sval = old
-	})
-	for constant, next := range labels {
-		constant.Sval = next
-	}
+// apply edits an expression in the scope of d, and gives the columns there the types that they have
+// in next. The parameters of functions must already have the type To. A constant has that type too
+// if only the new label makes the expression valid, while NULL replaces the others like it.
+func (l *Relabeling) apply(d *definer, tree *pg.Node, next *catalog.Table) {
+	d.retypeColumns(next)
 	visit(tree, func(t *pg.TypeName) {
 		if lastWord(t.Names) == l.From.Name {
 			t.Names = each([]string{l.To.Namespace, l.To.Name}, pg.MakeStrNode)
 		}
 	})
+	set := func(c *pg.A_Const, text string) {
+		c.Val, c.Isnull = &pg.A_Const_Sval{Sval: &pg.String{Sval: text}}, false
+	}
+	texts := map[*pg.A_Const]string{}
+	visit(tree, func(c *pg.A_Const) {
+		if text := c.GetSval().GetSval(); c.GetSval() != nil && l.Constant(text) != text {
+			texts[c], c.Val, c.Isnull = text, nil, true
+		}
+	})
+	binds := func(c *pg.A_Const, text string) bool {
+		defer func() { c.Val, c.Isnull = nil, true }()
+		set(c, text)
+		return succeeds(func() { d.expr(tree, d.scope) })
+	}
+	for c, text := range texts {
+		if !binds(c, text) && binds(c, l.Constant(text)) {
+			texts[c] = l.Constant(text)
+		}
+	}
+	for c, text := range texts {
+		set(c, text)
+	}
 }
 
 // RenamedLabel is a Relabeling in which the enum keeps its name.
