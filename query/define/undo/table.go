@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -166,11 +168,34 @@ func (r *restore) admit(t target) error {
 // enums creates the types of t that have been dropped.
 func (r *restore) enums(t target) error {
 	for _, e := range t.Enums() {
-		if err := r.restoreEnum(r.edit, e); err != nil {
+		if err := cmp.Or(checkLabels(r.edit.Catalog, e, t.Table), r.restoreEnum(r.edit, e)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkLabels returns an error if a label of an enum of t has been renamed since the drop.
+func checkLabels(c *catalog.Catalog, own *datum.Enum, t *catalog.Table) error {
+	e := c.Enum(own.Namespace, own.Name)
+	if e == nil {
+		return nil
+	}
+	var renames []string
+	for i, rank := range own.Ranks {
+		at, ok := slices.BinarySearch(e.Ranks, rank)
+		if !ok {
+			return nil // it is another type, which RestoreTable refuses
+		}
+		if e.Labels[at] != own.Labels[i] {
+			renames = append(renames, sqlquote.String(e.Labels[at])+" TO "+sqlquote.String(own.Labels[i]))
+		}
+	}
+	if renames == nil {
+		return nil
+	}
+	return problem.New(problem.DuplicateObject, "type %s is no longer the one that %s used", own, t.QualifiedName()).
+		WithHint("run ALTER TYPE ... RENAME VALUE %s first, or drop the type", strings.Join(renames, " and "))
 }
 
 // restoreEnum creates e unless a type has its name.
