@@ -2,6 +2,7 @@ package rebind
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -249,8 +250,9 @@ func (x *body) misfits(columns []pgvalue.Column) (count int) {
 	return count
 }
 
-// warnOfRoutines warns of the bodies that are invalid for the new types, or get another order of values.
-func (r *rebinder) warnOfRoutines(after *catalog.Catalog) error {
+// checkRoutines warns of the bodies that are invalid for the new types, or may get another order of
+// values. It returns an error for one that would run with another order.
+func (r *rebinder) checkRoutines(after *catalog.Catalog) error {
 	for _, column := range r.columns {
 		if column.Alike || r.change.Label != nil || r.feeds() {
 			continue
@@ -262,6 +264,9 @@ func (r *rebinder) warnOfRoutines(after *catalog.Catalog) error {
 			})
 			if err != nil {
 				return err
+			}
+			if alters && !breaks && r.reorders(after, column) {
+				return r.errBody(r.before, o, fmt.Sprintf("the order of column %q of %s", column.Column, relation))
 			}
 			if breaks || alters {
 				r.warnf("the body of %s depends on the earlier type of column %q of %s; replace it", r.nameOf(r.before, o), column.Column, relation)
