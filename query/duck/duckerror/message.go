@@ -98,6 +98,7 @@ var (
 		problem.DivisionByZero, problem.InvalidParameter, problem.Cardinality,
 	}
 	functionState = regexp.MustCompile(`^((0A|21|22|39|3D|3F|42|54)[0-9A-Z]{3}|23502|23514)?$`)
+	raisedState   = regexp.MustCompile(`^[0-9A-Z]{5}$`) // any user can RAISE any of them
 )
 
 // reword returns the Kalam error that replaces a DuckDB message, or nil if there is no translation.
@@ -105,7 +106,8 @@ func reword(message string) *problem.Error {
 	if own, ok := strings.CutPrefix(message, duck.OwnError); ok {
 		code, text, _ := strings.Cut(own, ": ")
 		code, state, _ := strings.Cut(code, " ")
-		if slices.Contains(functionErrors, problem.Code(code)) && functionState.MatchString(state) {
+		isRaised := problem.Code(code) == problem.Raised && raisedState.MatchString(state)
+		if isRaised || slices.Contains(functionErrors, problem.Code(code)) && functionState.MatchString(state) {
 			return problem.New(problem.Code(code), "%s", text).WithState(state)
 		}
 	}
