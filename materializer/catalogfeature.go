@@ -93,6 +93,7 @@ func (s *step) dropPartitions(t *catalog.Table) {
 	for _, name := range s.m.namesOf(t) {
 		s.batch.DropPartition(name)
 	}
+	s.extents = s.extents.Without(t.ID)
 	if s.spans.Has(t.ID) {
 		s.setSpans(t.ID, s.spans.Without(t.ID))
 	}

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/large"
@@ -28,6 +29,8 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 			s.batch.Put(statekey.Meta, statekey.End(id), binary.AppendUvarint(nil, uint64(end)))
 		}
 	}
+	s.extents.Store(s.batch, m.extents)
+	m.setExtents(s.extents)
 	var changed *catalog.Catalog
 	if s.catalog != m.Catalog() {
 		changed = s.catalog
@@ -140,9 +143,11 @@ func (m *groupState) load() error {
 	}
 	spans, err := tablespan.Load(m.backend)
 	unfinished, errLarge := large.Load(m.backend, m.id)
-	if err := errors.Join(err, errLarge, m.releaseEarlier(), m.dedup.Open(m.backend)); err != nil {
+	extents, errExtents := extent.Load(m.backend)
+	if err := errors.Join(err, errLarge, errExtents, m.releaseEarlier(), m.dedup.Open(m.backend)); err != nil {
 		return err
 	}
+	m.setExtents(extents)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.spans.Store(spans)

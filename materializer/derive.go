@@ -69,6 +69,7 @@ func (s *step) appendDraft(t *catalog.Table, d *draft, out log.Appender) error {
 		return fmt.Errorf("entry %d: the log gave offset %d of table %d, partition %d where the state expects %d",
 			s.entry.Index, got, d.part.ID.Table, d.part.ID.ID, d.change.Offset)
 	}
+	s.extents = s.extents.With(t, d.change.New)
 	for _, f := range s.watchersOf(t) {
 		if err := f.Write(t, &d.change, out); err != nil {
 			return err

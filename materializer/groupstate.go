@@ -10,6 +10,7 @@ import (
 
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
@@ -40,6 +41,8 @@ type groupState struct {
 	catalog atomic.Pointer[catalog.Catalog]
 
 	spans atomic.Pointer[tablespan.Set] // is replaced with mu held, before the catalog
+
+	extents *extent.Set // as stored; belongs to apply
 
 	// mu is held for writing while a step is committed and published, and for reading by those who
 	// need parts of the state that belong together.
@@ -116,6 +119,7 @@ func (m *groupState) Open(beforeDurable func() error) (log.Checkpoint, error) {
 // Begin implements log.Fold.
 func (m *groupState) Begin() log.Step {
 	m.step.begin()
+	m.step.extents = m.extents
 	m.step.large.Reset(m.unfinished)
 	return m.step
 }

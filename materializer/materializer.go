@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/apply"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/idempotency"
 	"kalamlog.dev/kalam/materializer/internal/backpressure"
 	"kalamlog.dev/kalam/materializer/internal/eventcache"
@@ -92,6 +93,8 @@ type Materializer struct {
 
 	joined  atomic.Pointer[catalog.Catalog]
 	joining sync.Mutex // guards what joined is made of, and outdated
+
+	allExtents atomic.Pointer[extent.Set] // of all groups
 
 	accessFence atomic.Pointer[log.Position] // see AccessFence; written with joining held
 	revisions   *revision.Gate

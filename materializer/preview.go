@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -60,6 +61,7 @@ type Preview struct {
 	last    map[mutation.Address]previewed // the changed rows, and the counters of their streams
 	volume  int                            // as in step
 	history previewHistory
+	extents *extent.Set
 
 	keyBytes  int  // of changes
 	hasEvents bool // last has counters
@@ -152,9 +154,15 @@ func (p *Preview) prepare(b *mutation.Batch) error {
 	if p.state.features.Active() < feature.Safeguards {
 		dropExactValues(s.catalog, b)
 	}
+	own := *b
+	if own.KeepsDigits = p.state.features.Active() >= feature.Conversions; !own.KeepsDigits {
+		if err := dropOwnDigits(s.catalog, b); err != nil {
+			return err
+		}
+	}
 	s.watched = nil // the catalog may have changed
 	s.constraints.Screening = p.Screening
-	return s.reader.Reset(mutation.EncodeBatch(b))
+	return s.reader.Reset(mutation.EncodeBatch(&own))
 }
 
 // fold leaves the drafts of b in the step.

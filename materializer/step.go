@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/internal/keyfilter"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/internal/overlay"
@@ -37,6 +38,7 @@ type step struct {
 	batch   storage.Batch
 	catalog *catalog.Catalog // with this step's changes
 	spans   *tablespan.Set   // likewise
+	extents *extent.Set      // likewise, except in a Preview
 
 	// tables that are others in catalog than before the step, sorted, and maybe more
 	changed []log.TableID
@@ -240,6 +242,7 @@ func (s *step) beginFold(meta log.EntryMeta) {
 	s.cascaded, s.statementEnd, s.removed = false, 0, nil
 	s.reserve(min(s.reader.Remaining, maxReserved))
 	s.beginBudget(meta)
+	s.applier.KeepsDigits = s.reader.KeepsDigits
 }
 
 // refuse undoes the batch, and returns its result if the mutation at place is refused.
@@ -406,6 +409,9 @@ func (s *step) draft(meta log.EntryMeta, t *catalog.Table, at *part, cur row.Sto
 		Previous: cur.Version, HasPrevious: cur.Exists, New: e.Row,
 	}}
 	at.Next++
+	if s.preview != nil {
+		s.preview.extents = s.preview.extents.With(t, e.Row)
+	}
 	if e.Scratch && d.stream {
 		d.change.New = s.overlay.Arena.Copy(e.Row)
 	}

@@ -50,7 +50,7 @@ func (s *step) checkUnderstood(m *mutation.Raw, refused *problem.Error) error {
 		err = fmt.Errorf("unknown system table %d", id)
 	case id < catalog.FirstUserTable && m.Schema > t.Schema().Version:
 		err = fmt.Errorf("unknown version %d of %s", m.Schema, t.QualifiedName())
-	case (m.Op == mutation.Insert || m.Op == mutation.Upsert) && len(m.Row) > 0 && m.Row[0] != row.Format:
+	case (m.Op == mutation.Insert || m.Op == mutation.Upsert) && len(m.Row) > 0 && m.Row[0] != row.Format && !row.HasOwnDigits(m.Row):
 		err = fmt.Errorf("unknown row format %d", m.Row[0])
 	case t != nil:
 		err = cmp.Or(s.unknownInExpressions(t, m), validate.Understood(t, m))
@@ -94,6 +94,11 @@ func compileUnsure(t *catalog.Table, n expr.Node, a meter.Allowance) error {
 func (w *Writer) checkKnown(ctx context.Context, b *mutation.Batch) error {
 	if w.catalog != nil && !w.Has(feature.Safeguards) {
 		dropExactValues(w.catalog(), b)
+	}
+	if w.catalog != nil && !w.Has(feature.Conversions) && dropOwnDigits(w.catalog(), b) != nil {
+		if err := w.Require(ctx, feature.Conversions, "a value with more decimal places than its NUMERIC column"); err != nil {
+			return err
+		}
 	}
 	check := func(m *mutation.Mutation, n expr.Node) error {
 		if w.catalog == nil || expr.SurelyKnown(n) {

@@ -61,7 +61,7 @@ func TestApplyStopsAtWhatItDoesNotUnderstand(t *testing.T) {
 	for want, payload := range map[string][]byte{
 		"batch: unknown format":            edited(encode(insert), 0, mutation.BatchFormat+1),
 		"mutation: unknown format or op":   edited(encode(insert), head, 0),
-		"unknown row format 2":             edited(encode(insert), bytes.Index(encode(insert), insert.Row), 2),
+		"unknown row format 3":             edited(encode(insert), bytes.Index(encode(insert), insert.Row), 3),
 		"unknown version 9 of system.jobs": encode(wider),
 		"node or type":                     edited(literal, len(literal)-1, 99),
 		"unknown system table 999":         encode(system),

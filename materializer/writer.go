@@ -305,6 +305,7 @@ func decodeReceipt(receipt log.Receipt, err error) (WriteReceipt, error) {
 func (w *Writer) appendBounded(ctx context.Context, dst []byte, b *mutation.Batch, at log.Index) []byte {
 	bounded := *b
 	bounded.IdempotencyLimits, bounded.Budget, bounded.Revision = w.idempotencyLimits, w.allowance(ctx), at
+	bounded.KeepsDigits = w.Has(feature.Conversions)
 	return mutation.AppendBatch(dst, &bounded)
 }
 

@@ -61,24 +61,6 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 	}, nil
 }
 
-// Grow gives a plain NUMERIC column of t the decimal places whose lack cause reports, and returns the new
-// definition. The caller in ctx must be allowed to write the column. The error has the code OutOfRange if
-// the column cannot change.
-func (e *Engine) Grow(ctx context.Context, t *catalog.Table, cause *problem.Error) (*catalog.Table, error) {
-	caller, _ := identity.FromContext(ctx)
-	if t = e.Materializer.Catalog().TableByID(t.ID); t != nil {
-		c := e.newCall(ctx, caller, &Request{Namespace: t.Namespace}, nil, e.Clock.Now())
-		if err := e.postgres.Grow(ctx, c, cause.On(problem.Object{Schema: t.Namespace, Table: t.Name, Column: cause.Column})); err != nil {
-			return nil, err
-		}
-		t = e.Materializer.Catalog().TableByID(t.ID)
-	}
-	if t == nil {
-		return nil, problem.New(problem.UnknownTable, "the table was dropped during the write")
-	}
-	return t, nil
-}
-
 // tableFor is TableColumns, and also returns the catalog that has decided.
 func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *authorize.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {

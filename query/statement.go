@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define"
 	"kalamlog.dev/kalam/query/define/connectordef"
-	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/query/define/security"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/parse"
@@ -59,13 +58,13 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 	case parse.Decode:
 		return e.topics.Decode(ctx, st, p.Query, terms, out)
 	case parse.Insert:
-		return rescale.InTable(st.Call, x.Table, e.writes.Insert(ctx, st, terms, w, x, out))
+		return e.writes.Insert(ctx, st, terms, w, x, out)
 	case parse.Update:
-		return rescale.InTable(st.Call, x.Table, e.writes.Update(ctx, st, terms, w, x, out))
+		return e.writes.Update(ctx, st, terms, w, x, out)
 	case parse.Delete:
 		return e.writes.Delete(ctx, st, terms, w, x, out)
 	case parse.Merge:
-		return rescale.InTable(st.Call, x.Table, e.writes.Merge(ctx, st, terms, x, out))
+		return e.writes.Merge(ctx, st, terms, x, out)
 	case parse.Truncate:
 		return e.truncate(ctx, st, terms, x, out)
 	case parse.Take:

@@ -103,7 +103,6 @@ func (s *Server) openKafka(context.Context) error {
 		Schemas:      s.schemas,
 		Definitions:  s.engine,
 		Rows:         s.engine,
-		Grower:       s.engine,
 		IDs:          s.ids,
 		Logger:       s.logger.With("part", "kafka"),
 		Registerer:   s.metrics,

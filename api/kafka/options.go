@@ -30,7 +30,6 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/tier"
 	"kalamlog.dev/kalam/query/admin/broker"
-	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Log is the part of *log.Log that the server and its packages use.
@@ -80,7 +79,6 @@ type Options struct {
 	Definitions  Definitions                          // nil: topics cannot be made or changed
 	Schemas      Schemas                              // required: those of tables
 	Rows         node.Writer                          // of tables; default Writer, which knows no row policies
-	Grower       rowjson.Grower                       // nil: plain NUMERIC columns keep their scale
 	IDs          *drafting.IDs                        // of producers; default those of NodeID
 	Spreads      func() bool                          // see node.Options; default false
 	Cluster      node.Cluster                         // required, also of one node

@@ -98,7 +98,7 @@ func (s *Server) assemble() {
 	s.acls = acl.New(o.Materializer.Catalog, s.topics, s.groups)
 	s.produce, s.transactions = produce.New(produce.Options{
 		Node: s.node, Topics: s.topics, Offsets: s.offsets, ACLs: s.acls, Log: o.Log, Materializer: o.Materializer,
-		Definitions: o.Definitions, Rows: o.Rows, Grower: o.Grower, Schemas: o.Schemas, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
+		Definitions: o.Definitions, Rows: o.Rows, Schemas: o.Schemas, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		BeginLarge: o.BeginLarge, Registerer: o.Registerer, Drafts: o.Drafts,
 	}, txn.Options{
 		Node: s.node, Groups: s.groups, Log: o.Log, Materializer: o.Materializer,

@@ -46,7 +46,7 @@ type Step struct {
 // Begin plans the step that follows the commit with the number last.
 func (w *Writer) Begin(r *job.Run, c *catalog.Catalog, t *catalog.Table, last int64) (*Step, error) {
 	_, id, _ := strings.Cut(r.AttemptID(), "-")
-	plan, err := fileset.NewPlan(w.Files, t)
+	plan, err := fileset.NewPlan(w.Files, t, w.Node.State.Extents().Of(t))
 	return &Step{Plan: plan, Number: last + 1, Folder: w.PlaceOf(c, t).Mark(manifest.Folder(t, last+1, id)), writer: w, run: r, table: t}, err
 }
 

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -36,14 +37,17 @@ type Plan struct {
 	groups   shardGroups
 }
 
-// NewPlan returns a plan with a single file; see Group.
-func NewPlan(o Options, t *catalog.Table) (p *Plan, err error) {
+// NewPlan returns a plan with a single file for rows within some extents; see Group.
+func NewPlan(o Options, t *catalog.Table, extents extent.Table) (p *Plan, err error) {
 	p = &Plan{options: o, table: t, sharding: cmp.Or(t.Options.Sharding, o.DefaultStrategy)}
 	if p.strategy, err = o.Strategies.Strategy(p.sharding); err != nil {
 		return nil, err
 	}
-	p.layout, err = datafile.NewLayout(t.Schema())
-	return p, err
+	if p.layout, err = datafile.NewLayout(t.Schema()); err != nil {
+		return nil, err
+	}
+	p.layout = p.layout.WithDigits(extents)
+	return p, nil
 }
 
 // shardGroups says which shards share a file. If the table names a strategy, each shard has its own

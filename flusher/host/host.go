@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -76,6 +77,7 @@ type Spans interface {
 type State interface {
 	Readiness() *readable.Tracker
 	Catalog() *catalog.Catalog
+	Extents() *extent.Set
 	Locks() *lock.Manager
 	// Needed returns the first batch to which a retained row refers.
 	Needed(p log.Partition, from log.Offset) (log.Offset, error)

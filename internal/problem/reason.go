@@ -36,7 +36,6 @@ const (
 	NotInTable       Reason = "not in table"       // the unknown column is qualified
 	VarcharTooLong   Reason = "varchar too long"   // Subject is the length of the type
 	CharTooLong      Reason = "char too long"      // likewise
-	TooManyPlaces    Reason = "too many places"    // Subject is the scale that the value needs, or 0
 )
 
 // HasReason reports whether the first *Error in the chain of err has the reason.

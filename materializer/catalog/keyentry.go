@@ -24,6 +24,14 @@ type KeyValue struct {
 	Prefix []byte
 }
 
+// End returns the end of the range of the entries that have the value v.
+func (v KeyValue) End() []byte {
+	if len(v.Parts) == 0 {
+		return storage.After(v.Prefix)
+	}
+	return row.After(v.Prefix, v.Parts[len(v.Parts)-1].Kind())
+}
+
 // ValueOf returns the value of k in r, which may be nil. Only expressions need eval.
 func (t *Table) ValueOf(k *Key, r *row.Row, eval Evaluator) (v KeyValue, err error) {
 	if r == nil {

@@ -41,7 +41,7 @@ func (m *KeyMap) Address(raw []byte) (at mutation.Address, ok bool) {
 	}
 	s, key := m.to.Schema(), make([]datum.Value, len(m.places))
 	for i, place := range m.places {
-		if key[i], err = datum.CastValue(r.Column(place), s.Columns[s.Key[i]].Type.Plain()); err != nil || key[i].IsNull() {
+		if key[i], err = datum.CastForColumn(r.Column(place), s.Columns[s.Key[i]].Type); err != nil || key[i].IsNull() {
 			return at, false
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/spill"
-	"kalamlog.dev/kalam/materializer/storage"
 )
 
 // HasActions reports whether any referential action may be due.
@@ -128,7 +127,7 @@ func (f *Enforcer) children(p *keyPass) (all childList, err error) {
 		if !p.acts(e) {
 			return nil
 		}
-		for entry := range f.store(p.at).All(e.value.Prefix, storage.After(e.value.Prefix)) {
+		for entry := range f.store(p.at).All(e.value.Prefix, e.value.End()) {
 			f.cascaded++
 			if err := f.checkSize(p.at.Table); err != nil {
 				return err

@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/spill"
-	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/workspace"
 )
 
@@ -168,7 +167,7 @@ func (f *Enforcer) culprit(at catalog.TableKey, e *event, events *eventList) (*e
 
 // hasMoreThan reports whether more than n rows have a value.
 func (f *Enforcer) hasMoreThan(at catalog.TableKey, v catalog.KeyValue, n int) bool {
-	for range f.store(at).All(v.Prefix, storage.After(v.Prefix)) {
+	for range f.store(at).All(v.Prefix, v.End()) {
 		if n--; n < 0 {
 			return true
 		}
@@ -190,7 +189,7 @@ func (f *Enforcer) holds(at catalog.TableKey, e *event) (bool, error) {
 		}
 	}
 	f.use(at.Table, UseChildren)
-	children := f.store(at).Scan(e.value.Prefix, storage.After(e.value.Prefix), 1)
+	children := f.store(at).Scan(e.value.Prefix, e.value.End(), 1)
 	for _, child := range children { // waits for a transaction that changes the child
 		f.step.Claim(lock.Claim{Address: at.Table.Holder(child.Value), Mode: lock.Share})
 	}

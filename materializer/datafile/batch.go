@@ -28,11 +28,12 @@ type Batch struct {
 	columns [][]parquet.Value
 	rows    int
 	arena   arena
+	err     error // why the rows cannot be written
 }
 
 // NewBatch returns an empty batch.
 func (l *Layout) NewBatch() *Batch {
-	return &Batch{layout: l, columns: make([][]parquet.Value, len(l.columns)+systemColumns)}
+	return &Batch{layout: l, columns: make([][]parquet.Value, len(l.columns)+systemColumns+len(l.digits))}
 }
 
 // Rows returns the number of rows in the batch.
@@ -44,7 +45,7 @@ func (b *Batch) Reset() {
 		clear(b.columns[i])
 		b.columns[i] = b.columns[i][:0]
 	}
-	b.rows = 0
+	b.rows, b.err = 0, nil
 	b.arena.reset()
 }
 
@@ -63,6 +64,7 @@ func (b *Batch) Append(metas []Meta, rows []row.Row) {
 		}
 	}
 	b.appendMetas(metas)
+	b.appendDigits(metas, rows)
 	b.rows += len(rows)
 }
 

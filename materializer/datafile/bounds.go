@@ -2,10 +2,12 @@ package datafile
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/numeric"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -40,6 +42,8 @@ func (r *Reader) Bounds() []Bounds {
 			switch s := &m.Statistics; {
 			case s.NullCount == m.NumValues:
 				out[i][c.id] = Range{Type: c.typ, Empty: true}
+			case s.MinValue != nil && s.MaxValue != nil && slices.Contains(r.layout.digits, place):
+				out[i][c.id] = Range{Type: c.typ, Low: c.neighbor(s.MinValue, -1), High: c.neighbor(s.MaxValue, 1)}
 			case s.MinValue != nil && s.MaxValue != nil:
 				out[i][c.id] = Range{Type: c.typ, Low: c.bound(s.MinValue), High: following(c.bound(s.MaxValue))}
 			}
@@ -80,6 +84,15 @@ func (c *column) bound(plain []byte) []byte {
 	if err != nil {
 		panic(fmt.Sprintf("datafile: bound of %s: %v", c.name, err)) // Bounds has checked CanBeKey
 	}
+	return key
+}
+
+// neighbor returns the key of the next value above or below a decimal from the footer. The long values that
+// were truncated to it lie in between.
+func (c *column) neighbor(plain []byte, direction int64) []byte {
+	v := c.scalar(&c.typ, c.leaf.kind().Value(plain))
+	next, _ := v.Unscaled().Add(numeric.Int128Of(direction)) // it has at most 38 digits
+	key, _ := row.AppendKeyColumn(nil, v.WithUnscaled(next)) // every decimal has an encoding
 	return key
 }
 

@@ -42,6 +42,7 @@ const (
 type Layout struct {
 	table   *row.Schema
 	columns []column // the table's columns; each has exactly one Parquet leaf, with the same index
+	digits  []int    // the places of the columns that have a DigitsColumn
 	parquet *parquet.Schema
 	ops     [row.Deleted + 1]parquet.Value
 }
@@ -114,7 +115,7 @@ func (l *Layout) schema(sample *Batch) *parquet.Schema {
 		}
 		fields = append(fields, field{name: c.name, Node: parquet.FieldID(n, int(c.id))})
 	}
-	return parquet.NewSchema("kalam", group{fields: append(fields, systemFields()...)})
+	return parquet.NewSchema("kalam", group{fields: slices.Concat(fields, systemFields(), l.digitsFields())})
 }
 
 // node returns the node of the type t inside depth lists of the column.

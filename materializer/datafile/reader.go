@@ -41,7 +41,11 @@ func NewReader(l *Layout, r io.ReaderAt, size int64) (*Reader, error) {
 		objstore.Distrust(r)
 		return nil, fmt.Errorf("read Parquet footer: %w", err)
 	}
-	want, got := l.parquet.Fields(), f.Schema().Fields()
+	got := f.Schema().Fields()
+	l = l.withDigits(func(c *column) bool {
+		return c.typ.MayHaveDigits() && slices.ContainsFunc(got, func(g parquet.Field) bool { return g.ID() == digitsFieldIDs+int(c.id) })
+	})
+	want := l.parquet.Fields()
 	if len(want) != len(got) {
 		return nil, fmt.Errorf("read Parquet footer: %d columns instead of %d", len(got), len(want))
 	}
@@ -125,7 +129,7 @@ func (r *Reader) extent(group parquet.RowGroup, p log.PartitionID) (first, end i
 
 // decode converts a Parquet row, whose values are in the order of the columns, to a Row.
 func (r *Reader) decode(raw parquet.Row) (row Row, err error) {
-	l, system := r.layout, len(raw)-systemColumns
+	l, system := r.layout, len(raw)-systemColumns-len(r.layout.digits)
 	ok := system >= len(l.columns)
 	for place := 0; ok && place < systemColumns; place++ {
 		ok = raw[system+place].Column() == l.system(place) && l.decodeMeta(place, raw[system+place], &row.Meta)
@@ -138,11 +142,12 @@ func (r *Reader) decode(raw parquet.Row) (row Row, err error) {
 			}
 			return ok
 		})
+		err = l.decodeDigits(raw[system+systemColumns:], row.Values)
 	}
 	if !ok {
 		return Row{}, errors.New("read Parquet rows: a row lacks columns")
 	}
-	return row, nil
+	return row, err
 }
 
 func (l *Layout) decodeMeta(place int, v parquet.Value, m *Meta) bool {

@@ -111,6 +111,9 @@ func writeValues(c *parquet.ColumnWriter, values []parquet.Value) error {
 
 // Write adds the rows of b to the file. It does not change or keep b.
 func (w *Writer) Write(b *Batch) error {
+	if b.err != nil {
+		return b.err
+	}
 	w.rows += int64(b.rows)
 	if w.groupRows += int64(b.rows); w.groupRows > maxGroupRows {
 		return fmt.Errorf("a row group cannot have %d rows", w.groupRows)

@@ -93,25 +93,3 @@ func withID(ids []uint32, from, to uint32) []uint32 {
 	}
 	return ids
 }
-
-// Grow gives a plain NUMERIC column more decimal places, and has its indexes built again. All values
-// that the column has ever had must fit the new type, and the caller must adapt the generated columns.
-// It requires feature.Routines.
-func (a *Alteration) Grow(place int, to datum.Type) error {
-	c := &a.schema.Columns[place]
-	def, err := convertedDefault(c, to)
-	if err != nil {
-		return err
-	}
-	if def != c.Default {
-		def.Source = c.Default.Source
-	}
-	for _, ix := range a.ownIndexes() {
-		if slices.Contains(ix.Columns, c.ID) {
-			a.table.LastIndex++
-			ix.ID, ix.Ready = a.table.LastIndex, a.table.IsNew()
-		}
-	}
-	c.Type, c.Default, c.Stepwise, a.columns = to, def, true, true
-	return nil
-}

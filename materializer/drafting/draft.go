@@ -75,14 +75,6 @@ func NewDrafter(t *catalog.Table, caller identity.Caller, now int64, ids *IDs) *
 	return d
 }
 
-// Adopt switches to a later definition of the table, for which catalog.Table.PresentsRowsAs holds.
-func (d *Drafter) Adopt(t *catalog.Table) {
-	d.table, d.schema, d.programs, d.paddedKeys = t, t.Schema(), nil, paddedKeys(t)
-	if d.version != nil {
-		d.version = &d.schema.Columns[t.VersionColumn()]
-	}
-}
-
 // SpreadTo sets the partition for rows without a key. By default, all rows of a request go to one
 // partition, which varies between requests.
 func (d *Drafter) SpreadTo(partition log.PartitionID) { d.keyless = partition }

@@ -104,7 +104,7 @@ func (t *table) locateLeading(p *path, values []datum.Value, from []byte, limit 
 
 // indexed returns the rows of some entries of the index, and the position after them.
 func (t *table) indexed(partition log.PartitionID, start, prefix []byte, limit int) (found []located, next []byte) {
-	for _, e := range t.scan(t.step.Entries(t.Table, t.path.index, partition), start, prefix, limit) {
+	for _, e := range t.scan(t.step.Entries(t.Table, t.path.index, partition), start, t.after(t.path, prefix), limit) {
 		key, _, err := catalog.KeyOfEntry(e)
 		t.note(err)
 		found, next = append(found, located{partition: partition, key: key}), e.Key
@@ -129,7 +129,7 @@ func (t *table) locateListed(p *path, values []datum.Value, from []byte, limit i
 		return nil, false
 	}
 	l.from = start[len(l.home):]
-	for _, e := range t.scan(t.store, start, l.home, limit) {
+	for _, e := range t.scan(t.store, start, storage.After(l.home), limit) {
 		found = append(found, located{partition: log.PartitionID(binary.BigEndian.Uint16(e.Value)), key: e.Key[len(l.home):]})
 	}
 	return found, true

@@ -98,7 +98,7 @@ func (t *table) locate(p *path, values []datum.Value, from []byte, limit int) (f
 		if !t.cursor.covers(partition, nil) {
 			break
 		}
-		for _, e := range t.scan(t.step.Entries(t.Table, p.index, partition), start, prefix, limit) {
+		for _, e := range t.scan(t.step.Entries(t.Table, p.index, partition), start, t.after(p, prefix), limit) {
 			if p.index != nil {
 				e = storage.Entry{Key: e.Key[len(prefix):]}
 			}
@@ -112,7 +112,7 @@ func (t *table) locate(p *path, values []datum.Value, from []byte, limit int) (f
 func (t *table) holders(p *path, prefix, from []byte, limit int) (found []located) {
 	entries := t.step.Ordered(statekey.Key(t.Table.ID, p.key.ID))
 	if !p.unique {
-		for _, e := range t.scan(entries, slices.Concat(prefix, from), prefix, limit) {
+		for _, e := range t.scan(entries, slices.Concat(prefix, from), t.after(p, prefix), limit) {
 			found = append(found, located{partition: t.Table.Holder(e.Value).Partition.ID, key: e.Key[len(prefix):]})
 		}
 	} else if value := entries.Get(prefix); value != nil {
@@ -124,8 +124,16 @@ func (t *table) holders(p *path, prefix, from []byte, limit int) (found []locate
 	return found
 }
 
-func (t *table) scan(entries *apply.Ordered, start, prefix []byte, limit int) []storage.Entry {
-	found := entries.Scan(start, storage.After(prefix), limit)
+// after returns the end of the entries that have the same values in the columns of p as a prefix.
+func (t *table) after(p *path, prefix []byte) []byte {
+	if len(p.columns) == 0 {
+		return storage.After(prefix)
+	}
+	return row.After(prefix, t.Table.Schema().Columns[p.columns[len(p.columns)-1]].Type.Kind)
+}
+
+func (t *table) scan(entries *apply.Ordered, start, end []byte, limit int) []storage.Entry {
+	found := entries.Scan(start, end, limit)
 	t.units++
 	t.note(entries.Err())
 	return found

@@ -27,6 +27,10 @@ type Batch struct {
 	Caller            string
 	Mutations         []Mutation
 
+	// KeepsDigits lets the values that apply computes for plain NUMERIC columns keep their own digits. It
+	// needs feature.Conversions, and is set by the Writer.
+	KeepsDigits bool
+
 	Propose log.ProposeOptions // how a Writer proposes the batch; it is not stored
 
 	// Authorize checks the caller's privileges against the newest catalog. The Writer calls it once

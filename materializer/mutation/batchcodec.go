@@ -19,7 +19,8 @@ const (
 	batchFormat1 = 1 // has no idempotency limits, so the defaults apply
 	batchFormat2 = 2 // has no budget
 	batchFormat3 = 3
-	BatchFormat  = 4 // a revision, followed by a batch in another format
+	batchFormat4 = 4 // a revision, followed by a batch in an earlier format
+	BatchFormat  = 5 // Batch.KeepsDigits, followed by a batch in an earlier format
 )
 
 // The bits of a mutation's first byte.
@@ -42,8 +43,11 @@ func AppendBatch(dst []byte, b *Batch) []byte {
 		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].Records)
 	}
 	dst = slices.Grow(dst, size)
+	if b.KeepsDigits {
+		dst = append(dst, BatchFormat)
+	}
 	if b.Revision != 0 {
-		dst = binary.AppendUvarint(append(dst, BatchFormat), uint64(b.Revision))
+		dst = binary.AppendUvarint(append(dst, batchFormat4), uint64(b.Revision))
 	}
 	dst = AppendFormat(dst, b.Budget)
 	dst = codec.AppendBytes(dst, b.IdempotencyKey)
@@ -143,7 +147,7 @@ func DecodeBatch(raw []byte) (*Batch, error) {
 		return nil, err
 	}
 	b := &Batch{IdempotencyKey: string(r.IdempotencyKey), IdempotencyLimits: r.IdempotencyLimits, Fingerprint: r.Fingerprint, Caller: string(r.Caller)}
-	b.Revision, b.Budget, b.Mutations = r.Revision, r.Budget, make([]Mutation, 0, r.Remaining)
+	b.KeepsDigits, b.Revision, b.Budget, b.Mutations = r.KeepsDigits, r.Revision, r.Budget, make([]Mutation, 0, r.Remaining)
 	for {
 		m, err := r.Next()
 		if err != nil {
@@ -207,6 +211,7 @@ type BatchReader struct {
 	IdempotencyLimits IdempotencyLimits // zero without a key
 	Budget            meter.Allowance   // zero in the formats that have none
 	Revision          log.Index         // likewise
+	KeepsDigits       bool
 	Fingerprint       uint64
 	Caller            []byte
 	Remaining         int // number of unread mutations
@@ -218,8 +223,10 @@ func (r *BatchReader) Reset(raw []byte) error {
 	r.d = codec.Decoder{Src: raw}
 	r.m = Raw{Set: r.m.Set[:0]}
 	format := r.d.Byte()
-	r.Revision = 0
-	if format == BatchFormat {
+	if r.Revision, r.KeepsDigits = 0, format == BatchFormat; r.KeepsDigits {
+		format = r.d.Byte()
+	}
+	if format == batchFormat4 {
 		r.Revision, format = log.Index(r.d.Uvarint()), r.d.Byte()
 	}
 	if format < batchFormat1 || format > batchFormat3 {

@@ -42,8 +42,7 @@ func AppendKeyColumn(dst []byte, v datum.Value) ([]byte, error) {
 	case datum.PhysicalFloat32, datum.PhysicalFloat64:
 		return binary.BigEndian.AppendUint64(dst, orderedFloat(v.Float())), nil
 	case datum.PhysicalDecimal:
-		hi, lo, _ := v.DecimalParts()
-		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, hi^signBit), lo), nil
+		return appendDecimalKey(dst, v), nil
 	case datum.PhysicalUUID:
 		u := v.UUIDBytes()
 		return append(dst, u[:]...), nil
@@ -168,11 +167,7 @@ func CutKeyColumn(t datum.Type, key []byte) (v datum.Value, rest []byte, ok bool
 		}
 		return datum.UUIDOf([16]byte(key[:16])), key[16:], true
 	case datum.PhysicalDecimal:
-		if len(key) < 16 {
-			return v, nil, false
-		}
-		hi, lo := binary.BigEndian.Uint64(key)^signBit, binary.BigEndian.Uint64(key[8:])
-		return datum.DecimalOf(hi, lo, t.Scale), key[16:], true
+		return cutDecimalKey(t, key)
 	case datum.PhysicalInt16, datum.PhysicalInt32, datum.PhysicalInt64, datum.PhysicalFloat32, datum.PhysicalFloat64:
 		if len(key) < 8 {
 			return v, nil, false

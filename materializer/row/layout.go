@@ -18,6 +18,7 @@ type layout struct {
 	variable int // start of the variable-length bytes
 	vars     int // number of variable-length columns
 	lists    []int
+	decimals []int // including lists of them
 }
 
 // slot is the location of a column: an offset in the fixed-width area, or an index among the
@@ -55,6 +56,9 @@ func newLayout(s *Schema) *layout {
 		}
 		if c.Type.Kind == datum.List {
 			l.lists = append(l.lists, i)
+		}
+		if c.Type.Base().Kind == datum.Decimal {
+			l.decimals = append(l.decimals, i)
 		}
 		l.slots = append(l.slots, sl)
 	}

@@ -120,6 +120,9 @@ func AddedDefault(versions []*Schema, c Column) datum.Value {
 		if err != nil || v.IsNull() {
 			return datum.Value{}
 		}
+		if v.HasOwnDigits() && len(Casts(versions, c.ID)) == 0 {
+			return v
+		}
 		if !c.Stepwise {
 			return Widen(v, []Cast{{To: c.Type}})
 		}

@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 )
 
-// Format is the first byte of every encoded row.
+// Format is the first byte of an encoded row, unless it HasOwnDigits.
 const Format = 1
 
 // ErrDamaged reports that bytes are not a valid row, key, change or batch.
@@ -56,7 +55,7 @@ func Encode(dst []byte, s *Schema, values []datum.Value) ([]byte, error) {
 			return nil, datum.InColumn(s.Columns[i].Name, err)
 		}
 	}
-	return dst, nil
+	return l.appendDigits(dst, start, values)
 }
 
 // textBytes returns the total size of the string values.
@@ -139,7 +138,7 @@ func (sl *slot) putDecimal(b []byte, v *datum.Value) error {
 
 // SchemaVersion returns the schema version in the header of the encoded row raw.
 func SchemaVersion(raw []byte) (uint32, error) {
-	if len(raw) < 2 || raw[0] != Format {
+	if len(raw) < 2 || raw[0] != Format && raw[0] != formatWithDigits {
 		return 0, fmt.Errorf("row: %w", ErrDamaged)
 	}
 	if v := raw[1]; v > 0 && v < 0x80 { // fast path for small versions
@@ -202,7 +201,7 @@ func (d *Decoder) Decode(t Table, raw []byte) (Row, error) {
 
 // check verifies that every column can be read.
 func (l *layout) check(raw []byte) error {
-	if len(raw) < l.variable || !bytes.Equal(raw[:l.bitmap], l.header) {
+	if len(raw) < l.variable || !bytes.Equal(raw[1:l.bitmap], l.header[1:]) {
 		return ErrDamaged
 	}
 	last, size := uint32(0), uint32(len(raw)-l.variable)
@@ -213,7 +212,7 @@ func (l *layout) check(raw []byte) error {
 		}
 		last = end
 	}
-	if last != size {
+	if last != size && (!HasOwnDigits(raw) || !l.hasValidDigits(raw)) {
 		return ErrDamaged
 	}
 	for _, i := range l.lists {
@@ -262,6 +261,9 @@ func (l *layout) value(raw []byte, i int) datum.Value {
 	case datum.PhysicalFloat64:
 		return datum.FloatOf(sl.kind, math.Float64frombits(binary.LittleEndian.Uint64(raw[sl.at:])))
 	case datum.PhysicalDecimal:
+		if raw[0] == formatWithDigits {
+			return l.withDigits(raw, i, sl.decimal(raw))
+		}
 		return sl.decimal(raw)
 	case datum.PhysicalUUID:
 		return datum.UUIDOf([16]byte(raw[sl.at : sl.at+16]))
@@ -288,7 +290,7 @@ func (sl *slot) variable(b []byte) datum.Value {
 	case sl.kind == datum.Blob:
 		return datum.BlobOf(b)
 	case sl.physical == datum.PhysicalBytes:
-		return datum.StringOf(sl.kind, unsafe.String(unsafe.SliceData(b), len(b)))
+		return datum.StringOf(sl.kind, sharedText(b))
 	}
 	v, _, err := datum.DecodeValue(b)
 	if err != nil {

@@ -110,7 +110,7 @@ func Derived(c *catalog.Catalog, t *catalog.Table) error {
 
 // SourceTypes rejects the replacement of old by t if a derived table reads a column that changes
 // its type. Its own columns keep their types, and a deleted row must retract what it once contributed.
-// The growth of a plain NUMERIC is allowed, because its transaction adapts the readers.
+// It allows the growth of a plain NUMERIC, with which release 0.4 has adapted the readers.
 func SourceTypes(c *catalog.Catalog, old, t *catalog.Table) error {
 	for _, column := range old.Schema().Columns {
 		if i := t.Schema().ColumnByID(column.ID); i >= 0 {

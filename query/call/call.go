@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call/cache"
 	"kalamlog.dev/kalam/query/call/restart"
@@ -71,10 +72,10 @@ type Call struct {
 	Enclosed     bool                            // the statement is within EXECUTE AS, whose translation leaves it as it is
 	ParamTypes   []uint32                        // see query.Request
 	LiteralStyle *pgvalue.Style                  // likewise
-	Grown        map[string]datum.Type           // see pgsql.Options
 	Host         func(context.Context) duck.Host // of PostgreSQL's catalog; nil in Kalam's dialect
 	Defaults     row.LocalDefaults               // nil in Kalam's dialect
 	Names        *catalog.Catalog                // for which a query or a write was translated, or nil; see CheckNames
+	Long         *extent.Set                     // the committed extents for which it was translated
 	Translation
 
 	Execution
@@ -268,6 +269,14 @@ func (c *Call) Catalog(committed Definitions) *catalog.Catalog {
 		return c.Definitions.Catalog()
 	}
 	return committed.Catalog()
+}
+
+// Extents returns extents that cover the committed rows, and those of the call's interactive transaction.
+func (c *Call) Extents(committed interface{ Extents() *extent.Set }) *extent.Set {
+	if x, ok := c.Definitions.(interface{ Changes() *access.Pending }); ok {
+		return x.Changes().Extents(committed.Extents())
+	}
+	return committed.Extents()
 }
 
 // Bounds of RowLimit.

@@ -15,7 +15,6 @@ import (
 )
 
 func (a *alteration) addColumn(action parse.Alteration) error {
-	action.Column.Type = a.holdingDefault(action.Column)
 	def, err := a.columnDefault(action.Column)
 	if err != nil {
 		return err
@@ -71,10 +70,14 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 	if err == nil {
 		v, err = datum.AssignValue(v, c.Type)
 	}
+	var literal []byte
+	if err == nil {
+		literal, err = a.literal(column.Trim(v))
+	}
 	if err != nil {
 		return nil, datum.InColumn(c.Name, err)
 	}
-	return &row.Default{Literal: a.literal(column.Trim(v)), Source: def.Source, OfDomain: def.OfDomain}, nil
+	return &row.Default{Literal: literal, Source: def.Source, OfDomain: def.OfDomain}, nil
 }
 
 // maxAddedBytes bounds addedBytes. Older rows do not store these defaults, so no limit on writes has

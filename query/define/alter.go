@@ -67,7 +67,7 @@ func changesColumns(t *catalog.Table, actions []parse.Alteration) bool {
 // applyActions chooses how the actions are applied.
 func (s *statement) applyActions(ctx context.Context, c *catalog.Catalog, st parse.AlterTable) (result.Summary, error) {
 	t := c.TableNamed(s.NamespaceOf(st.Table), st.Table.Name)
-	st.Actions = keepingGrowth(t, st.Actions, s.Grown)
+	st.Actions = keepingScales(t, st.Actions)
 	switch {
 	case s.needsSteps(c, st):
 		return s.alterInSteps(ctx, c, st)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"strconv"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -124,12 +123,11 @@ func (a *alteration) followDomains(ctx context.Context, c *catalog.Catalog) erro
 	return err
 }
 
-// keepingGrowth lets a plain NUMERIC column keep its decimal places if it is given that type again.
-// The columns in grown get more.
-func keepingGrowth(t *catalog.Table, actions []parse.Alteration, grown map[string]datum.Type) []parse.Alteration {
+// keepingScales lets a plain NUMERIC column that has grown in release 0.4 keep its decimal places if it is
+// given that type again.
+func keepingScales(t *catalog.Table, actions []parse.Alteration) []parse.Alteration {
 	actions = slices.Clone(actions)
 	for i, a := range actions {
-		actions[i].Column.Type = a.Column.Type.Grown(grown[a.Name])
 		if t == nil || a.Kind != parse.SetType {
 			continue
 		}
@@ -140,15 +138,9 @@ func keepingGrowth(t *catalog.Table, actions []parse.Alteration, grown map[strin
 	return actions
 }
 
-// holdingDefault returns the type of a new column. A plain NUMERIC gets the decimal places of its default.
-func (s *statement) holdingDefault(c parse.ColumnDef) datum.Type {
-	if !s.Translated || !c.Type.CanGrow() || !s.Writer.Has(feature.Routines) {
-		return c.Type
-	}
-	_, err := s.ownDefault(c)
-	if !problem.HasReason(err, problem.TooManyPlaces) {
-		return c.Type
-	}
-	places, _ := strconv.Atoi(problem.As(err).Subject) // it is a number
-	return c.Type.Grown(datum.GrownTo(min(places, datum.FineScale)))
+// hasLongValues reports whether a column has values with more decimal places than its type. A cast on reading
+// would not give them the same value in every index and file.
+func (s *statement) hasLongValues(t *catalog.Table, name string) bool {
+	column, _, missing := visibleColumn(t.Schema(), name)
+	return missing == nil && s.Extents(s.Materializer).Of(t)[column.ID].IsLong()
 }

@@ -36,7 +36,7 @@ func (s *statement) widens(c *catalog.Catalog, t *catalog.Table, action parse.Al
 // canSetType reports whether a column can get a type without becoming another column.
 func (s *statement) canSetType(c *catalog.Catalog, t *catalog.Table, name string, to datum.Type) bool {
 	a := ddl.Alter(t)
-	return a.SetType(name, to) == nil && withoutReaders(c, t).ReplaceTable(a.Table(), s.Now).Err() == nil
+	return !s.hasLongValues(t, name) && a.SetType(name, to) == nil && withoutReaders(c, t).ReplaceTable(a.Table(), s.Now).Err() == nil
 }
 
 func narrows(from, to datum.Type) bool {

@@ -22,7 +22,7 @@ func isAppendOnly(t *catalog.Table) bool {
 // convertsAppended reports whether an action on an append-only table needs a conversion. A smaller width
 // does not, because it applies only to new rows.
 func (s *statement) convertsAppended(c *catalog.Catalog, t *catalog.Table, a parse.Alteration) bool {
-	if a.Kind != parse.SetType || a.Using == nil && !s.Translated {
+	if a.Kind != parse.SetType || a.Using == nil && !s.Translated && !s.hasLongValues(t, a.Name) {
 		return false
 	}
 	column, _, missing := visibleColumn(t.Schema(), a.Name)

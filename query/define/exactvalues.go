@@ -30,11 +30,14 @@ func (s *statement) adaptCasts(fields []datum.Field, all ...*[]byte) error {
 }
 
 // literal returns the row.Default.Literal for a value.
-func (s *statement) literal(v datum.Value) []byte {
+func (s *statement) literal(v datum.Value) (_ []byte, err error) {
 	if !s.Writer.Has(feature.Safeguards) {
 		v = datum.WithoutScales(v)
 	}
-	return datum.AppendValue(nil, v)
+	if !s.Writer.Has(feature.Conversions) {
+		v, err = datum.WithoutOwnDigits(v)
+	}
+	return datum.AppendValue(nil, v), err
 }
 
 // trims returns row.Column.Trimmed for a new column.

@@ -49,7 +49,7 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 			}
 		}
 		return a.Using != nil || s.retypesInSteps(c, t, a) || s.dropsPolicies(c, t, a) || s.mayHideKey(t) && dropsStoredKey(t, a) ||
-			s.Translated && (addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
+			a.Kind == parse.SetType && s.hasLongValues(t, a.Name) || s.Translated && (addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
 	})
 }
 

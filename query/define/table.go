@@ -167,7 +167,6 @@ func (s *statement) schema(st parse.CreateTable) (*row.Schema, error) {
 		if c.Type, err = s.columnType(c.Type); err != nil {
 			return nil, err
 		}
-		c.Type = s.holdingDefault(c)
 		def, err := s.columnDefault(c)
 		if err != nil {
 			return nil, call.At(err, c.Position)
@@ -272,7 +271,11 @@ func (s *statement) ownDefault(c parse.ColumnDef) (*row.Default, error) {
 	if v.IsNull() {
 		return nil, nil //nolint:nilnil // DEFAULT NULL is none
 	}
-	return &row.Default{Literal: s.literal(v), Source: s.source(c.Source)}, nil
+	literal, err := s.literal(v)
+	if err != nil {
+		return nil, datum.InColumn(c.Name, err)
+	}
+	return &row.Default{Literal: literal, Source: s.source(c.Source)}, nil
 }
 
 // functionDefault returns the default of a column if it is a function, else nil. A function of the

@@ -2,6 +2,7 @@ package define
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -128,10 +129,15 @@ func (s *statement) columnsAs(ctx context.Context, c *catalog.Catalog, st *parse
 	if shown, err = resultcolumn.Named(shown, st.Names); err != nil {
 		return err
 	}
+	extents := s.Extents(s.Materializer)
+	readsLong := slices.ContainsFunc(plan.Tables, func(t *catalog.Table) bool { return extents.Of(t).IsLong() })
 	for _, column := range shown {
 		t, err := resultcolumn.Type(c, column)
 		if err != nil {
 			return err
+		}
+		if plain := t.AsColumn(); readsLong && t.MayHaveDigits() && t.Base().Scale == plain.Base().Scale { // it must not round
+			t = plain
 		}
 		st.Table.Columns = append(st.Table.Columns, parse.ColumnDef{Name: column.Name, Type: t})
 	}

@@ -41,7 +41,7 @@ type batch struct {
 func readBatch(ctx context.Context, l Log, t *catalog.Table, p log.Partition, from, end log.Offset, columns []int) (*batch, error) {
 	b := &batch{
 		log: l, table: t, partition: p, from: from, end: end, replaced: offsets{},
-		columns: make([]column, len(t.Schema().Columns)+systemColumns),
+		columns: make([]column, len(tailTypes(t.Schema()))),
 	}
 	f, err := b.scan(ctx, columns, b.replaced)
 	if err != nil {

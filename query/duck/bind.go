@@ -155,6 +155,9 @@ func newScalar(v datum.Value) capi.Value {
 	case datum.Double:
 		return capi.CreateDouble(v.Float())
 	case datum.Decimal:
+		if v.IsLong() { // no DECIMAL holds it
+			return capi.CreateVarchar(v.String())
+		}
 		hi, lo, scale := v.DecimalParts()
 		return capi.CreateDecimal(capi.NewDecimal(datum.CommonType(v).Precision, scale, capi.NewHugeInt(lo, int64(hi))))
 	case datum.Interval:

@@ -25,6 +25,7 @@ import (
 // checkedFile is what a mirror knows about a data file.
 type checkedFile struct {
 	bounds []datafile.Bounds              // of its row groups
+	digits []uint32                       // see datafile.Reader.Digits
 	stamp  atomic.Pointer[objstore.Stamp] // of a local file when it was last verified, or nil
 }
 
@@ -62,10 +63,7 @@ func (m *mirror) checkFiles(ctx context.Context, db *DB, t *catalog.Table, files
 		c := new(checkedFile)
 		checked[f.Path] = c
 		group.Go(func() error {
-			return c.read(ctx, db, f, func(file io.ReaderAt) (err error) {
-				c.bounds, err = boundsOf(file, f, t.SchemaAt(f.Schema))
-				return err
-			})
+			return c.read(ctx, db, f, func(file io.ReaderAt) error { return c.readFooter(file, f, t.SchemaAt(f.Schema)) })
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -92,18 +90,18 @@ func (c *checkedFile) read(ctx context.Context, d *DB, f *manifest.File, read fu
 	return read(file)
 }
 
-// boundsOf reads the smallest and the largest value of each column in each row group of a data
-// file.
-func boundsOf(file io.ReaderAt, f *manifest.File, schema *row.Schema) ([]datafile.Bounds, error) {
+// readFooter records the bounds of the row groups of a data file, and its columns of digits.
+func (c *checkedFile) readFooter(file io.ReaderAt, f *manifest.File, schema *row.Schema) error {
 	layout, err := datafile.NewLayout(schema)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	r, err := datafile.NewReader(layout, file, f.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("read data file %s: %w", f.Path, err)
+		return fmt.Errorf("read data file %s: %w", f.Path, err)
 	}
-	return r.Bounds(), nil
+	c.bounds, c.digits = r.Bounds(), r.Digits()
+	return nil
 }
 
 // checkFile compares a data file with its checksum. It replaces a damaged file by another node's

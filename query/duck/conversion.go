@@ -11,35 +11,52 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/datafile"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
 // This file presents the rows of earlier schema versions with the newest one.
 
-// projectColumn returns the SQL for a column of t over rows of an earlier schema version.
-func projectColumn(t *catalog.Table, then *row.Schema, name string) string {
-	i, ok := t.Schema().Column(name)
-	if !ok {
-		return sqlquote.Ident(name)
-	}
-	column := t.Schema().Columns[i]
-	return "CAST(" + projectValue(t, t.Versions[then.Version-1:], column) + " AS " + column.Type.InDuckDB() + ")"
+// projection reads the columns of the last of some versions of a table from rows of the first.
+type projection struct {
+	table    *catalog.Table
+	versions []*row.Schema
+	digits   []uint32 // the columns whose own digits the rows have
 }
 
-// projectValue returns the SQL for a column of the last of versions over rows of the first. The result
-// may need a cast to the type of the column.
-func projectValue(t *catalog.Table, versions []*row.Schema, column row.Column) string {
-	var value string
-	if place := versions[0].ColumnByID(column.ID); place >= 0 {
-		value = sqlquote.Ident(versions[0].Columns[place].Name)
-	} else if i := row.ConvertedAt(versions, column.ID); i > 0 && versions[i].Conversion != nil {
-		value = convertedValue(t, versions[:i+1])
-	} else {
-		return expr.SQL(expr.Literal{Value: row.AddedDefault(versions, column)})
+// until returns the projection to an earlier version than the last.
+func (p projection) until(n int) projection {
+	p.versions = p.versions[:n]
+	return p
+}
+
+// column returns the SQL for a column of the table's full view.
+func (p projection) column(name string) string {
+	s := p.table.Schema()
+	if i, ok := s.Column(name); ok {
+		return "CAST(" + p.value(s.Columns[i]) + " AS " + s.Columns[i].Type.InDuckDB() + ")"
 	}
-	for _, c := range row.Casts(versions, column.ID) {
+	if c := DigitsOwner(s, name); c != nil {
+		return "CAST(" + p.ownDigits(*c) + " AS TEXT)"
+	}
+	return sqlquote.Ident(name)
+}
+
+// value returns the SQL for a column. The result may need a cast to the type of the column.
+func (p projection) value(column row.Column) string {
+	var value string
+	if place := p.versions[0].ColumnByID(column.ID); place >= 0 {
+		value = sqlquote.Ident(p.versions[0].Columns[place].Name)
+	} else if i := row.ConvertedAt(p.versions, column.ID); i > 0 && p.versions[i].Conversion != nil {
+		value = "CAST(" + p.until(i+1).converted() + " AS " + heldType(p.versions[i].Columns[p.versions[i].ColumnByID(column.ID)].Type).InDuckDB() + ")"
+	} else if v := row.AddedDefault(p.versions, column); v.HasOwnDigits() {
+		return sqlquote.String(v.OwnText())
+	} else {
+		return expr.SQL(expr.Literal{Value: v})
+	}
+	for _, c := range row.Casts(p.versions, column.ID) {
 		value = "CAST(" + value + " AS " + c.To.String() + ")"
-		if t.IsReplaced() || c.From != nil && t.HasGrownTo(*c.From, c.To) { // see catalog.Catalog.Earlier; expired rows need not fit
+		if p.table.IsReplaced() || c.From != nil && p.table.HasGrownTo(*c.From, c.To) { // see catalog.Catalog.Earlier; expired rows need not fit
 			value = "TRY_" + value
 		}
 		if c.To.Kind == datum.JSONB && !c.KeepsScales {
@@ -47,6 +64,21 @@ func projectValue(t *catalog.Table, versions []*row.Schema, column row.Column) s
 		}
 	}
 	return value
+}
+
+// ownDigits returns the SQL for the datafile.DigitsColumn of a column.
+func (p projection) ownDigits(column row.Column) string {
+	switch i := row.ConvertedAt(p.versions, column.ID); {
+	case len(row.Casts(p.versions, column.ID)) > 0:
+	case slices.Contains(p.digits, column.ID):
+		return sqlquote.Ident(datafile.DigitsColumn(column.ID))
+	case p.versions[0].ColumnByID(column.ID) >= 0 || !column.Type.KeepsDigits():
+	case i > 0 && p.versions[i].Conversion != nil:
+		return p.until(i + 1).converted()
+	default:
+		return expr.SQL(expr.Literal{Value: digitsOf(row.AddedDefault(p.versions, column))})
+	}
+	return "NULL"
 }
 
 // conversionCallback evaluates a row.Conversion with package row, so that all readers get the same values.
@@ -60,11 +92,11 @@ type conversionCall struct {
 	Result     row.Column      `json:"result"`
 }
 
-// convertedValue returns the SQL for the Conversion of the last of versions over rows of the first.
-func convertedValue(t *catalog.Table, versions []*row.Schema) string {
-	last := len(versions) - 1
-	s := versions[last]
-	converter, err := row.ConverterAt(versions, last)
+// converted returns the SQL for the text of the result of the last version's Conversion.
+func (p projection) converted() string {
+	last := len(p.versions) - 1
+	s, earlier := p.versions[last], p.until(last)
+	converter, err := row.ConverterAt(p.versions, last)
 	if err != nil { // as in row.Row.Column
 		return "NULL"
 	}
@@ -74,11 +106,15 @@ func convertedValue(t *catalog.Table, versions []*row.Schema) string {
 	}
 	var inputs strings.Builder
 	for _, c := range converter.Inputs {
+		input := "CAST(" + earlier.value(c) + " AS " + heldType(c.Type).InDuckDB() + ")"
+		if digits := earlier.ownDigits(c); digits != "NULL" {
+			input = "coalesce(" + digits + ", CAST(" + input + " AS TEXT))"
+		}
 		call.Inputs = append(call.Inputs, row.Column{Name: c.Name, Type: c.Type})
-		inputs.WriteString(", CAST(" + projectValue(t, versions[:last], c) + " AS " + heldType(c.Type).InDuckDB() + ")")
+		inputs.WriteString(", " + input)
 	}
 	encoded, _ := json.Marshal(call) //nolint:errchkjson // the catalog stores the same values as JSON
-	return fmt.Sprintf("CAST(%s(%s%s) AS %s)", conversionCallback, sqlquote.String(string(encoded)), &inputs, heldType(call.Result.Type).InDuckDB())
+	return fmt.Sprintf("%s(%s%s)", conversionCallback, sqlquote.String(string(encoded)), &inputs)
 }
 
 // prepareConversion implements conversionCallback. A value that cannot be converted becomes NULL.
@@ -94,11 +130,19 @@ func prepareConversion(_ []datum.Type, constants []datum.Value) (evaluator, erro
 	inputs := make(datum.Values, len(converter.Inputs))
 	return func(arguments datum.Row) (_ datum.Value, err error) {
 		for i, c := range converter.Inputs {
-			if inputs[i], err = datum.CastExact(arguments.Column(i+1), c.Type.Plain()); err != nil {
+			if v := arguments.Column(i + 1); v.Kind() == datum.Text && c.Type.MayHaveDigits() {
+				inputs[i], err = datum.ParseOwn(v.Str(), c.Type)
+			} else {
+				inputs[i], err = datum.CastExact(v, c.Type.Plain())
+			}
+			if err != nil {
 				return datum.Value{}, err
 			}
 		}
 		v, _ := converter.Convert(inputs) // a failure gives NULL
+		if call.Result.Type.KeepsDigits() && !v.IsNull() {
+			return datum.TextOf(v.OwnText()), nil
+		}
 		return datum.CastExact(heldValue(v), datum.Type{Kind: datum.Text})
 	}, nil
 }

@@ -19,16 +19,12 @@ import (
 // _partition: DuckDB reads it when it only counts rows.
 const systemColumns = 4
 
-// batchColumns returns the names and types of a batch's columns: the system columns, then those of
-// the schema.
+// batchColumns returns the names and types of a batch's columns: the system columns, those of the
+// schema, and their digits.
 func batchColumns(s *row.Schema) (names []string, types []datum.Type) {
 	all := tailTypes(s)
-	n := len(s.Columns)
-	names, types = SystemColumns(), append(all[n:n:n], all[n:]...)
-	for i, c := range s.Columns {
-		names, types = append(names, c.Name), append(types, all[i])
-	}
-	return names, types
+	n := len(all) - systemColumns
+	return slices.Concat(SystemColumns(), s.ColumnNames(), DigitsColumns(s)), slices.Concat(all[n:], all[:n])
 }
 
 // columnType returns DuckDB's type for a column of a batch. JSON is a text with another name to DuckDB.
@@ -106,7 +102,9 @@ func newFiller(t *catalog.Table, p log.Partition, columns []int) *filler {
 	_, types := batchColumns(t.Schema())
 	for i, c := range columns {
 		f.columns[i] = filled{logical: columnType(types[c]), fill: fillSystem(c), texts: types[c].Kind.Physical() == datum.PhysicalBytes}
-		if c >= systemColumns {
+		if n := c - systemColumns - len(t.Schema().Columns); n >= 0 {
+			f.columns[i].fill = fillDigits(digitsPlaces(t.Schema())[n])
+		} else if c >= systemColumns {
 			f.columns[i].fill = fillColumn(c-systemColumns, types[c])
 		}
 	}
@@ -238,6 +236,14 @@ func fillColumn(i int, t datum.Type) func(*filled, []changedRow, int) {
 	case datum.PhysicalBool, datum.PhysicalFloat32, datum.PhysicalDecimal, datum.PhysicalUUID, datum.PhysicalList, datum.PhysicalNull:
 	}
 	return fillValues(i, t)
+}
+
+// fillDigits returns a function that fills vectors with the own digits of column i of the schema.
+func fillDigits(i int) func(*filled, []changedRow, int) {
+	return fillTexts(func(r *changedRow) ([]byte, bool) {
+		digits := digitsOf(r.Column(i))
+		return []byte(digits.RawString()), !digits.IsNull()
+	})
 }
 
 // fillNumbers returns a function that fills vectors of numbers. value returns false for NULL.

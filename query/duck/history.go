@@ -129,6 +129,9 @@ func (p *past) load(ctx context.Context, s *Snapshot) (err error) {
 		return err
 	}
 	p.proxies = s.proxies
+	if p.next.footers, err = s.digitsIn(ctx, p.Table, p.next.manifest.Files); err != nil {
+		return err
+	}
 	if err := p.hideRemoved(); err != nil {
 		return err
 	}
@@ -267,7 +270,7 @@ func (p *past) copyLog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := &tailWriter{table: p.Table, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}, history: true}
+	w := &tailWriter{table: p.Table, app: app, values: make([]datum.Value, len(types)), digits: digitsPlaces(p.Table.Schema()), replaced: offsets{}, history: true}
 	for id, end := range p.ends {
 		from := log.Partition{Table: p.Table.ID, ID: id}
 		if err = w.copy(ctx, p.log, from, p.next.manifest.Flushed[id], end); err != nil {
@@ -329,7 +332,7 @@ func (p *past) changes(columns []string) string {
 // definition returns the query that selects the inserts and updates up to
 // the moment, less those that another change up to the moment replaced.
 func (p *past) definition() string {
-	columns := append(allColumns(p.Table), SystemColumns()...)
+	columns := FullColumns(p.Table)
 	sql := "SELECT " + sqlquote.Idents(columns) + " FROM (" + p.changes(columns) + ") c"
 	if p.Table.Kind != catalog.Stream {
 		sql += " ANTI JOIN (SELECT _partition AS p, " + previousColumn + " AS o FROM (" +

@@ -59,7 +59,8 @@ type state struct {
 	position   log.Position   // position of the view that the mirror shows
 	ends       map[log.PartitionID]log.Offset
 	manifest   *manifest.Manifest
-	remote     bool // some data files are remote; see Remote
+	footers    map[string]*checkedFile // of its files
+	remote     bool                    // some data files are remote; see Remote
 	// replaced has the offsets that changes of the tail have replaced, in the tail or in data
 	// files, except those that the manifest lists as superseded.
 	replaced offsets
@@ -126,6 +127,7 @@ func (m *mirror) advance(ctx context.Context, ms *Mirrors, v *materializer.View,
 		if err := m.checkFiles(ctx, ms.db, t, s.next.manifest.Files); err != nil {
 			return fmt.Errorf("mirror %s: %w", t.QualifiedName(), err)
 		}
+		s.next.footers = m.checked
 	}
 	if err := m.move(s, func() error { return s.run(ctx, fresh, flushed, text) }); err != nil {
 		return err

@@ -59,9 +59,13 @@ func (s *Snapshot) committedRows(ctx context.Context, t *catalog.Table, changes 
 		return source, err
 	}
 	i := slices.IndexFunc(s.mirrorSnapshots, func(m mirrorSnapshot) bool { return m.next.table.ID == t.ID })
-	items := FullColumns(t)
+	items, then := FullColumns(t), s.mirrorSnapshots[i].next.table.Schema()
+	from := projection{table: t, versions: t.Versions[then.Version-1:]}
+	for _, place := range digitsPlaces(then) {
+		from.digits = append(from.digits, then.Columns[place].ID)
+	}
 	for j, name := range items {
-		items[j] = projectColumn(t, s.mirrorSnapshots[i].next.table.Schema(), name) + " AS " + sqlquote.Ident(name)
+		items[j] = from.column(name) + " AS " + sqlquote.Ident(name)
 	}
 	return "(SELECT " + strings.Join(items, ", ") + " FROM " + source + ")", nil
 }

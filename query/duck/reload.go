@@ -68,10 +68,7 @@ func (s *step) copyRows() error {
 // addCurrent appends a current row. Its _op is NULL, because the state does not tell whether the
 // row's last change was an insert or an update.
 func (w *tailWriter) addCurrent(r materializer.KeyedRow, partition datum.Value) error {
-	n := len(w.values) - 4
-	for i := range n {
-		w.values[i] = r.Row.Column(i)
-	}
+	n := w.load(r.Row)
 	w.values[n] = partition
 	w.values[n+1] = datum.IntOf(datum.BigInt, int64(r.Version))
 	w.values[n+2] = datum.IntOf(datum.TimestampTZ, r.Timestamp)

@@ -72,12 +72,15 @@ func (o offsets) split(at map[log.PartitionID]log.Offset) (below, above offsets)
 	return below, above
 }
 
-// tailTypes returns the types of a tail table's columns: those of the schema, then the system
-// columns.
+// tailTypes returns the types of a tail table's columns: those of the schema, their digits, and
+// the system columns.
 func tailTypes(s *row.Schema) []datum.Type {
 	types := make([]datum.Type, 0, len(s.Columns)+4)
 	for _, c := range s.Columns {
 		types = append(types, heldType(c.Type))
+	}
+	for range digitsPlaces(s) {
+		types = append(types, datum.Type{Kind: datum.Text})
 	}
 	return append(types, datum.Type{Kind: datum.Integer}, datum.Type{Kind: datum.BigInt}, datum.Type{Kind: datum.TimestampTZ},
 		datum.Type{Kind: datum.Text})
@@ -93,6 +96,9 @@ func tailColumns(s *row.Schema) string {
 	for _, c := range s.Columns {
 		columns = append(columns, sqlquote.Ident(c.Name)+" "+heldType(c.Type).String())
 	}
+	for _, name := range DigitsColumns(s) {
+		columns = append(columns, sqlquote.Ident(name)+" TEXT")
+	}
 	columns = append(columns, "_partition INTEGER", "_offset BIGINT", "_timestamp TIMESTAMPTZ", "_op TEXT")
 	return strings.Join(columns, ", ")
 }
@@ -105,6 +111,7 @@ type tailWriter struct {
 	table    *catalog.Table
 	app      *appender
 	values   []datum.Value
+	digits   []int // see digitsPlaces
 	rows     int
 	replaced offsets
 	history  bool // the table also has deletes, and in a last column replaced offsets
@@ -116,7 +123,7 @@ func newTailWriter(c *Conn, name string, t *catalog.Table) (*tailWriter, error) 
 	if err != nil {
 		return nil, fmt.Errorf("open appender of %s: %w", name, err)
 	}
-	return &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}}, nil
+	return &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), digits: digitsPlaces(t.Schema()), replaced: offsets{}}, nil
 }
 
 // copy appends the changes of p from offset from up to, but not including, end.
@@ -168,11 +175,7 @@ func (w *tailWriter) add(r log.Record) error {
 	if err != nil {
 		return fmt.Errorf("decode row at offset %d: %w", c.Offset, err)
 	}
-	n := len(w.values) - 4
-	for i := range n {
-		w.values[i] = row.Column(i)
-	}
-	w.system(n, c)
+	w.system(w.load(row), c)
 	w.rows++
 	return w.app.append(w.values)
 }
@@ -188,16 +191,25 @@ func (w *tailWriter) addHistory(c row.Change) error {
 	if err != nil {
 		return fmt.Errorf("decode row at offset %d: %w", c.Offset, err)
 	}
-	n := len(w.values) - 5
-	for i := range n {
-		w.values[i] = row.Column(i)
-	}
+	n := w.load(row)
 	w.system(n, c)
 	w.values[n+4] = datum.Value{}
 	if c.HasPrevious {
 		w.values[n+4] = datum.IntOf(datum.BigInt, int64(c.Previous))
 	}
 	return w.app.append(w.values)
+}
+
+// load sets the values before the system columns, and returns their number.
+func (w *tailWriter) load(r row.Row) int {
+	n := len(w.table.Schema().Columns)
+	for i := range n {
+		w.values[i] = r.Column(i)
+	}
+	for i, place := range w.digits {
+		w.values[n+i] = digitsOf(w.values[place])
+	}
+	return n + len(w.digits)
 }
 
 func (w *tailWriter) system(n int, c row.Change) {

@@ -50,9 +50,10 @@ func (s *Snapshot) Agrees(v *materializer.View, t *catalog.Table) bool {
 	})
 }
 
-// StoreRows returns a subquery that has the columns of a table's view, but only the given rows.
-func (s *Snapshot) StoreRows(ctx context.Context, t *catalog.Table, rows []row.Change) (string, error) {
+// StoreRows returns a subquery that has some columns of a table's full view, but only the given rows.
+// Their system columns are meaningless.
+func (s *Snapshot) StoreRows(ctx context.Context, t *catalog.Table, columns []string, rows []row.Change) (string, error) {
 	s.named++
 	name := "found" + strconv.Itoa(s.named)
-	return "(" + storedRows(t, VisibleColumns(t), name) + ")", s.storeChanges(ctx, name, t, slices.Values(rows))
+	return "(" + storedRows(t, columns, name) + ")", s.storeChanges(ctx, name, t, slices.Values(rows))
 }

@@ -1,6 +1,7 @@
 package duck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -31,7 +32,9 @@ func (s *step) defineViews(ctx context.Context) error {
 }
 
 // FullColumns returns the names of a full view's columns.
-func FullColumns(t *catalog.Table) []string { return append(allColumns(t), SystemColumns()...) }
+func FullColumns(t *catalog.Table) []string {
+	return slices.Concat(t.Schema().ColumnNames(), DigitsColumns(t.Schema()), SystemColumns())
+}
 
 // VisibleColumns returns the names of the columns that SELECT * shows. DuckDB needs at least one, so a
 // table without columns shows _partition.
@@ -57,19 +60,14 @@ func EmptyTable(t *catalog.Table, full bool) string {
 		}
 	}
 	if full {
+		for _, name := range DigitsColumns(t.Schema()) {
+			items = append(items, "NULL::TEXT AS "+sqlquote.Ident(name))
+		}
 		items = append(items, "NULL::INTEGER AS _partition, NULL::BIGINT AS _offset, NULL::TIMESTAMPTZ AS _timestamp, NULL::TEXT AS _op")
 	} else if items == nil {
 		items = []string{"NULL::INTEGER AS _partition"}
 	}
 	return "(SELECT " + strings.Join(items, ", ") + " LIMIT 0)"
-}
-
-func allColumns(t *catalog.Table) []string {
-	var names []string
-	for _, c := range t.Schema().Columns {
-		names = append(names, c.Name)
-	}
-	return names
 }
 
 // defineView returns the statement that creates a view of the named columns.
@@ -115,23 +113,24 @@ func ownRows(column string) string {
 
 // filePart is a group of data files that one SELECT reads.
 type filePart struct {
-	version uint32 // version of the schema that the files were written with
-	tested  bool   // some of their rows may be dead
-	first   int    // number of its first file among all files that are tested
+	version uint32   // version of the schema that the files were written with
+	digits  []uint32 // see datafile.Reader.Digits
+	tested  bool     // some of their rows may be dead
+	first   int      // number of its first file among all files that are tested
 	files   []manifest.File
 	numbers []string // of the files, counted from first; nil if none was left out
 }
 
-// fileParts groups the files by schema version, and separates those that hold only live rows, for
+// fileParts groups the files by their columns, and separates those that hold only live rows, for
 // which a plain scan is enough, from those whose rows must be tested.
-func (s *step) fileParts() []filePart {
-	parts := make([]filePart, 2*len(s.next.table.Versions))
+func (s *step) fileParts() (parts []filePart) {
 	for _, f := range s.next.manifest.Files {
-		i, tested := 2*(f.Schema-1), s.hasDead(&f)
-		if tested {
-			i++
+		own := filePart{version: f.Schema, digits: s.next.footers[f.Path].digits, tested: s.hasDead(&f)}
+		i, found := slices.BinarySearchFunc(parts, own, compareParts)
+		if !found {
+			parts = slices.Insert(parts, i, own)
 		}
-		parts[i].version, parts[i].tested, parts[i].files = f.Schema, tested, append(parts[i].files, f)
+		parts[i].files = append(parts[i].files, f)
 	}
 	tested := 0
 	for i := range parts {
@@ -140,7 +139,17 @@ func (s *step) fileParts() []filePart {
 			tested += len(parts[i].files)
 		}
 	}
-	return slices.DeleteFunc(parts, func(p filePart) bool { return len(p.files) == 0 })
+	return parts
+}
+
+func compareParts(a, b filePart) int {
+	switch order := cmp.Or(cmp.Compare(a.version, b.version), slices.Compare(a.digits, b.digits)); {
+	case order != 0 || a.tested == b.tested:
+		return order
+	case a.tested:
+		return 1
+	}
+	return -1
 }
 
 // hasDead reports whether the file may hold a dead row, that is whether a dead offset lies within
@@ -177,10 +186,10 @@ func (p *filePart) number() string {
 // schema. It finds a column by its id, because the column may have had another name when the files
 // were written.
 func (s *step) filesPart(columns []string, p *filePart) string {
-	then := s.next.table.SchemaAt(p.version)
+	from := projection{s.next.table, s.next.table.Versions[p.version-1:], p.digits}
 	items := make([]string, len(columns))
 	for i, name := range columns {
-		items[i] = projectColumn(s.next.table, then, name) + " AS " + sqlquote.Ident(name)
+		items[i] = from.column(name) + " AS " + sqlquote.Ident(name)
 	}
 	var conditions []string
 	if p.tested {

@@ -83,8 +83,11 @@ func sameKey(t *catalog.Table, changes string) string {
 	}
 	var same []string
 	for _, k := range t.Schema().Key {
-		name := sqlquote.Ident(t.Schema().Columns[k].Name)
-		same = append(same, "b."+name+" = c."+name)
+		c := &t.Schema().Columns[k]
+		name := sqlquote.Ident(c.Name)
+		if same = append(same, "b."+name+" = c."+name); c.Type.MayHaveDigits() {
+			same = append(same, "CAST("+ExactText("b.", c)+" AS JSONB) = CAST("+ExactText("c.", c)+" AS JSONB)")
+		}
 	}
 	return " ANTI JOIN temp.main." + changes + " c ON " + strings.Join(same, " AND ")
 }
@@ -96,7 +99,7 @@ func fillChanges(ctx context.Context, c *Conn, name string, t *catalog.Table, ch
 	if err != nil {
 		return err
 	}
-	w := &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), replaced: offsets{}, history: true}
+	w := &tailWriter{table: t, app: app, values: make([]datum.Value, len(types)), digits: digitsPlaces(t.Schema()), replaced: offsets{}, history: true}
 	for change := range changes {
 		if err = cmp.Or(ctx.Err(), w.addHistory(change)); err != nil {
 			break

@@ -51,7 +51,7 @@ func keyOf(tuple []datum.Value) string {
 		if v.Kind().IsInteger() {
 			v = datum.IntOf(datum.BigInt, v.Int())
 		}
-		key = datum.AppendValue(key, v)
+		key = datum.AppendValue(key, datum.Canonical(v))
 	}
 	return string(key)
 }

@@ -170,23 +170,20 @@ func (p *Plan) filteredSource(ctx context.Context, c *call.Call, snap *snapshot,
 	var conditions []string
 	if using != nil {
 		var err error
+		source, using = s.joinExact(source, using)
 		if source, using, err = snap.joinProbes(ctx, source, expr.WithDuckTypes(using, s.table.Fields())); err != nil {
 			return "", err
 		}
 		source, using = joinLists(source, using, s.table.Schema())
 		conditions = append(conditions, expr.ForDuckDB(using))
 	}
-	if !s.listed {
+	if !s.listed && !s.extents.IsLong() { // the source has truncated values
 		conditions = append(conditions, p.safeConditions(c, s)...)
 	}
 	if len(conditions) == 0 {
 		conditions = []string{"true"}
 	}
-	columns := duck.VisibleColumns(s.table)
-	if s.full {
-		columns = duck.FullColumns(s.table)
-	}
-	sql := duck.Behind(source, columns, strings.Join(conditions, " AND "))
+	sql := duck.Behind(source, s.columns(), strings.Join(conditions, " AND "))
 	if s.listed {
 		return snap.Name(ctx, s.table.ID, sql)
 	}

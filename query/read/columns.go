@@ -104,14 +104,13 @@ func (s *scan) masked(ctx context.Context, c *call.Call, snap *snapshot, source 
 	if s.table.ID < catalog.FirstUserTable || authorize.For(snap.catalog, reader).Require(identity.Select, s.table) == nil {
 		return source, nil
 	}
-	visible := duck.VisibleColumns(s.table)
-	columns := visible
-	if s.full {
-		columns = duck.FullColumns(s.table)
-	}
+	visible, columns := duck.VisibleColumns(s.table), s.columns()
 	items := make([]string, len(columns))
 	for i, name := range columns {
 		items[i] = sqlquote.Ident(name)
+		if owner := duck.DigitsOwner(s.table.Schema(), name); owner != nil {
+			name = owner.Name
+		}
 		if slices.Contains(visible, name) && !slices.Contains(s.reads.named, name) && !slices.Contains(s.reads.internal, name) {
 			items[i] = "CASE WHEN false THEN " + items[i] + " END AS " + items[i]
 		}

@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/policy"
 )
@@ -40,9 +41,9 @@ type Options struct {
 type Engine struct {
 	Options
 	Plans *PlanCache
-	// LocalView returns the query of a plain view for a reader in a time zone. It must be set before a call
-	// has a ViewZone.
-	LocalView func(c *catalog.Catalog, v *catalog.StoredView, zone string) (string, error)
+	// LocalView returns the query of a view for a reader in a time zone, or in its own if that is empty. Unless
+	// long is nil, the query suits the values within these extents. It must be set before the first query.
+	LocalView func(c *catalog.Catalog, v *catalog.StoredView, zone string, long *extent.Set) (string, error)
 
 	localViews *lru.Cache[localView, string]
 

@@ -334,7 +334,7 @@ func (x *evaluator) fromDuckDB(ctx context.Context, at Moment) error {
 		st.Call = new(*st.Call)
 		st.Snapshot = at.Snapshot
 	}
-	return x.engine.inDuckDB(ctx, st, x.plan, x.out, func(st call.Statement, p *Plan, out result.Sink) error {
+	return x.engine.inDuckDB(ctx, st, x.plan, nil, x.out, func(st call.Statement, p *Plan, out result.Sink) error {
 		began := x.engine.Log.Position()
 		return x.engine.overSnapshot(ctx, st, p, nil, out, func(snap *snapshot) error {
 			snap.ChargeTo(&x.Cost)

@@ -23,7 +23,7 @@ const (
 // Hidden rows must not decide on which visible ones DuckDB evaluates the query.
 func (p *Plan) matches(ctx context.Context, c *call.Call, snap *snapshot, s scan) (string, error) {
 	t := s.table
-	if snap.state == nil || s.where == nil || s.listed || s.full || t.IsMaterialized() || !slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted) ||
+	if snap.state == nil || s.where == nil || s.listed || s.full && !s.fullForDigits || t.IsMaterialized() || !slices.ContainsFunc(t.Indexes, (*catalog.Index).IsInverted) ||
 		snap.policies.condition(s) != nil || hidesOtherUsers(c, t) {
 		return "", nil
 	}
@@ -41,7 +41,7 @@ func (p *Plan) matches(ctx context.Context, c *call.Call, snap *snapshot, s scan
 	if !complete {
 		return "", err
 	}
-	return snap.StoreRows(ctx, t, rows)
+	return snap.StoreRows(ctx, t, s.columns(), rows)
 }
 
 func copyRows(v *materializer.View, path *access.Path) (rows []row.Change, complete bool, _ error) {

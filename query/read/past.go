@@ -8,7 +8,6 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
-	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
@@ -58,16 +57,15 @@ func (p *planner) readPast(r *references.Table, t *catalog.Table, at *moment) (s
 	name := duck.PastName(len(p.plan.past) - 1)
 	s := p.scanOf(r, t, name)
 	s.past, s.full = true, true
-	if p.full {
+	switch {
+	case p.full && !p.readsDigits(r, t):
 		return name, []scan{s}
+	case p.full:
+		return p.fromFullView(r, s, duck.FullColumns(t))
+	case at.isChanges():
+		return p.fromFullView(r, s, append(duck.VisibleColumns(t), duck.SystemColumns()...))
 	}
-	columns := duck.VisibleColumns(t)
-	if at.isChanges() {
-		columns = append(columns, duck.SystemColumns()...)
-	}
-	before := "(SELECT " + sqlquote.Idents(columns) + " FROM "
-	s.at = len(before)
-	return before + name + ")", []scan{s}
+	return p.fromFullView(r, s, duck.VisibleColumns(t))
 }
 
 // moments evaluates the moments at which the tables of a plan are to be read. On return this node

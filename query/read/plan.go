@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
@@ -46,8 +47,10 @@ type Plan struct {
 	ticking      string                // likewise
 	enums        []*datum.Enum         // that casts name
 	unknownType  bool                  // a cast names a type that the caller does not see, so the plan is not cached
+	carried      []carried             // the last columns of the result have their digits
 
-	align     *align.Reader          // nil except in the copy for one execution; see Engine.aligned
+	committed *extent.Set            // nil except in the copy for one execution; see Engine.withDigits
+	align     *align.Reader          // likewise; see Engine.aligned
 	isolation *isolation.Transaction // likewise; see Engine.asOfSnapshot
 	isOutline bool                   // likewise; see Engine.outlineOf
 	maintains bool                   // likewise; see ForMaintenance

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -42,6 +43,9 @@ type planner struct {
 	narrowed bool // columns are hidden from this view or one in it; see laterColumns
 
 	short *shortPlans
+
+	digitsPlan
+	exact *atomic.Pointer[exactPlan]
 }
 
 // numberParameters renumbers the parameters of a query that does not use all parameters of the
@@ -91,6 +95,7 @@ func (p *planner) rewrite(ctx context.Context) error {
 		return err
 	}
 	p.full, p.reads = p.namesHidden(), p.findColumns()
+	p.exposeDigits()
 	for _, r := range p.Tables {
 		if r.CTE {
 			continue
@@ -215,9 +220,16 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 		sql, scans := p.readPast(r, t, at)
 		return sql, scans, nil
 	}
-	view := internal + sqlquote.Ident(duck.ViewName(t.ID))
+	view, columns := internal+sqlquote.Ident(duck.FullViewName(t.ID)), duck.VisibleColumns
 	if p.full {
-		view = internal + sqlquote.Ident(duck.FullViewName(t.ID))
+		columns = duck.FullColumns
+	}
+	if p.readsDigits(r, t) {
+		sql, scans := p.fromFullView(r, p.scanOf(r, t, view), columns(t))
+		return sql, scans, nil
+	}
+	if !p.full {
+		view = internal + sqlquote.Ident(duck.ViewName(t.ID))
 	}
 	return view, []scan{p.scanOf(r, t, view)}, nil
 }

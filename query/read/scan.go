@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/duck"
@@ -32,6 +33,10 @@ type scan struct {
 	listed bool
 	where  expr.Node
 	reads  *columnReads
+	// extents are those of the table if the query reads its own digits. fullForDigits tells that nothing else
+	// needs the full view.
+	extents       extent.Table
+	fullForDigits bool
 	// If barrier is set, this is no use of a table but a place at which a view begins or ends.
 	barrier *barrier
 }
@@ -74,6 +79,14 @@ func (p *Plan) scans(listed bool) []scan {
 		grown += len(e.with) - (e.end - e.at)
 	}
 	return out
+}
+
+// columns returns the names of the columns of the scan's view.
+func (s *scan) columns() []string {
+	if s.full {
+		return duck.FullColumns(s.table)
+	}
+	return duck.VisibleColumns(s.table)
 }
 
 func both(a, b expr.Node) expr.Node {

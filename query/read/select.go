@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
@@ -96,7 +99,7 @@ func QueryOf(st parse.Statement) (parse.Select, bool) {
 // *problem.Error if the query is at fault: SyntaxError, UnknownTable, Forbidden or Unsupported.
 // Columns and types are only checked when the query runs.
 func (e *Engine) Plan(ctx context.Context, c *call.Call, catalog *catalog.Catalog, sel parse.Select) (*Plan, error) {
-	return e.plan(ctx, c, catalog, sel, nil)
+	return e.plan(ctx, c, catalog, sel, nil, digitsPlan{})
 }
 
 // PlanSearch is like Plan for the query that a write composes, and uses the cache.
@@ -128,10 +131,10 @@ func (e *Engine) prepareSearch(ctx context.Context, c *call.Call, sel parse.Sele
 
 // PlanStored plans the query of v without the columns that its tables have gained since.
 func (e *Engine) PlanStored(ctx context.Context, c *call.Call, catalog *catalog.Catalog, v *catalog.StoredView) (*Plan, error) {
-	return e.plan(ctx, c, catalog, parse.Select{Text: v.Query}, v)
+	return e.plan(ctx, c, catalog, parse.Select{Text: v.Query}, v, digitsPlan{})
 }
 
-func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalog, sel parse.Select, within *catalog.StoredView) (*Plan, error) {
+func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalog, sel parse.Select, within *catalog.StoredView, digits digitsPlan) (*Plan, error) {
 	r, err := e.reader()
 	if err != nil {
 		return nil, err
@@ -141,7 +144,8 @@ func (e *Engine) plan(ctx context.Context, c *call.Call, catalog *catalog.Catalo
 		return nil, err
 	}
 	p := &planner{reader: r, catalog: catalog, caller: c.Caller, within: within, namespace: c.Namespace, Shape: sh, internal: sel.Internal, bytes: sel.Bytes}
-	p.viewQuery = e.viewQueries(catalog, c.ViewZone)
+	p.exact = new(atomic.Pointer[exactPlan])
+	p.viewQuery, p.digitsPlan = e.viewQueries(catalog, c.ViewZone, digits.extents), digits
 	p.plan = &Plan{Text: sh.Text, catalog: catalog.Version(), reader: r, planner: p, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking}
 	p.repeatable, p.short, p.plan.short = c.Snapshot, new(shortPlans), new(shortText)
 	p.plan.source, p.isolated = sel.Text, c.Isolation != nil
@@ -224,7 +228,7 @@ func (e *Engine) checkRequest(st call.Statement, p *Plan) error {
 // FromDuckDB answers a query with DuckDB. If the query fails because others have left it too little
 // memory, FromDuckDB runs it again.
 func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink) error {
-	err := e.inDuckDB(ctx, st, p, out, func(st call.Statement, p *Plan, out result.Sink) error {
+	err := e.inDuckDB(ctx, st, p, changes, out, func(st call.Statement, p *Plan, out result.Sink) error {
 		return e.overSnapshot(ctx, st, p, changes, out, func(*snapshot) error { return nil })
 	})
 	if st.Isolation != nil && errors.Is(err, align.ErrLags) {
@@ -234,8 +238,11 @@ func (e *Engine) FromDuckDB(ctx context.Context, st call.Statement, p *Plan, cha
 }
 
 // inDuckDB calls run for each attempt of FromDuckDB.
-func (e *Engine) inDuckDB(ctx context.Context, st call.Statement, p *Plan, out result.Sink, run func(call.Statement, *Plan, result.Sink) error) error {
+func (e *Engine) inDuckDB(ctx context.Context, st call.Statement, p *Plan, changes *access.Pending, out result.Sink, run func(call.Statement, *Plan, result.Sink) error) error {
 	p, err := e.asOfSnapshot(ctx, st.Call, p)
+	if err == nil {
+		p, err = e.withDigits(ctx, st.Call, p, changes)
+	}
 	if err == nil {
 		err = p.misread(st.Call)
 	}
@@ -279,11 +286,17 @@ func (e *Engine) overSnapshot(ctx context.Context, st call.Statement, p *Plan, c
 		return p.explainSameNames(err)
 	}
 	defer snap.Close()
+	if !p.hasSameExtents(p.committed, e.Materializer.Extents()) { // the snapshot may have the rows that need them
+		return restart.ErrCatalogChanged
+	}
 	if err := opened(snap); err != nil {
 		return err
 	}
 	if p, _, err = p.over(ctx, st.Call, snap, changes); err != nil {
 		return err
+	}
+	if p.carried != nil {
+		out = &digitsSink{Sink: out, carried: slices.Clone(p.carried)}
 	}
 	return p.stream(ctx, st, snap.Snapshot, out)
 }

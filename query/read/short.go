@@ -56,6 +56,11 @@ func (e *Engine) FromState(ctx context.Context, st call.Statement, p *Plan, chan
 	if err != nil {
 		return "", ctx.Err() // DuckDB reports the error when it runs the query
 	}
+	if !st.Translated { // the translation has announced the types
+		if columns, err = widenLong(columns, r.Values); err != nil {
+			return "", err
+		}
+	}
 	if r.Position.IsZero() {
 		r.Position = e.Log.Position()
 	}

@@ -117,9 +117,9 @@ func (p *planner) hiddenOf(r *references.Table) []string {
 	if err != nil || p.computedTable(namespace, name) != nil {
 		return nil
 	}
-	var hidden []string
+	hidden := duck.DigitsColumns(t.Schema())
 	if p.changesOf(r) == nil {
-		hidden = duck.SystemColumns()
+		hidden = append(hidden, duck.SystemColumns()...)
 	}
 	for _, c := range t.Schema().Columns {
 		if c.Hidden {

@@ -76,7 +76,7 @@ func (s *streams) find(ctx context.Context, found *foundRows) error {
 	if !slices.Equal(p.Tables, []*catalog.Table{t}) {
 		return fallback("the stream has been altered")
 	}
-	return e.inDuckDB(ctx, call.Statement{Call: c, Text: text}, p, found, func(st call.Statement, p *Plan, out result.Sink) error {
+	return e.inDuckDB(ctx, call.Statement{Call: c, Text: text}, p, nil, found, func(st call.Statement, p *Plan, out result.Sink) error {
 		return e.overSnapshot(ctx, st, p, nil, out, func(snap *snapshot) error {
 			snap.ChargeTo(&s.cost)
 			return nil

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read/references"
@@ -37,6 +38,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	}
 	invoker := cmp.Or(p.invoker, &p.caller)
 	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewReader(p.catalog, v, *invoker), invoker: invoker, within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated, viewQuery: p.viewQuery}
+	in.extents = p.extents
 	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) && !v.Invoker {
 		return "", nil, ownerDenied(v, err)
@@ -62,24 +64,29 @@ func ViewQuery(v *catalog.StoredView) string { return parse.WholeNumbers(queryOf
 type localView struct {
 	view *catalog.StoredView
 	zone string
+	long *extent.Set
 }
 
 // viewQueries returns ViewQuery for a reader in a time zone. Without one, views keep those of their creators.
-func (e *Engine) viewQueries(c *catalog.Catalog, zone string) func(*catalog.StoredView) (string, error) {
+// Unless extents is nil, the queries suit the long values of their tables.
+func (e *Engine) viewQueries(c *catalog.Catalog, zone string, extents *extent.Set) func(*catalog.StoredView) (string, error) {
 	return func(v *catalog.StoredView) (text string, err error) {
-		if zone == "" {
+		key := localView{view: v, zone: zone}
+		if extents != nil && extents.OfView(c, v).IsLong() {
+			key.long = cmp.Or(extents.Long(), extents)
+		} else if zone == "" {
 			return ViewQuery(v), nil
 		}
-		text, known := e.localViews.Get(localView{v, zone})
+		text, known := e.localViews.Get(key)
 		if known {
 			return text, nil
 		}
 		local := *v
-		if local.Query, err = e.LocalView(c, v, zone); err != nil {
+		if local.Query, err = e.LocalView(c, v, zone, key.long); err != nil {
 			return "", err
 		}
 		text = ViewQuery(&local)
-		e.localViews.Add(localView{v, zone}, text)
+		e.localViews.Add(key, text)
 		return text, nil
 	}
 }

@@ -89,7 +89,7 @@ func fitted(v call.Typed) call.Typed {
 		}
 	case v.Type.OID == pgvalue.Numeric:
 		v.Type.Held = digitsOf(v)
-		if x, err := datum.CastValue(v.Value, v.Type.Held.Plain()); err == nil {
+		if x, err := datum.CastKeepingDigits(v.Value, v.Type.Held.Plain()); err == nil {
 			v.Value = x
 		}
 	}
@@ -126,6 +126,9 @@ func digitsOf(v call.Typed) datum.Type {
 	}
 	if t.Width != 0 { // it is shown without trailing zeros
 		scale = min((len(strings.TrimRight(fraction, "0"))+step-1)/step*step, most-len(whole))
+	}
+	if len(whole)+len(strings.TrimRight(fraction, "0")) > most { // it stays long, so leave room for other operands
+		return datum.Type{Kind: datum.Decimal, Precision: most, Scale: uint8(max(0, min(datum.FineScale, most-len(whole)))), Width: 1}
 	}
 	if t.Precision, t.Scale = most, uint8(scale); len(whole) <= usual {
 		t.Precision = uint8(min(usual+scale, most))

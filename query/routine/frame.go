@@ -76,6 +76,7 @@ func (f *frame) refresh() error {
 	names := c.Catalog(f.driver.Materializer)
 	c, err := c.Current(names.Rights())
 	if err == nil {
+		c.Long = f.driver.Materializer.Extents().Long() // before the basis, so that it is not newer
 		f.call, f.cache, f.names = c, f.caches.of(f.driver.BasisOf(c)), names
 	}
 	return err

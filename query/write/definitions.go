@@ -114,12 +114,6 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	return nil
 }
 
-// AdmitsConcurrent reports whether another transaction can change t with materializer.Concurrently while
-// x waits for it.
-func (x *Interactive) AdmitsConcurrent(t *catalog.Table) bool {
-	return !x.Catalog().IsPrivate() && !x.isLarge() && !x.Locks.Holds(lock.OnTable(t.ID, lock.Share)) && !x.Locks.Holds(materializer.CatalogClaim())
-}
-
 // fill is Engine.Fill in a transaction.
 func (x *Interactive) fill(ctx context.Context, st call.Statement, t *catalog.Table, insert parse.Insert) (result.Summary, error) {
 	out := x.engine.Disk.NewResults()

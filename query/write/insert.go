@@ -263,9 +263,6 @@ func (in *inserter) draft(ctx context.Context) error {
 	if !in.Select.Empty() {
 		return in.draftQuery(ctx)
 	}
-	if err := in.checkPlaces(); err != nil {
-		return err
-	}
 	row, budget := make([]datum.Value, len(in.places)), meter.DefaultBudget()
 	for i, nodes := range in.Rows {
 		if err := in.makeRoom(in.bytes > maxAtomicBytes); err != nil {

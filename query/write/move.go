@@ -173,7 +173,7 @@ func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 		}
 		v, err := s.Constant(set.Value)
 		if err == nil {
-			v, err = datum.CastValue(v, schema.Columns[place].Type)
+			v, err = datum.CastForColumn(v, schema.Columns[place].Type)
 		}
 		return err == nil && datum.Compare(v, left.Values[0]) == 0
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
@@ -183,27 +182,4 @@ func (in *inserter) needsDuckDB() bool {
 		}
 	}
 	return false
-}
-
-// checkPlaces finds a value for which a plain NUMERIC column must grow, before sequence values are drawn.
-func (in *inserter) checkPlaces() error {
-	for j, place := range in.places {
-		c := &in.schema.Columns[place]
-		if !c.Type.CanGrow() || !in.Translated || !slices.ContainsFunc(in.schema.Columns, func(c row.Column) bool { return c.Sequence() != "" }) {
-			continue
-		}
-		for i, nodes := range in.Rows {
-			if j >= len(nodes) || nodes[j] == nil {
-				continue
-			}
-			v, plain := in.PlainValue(nodes[j])
-			if !plain {
-				v, _ = in.Constant(sequencefunc.WithoutSequences(nodes[j])) // drafting reports the error
-			}
-			if _, err := drafting.AssignColumn(*c, v); problem.HasReason(err, problem.TooManyPlaces) {
-				return in.inRow(err, i)
-			}
-		}
-	}
-	return nil
 }

@@ -195,7 +195,6 @@ func (s *Handler) newDrafter(ctx context.Context, caller identity.Caller, namesp
 	}
 	d := rowjson.NewDrafter(t, caller, clock.Micros(s.Clock), s.IDs, mode, cond)
 	d.Columns = may
-	d.GrowWith(ctx, s.Engine)
 	if t.KeyAdded || rowjson.FoldedKey(t) != nil {
 		d.Locate = func(user datum.Value, places []int, values []datum.Value) ([]datum.Value, error) {
 			return s.locate(ctx, t, user, places, values)

@@ -85,7 +85,7 @@ func equalKey(from, to *catalog.Table, key []byte, named bool) (none mutation.Ad
 	}
 	for i, v := range values {
 		column := &s.Columns[s.Key[i]]
-		values[i], err = datum.CastValue(v, column.Type.Plain())
+		values[i], err = datum.CastForColumn(v, column.Type)
 		if err != nil || named && column.Name != old.Columns[old.Key[i]].Name ||
 			!bytes.Equal(datum.AppendJSON(nil, v), datum.AppendJSON(nil, values[i])) {
 			return none, false

@@ -45,7 +45,6 @@ type rowWrite struct {
 	decided  bool // its transaction commits, so bad records cannot be refused any more
 	stagedAt log.Offset
 	omitted  []int32 // the places of the records that draft skips, in order
-	locked   bool    // the commit has locked the table, so no column can grow
 }
 
 // appendRows writes the batch to a table.
@@ -181,9 +180,6 @@ func (w *rowWrite) draft(ctx context.Context) error {
 		return errcode.New(errcode.TopicAuthorization, problem.As(err).Message)
 	}
 	d.Limit(may)
-	if s.o.Grower != nil && !w.locked {
-		d.GrowWith(s.o.Grower)
-	}
 	if w.decided {
 		if err := w.followMigrations(d); err != nil {
 			return err

@@ -101,7 +101,7 @@ func (c *screen) draft(ctx context.Context, b heldBatch) (*rowWrite, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.omitted, w.locked = c.diverted[b.stagedID], c.locked
+	w.omitted = c.diverted[b.stagedID]
 	if err := w.draft(ctx); err != nil {
 		return nil, err
 	}

@@ -28,7 +28,6 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/service/ingest/rowjson"
 )
 
 // Log is the part of *log.Log that this package uses.
@@ -63,7 +62,6 @@ type Options struct {
 	Materializer Materializer
 	Definitions  Definitions           // nil: topics cannot be created
 	Rows         node.Writer           // writes rows as the caller, subject to row policies
-	Grower       rowjson.Grower        // nil: plain NUMERIC columns keep their scale
 	BeginLarge   BeginLarge            // nil: transactions of more than one log entry cannot commit
 	Registerer   prometheus.Registerer // may be nil
 	Drafts       *admission.Gate       // bytes of the rows that are being written; nil: no limit

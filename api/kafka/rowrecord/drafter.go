@@ -60,9 +60,6 @@ func NewDrafter(ctx context.Context, t *catalog.Table, partition int32, caller i
 // Limit makes d refuse rows that write columns on which the caller lacks the privilege.
 func (d *Drafter) Limit(may *authorize.ColumnRights) { d.put.Columns = may }
 
-// GrowWith lets plain NUMERIC columns get the decimal places that records need.
-func (d *Drafter) GrowWith(g rowjson.Grower) { d.put.GrowWith(d.ctx, g) }
-
 // Migrate makes d read records with the first of versions, whose last has the current columns of the table.
 func (d *Drafter) Migrate(versions []*row.Schema) error {
 	for len(versions) > 1 && versions[1].OnlyGrownFrom(versions[0]) { // the records may have caused that

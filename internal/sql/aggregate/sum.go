@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/big"
 	"math/bits"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -38,9 +39,10 @@ func AverageType(of datum.Type) (datum.Type, error) {
 // total depends neither on the order of the numbers nor on those that were removed. The zero RunningSum is
 // empty.
 type RunningSum struct {
-	count  int64     // number of values
-	whole  int192    // sum of integers, or of the unscaled values of decimals
-	floats *floatSum // sum of floats; nil if there are none
+	count  int64        // number of values
+	whole  int192       // sum of integers, or of the unscaled values of decimals
+	excess *datum.Exact // sum of what whole lacks of long decimals; nil if that is 0
+	floats *floatSum    // sum of floats; nil if there are none
 }
 
 // Add adds v to the sum if n is 1, and removes it if n is -1. v must not be NULL.
@@ -57,9 +59,30 @@ func (s *RunningSum) Add(v datum.Value, n int) {
 		s.floats.add(v.RawFloat(), n)
 	case v.Kind() == datum.Decimal || v.Kind() == datum.HugeInt:
 		s.whole.add(v.Unscaled(), n)
+		if v.IsLong() {
+			s.addExcess(v, n)
+		}
 	default:
 		s.whole.add(numeric.Int128Of(v.RawInt()), n)
 	}
+}
+
+func (s *RunningSum) addExcess(v datum.Value, n int) {
+	if n < 0 {
+		v = v.Negated()
+	}
+	sum := v.Excess()
+	if s.excess != nil {
+		sum = sum.Plus(*s.excess)
+	}
+	if s.excess = &sum; sum.IsZero() {
+		s.excess = nil
+	}
+}
+
+// exact returns a sum of decimals that has an excess.
+func (s *RunningSum) exact(scale uint8) datum.Exact {
+	return s.excess.Plus(datum.Exact{Digits: s.whole.big(), Scale: int(scale)})
 }
 
 // Total returns the sum of the numbers, whose type is t, as a value of SumType(t). It is NULL if
@@ -70,6 +93,9 @@ func (s *RunningSum) Total(t datum.Type) (datum.Value, error) {
 	}
 	if t.Kind.IsFloat() {
 		return datum.FloatOf(datum.Double, s.floats.total()), nil
+	}
+	if s.excess != nil {
+		return s.exact(t.Scale).In(datum.DecimalType(numeric.MaxPrecision, t.Scale))
 	}
 	u, ok := s.whole.int128()
 	switch {
@@ -89,6 +115,9 @@ func (s *RunningSum) Average(t datum.Type) datum.Value {
 		return datum.Value{}
 	case t.Kind.IsFloat():
 		return datum.FloatOf(datum.Double, s.floats.total()/float64(s.count))
+	case s.excess != nil:
+		total, _ := strconv.ParseFloat(s.exact(t.Scale).String(), 64) // it is a finite number
+		return datum.FloatOf(datum.Double, total/float64(s.count))
 	}
 	return datum.FloatOf(datum.Double, s.whole.dividedBy(s.count, t.Scale))
 }

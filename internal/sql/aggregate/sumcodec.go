@@ -14,7 +14,10 @@ func (s *RunningSum) Append(dst []byte) []byte {
 	}
 	f := s.floats
 	if f == nil {
-		return appendVarints(dst, 0, s.whole.hi, int64(s.whole.mid), int64(s.whole.lo))
+		if dst = appendVarints(dst, 0, s.whole.hi, int64(s.whole.mid), int64(s.whole.lo)); s.excess != nil {
+			dst = append(dst, s.excess.String()...)
+		}
+		return dst
 	}
 	// The finite part is an odd integer times a power of two.
 	exponent := f.finite.MantExp(nil) - int(f.finite.MinPrec())
@@ -46,7 +49,14 @@ func DecodeSum(src []byte) (s RunningSum, err error) {
 	}
 	if next() == 0 {
 		s.whole = int192{hi: next(), mid: uint64(next()), lo: uint64(next())}
-		return s, err
+		if err != nil || len(src) == 0 {
+			return s, err
+		}
+		excess, ok := datum.ParseExact(string(src))
+		if s.excess = &excess; !ok {
+			return s, datum.ErrMalformed
+		}
+		return s, nil
 	}
 	f := newFloatSum()
 	f.nans, f.infinite, f.negative = next(), next(), next()

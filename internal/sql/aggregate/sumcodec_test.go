@@ -10,7 +10,12 @@ import (
 
 func TestStoredSumsStayExact(t *testing.T) {
 	double := func(f float64) datum.Value { return datum.FloatOf(datum.Double, f) }
+	long := func(text string) datum.Value {
+		v, _ := datum.ParseOwn(text, datum.TypeOfKind(datum.Decimal).AsColumn())
+		return v
+	}
 	for _, values := range [][]datum.Value{
+		{long("0.99999999999999"), long("-0.00000000000000000001"), long("2.5"), long("0.00000000000001")},
 		{double(0), double(-0.1), double(math.MaxFloat64), double(5e-324), double(math.Inf(-1)), double(math.NaN())},
 		{datum.IntOf(datum.BigInt, -1), datum.IntOf(datum.BigInt, math.MinInt64), datum.IntOf(datum.BigInt, math.MinInt64), datum.IntOf(datum.BigInt, 7)},
 	} {

@@ -274,7 +274,7 @@ func buildNegate(x operand.Operand) (operand.Operand, error) {
 		case k.IsFloat():
 			return datum.FloatOf(k, -v.RawFloat()), nil
 		case k == datum.Decimal:
-			return datum.ScaledOf(v.Unscaled().Neg(), v.Scale()), nil
+			return v.Negated(), nil
 		case k == datum.HugeInt && v.Unscaled() != numeric.MinInt128():
 			return datum.HugeOf(v.Unscaled().Neg()), nil
 		case k != datum.HugeInt && v.RawInt() != low:
@@ -290,7 +290,7 @@ func negateLiteral(x operand.Operand) operand.Operand {
 	case k.IsFloat():
 		x.Value = datum.FloatOf(k, -x.Value.RawFloat())
 	case k == datum.Decimal:
-		x.Value = datum.ScaledOf(x.Value.Unscaled().Neg(), x.Value.Scale())
+		x.Value = x.Value.Negated()
 	default:
 		x.Value = datum.IntegerLiteral(x.Static().Value.Neg())
 		x.Type = datum.TypeOfKind(x.Value.Kind())

@@ -46,6 +46,9 @@ func decimalArithmetic(c *operand.Builder, op string, a, b operand.Operand) (ope
 
 func decimalOperation(op string, t datum.Type, checked bool) func(a, b datum.Value) (datum.Value, error) {
 	return func(a, b datum.Value) (datum.Value, error) {
+		if a.IsLong() || b.IsLong() {
+			return longOperation(op, a.Exact(), b.Exact(), t)
+		}
 		x, y := a.Unscaled(), b.Unscaled()
 		var r numeric.Int128
 		ok := true
@@ -67,6 +70,19 @@ func decimalOperation(op string, t datum.Type, checked bool) func(a, b datum.Val
 	}
 }
 
+// longOperation is decimalOperation for the values of a plain NUMERIC that exceed its scale.
+func longOperation(op string, x, y datum.Exact, t datum.Type) (datum.Value, error) {
+	switch {
+	case op == "+":
+		return x.Plus(y).In(t)
+	case op == "-":
+		return x.Minus(y).In(t)
+	case y.IsZero():
+		return datum.Value{}, nil
+	}
+	return x.Rem(y).In(t)
+}
+
 func decimalProduct(c *operand.Builder, a, b operand.Operand, at, bt datum.Type) (operand.Operand, error) {
 	scale := at.Scale + bt.Scale
 	if scale > numeric.MaxPrecision {
@@ -86,6 +102,9 @@ func decimalProduct(c *operand.Builder, a, b operand.Operand, at, bt datum.Type)
 		return operand.Operand{}, err
 	}
 	return operand.Strict2(a, b, t, func(x, y datum.Value) (datum.Value, error) {
+		if x.IsLong() || y.IsLong() {
+			return x.Exact().Times(y.Exact()).In(t)
+		}
 		r, ok := x.Unscaled().Mul(y.Unscaled())
 		if !ok || checked && !numeric.FitsPrecision(r, t.Precision) {
 			return datum.Value{}, overflow("*", x, y, t)

@@ -91,9 +91,8 @@ func buildAbs(c *operand.Builder, name string, xs []operand.Operand) (operand.Op
 		case t.Kind.IsFloat():
 			return datum.FloatOf(t.Kind, math.Abs(v.RawFloat())), nil
 		case t.Kind == datum.Decimal || t.Kind == datum.HugeInt:
-			if u := v.Unscaled(); u.Negative() {
-				n := u.Neg()
-				v = v.WithUnscaled(n)
+			if v.IsNegative() {
+				v = v.Negated()
 			}
 			return v, nil
 		case v.RawInt() == low:
@@ -144,9 +143,8 @@ func buildWhole(c *operand.Builder, name string, xs []operand.Operand) (operand.
 	}
 	up := name != "floor"
 	if x.Type.Kind == datum.Decimal {
-		scale := x.Type.Scale
 		return operand.Strict1(x, datum.DecimalType(x.Type.Precision, 0), func(v datum.Value) (datum.Value, error) {
-			return datum.ScaledOf(wholeDecimal(v.Unscaled(), scale, up), 0), nil
+			return datum.ScaledOf(wholeDecimal(v, up), 0), nil
 		}), nil
 	}
 	k := x.Type.Kind
@@ -158,13 +156,13 @@ func buildWhole(c *operand.Builder, name string, xs []operand.Operand) (operand.
 	}), nil
 }
 
-func wholeDecimal(u numeric.Int128, scale uint8, up bool) numeric.Int128 {
-	quo, rem := u.QuoRem(numeric.Pow10(int(scale)))
+func wholeDecimal(v datum.Value, up bool) numeric.Int128 {
+	quo, rem := v.Unscaled().QuoRem(numeric.Pow10(int(v.Scale())))
 	switch {
-	case rem.IsZero():
-	case up && !u.Negative():
+	case rem.IsZero() && !v.IsLong():
+	case up && !v.IsNegative():
 		quo, _ = quo.Add(numeric.Int128{Lo: 1})
-	case !up && u.Negative():
+	case !up && v.IsNegative():
 		quo, _ = quo.Sub(numeric.Int128{Lo: 1})
 	}
 	return quo
@@ -252,6 +250,14 @@ func roundDecimal(name string, x, digits operand.Operand, half bool) (operand.Op
 	}
 	n := digits.Value.Int()
 	p, s := x.Type.Precision, x.Type.Scale
+	if n >= int64(s) && x.Type.MayHaveDigits() {
+		return operand.Strict1(x, x.Type, func(v datum.Value) (datum.Value, error) {
+			if !v.IsLong() {
+				return v, nil
+			}
+			return v.Exact().Rounded(int(n), half).In(x.Type)
+		}), nil
+	}
 	if n >= int64(s) {
 		x.Literal = false
 		return x, nil

@@ -15,6 +15,11 @@ import (
 // applies the width that the column was declared with as PostgreSQL does: it refuses a text that is
 // too long, unless only spaces are too much, and rounds a time. The error is a *problem.Error.
 func AssignValue(v Value, t Type) (Value, error) {
+	if t.KeepsDigits() {
+		if r, ok, err := keepDigits(v, t); ok {
+			return r, err
+		}
+	}
 	r, err := CastValue(v, t)
 	if err == nil {
 		err = checkDigits(v, r, t)
@@ -33,11 +38,12 @@ func (v Value) Fits(t Type) bool {
 
 // FitsDecimal is Fits for decimals, and false for other values.
 func (v Value) FitsDecimal(t Type) bool {
-	return v.kind == Decimal && t.Kind == Decimal && t.Width == 0 && v.scale == t.Scale && numeric.FitsPrecision(v.Unscaled(), t.Precision)
+	return v.kind == Decimal && t.Kind == Decimal && t.Width == 0 && v.scale == t.Scale && v.own == 0 && v.str == "" &&
+		numeric.FitsPrecision(v.Unscaled(), t.Precision)
 }
 
 // checkDigits refuses a number v whose digits were lost when a cast to t made r of it. It applies
-// if t is a Decimal that was declared without digits. Floats may be rounded, because they are not
+// if t is a Decimal that does not round, and keepDigits does not take v. Floats may be rounded, because they are not
 // exact anyway.
 func checkDigits(v, r Value, t Type) error {
 	switch {
@@ -67,14 +73,13 @@ func checkDigits(v, r Value, t Type) error {
 	case given.kind.IsInteger(), given.kind == Double && numeric.DecimalToFloat(r.Unscaled(), r.scale, false) == given.RawFloat():
 		return nil
 	}
-	return tooManyPlaces(v.String(), t, given.Places())
+	return tooManyPlaces(v.String(), t.Scale)
 }
 
-// tooManyPlaces returns the refusal of a number that needs more decimal places than a plain NUMERIC has.
-func tooManyPlaces(number string, t Type, places int) error {
-	return problem.New(problem.OutOfRange, "%s has more than the %d digits behind the point that NUMERIC holds", problem.Shorten(number), t.Scale).
-		WithHint("round it, or declare the column as NUMERIC(p,s), which rounds to s digits").
-		WithReason(problem.TooManyPlaces).About(strconv.Itoa(places))
+// tooManyPlaces returns the refusal of a number that cannot keep its own digits.
+func tooManyPlaces(number string, scale uint8) error {
+	return problem.New(problem.OutOfRange, "%s has more than the %d digits behind the point that NUMERIC holds", problem.Shorten(number), scale).
+		WithHint("round it, or declare the column as NUMERIC(p,s), which rounds to s digits")
 }
 
 // InColumn adds the name of a column to the message of err, which is about a value of that column.

@@ -59,11 +59,12 @@ func TestNumericKeepsDigits(t *testing.T) {
 	}{
 		{ScaledOf(numeric.Int128Of(1_123_456_789), 9), "1.1234567890"},
 		{ScaledOf(numeric.Int128Of(1_500_000_000_000), 12), "1.5000000000"},
-		{ScaledOf(numeric.Int128Of(1_123_456_789_012), 12), ""},
+		{ScaledOf(numeric.Int128Of(1_123_456_789_012), 12), "1.123456789012"},
 		{TextOf(" -1.5 "), "-1.5000000000"},
-		{TextOf("-1.123456789012"), ""},
+		{TextOf("-1.123456789012"), "-1.123456789012"},
 		{TextOf("1.5e3"), "1500.0000000000"},
-		{TextOf("1e-12"), ""},
+		{TextOf("1e-12"), "0.000000000001"},
+		{TextOf("1e-1001"), ""},
 		{TextOf("7"), "7.0000000000"},
 		{IntOf(Integer, 7), "7.0000000000"},
 		{FloatOf(Double, 1.0/3), "0.3333333333"},
@@ -77,8 +78,8 @@ func TestNumericKeepsDigits(t *testing.T) {
 		}
 	}
 	list := ListOf([]Value{ScaledOf(numeric.Int128Of(1_123_456_789_012), 12)})
-	if _, err := AssignValue(list, ListType(TypeOfKind(Decimal)).AsColumn()); !problem.Is(err, problem.OutOfRange) {
-		t.Errorf("a list: %v", err)
+	if v, err := AssignValue(list, ListType(TypeOfKind(Decimal)).AsColumn()); err != nil || v.String() != "[1.123456789012]" {
+		t.Errorf("a list: %s, %v", v, err)
 	}
 }
 

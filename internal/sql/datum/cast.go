@@ -2,6 +2,7 @@ package datum
 
 import (
 	"math"
+	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/calendar"
@@ -65,6 +66,9 @@ func castEach(vs []Value, elem Type, how CastOptions) (Value, error) {
 // TypeOf returns the narrowest type that has the value v. The element type of a list is that of its
 // first element that is not NULL.
 func TypeOf(v Value) Type {
+	if v.IsLong() {
+		return DecimalType(numeric.MaxPrecision, v.scale)
+	}
 	if v.kind == Decimal {
 		return DecimalType(uint8(max(v.Unscaled().Digits10(), int(v.scale), 1)), v.scale)
 	}
@@ -169,7 +173,7 @@ func castElement(v Value, from, to Type, how CastOptions) (Value, error) {
 }
 
 func castList(v Value, from, to Type, how CastOptions) (Value, error) {
-	if from.Elem != nil && from.Elem.Equal(*to.Elem) {
+	if from.Elem != nil && from.Elem.Equal(*to.Elem) && !v.HasOwnDigits() {
 		return v, nil
 	}
 	src, elem := *v.list, elementType(v, from)
@@ -189,7 +193,7 @@ func castNumber(v Value, to Type) (Value, error) {
 		if v.kind.IsFloat() {
 			return BoolOf(v.RawFloat() != 0), nil
 		}
-		return BoolOf(v.lo != 0 || v.hi != 0), nil
+		return BoolOf(v.lo != 0 || v.hi != 0 || v.IsLong()), nil
 	case k == HugeInt:
 		return castHuge(v, to)
 	case k.IsInteger():
@@ -206,6 +210,8 @@ func wholeOf(v Value) (numeric.Int128, bool) {
 	switch {
 	case v.kind.IsFloat():
 		return numeric.Int128OfFloat(math.RoundToEven(v.RawFloat()))
+	case v.IsLong():
+		return numeralOf(v).rounded(DecimalType(numeric.MaxPrecision, 0))
 	case v.kind == Decimal:
 		u, ok := numeric.Rescale(v.Unscaled(), v.scale, 0)
 		return u, ok
@@ -254,6 +260,8 @@ func castFloat(v Value, to Type) (Value, error) {
 		if to.Kind == Real && !math.IsInf(f, 0) && math.IsInf(float64(float32(f)), 0) {
 			return Value{}, outOfRange(v, to)
 		}
+	case v.IsLong():
+		f, _ = strconv.ParseFloat(v.str, 64) // it is less than 1e38
 	case v.kind == Decimal:
 		f = numeric.DecimalToFloat(v.Unscaled(), v.scale, to.Kind == Real)
 	case v.kind == HugeInt:
@@ -272,6 +280,8 @@ func castDecimal(v Value, to Type) (Value, error) {
 	switch {
 	case v.kind.IsFloat():
 		u, ok = floatToDecimal(v, to)
+	case v.IsLong():
+		u, ok = numeralOf(v).rounded(to)
 	case v.kind == Decimal:
 		u, ok = numeric.Rescale(v.Unscaled(), v.scale, to.Scale)
 	case v.kind == HugeInt:

@@ -10,10 +10,15 @@ import (
 
 // CastInput converts a value that a user gives for a column of type t. It is Convert, but refuses
 // values that a cast would silently change: a date whose year has fewer than four digits (DuckDB
-// reads 1/2/24 as a day in the year 1), text after a date, and digits that a NUMERIC does not hold.
+// reads 1/2/24 as a day in the year 1), and text after a date. A plain NUMERIC keeps its digits.
 func CastInput(v Value, t Type) (Value, error) {
 	if t.Kind == List && v.kind != List && CastCost(v, t).Bytes > maxListBytes {
 		return Value{}, problem.New(problem.TooExpensive, "the text has too many elements for a list")
+	}
+	if t.KeepsDigits() {
+		if r, ok, err := keepDigits(v, t); ok {
+			return r, err
+		}
 	}
 	if v.kind == Text {
 		if p := checkYear(v.str, t); p != nil {

@@ -24,7 +24,8 @@ const MaxDepth = 200
 //	PhysicalInt16, 32, 64      zig-zag varint
 //	PhysicalFloat32            4 bytes, little endian IEEE 754
 //	PhysicalFloat64            8 bytes, little endian IEEE 754
-//	PhysicalDecimal            1 byte scale, 16 bytes little endian two's complement
+//	PhysicalDecimal            1 byte scale, 16 bytes little endian two's complement; if the scale has
+//	                           the bit 0x80, then Value.OwnDigits: a uvarint, a uvarint length, bytes
 //	PhysicalUUID               16 bytes
 //	PhysicalBytes              uvarint length, bytes
 //	PhysicalList               uvarint count, values
@@ -47,8 +48,7 @@ func AppendValue(dst []byte, v Value) []byte {
 	case PhysicalFloat64:
 		return binary.LittleEndian.AppendUint64(dst, math.Float64bits(canonicalNaN(v.RawFloat())))
 	case PhysicalDecimal:
-		dst = binary.LittleEndian.AppendUint64(append(dst, v.scale), v.lo)
-		return binary.LittleEndian.AppendUint64(dst, v.hi)
+		return appendDecimal(dst, v)
 	case PhysicalUUID:
 		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, v.hi), v.lo)
 	case PhysicalBytes:
@@ -62,6 +62,21 @@ func AppendValue(dst []byte, v Value) []byte {
 	default:
 		panic(v.wrong("encoding"))
 	}
+}
+
+// hasOwnDigits is a bit in the encoded scale of a decimal.
+const hasOwnDigits = 0x80
+
+func appendDecimal(dst []byte, v Value) []byte {
+	scale := v.scale
+	if v.HasOwnDigits() {
+		scale |= hasOwnDigits
+	}
+	dst = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(append(dst, scale), v.lo), v.hi)
+	if scale == v.scale {
+		return dst
+	}
+	return append(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(v.own)), uint64(len(v.str))), v.str...)
 }
 
 func canonicalNaN(f float64) float64 {
@@ -237,13 +252,20 @@ func (d *Decoder) integer(k Kind) Value {
 }
 
 func (d *Decoder) decimal() Value {
-	scale := d.Byte()
-	b := d.fixed(16)
+	head := d.Byte()
+	scale, b := head&^hasOwnDigits, d.fixed(16)
 	u := numeric.Int128{Lo: binary.LittleEndian.Uint64(b), Hi: int64(binary.LittleEndian.Uint64(b[8:]))}
 	if scale > numeric.MaxPrecision || !numeric.FitsPrecision(u, numeric.MaxPrecision) {
 		d.Fail()
 	}
-	return ScaledOf(u, scale)
+	if head == scale {
+		return ScaledOf(u, scale)
+	}
+	recorded, long := d.Uvarint(), d.string()
+	if !ValidOwnDigits(recorded, long, scale) || recorded == 0 && long == "" {
+		d.Fail()
+	}
+	return ScaledOf(u, scale).WithOwnDigits(uint16(recorded), long)
 }
 
 func (d *Decoder) list(depth int) Value {

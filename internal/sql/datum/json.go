@@ -187,6 +187,9 @@ func fromJSONNumber(s string, t Type) (Value, error) {
 // exactNumber reads an integer or decimal. It refuses a fraction for an integer type, and rounds a
 // decimal to the scale of its type, as a cast does, if that scale was declared.
 func exactNumber(s string, t Type) (Value, error) {
+	if t.Width != 0 && t.KeepsDigits() {
+		return ownNumber(s, t)
+	}
 	u, scale, ok := parseExact(s)
 	if !ok {
 		return Value{}, invalidText(s, t)
@@ -204,13 +207,23 @@ func exactNumber(s string, t Type) (Value, error) {
 	return IntOf(t.Kind, i), nil
 }
 
+// ownNumber reads a plain NUMERIC. Zeros that pad it to one of the scales in which Kalam prints such a
+// value are not its own.
+func ownNumber(s string, t Type) (Value, error) {
+	n, ok := parseNumeral(s)
+	if !ok {
+		return Value{}, invalidText(s, t)
+	}
+	if places := len(n.fraction); places == plainScale || places == WideScale || places == FineScale {
+		n.fraction = strings.TrimRight(n.fraction, "0")
+	}
+	return n.stored(t)
+}
+
 // exactDecimal rounds a number that parseExact has read to type t. s is its text, for the error.
 func exactDecimal(s string, u numeric.Int128, scale int, t Type) (Value, error) {
 	if t.Alias != nil && t.Width != 0 && scale > int(t.Scale) { // its declaration promises more places
 		return Value{}, problem.New(problem.OutOfRange, "%s has more than the %d decimal places that %s holds", problem.Shorten(s), t.Scale, t.Declared())
-	}
-	if t.Width != 0 && scale > int(t.Scale) {
-		return Value{}, tooManyPlaces(s, t, scale)
 	}
 	var ok bool
 	if scale > numeric.MaxPrecision {

@@ -144,7 +144,7 @@ func appendDecimalLiteral(dst []byte, v Value) []byte {
 // IsWholeLiteral reports whether a decimal literal is an integer beyond BIGINT.
 func IsWholeLiteral(v Value) bool {
 	_, small := v.Unscaled().Int64()
-	return v.scale == 0 && !small
+	return v.scale == 0 && !small && v.str == ""
 }
 
 func appendSigned(dst, text []byte) []byte {

@@ -1,13 +1,13 @@
 package datum
 
-import (
-	"strings"
+import "kalamlog.dev/kalam/internal/sql/numeric"
 
-	"kalamlog.dev/kalam/internal/sql/numeric"
+// A DECIMAL that holds long values has one of these scales. So has a plain NUMERIC column that has grown
+// in release 0.4.
+const (
+	WideScale = 18 // leaves room for any 64-bit integer
+	FineScale = 21 // is enough for the 17 digits of a floating-point number that is at least 1e-5
 )
-
-// FineScale is enough for the 17 digits of a floating-point number that is at least 1e-5.
-const FineScale = 21
 
 // WideDecimal returns the type that holds a NUMERIC whose declared precision exceeds 38 digits. It
 // refuses the values that do not fit. ok is false for other declarations.
@@ -48,9 +48,8 @@ func (t Type) FinerThan(old Type) bool {
 
 // GrownTo returns the plain NUMERIC with at least the given decimal places, which must not exceed FineScale.
 func GrownTo(places int) Type {
-	const besideBigInt = 18 // leaves room for any 64-bit integer
-	t := Type{Kind: Decimal, Precision: numeric.MaxPrecision, Scale: besideBigInt, Width: 1}
-	if places > besideBigInt {
+	t := Type{Kind: Decimal, Precision: numeric.MaxPrecision, Scale: WideScale, Width: 1}
+	if places > WideScale {
 		t.Scale = FineScale
 	}
 	return t
@@ -67,25 +66,12 @@ func (t Type) Grown(to Type) Type {
 	return t
 }
 
-// WholeDigits returns how many digits a Decimal has before the point, or the greatest such number in a
-// list. It is 0 for other values.
-func (v Value) WholeDigits() (most int) {
-	if v.kind == List {
-		for _, e := range v.List() {
-			most = max(most, e.WholeDigits())
-		}
+// WithScale gives a decimal, or the elements of a list, another scale.
+func (t Type) WithScale(scale uint8) Type {
+	if t.Elem != nil {
+		t.Elem = new(t.Elem.WithScale(scale))
+	} else {
+		t.Scale = scale
 	}
-	if v.kind != Decimal {
-		return most
-	}
-	return max(0, v.Unscaled().Digits10()-int(v.scale))
-}
-
-// Places returns the scale of a Decimal without its trailing zeros. It is 0 for other values.
-func (v Value) Places() int {
-	if v.kind != Decimal {
-		return 0
-	}
-	_, fraction, _ := strings.Cut(v.String(), ".")
-	return len(strings.TrimRight(fraction, "0"))
+	return t
 }

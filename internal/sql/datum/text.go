@@ -23,6 +23,9 @@ func appendText(dst []byte, v Value) []byte {
 	case Double:
 		return numeric.AppendFloat(dst, v.RawFloat(), 64)
 	case Decimal:
+		if v.str != "" {
+			return append(dst, v.str...)
+		}
 		return numeric.AppendDecimal(dst, v.Unscaled(), v.scale)
 	case HugeInt:
 		return numeric.AppendInt128(dst, v.Unscaled())
@@ -51,7 +54,7 @@ func appendText(dst []byte, v Value) []byte {
 // whole digits: DuckDB writes no zero before its point, so 0.25 as DECIMAL(2,2) is ".25".
 func AppendTextAs(dst []byte, v Value, t Type) []byte {
 	switch {
-	case v.kind == Decimal && t.Kind == Decimal && t.Precision == t.Scale:
+	case v.kind == Decimal && t.Kind == Decimal && t.Precision == t.Scale && v.str == "":
 		return numeric.AppendFraction(dst, v.Unscaled(), t.Scale)
 	case v.kind == List && t.Elem != nil:
 		return appendListText(dst, *v.list, t.Elem)

@@ -22,7 +22,7 @@ type Type struct {
 
 	// Width is the limit that a column was declared with: the number of characters of a Text, or 1
 	// + the number of digits in the seconds of a time or timestamp. 0 means no limit. A Decimal
-	// that was declared without digits has the Width 1, which means that it does not round. Only
+	// that was declared without digits has the Width 1, which means that it keeps its digits. Only
 	// CastInput, AssignValue, Declared and Equal use Width; expressions ignore it.
 	Width uint32 `json:"width,omitempty"`
 	// Alias, like Width, applies only to the values that are written to a column.

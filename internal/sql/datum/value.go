@@ -20,7 +20,7 @@ import (
 //	Bool                 lo = 0 or 1
 //	SmallInt … BigInt    int64(lo)
 //	Real, Double         math.Float64frombits(lo)  (a Real holds a float32's value exactly)
-//	Decimal              two's complement 128-bit hi:lo, unscaled; scale beside it
+//	Decimal              two's complement 128-bit hi:lo, unscaled; scale beside it; see owndigits.go for own and str
 //	Text, JSON, Blob     str
 //	JSONB, Interval      str, in normal form
 //	Date                 int64(lo) days since 1970-01-01
@@ -31,6 +31,7 @@ import (
 type Value struct {
 	kind  Kind
 	scale uint8
+	own   uint16
 	lo    uint64
 	hi    uint64
 	str   string
@@ -279,6 +280,8 @@ func Canonical(v Value) Value {
 	switch {
 	case v.kind.IsFloat() && v.RawFloat() == 0:
 		v.lo = 0
+	case v.kind == Decimal:
+		v.own = 0
 	case v.kind == JSONB:
 		v.str = TrimScales(v.str)
 	case v.kind == Interval:
@@ -326,6 +329,9 @@ func RawIntOf(k Kind, i int64) Value { return Value{kind: k, lo: uint64(i)} }
 
 // compareDecimal compares two decimals exactly, whatever their scales.
 func compareDecimal(a, b Value) int {
+	if a.str != "" || b.str != "" {
+		return compareLong(a, b)
+	}
 	x, y := a.Unscaled(), b.Unscaled()
 	if a.scale == b.scale {
 		return x.Cmp(y)

@@ -175,6 +175,9 @@ func (c *compiler) bindCast(n Cast) (operand.Operand, error) {
 	if !n.Type.Valid() {
 		return operand.Operand{}, problem.New(problem.Unsupported, "cannot cast to %s", n.Type)
 	}
+	if x, ok, err := c.bindLongCast(n); ok {
+		return x, err
+	}
 	if n.Type.Kind == datum.Blob && !c.PlainCasts {
 		n.X, _ = joiningBytes(n.X)
 	}

@@ -90,7 +90,11 @@ func NumberOfText(v datum.Value, t datum.Type) (number datum.Value, lossy bool) 
 		if same := as(t); needed <= int(t.Scale) && !same.IsNull() {
 			return same, false
 		}
-		scale = min(scale, max(keptScale, int(t.Scale)))
+		if scale = min(scale, max(keptScale, int(t.Scale))); needed > scale && t.MayHaveDigits() && v.Kind() == datum.Text {
+			if long, err := datum.ParseOwn(v.Str(), t.Plain()); err == nil { // a plain NUMERIC can have this value
+				return long, true
+			}
+		}
 	} else if needed == 0 {
 		candidates = []datum.Type{datum.TypeOfKind(datum.Integer), datum.TypeOfKind(datum.BigInt)}
 	}

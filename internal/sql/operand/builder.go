@@ -66,9 +66,11 @@ func (c *Builder) ExplicitCast(x Operand, to datum.Type, try bool) (_ Operand, e
 		return Fold1(x, to, func(datum.Value) (datum.Value, error) { return datum.Value{}, nil }), nil
 	case err != nil:
 		return Operand{}, err
+	case to.IsUnrounded():
+		return c.castKeepingDigits(x, to.Plain(), try), nil
 	case try:
 		refuse, how := c.refusal(x, to), c.casting(x, to)
-		return Fold1(c.chargedCast(x, to), to, func(v datum.Value) (datum.Value, error) {
+		return Fold1(c.ChargedCast(x, to), to, func(v datum.Value) (datum.Value, error) {
 			if !how.Exact && refuse(v) != nil {
 				return datum.Value{}, nil //nolint:nilerr // that is what TRY_CAST is for
 			}
@@ -77,6 +79,23 @@ func (c *Builder) ExplicitCast(x Operand, to datum.Type, try bool) (_ Operand, e
 	}
 	c.noteMisread(x, to)
 	return c.Convert(x, to), nil
+}
+
+// castKeepingDigits implements a cast to datum.Unrounded.
+func (c *Builder) castKeepingDigits(x Operand, to datum.Type, try bool) Operand {
+	return Fold1(c.ChargedCast(x, to), to, func(v datum.Value) (datum.Value, error) {
+		r, err := datum.CastKeepingDigits(v, to)
+		if err != nil && try { // a list loses only the elements that do not fit
+			return datum.TryCast(v, x.Type, to, datum.CastOptions{})
+		}
+		return r, err
+	})
+}
+
+// onlyPads reports whether a cast merely gives a decimal that may be long the scale of another operand. Such
+// a cast cannot round any other value of its type, so it keeps the digits of a long one too.
+func onlyPads(from, to datum.Type) bool {
+	return from.MayHaveDigits() && to.MayHaveDigits() && from.Kind == to.Kind && to.Base().Scale >= from.Base().Scale
 }
 
 // CastTo adds an implicit cast. A literal is cast at once, and the error if that fails is returned.
@@ -98,6 +117,9 @@ func (c *Builder) CastTo(x Operand, to datum.Type) (Operand, error) {
 		x.Value = x.Use(to)
 	}
 	v, err := datum.CastWith(x.Value, x.Type, to, c.casting(x, to))
+	if onlyPads(x.Type, to) && x.Value.HasOwnDigits() {
+		v, err = datum.CastKeepingDigits(x.Value, to)
+	}
 	if err != nil {
 		return Operand{}, err
 	}
@@ -151,8 +173,11 @@ func (c *Builder) Convert(x Operand, to datum.Type) Operand {
 		x.Literal = false
 		return x
 	}
-	refuse, how := c.refusal(x, to), c.casting(x, to)
-	y := Fold1(c.chargedCast(x, to), to, func(v datum.Value) (datum.Value, error) {
+	refuse, how, pads := c.refusal(x, to), c.casting(x, to), onlyPads(from, to)
+	y := Fold1(c.ChargedCast(x, to), to, func(v datum.Value) (datum.Value, error) {
+		if pads && v.HasOwnDigits() {
+			return datum.CastKeepingDigits(v, to)
+		}
 		r, err := datum.CastWith(v, from, to, how)
 		if err == nil {
 			err = refuse(v)
@@ -236,8 +261,8 @@ func hasFractions(from, to datum.Type) bool {
 	return to.Kind.IsFloat() || to.Kind == datum.Decimal && to.Precision-to.Scale >= digits
 }
 
-// chargedCast returns x in a form that pays for its cast to a type.
-func (c *Builder) chargedCast(x Operand, to datum.Type) Operand {
+// ChargedCast returns x in a form that pays for its cast to a type.
+func (c *Builder) ChargedCast(x Operand, to datum.Type) Operand {
 	if price := datum.CastPrice(x.Type.Kind, to); price != nil && !x.Type.Equal(to) {
 		return c.Charged(x, price)
 	}

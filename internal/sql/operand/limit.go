@@ -40,10 +40,10 @@ func floor(v datum.Value) (whole int64, exact, ok bool) {
 	}
 	quo, rem := v.Unscaled().QuoRem(numeric.Pow10(int(v.Scale())))
 	whole, ok = quo.Int64()
-	if rem.Negative() {
+	if exact = rem.IsZero() && !v.IsLong(); !exact && v.IsNegative() {
 		whole, ok = whole-1, ok && whole > math.MinInt64
 	}
-	return whole, rem.IsZero(), ok
+	return whole, exact, ok
 }
 
 // OverIntegers returns what l, whose bounds or only value are fractions, says of a column of

@@ -56,8 +56,11 @@ func longFunctions() []builtin.Extension {
 		defineLong("log", 2, stepsOfSeries, bySeries(numericLog)),
 		defineLong("power", 2, stepsOfSeries, longPower),
 
+		define("pg_numeric_scale(ANY) BIGINT", numericScale),
+		define("pg_numeric_scaled(ANY, BIGINT) TEXT", numericScaled),
+		define("pg_long_guard(TEXT, BIGINT, BOOLEAN) TEXT", guardDigits), // see expr/longcast.go
+		define("pg_long_column(ANY, BIGINT) JSONB", longColumn),
 		define("pg_long_round(ANY, BIGINT, TEXT) JSONB", longRound),
-		define("pg_long_shorten(ANY, BIGINT) JSONB", longShorten),
 		define("pg_long_fit(ANY, BIGINT, BIGINT, TEXT) TEXT", longFit),
 		define("pg_long_text(ANY, BOOLEAN) TEXT", longText),
 		define("pg_long_scale(ANY, BIGINT) BIGINT", longScale),
@@ -242,6 +245,15 @@ func powerBySeries(x []*big.Rat) (*big.Rat, int, error) {
 	return r, significantDigits, nil
 }
 
+// longColumn reads a value of a plain numeric with its own scale, or at least a given one. DuckDB passes its text.
+func longColumn(b *meter.Budget, v []datum.Value) (datum.Value, error) {
+	x, err := longOperand(b, datum.StringOf(datum.JSONB, v[0].OwnText()), v[1].Int())
+	if err != nil {
+		return datum.Value{}, err
+	}
+	return x.value()
+}
+
 // longRound takes a scale and a mode of divided. The mode exact fails if it would lose digits.
 func longRound(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	x, err := longOperand(b, v[0], 0)
@@ -255,19 +267,6 @@ func longRound(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 			problem.Shorten(x.String()), scale).WithHint("round it")
 	}
 	return r.value()
-}
-
-// longShorten rounds a number to a scale, unless too few of its significant digits would remain.
-func longShorten(b *meter.Budget, v []datum.Value) (datum.Value, error) {
-	const leastDigits = 10
-	x, err := longOperand(b, v[0], 0)
-	if err := cmp.Or(err, b.Spend(datum.Cost{Steps: stepsOfNumeric})); err != nil {
-		return datum.Value{}, err
-	}
-	if r, _ := x.rounded(min(x.scale, boundedScale(v[1].Int())), "round"); r.length() >= leastDigits {
-		x = r
-	}
-	return x.value()
 }
 
 // longFit returns the text for a cast to a DECIMAL. It takes its precision and scale, and a mode of divided.

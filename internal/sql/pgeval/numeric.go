@@ -51,6 +51,24 @@ func numericFunctions() []builtin.Extension {
 	}
 }
 
+// numericScale returns the scale with which a plain numeric column stores a number. DuckDB passes the text of
+// a column.
+func numericScale(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+	stored, err := datum.AssignValue(v[0], datum.TypeOfKind(datum.Decimal).AsColumn())
+	if err != nil {
+		stored = v[0] // it is too large for a column
+	}
+	_, fraction, _ := strings.Cut(stored.OwnText(), ".")
+	return datum.IntOf(datum.BigInt, int64(len(fraction))), nil
+}
+
+// numericScaled returns the text of a number with at least a scale.
+func numericScaled(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
+	whole, fraction, _ := strings.Cut(datum.Canonical(v[0]).OwnText(), ".")
+	fraction += strings.Repeat("0", max(0, int(min(v[1].Int(), datum.MaxPlaces))-len(fraction)))
+	return datum.TextOf(strings.TrimSuffix(whole+"."+fraction, ".")), nil
+}
+
 // defineNumeric declares a function of n numbers, which the least and the greatest scale follow.
 func defineNumeric(name string, n int, steps int64, f numericFunction) builtin.Extension {
 	declaration := "pg_numeric_" + name + "(" + strings.Repeat("ANY, ", n) + "BIGINT, BIGINT) TEXT"
@@ -72,6 +90,9 @@ func defineNumeric(name string, n int, steps int64, f numericFunction) builtin.E
 		}
 		most := min(int(v[n+1].Int()), maxNumericScale)
 		text := r.FloatString(min(max(scale, least), most))
+		if name == "mod" && (v[0].IsLong() || v[1].IsLong()) {
+			text = r.FloatString(least)
+		}
 		if whole, _, _ := strings.Cut(strings.TrimLeft(text, "-0"), "."); len(whole)+most > maxNumericScale {
 			return datum.Value{}, problem.New(problem.OutOfRange, "a numeric result has more than %d digits before the decimal point", maxNumericScale-most)
 		}

@@ -58,11 +58,14 @@ func (t Type) holdLong(v datum.Value) (datum.Value, error) {
 	if err != nil {
 		return v, err
 	}
-	if t.Held.Width == 1 && t.Held.Alias == nil {
+	if t.Held.Width == storedScale {
+		return datum.ParseOwn(text, t.Held)
+	}
+	if t.hidesZeros() {
 		text = TrimScale(text)
 	}
 	own, err := parseNumeric(text)
-	if err != nil {
+	if err != nil || own.IsLong() {
 		return datum.TextOf(text), nil //nolint:nilerr // it has too many digits
 	}
 	if t.Held.Width == 1 && own.Scale() <= t.Held.Scale {

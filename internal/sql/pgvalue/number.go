@@ -134,8 +134,29 @@ func parseNumeric(text string) (datum.Value, error) {
 
 var errNotFinite = unsupported("a numeric cannot be NaN or infinite")
 
-// decimalOf returns number / 10^scale. It drops trailing zeros only if they do not fit.
+// decimalOf returns number / 10^scale. It is long if it has too many decimal places, and records a scale that
+// could be taken for padding.
 func decimalOf(number string, scale int, negative bool) (datum.Value, error) {
+	const usualScale = 10
+	v, err := shortDecimalOf(number, scale, negative)
+	if err == nil && (scale < usualScale || !strings.HasSuffix(number, "0")) {
+		return v, nil
+	}
+	whole := max(0, len(strings.TrimLeft(number, "0"))-scale)
+	if err == nil {
+		return v.WithOwnDigits(uint16(min(scale, datum.MaxPlaces)+1), ""), nil
+	}
+	if whole > maxDigits-usualScale || scale > MaxLongDigits {
+		return v, err
+	}
+	if negative {
+		number = "-" + number
+	}
+	return datum.ParseOwn(number+"e"+strconv.Itoa(-scale), datum.DecimalType(maxDigits, usualScale))
+}
+
+// shortDecimalOf is decimalOf for up to 38 digits. It drops trailing zeros only if they do not fit.
+func shortDecimalOf(number string, scale int, negative bool) (datum.Value, error) {
 	if number = strings.TrimLeft(number, "0"); number == "" {
 		scale = max(0, min(scale, maxDigits))
 	}
@@ -168,6 +189,9 @@ func negate(hi, lo uint64) (uint64, uint64) {
 }
 
 func appendNumeric(dst []byte, v datum.Value, trimZeros bool) []byte {
+	if v.IsLong() {
+		return append(dst, v.String()...)
+	}
 	hi, lo, scale := v.DecimalParts()
 	if int64(hi) < 0 {
 		dst = append(dst, '-')
@@ -211,7 +235,20 @@ const (
 
 func appendBinaryNumeric(dst []byte, v datum.Value, t *Type) []byte {
 	var buffer [maxDigits + 4]byte
-	return appendBinaryDigits(dst, appendNumeric(buffer[:0], v, t.Held.Width == 1 && t.Held.Alias == nil), t.MissingZeros())
+	return appendBinaryDigits(dst, appendShown(buffer[:0], v, t), t.MissingZeros())
+}
+
+// appendShown appends a numeric of type t, without its MissingZeros.
+func appendShown(dst []byte, v datum.Value, t *Type) []byte {
+	if t.Held.Width >= ownScale && v.HasOwnDigits() {
+		return append(dst, v.OwnText()...)
+	}
+	return appendNumeric(dst, v, t.hidesZeros())
+}
+
+// hidesZeros reports whether the trailing zeros of a numeric are mere padding.
+func (t *Type) hidesZeros() bool {
+	return (t.Held.Width == 1 || t.Held.Width == storedScale) && t.Held.Alias == nil
 }
 
 // appendBinaryDigits converts a number without an exponent, and overwrites its text.
@@ -266,9 +303,22 @@ func parseBinaryNumeric(src []byte) (datum.Value, error) {
 	return decimalOf(string(number[:length]), min(scale, length-4*(weight+1)), sign != 0)
 }
 
-// ownScale is the Width of a numeric whose values are shown with their own scales. With Width 1, trailing
-// zeros are not shown.
-const ownScale = 2
+// These Widths tell how a numeric without a declared scale is shown. With Width 1, it has no trailing zeros.
+const (
+	ownScale    = 2 // with the Scale of each value
+	storedScale = 3 // with the scale that a plain numeric column has recorded
+)
+
+// WithStoredScale returns the type with which a plain numeric column, or an array of it, is shown.
+func (t Type) WithStoredScale() Type {
+	t.Held = t.Held.Map(func(part datum.Type) datum.Type {
+		if part.Kind == datum.Decimal {
+			part.Width = storedScale
+		}
+		return part
+	})
+	return t
+}
 
 // WithOwnScale returns the numeric t for values that keep their scales, and so need not fit t.Held.
 func (t Type) WithOwnScale() Type {
@@ -292,8 +342,9 @@ func (t Type) Hold(v datum.Value) (datum.Value, error) {
 
 // AsShown gives a numeric of type t the scale of its text format. It returns other values unchanged.
 func (t Type) AsShown(v datum.Value) datum.Value {
-	if v.Kind() == datum.Decimal && t.Held.Width == 1 && v.Scale() > 0 {
-		v, _ = parseNumeric(string(appendNumeric(nil, v, true))) // it has no more digits
+	if v.Kind() == datum.Decimal && (t.Held.Width == 1 || t.Held.Width == storedScale) && v.Scale() > 0 {
+		t.Held.Alias = nil
+		v, _ = parseNumeric(string(appendShown(nil, v, &t))) // it has no more digits
 	}
 	return v
 }

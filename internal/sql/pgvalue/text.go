@@ -183,7 +183,7 @@ func (st Style) AppendText(dst []byte, v datum.Value, t *Type) []byte {
 		if t.Held.Alias != nil && v.Scale() > 0 {
 			return append(appendNumeric(dst, v, false), strings.Repeat("0", t.MissingZeros())...)
 		}
-		return appendNumeric(dst, v, t.Held.Width == 1)
+		return appendShown(dst, v, t)
 	case datum.Blob:
 		if isKeyed(t.OID) {
 			return st.appendKeyed(dst, v, t.OID)

@@ -39,6 +39,8 @@ type Applier struct {
 	budget    meter.Budget
 	overdrawn func() // not nil: the batch goes on without a limit if it exceeds its budget
 
+	KeepsDigits bool // see mutation.Batch
+
 	Visible func(row []byte) (bool, error) // see Preview.Visible; nil when the log is applied
 }
 
@@ -311,13 +313,19 @@ func (a *Applier) evaluate(t *catalog.Table, row datum.Row, c row.Column, encode
 	if err != nil {
 		return datum.Value{}, err
 	}
-	if v.IsNull() || program.Type().Equal(c.Type) {
+	if v.IsNull() || program.Type().Equal(c.Type) && !v.HasOwnDigits() {
 		return c.Trim(v), nil
 	}
 	if err := a.Meter().Spend(datum.CastCost(v, c.Type)); err != nil {
 		return datum.Value{}, err
 	}
-	return drafting.AssignColumn(c, v)
+	if v, err = drafting.AssignColumn(c, v); err != nil || a.KeepsDigits {
+		return v, err
+	}
+	if v, err = datum.WithoutOwnDigits(v); err != nil {
+		return v, datum.InColumn(c.Name, err)
+	}
+	return v, nil
 }
 
 // checked refuses the effect of a mutation whose new row breaks a constraint.

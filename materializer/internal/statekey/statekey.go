@@ -59,6 +59,7 @@ const (
 	MetaCheckpoint = 'c'
 	MetaEnd        = 'e' // + table, partition
 	MetaSpans      = 's' // + table: the spans of large transactions
+	MetaExtents    = 'n' // + table: the extents of its decimal columns
 	MetaLarge      = 'l' // the unfinished large transactions
 	MetaReplies    = 'd' // counters of the idempotency keys
 	MetaReply      = 'i' // + idempotency key

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/dataflow"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
 )
 
@@ -213,3 +214,28 @@ func (b *rebinding) errUntraceable(t *catalog.Table, why string) error {
 
 // sameType reports whether a column of one type holds the values of the other as they are.
 func sameType(a, b datum.Type) bool { return a.Plain().Equal(b.Plain()) }
+
+// resultTypes plans the query, and returns the types of its columns in the order of the table.
+func (d *derivation) resultTypes(ctx context.Context) (types []datum.Type, err error) {
+	g := &d.generation
+	if g.Refresh == 0 {
+		d.planned, err = d.planStored(d.catalog)
+		return d.planned.Types, err
+	}
+	at := *d.Call
+	at.Caller, at.Namespace = identity.Root, g.Home // the caller need not have access to the view
+	plan, err := d.Reads.PlanStored(ctx, &at, d.catalog, d.catalog.RefreshedQuery(d.old, g))
+	if err != nil {
+		return nil, err
+	}
+	shown, err := d.Reads.Columns(ctx, &at, plan)
+	for i := 0; i < len(shown) && err == nil; i++ {
+		var t datum.Type
+		if t, err = resultcolumn.Type(d.catalog, shown[i]); i == g.UserColumn {
+			types = slices.Insert(types, 0, t)
+		} else {
+			types = append(types, t)
+		}
+	}
+	return types, err
+}

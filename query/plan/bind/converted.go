@@ -84,9 +84,12 @@ func (b *binder) nearest(n expr.Node, t datum.Type, relation plan.Relation) expr
 	if t.Kind.IsInteger() {
 		t = bigint
 	}
-	of, cast := s.Type(), expr.Cast{X: n, Type: t, Try: true}
+	of, cast := s.Type(), expr.Cast{X: n, Type: t.Plain(), Try: true}
+	if t.MayHaveDigits() { // a long value can lie between a number and its rounded form
+		cast.Type = datum.Unrounded(t)
+	}
 	if of.Elem != nil {
-		of, cast.Type = *of.Elem, listOf(t)
+		of, cast.Type = *of.Elem, datum.ListType(cast.Type)
 	}
 	switch fits := isExact(t) && isExact(of) || t.Kind.IsFloat() && (of.Kind.IsFloat() || of.Kind.IsInteger()); {
 	case !fits:

@@ -46,7 +46,7 @@ func (c *Column) take(l *operand.Limit) (whole bool) {
 	}
 	if low, err := row.EncodeKey(nil, []datum.Value{l.Low}); err == nil {
 		if l.Above {
-			low = storage.After(low)
+			low = row.After(low, l.Low.Kind())
 		}
 		if low == nil { // no key is greater
 			c.keep(nil)
@@ -56,7 +56,7 @@ func (c *Column) take(l *operand.Limit) (whole bool) {
 	}
 	if high, err := row.EncodeKey(nil, []datum.Value{l.High}); err == nil {
 		if !l.Below {
-			high = storage.After(high)
+			high = row.After(high, l.High.Kind())
 		}
 		c.until(high)
 	}
@@ -73,7 +73,11 @@ func (c *Column) list(values []datum.Value) (whole bool) {
 	for _, v := range values {
 		if v.Kind() != c.Type.Kind || v.Kind() == datum.Decimal {
 			var err error
-			if v, err = datum.CastValue(v, c.Type); err != nil {
+			cast := datum.CastValue
+			if c.Type.MayHaveDigits() {
+				cast = datum.CastKeepingDigits
+			}
+			if v, err = cast(v, c.Type); err != nil {
 				continue // the column cannot hold this value
 			}
 		}

@@ -4,8 +4,10 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/routine/callback"
 )
 
 // Delivery tells which columns of a result can be long numbers.
@@ -33,13 +35,17 @@ type Exact struct {
 	IsIndexed func(namespace, table string) bool
 	// Writes tells that all replicas can evaluate long numbers. Otherwise only queries are rewritten.
 	Writes bool
+	// IsStored reports whether the digits of an expression can reach a column that must not round them.
+	IsStored func(*sqltree.Node) bool
 	// Returns applies to the next call of Apply.
 	Returns Delivery
 
-	needed  bool
-	numbers []number
-	types   map[string]pgvalue.Type // of the numbers, by their text; filled by Apply
-	widened map[*sqltree.Node]bool
+	needed      bool
+	hasQuotient bool // or another call that IsInexact
+	numbers     []number
+	types       map[string]pgvalue.Type // of the numbers, by their text; filled by Apply
+	widened     map[*sqltree.Node]bool
+	long        map[*sqltree.Node]int // see NoteLong; the form.parts of each column
 }
 
 type number struct {
@@ -60,11 +66,27 @@ func isInexactCast(n *sqltree.Node) bool {
 	return n.Is(sqltree.Cast) && n.Args[0].Is(sqltree.Call) && IsInexact(n.Args[0].Text)
 }
 
+// isLongText reports whether n converts a constant that no DECIMAL holds, or a value of a step.
+func isLongText(n *sqltree.Node) bool {
+	text := n.Arg(0).Arg(0)
+	kind, _ := callback.Split(text.Arg(0).Target())
+	return n.Implied && n.Arg(0).IsCall("pg_numeric_fit") && (text.Is(sqltree.String) || text.Is(sqltree.Cast) && kind == callback.Field)
+}
+
 // Note records the type of an expression.
 func (e *Exact) Note(n *sqltree.Node, t pgvalue.Type) {
 	if t.OID == pgvalue.Numeric {
-		e.numbers, e.needed = append(e.numbers, number{n, t}), e.needed || isInexactCast(n)
+		e.numbers, e.needed = append(e.numbers, number{n, t}), e.needed || isInexactCast(n) || isLongText(n)
+		e.hasQuotient = e.hasQuotient || isInexactCast(n)
 	}
+}
+
+// NoteLong records a column whose values have up to some decimal places, and may not fit its type.
+func (e *Exact) NoteLong(column *sqltree.Node, places int) {
+	if e.long == nil {
+		e.long = map[*sqltree.Node]int{}
+	}
+	e.long[column], e.needed = min((places+pgeval.LongPartDigits-1)/pgeval.LongPartDigits, maxParts+1), true
 }
 
 // Widen records a cast to the common type of a set operation, which must not limit its operand.
@@ -76,15 +98,18 @@ func (e *Exact) Widen(cast *sqltree.Node) {
 }
 
 // storeMarker is the name of a call that Apply removes. Its arguments are a value, the declared scale of
-// its column or -1, whether that column refuses the digits that it cannot hold, and Guard.IsApproximate.
+// its column or -1, whether that column keeps or refuses the digits beyond its scale, and whether it also
+// gets the trailing zeros of a sum or product.
 const storeMarker = "pg_long_stored"
 
 // Store marks the value of a numeric column, so that only the column rounds it. Apply must follow.
-func (e *Exact) Store(n *sqltree.Node, column pgvalue.Type, approximate bool) *sqltree.Node {
-	if !e.needed || !e.Writes {
+// With zeros, a sum or a product gets PostgreSQL's scale.
+func (e *Exact) Store(n *sqltree.Node, column pgvalue.Type, zeros bool) *sqltree.Node {
+	zeros = zeros && isArithmetic(ungrouped(n))
+	if e.needed = e.needed || zeros && e.Writes; !e.needed || !e.Writes {
 		return n
 	}
-	return sqltree.Call.With(storeMarker, n, sqltree.Int(declaredScale(column)), sqltree.Bool(column.Held.Width != 0), sqltree.Bool(approximate))
+	return sqltree.Call.With(storeMarker, n, sqltree.Int(declaredScale(column)), sqltree.Bool(column.Held.Width != 0), sqltree.Bool(zeros))
 }
 
 // declaredScale returns -1 if t has none.

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/numeric"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
@@ -49,6 +50,9 @@ func (r *rewriter) natural(n *sqltree.Node) form {
 func (r *rewriter) special(n *sqltree.Node) form {
 	switch n.Kind {
 	case sqltree.Path:
+		if parts := r.long[n]; parts > 0 {
+			return form{long("column", n, sqltree.Int(r.scaleOf(n))), parts}
+		}
 		if from, i := r.column(n); from != nil {
 			return form{n, r.columns(from.query)[i]}
 		}
@@ -91,9 +95,14 @@ func (r *rewriter) fixed(n *sqltree.Node) *sqltree.Node { return r.rounded(n, "r
 func (r *rewriter) rounded(n *sqltree.Node, mode string) *sqltree.Node {
 	again := func(n *sqltree.Node) *sqltree.Node { return r.rounded(n, mode) }
 	f := r.natural(n)
+	if mode == "round" && f.isLong() && r.IsStored(n) && (!r.hasQuotient || r.long[n] > 0) { // only a quotient may be rounded
+		mode = "exact"
+	}
 	switch {
 	case !f.isLong():
 		return f.node
+	case r.long[n] > 0 && mode != "exact": // each executor gives it an odd last digit, or all digits
+		return n
 	case n.Is(sqltree.Group):
 		return n.MapArgs(again)
 	case n.Is(sqltree.Query) && (mode != "odd" || clause(n, sqltree.Select) != nil):
@@ -108,6 +117,9 @@ func (r *rewriter) rounded(n *sqltree.Node, mode string) *sqltree.Node {
 }
 
 func fit(number *sqltree.Node, t datum.Type, mode string) *sqltree.Node {
+	if mode == "exact" {
+		number, mode = long("round", number, sqltree.Int(int(t.Scale)), sqltree.String.With(mode)), "round"
+	}
 	return sqltree.Cast.With(t.String(), long("fit", number, sqltree.Int(int(t.Precision)), sqltree.Int(int(t.Scale)), sqltree.String.With(mode)))
 }
 
@@ -187,6 +199,10 @@ func (r *rewriter) cast(n *sqltree.Node) form {
 	switch {
 	case isInexactCast(n):
 		return r.inexact(x)
+	case isLongText(n) && x.Args[0].Is(sqltree.Cast):
+		return form{long("column", r.fixed(x.Args[0]), sqltree.Int(0)), maxParts}
+	case isLongText(n):
+		return form{long("column", x.Args[0], sqltree.Int(0)), min(len(x.Args[0].Text)/pgeval.LongPartDigits+1, maxParts+1)}
 	case r.widened[n]:
 		return form{r.asLong(x), max(1, r.partsOf(x))}
 	case x.IsCall("pg_numeric_mod"):
@@ -264,16 +280,17 @@ func (r *rewriter) stored(marker *sqltree.Node) *sqltree.Node {
 	f := r.natural(marker.Args[0])
 	scale, _ := strconv.Atoi(marker.Args[1].Text)
 	switch {
+	case !f.isLong() && marker.Args[3].Equal(sqltree.True):
+		return sqltree.Call.With("pg_numeric_scaled", f.node, r.ownScale(marker.Args[0]))
 	case !f.isLong():
 		return f.node
 	case marker.Args[2].Equal(sqltree.False):
 		return fit(f.node, datum.DecimalType(maxDigits, uint8(scale)), "round")
 	case scale >= 0:
 		f.node = long("round", f.node, marker.Args[1], sqltree.String.With("round"))
-	case marker.Args[3].Equal(sqltree.True):
-		f.node = long("shorten", f.node, sqltree.Int(datum.FineScale))
 	}
-	return sqltree.Call.With("pg_input", long("text", f.node, sqltree.True), sqltree.Int(pgvalue.Numeric))
+	isComputed := !f.node.IsCall("pg_long_column") && !f.node.Is(sqltree.Path)
+	return sqltree.Call.With("pg_input", long("text", f.node, sqltree.Bool(isComputed)), sqltree.Int(pgvalue.Numeric))
 }
 
 func (r *rewriter) choice(n *sqltree.Node) form {

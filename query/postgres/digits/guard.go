@@ -16,7 +16,8 @@ type Guard struct {
 	OnlyReturned bool
 
 	sources map[*sqltree.Node][]*sqltree.Node
-	casts   map[string]int // by their text, because GROUP BY must change too; the scale of the column
+	stored  map[*sqltree.Node]bool // see IsStored
+	casts   map[string]int         // by their text, because GROUP BY must change too; the scale of the column
 }
 
 // Link records that a reference to a column of a subquery has the values of some expressions.
@@ -29,8 +30,11 @@ func (g *Guard) Link(reference *sqltree.Node, sources ...*sqltree.Node) {
 
 // Store records that the value of n is stored with a scale.
 func (g *Guard) Store(n *sqltree.Node, scale int) {
+	if g.stored == nil {
+		g.stored = map[*sqltree.Node]bool{}
+	}
 	for x := range g.origins(n, map[*sqltree.Node]bool{}) {
-		if rounds(x) && (!g.OnlyReturned || Returned(x) != nil) {
+		if g.stored[x] = true; rounds(x) && (!g.OnlyReturned || Returned(x) != nil) {
 			if g.casts == nil {
 				g.casts = map[string]int{}
 			}
@@ -40,15 +44,8 @@ func (g *Guard) Store(n *sqltree.Node, scale int) {
 	}
 }
 
-// IsApproximate reports whether n has digits that PostgreSQL rounds too, such as those of a quotient.
-func (g *Guard) IsApproximate(n *sqltree.Node) bool {
-	for x := range g.origins(n, map[*sqltree.Node]bool{}) {
-		if isInexactCast(x) && !x.Args[0].IsCall("pg_numeric_mul") {
-			return true
-		}
-	}
-	return false
-}
+// IsStored reports whether the digits of n can reach an argument of Store.
+func (g *Guard) IsStored(n *sqltree.Node) bool { return g.stored[n] }
 
 // origins adds n and all expressions whose digits can reach it to a set, which it returns.
 func (g *Guard) origins(n *sqltree.Node, set map[*sqltree.Node]bool) map[*sqltree.Node]bool {
@@ -85,7 +82,8 @@ func inputs(n *sqltree.Node) []*sqltree.Node {
 // Apply replaces the recorded casts in a part of the statement.
 //
 // If the column has fewer places than a cast, that cast does not fail, because max or a later condition
-// may discard its value. It keeps the last digit of a rounded value odd, for the column to refuse.
+// may discard its value. It keeps the last digit of a rounded value odd, for the column to refuse. For a
+// column with datum.MaxPlaces, the cast keeps all digits in Go, and fails only in DuckDB.
 func (g *Guard) Apply(tree *sqltree.Node) *sqltree.Node {
 	if g.casts == nil {
 		return tree
@@ -100,6 +98,10 @@ func (g *Guard) Apply(tree *sqltree.Node) *sqltree.Node {
 		}
 		t, _ := datum.ParseType(n.Text) // the translator has printed it
 		text, places := g.Apply(speller{products: true}.text(n)), int(t.Scale)
-		return sqltree.Cast.With(n.Text, sqltree.Call.With("pg_numeric_guard", text, sqltree.Int(places), sqltree.Bool(scale >= min(places, int(datum.GrownTo(0).Scale)))))
+		name := "pg_numeric_guard"
+		if scale == datum.MaxPlaces {
+			name = "pg_long_guard"
+		}
+		return sqltree.Cast.With(n.Text, sqltree.Call.With(name, text, sqltree.Int(places), sqltree.Bool(scale >= min(places, datum.WideScale))))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/session/setting"
@@ -22,19 +23,30 @@ type scope struct {
 	search               setting.Search
 	notation             pgvalue.Notation
 	dumping, options     bool
+
+	long *extent.Set // the extents of the columns with long values
 }
 
-func scopeOf(c *call.Call, visible *catalog.Catalog) scope {
+func (p *processor) scope(visible *catalog.Catalog) scope {
+	c := p.Call
 	login, v := &c.Caller.Login, &c.Local.Settings
 	s := scope{
 		user: c.Caller.Name, token: login.Token, role: login.Role, admin: c.Caller.Admin, foreign: login.Foreign, limited: login.Scope != nil,
 		zone: v.Zone().String(), path: v.PathText(c.Namespace), conflict: v.VariableConflict(), search: v.Search(), notation: v.Style().Notation,
-		dumping: !v.RowSecurity(), options: v.ShowsTableOptions(),
+		dumping: !v.RowSecurity(), options: v.ShowsTableOptions(), long: p.longExtents(),
 	}
 	if visible.HasNamespace(login.Temporary) {
 		s.temporary = login.Temporary
 	}
 	return s
+}
+
+// longExtents returns the extents of the columns with long values, including those of the transaction.
+func (p *processor) longExtents() *extent.Set {
+	if changes := p.terms.Changes(); changes != nil {
+		return changes.Extents(p.driver.Materializer.Extents()).Long()
+	}
+	return p.Extents(p.driver.Materializer).Long()
 }
 
 // Basis is what two calls must have in common to share their translations. It is comparable.
@@ -46,7 +58,7 @@ type Basis struct {
 // BasisOf returns the Basis of a call.
 func (d *Driver) BasisOf(c *call.Call) Basis {
 	visible := c.Catalog(d.Materializer)
-	return Basis{weak.Make(visible), scopeOf(c, visible)}
+	return Basis{weak.Make(visible), (&processor{driver: d, Call: c}).scope(visible)}
 }
 
 // These limits count the bytes of texts. Trees and plans take many times as much.
@@ -90,7 +102,7 @@ type cacheKey struct {
 // withTranslations calls f under the lock of the cache, with the translations for a catalog and the scope
 // of p. f returns the number of bytes that it has added.
 func (p *processor) withTranslations(visible *catalog.Catalog, f func(*translations) int) {
-	c, s := &p.driver.translations, scopeOf(p.Call, visible)
+	c, s := &p.driver.translations, p.scope(visible)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := &c.other

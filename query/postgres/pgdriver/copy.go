@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -16,7 +15,6 @@ import (
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/routine/invoke"
-	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -125,22 +123,10 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	c, terms := *p.Call, p.terms
 	c.Host, c.Translated, c.Defaults = p.host, true, p.localDefaults()
 	c.Postgres, terms.Steps = false, t.Steps || !t.Atomic && terms.Transaction == nil && p.Local.Settings.CopyInSteps
-	open := func() (write.Source, error) { return t.Open(ctx, columns) }
-	run := func(b *session.Block, open opener, out result.Sink) error {
-		in := b.Within(&c)
-		if b != nil {
-			terms = write.TransactionOf(in).Terms(in)
-		}
-		own, err := invoke.WithDefaults(ctx, in, in.Catalog(p.driver.Materializer), insert)
-		if err != nil {
-			return err
-		}
-		return p.driver.Writes.Copy(ctx, call.Statement{Call: own, Text: piece.Text()}, terms, insert, open, out)
-	}
-	if !terms.Steps && p.driver.Writer.Has(feature.Routines) && slices.ContainsFunc(columns, func(c pgvalue.Column) bool { return c.Type.Held.CanGrow() }) {
-		err = p.copyGrowing(ctx, insert.Table, columns, open, run, out)
-	} else {
-		err = run(nil, open, out)
+	own, err := invoke.WithDefaults(ctx, &c, c.Catalog(p.driver.Materializer), insert)
+	if err == nil {
+		open := func() (write.Source, error) { return t.Open(ctx, columns) }
+		err = p.driver.Writes.Copy(ctx, call.Statement{Call: own, Text: piece.Text()}, terms, insert, open, out)
 	}
 	t.Failure, _ = errors.AsType[*write.CopyError](err)
 	return p.disclose(err)

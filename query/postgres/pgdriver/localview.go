@@ -1,22 +1,24 @@
 package pgdriver
 
 import (
+	"cmp"
 	"time"
 
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
 // LocalView implements read.Engine.LocalView.
-func (d *Driver) LocalView(c *catalog.Catalog, v *catalog.StoredView, zone string) (string, error) {
-	location, err := pgvalue.Zone(zone)
+func (d *Driver) LocalView(c *catalog.Catalog, v *catalog.StoredView, zone string, long *extent.Set) (string, error) {
+	location, err := pgvalue.Zone(cmp.Or(zone, "UTC"))
 	if err != nil {
 		return "", err
 	}
-	return pgsql.LocalView(v, d.viewOptions(c, v, location)), nil
+	return pgsql.LocalView(v, d.viewOptions(c, v, location), zone != "", long), nil
 }
 
 // viewOptions returns the context in which the source of a view is translated, which is the same for all

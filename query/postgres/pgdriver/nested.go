@@ -56,9 +56,9 @@ func (n *Nested) Evaluate(c *call.Call, params []datum.Value, out result.Sink) (
 	return true, cmp.Or(sink.Row(row), out.End(result.Summary{RowCount: 1}))
 }
 
-// RunNested makes one attempt to run n, whose variables are the parameters of c. c must have Names.
+// RunNested makes one attempt to run n, whose variables are the parameters of c. c must have Names and Long.
 func (d *Driver) RunNested(ctx context.Context, c *call.Call, n *Nested, terms write.Terms, out result.Sink) error {
 	ctx, c, cancel := session.WithSettings(ctx, c)
 	defer cancel()
-	return (&processor{driver: d, Call: c, terms: terms, names: c.Names, converted: true}).execute(ctx, n.original, n.translation, out)
+	return (&processor{driver: d, Call: c, terms: terms, names: c.Names, long: c.Long, converted: true}).execute(ctx, n.original, n.translation, out)
 }

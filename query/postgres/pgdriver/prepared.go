@@ -49,7 +49,7 @@ func (p *processor) recall(s *Prepared) *translation {
 	}
 	own, visible := p.Call, p.catalogFor(s.pieces[0])
 	p.takeLifted(s.lifted)
-	if t.basis.catalog.Value() != visible || t.basis.scope != scopeOf(p.Call, visible) || !t.fits(p) {
+	if t.basis.catalog.Value() != visible || t.basis.scope != p.scope(visible) || !t.fits(p) {
 		p.Call = own
 		return nil
 	}
@@ -108,13 +108,14 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 		t = all.byText[key]
 		return 0
 	})
-	if t != nil && t.fits(p) {
+	if t != nil && t.basis.long == p.longExtents() && t.fits(p) {
 		p.driver.Lookups.Hits.Add(1)
 		return t, nil
 	}
 	p.driver.Lookups.Misses.Add(1)
 	key.text = strings.Clone(text) // it would keep the whole request in memory
-	if t, err = newTranslation(key.text, p.withStatementTime(p.options(c), piece)); err != nil {
+	o := p.withStatementTime(p.options(c), piece)
+	if t, err = newTranslation(key.text, o); err != nil {
 		return nil, call.WithPendingHint(p.Catalog(p.driver.Materializer), err)
 	}
 	t.declared, t.style, t.constants = slices.Clone(p.ParamTypes), p.literalStyle(), p.constants
@@ -122,7 +123,8 @@ func (p *processor) translateText(piece parse.Piece, text string) (t *translatio
 	if !t.Analyzed || t.Temporary || p.volatile || p.Relations != nil || t.bytes > maxTranslationBytes || classify.IsDDL(piece) {
 		return t, nil
 	}
-	t.basis, t.self = Basis{weak.Make(c), scopeOf(p.Call, c)}, weak.Make(t)
+	t.basis, t.self = Basis{weak.Make(c), p.scope(c)}, weak.Make(t)
+	t.basis.long = o.Extents
 	p.withTranslations(c, func(all *translations) int {
 		replaced := cmp.Or(all.byText[key], new(translation))
 		all.byText[key] = t

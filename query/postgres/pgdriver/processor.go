@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/restart"
@@ -27,6 +28,7 @@ type processor struct {
 	*call.Call
 	terms write.Terms
 	names *catalog.Catalog // the catalog just before the translation; see call.Call.Names
+	long  *extent.Set      // likewise; see call.Call.Long
 	// volatile is set if the translation contains a value that its scope does not determine.
 	volatile  bool
 	inlined   []string // the parts of the session whose values it contains
@@ -51,7 +53,7 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out
 		return task.run(ctx, p, piece, out)
 	}
 	var err error
-	p.names = p.Catalog(p.driver.Materializer)
+	p.names, p.long = p.Catalog(p.driver.Materializer), p.driver.Materializer.Extents().Long()
 	st := p.recall(s)
 	if st == nil {
 		if done, err := p.runUtility(ctx, piece, out); done {
@@ -64,9 +66,6 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out
 	}
 	if err = cmp.Or(p.checkInlined(piece), err); err != nil {
 		return err
-	}
-	if piece.FirstWord() == "alter" {
-		return p.alterGrowing(ctx, piece, st, out)
 	}
 	return p.execute(ctx, piece, st, out)
 }
@@ -116,9 +115,6 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	if st.SQL == "" || p.Describe && st.Analyzed && (st.Columns != nil || piece.FirstWord() != "explain") {
 		return result.Table{}.Send(sink, result.Summary{Position: p.driver.Log.Position()})
 	}
-	if st.Write != nil || len(st.Steps) > 0 {
-		defer p.rescaling(ctx)(&err)
-	}
 	if st.Temporary {
 		if err := p.createTemporarySchema(ctx); err != nil {
 			return err
@@ -128,7 +124,7 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	c.Host, c.Translated, c.Enclosed, c.Translation = p.host, true, false, st.extra
 	c.Names = nil // a definition changes the catalog itself
 	if st.Query != nil || st.Write != nil {
-		c.Names = p.names
+		c.Names, c.Long = p.names, p.long
 	}
 	if len(c.Aliases) > 0 {
 		if err := p.driver.Writer.Require(ctx, feature.Routines, "a column of this type"); err != nil {

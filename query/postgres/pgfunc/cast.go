@@ -196,6 +196,8 @@ func applyModifier(x Expr, to pgvalue.Type) Expr {
 		return x
 	case to.MissingZeros() > 0:
 		return exactNumeric(x, withBase(x.Type, to))
+	case to.OID == pgvalue.Numeric && wouldKeepDigits(x, to):
+		return fitNumeric(x.plain(), withBase(x.Type, to), "round")
 	case to.OID == pgvalue.Numeric:
 		return implied(castAs(x.plain(), withBase(x.Type, to)))
 	case to.OID == pgvalue.Varchar && x.Constant != nil && len(*x.Constant) <= width:

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse/sqltree"
@@ -73,6 +74,17 @@ func Number(text string) (Expr, error) {
 	return x, err
 }
 
+// Unrounded converts a text to the numeric t, which has no declared scale. If t cannot hold the number, it fails
+// unless package digits bypasses the cast.
+func Unrounded(text *sqltree.Node, t pgvalue.Type) Expr { return implied(fitNumeric(text, t, "exact")) }
+
+// longLiteral translates a number that no DECIMAL holds.
+func longLiteral(v datum.Value) Expr {
+	x := Unrounded(sqltree.String.With(v.OwnText()), pgvalue.Builtin(pgvalue.Numeric))
+	x.Constant = new(v.OwnText())
+	return x
+}
+
 // Parameter translates a parameter such as $1, which becomes Bare. Its type may still be unknown.
 func Parameter(name *sqltree.Node, t *pgvalue.Type) Expr {
 	x := castAs(name, t.Packed())
@@ -125,6 +137,12 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 	v, err := pgvalue.Style{Zone: e.Zone, Notation: e.Notation}.ParseText(text, t)
 	if err != nil {
 		return Expr{}, err
+	}
+	if v.IsLong() {
+		return longLiteral(v), nil
+	}
+	if _, err := datum.WithoutOwnDigits(v); err != nil {
+		return Expr{}, problem.New(problem.OutOfRange, "an element of a numeric array has more than %d digits", maxDigits)
 	}
 	t = typeOfLiteral(v, t)
 	node := spellValue(v, baseOf(t))

@@ -162,6 +162,15 @@ func numericArithmetic(op string, l, r Expr) Expr {
 	return Expr{Node: infix(l.Node, op, r.Node), Type: numericOf(int(t.Held.Precision)+1, scaleOf(t), isUnscaled(t))}
 }
 
+// wouldKeepDigits reports whether a cast of x to a declared type might not round it. Package expr takes a cast
+// that only adds decimal places for padding, and lets the long value of a column pass.
+func wouldKeepDigits(x Expr, to pgvalue.Type) bool {
+	isColumn := func(n *sqltree.Node) bool { return n.Is(sqltree.Path) || n.Is(sqltree.Name) }
+	isComputed := x.Node.Is(sqltree.Cast) && x.Node.Arg(0).Is(sqltree.Call)
+	return isUnscaled(baseOf(x.Type)) && !isUnscaled(to) && to.Held.MayHaveDigits() && to.Held.Scale >= to.Held.AsColumn().Scale &&
+		!isComputed && x.Node.Contains(isColumn)
+}
+
 // roundNumeric translates round, trunc, floor and ceil.
 func roundNumeric(c Call) Expr {
 	x := rounded(c)
@@ -181,7 +190,7 @@ func rounded(c Call) Expr {
 	switch {
 	case !constant || places > max(productScale, maxDigits-whole):
 		t = numericOf(whole+scaleOf(x.Type), scaleOf(x.Type), true)
-	case name == "round" && places >= 0:
+	case name == "round" && places >= 0 && !wouldKeepDigits(x, t):
 		return castAs(x.plain(), t)
 	case places == 0:
 		return castAs(sqltree.Call.With(name, x.Node), t)

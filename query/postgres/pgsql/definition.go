@@ -2,6 +2,7 @@ package pgsql
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -245,4 +246,18 @@ func (d *definer) objects(kind pg.ObjectType, objects ...*pg.Node) {
 			t.Names = d.resolved(t.Names, 0)
 		}
 	}
+}
+
+// analyzeDefinition runs f, and returns the error with which it fails.
+func analyzeDefinition(text string, o Options, f func(*definer)) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			failed, _ := value.(failure)
+			err = cmp.Or(failed.err, fmt.Errorf("translate a definition: %v", value))
+		}
+	}()
+	d := &definer{analyzer: newAnalyzer(text, o), expressions: map[string]string{}}
+	d.defines = true
+	f(d)
+	return nil
 }

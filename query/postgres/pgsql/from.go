@@ -140,6 +140,7 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 			src.key = append(src.key, own)
 		}
 	}
+	numerics{a}.widenColumns(src)
 	item := sqltree.Path.Of(sqltree.Name.With(rel.Namespace), sqltree.Name.With(rel.Name))
 	if rel.Query != "" {
 		item = sqltree.Opaque.With(rel.Query)

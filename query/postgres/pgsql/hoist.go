@@ -129,6 +129,7 @@ type returned struct {
 // returnedInputs returns the columns that a write must return, so that a query can compute targets.
 func (a stager) returnedInputs(targets []target, s *scope) *query {
 	step := a.newStep()
+	step.asText = numerics(a).isExact()
 	q, row := a.numbered(a.all(step.Name))
 	h := &hoisting{byValue: s.values(), read: func(i int, t pgvalue.Type) *sqltree.Node { return a.field(step.Name, row, i, t).Node }}
 	generated := func(n *sqltree.Node) *sqltree.Node { // a query lacks these functions

@@ -3,6 +3,7 @@ package pgsql
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
@@ -10,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
@@ -56,6 +58,64 @@ func (a numerics) note(x typed) {
 	}
 }
 
+// widenColumns gives the columns of a table or view that have long values a scale that suits them. If none does,
+// or if a view hides which one does, they become long numbers.
+func (a numerics) widenColumns(src *source) {
+	if a.defines && !a.widens {
+		return
+	}
+	all := a.Catalog.Catalog
+	t, v := all.TableNamed(src.relation.Namespace, src.relation.Name), all.StoredView(src.relation.Namespace, src.relation.Name)
+	var extents extent.Table
+	var e extent.Extent
+	if t != nil {
+		extents = a.Extents.Of(t)
+	} else if v != nil && slices.ContainsFunc(src.columns, func(c *column) bool { return c.Type.Held.MayHaveDigits() }) {
+		e = a.Extents.OfView(all, v)
+	}
+	for i, c := range src.columns {
+		if t != nil && i < len(t.Schema().Columns) {
+			e = extents[t.Schema().Columns[i].ID]
+		}
+		if !e.IsLong() || !c.Type.Held.MayHaveDigits() || c.Type.Held.Base().Scale == 0 {
+			continue
+		}
+		held, exact := e.Holding(c.Type.Held)
+		if a.staging.readsLong = true; (t != nil || held.KeepsDigits()) && held.Base().Scale > c.Type.Held.Base().Scale {
+			if c.Type.Held = held; a.staging.padding == nil {
+				a.staging.padding = digits.Padding{}
+			}
+			a.staging.padding[c.node] = held.Plain().String()
+		}
+		if (!exact || t == nil) && a.isExact() && c.Type.OID == pgvalue.Numeric {
+			a.note(c.value())
+			a.staging.exact.NoteLong(c.node, int(e.Places))
+		}
+	}
+}
+
+// widenLike applies widenColumns to the columns of a row that has the types of a table.
+func (a numerics) widenLike(row, table []*column) {
+	for i, c := range table {
+		if t, ok := a.staging.padding[c.node]; ok {
+			a.staging.padding[row[i].node] = t
+		}
+	}
+}
+
+// shown returns the result columns of q. One that is a plain numeric column of a table is shown with the scales
+// that its values were written with. DuckDB loses these in other places.
+func (a numerics) shown(q *query) []pgvalue.Column {
+	columns := q.columns()
+	for i, t := range q.targets {
+		if c := t.column; c != nil && c.of != nil && t.Type.Held.KeepsDigits() && t.Node.Equal(c.node) && !q.distinct && q.set == nil && !a.Standing &&
+			a.Catalog.Catalog.TableNamed(c.of.relation.Namespace, c.of.relation.Name) != nil {
+			columns[i].Type = columns[i].Type.WithStoredScale()
+		}
+	}
+	return columns
+}
+
 // link is digits.Guard.Link for a value of any type.
 func (a numerics) link(reference typed, sources ...*sqltree.Node) {
 	a.note(reference)
@@ -68,14 +128,25 @@ func (a numerics) link(reference typed, sources ...*sqltree.Node) {
 // q is the query that has x in its select list, or nil.
 func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
 	refusesDigits := func(t datum.Type) bool { return t.Kind == datum.Decimal && t.Width != 0 }
+	if c := x.Constant; c != nil && x.Type.OID == pgvalue.Numeric && x.Type.Held.Scale >= column.Held.AsColumn().Scale && column.Held.KeepsDigits() &&
+		strings.HasSuffix(*c, "0") && strings.Contains(*c, ".") && a.isExact() { // the zeros of such a DECIMAL count as padding
+		return of(pgvalue.Text, sqltree.String.With(*c))
+	}
 	if a.ExactNumbers && column.Held.Contains(refusesDigits) {
 		if text := spelled(x, q, digits.Stored); text != nil {
 			x = of(pgvalue.Text, text)
 		}
-		a.staging.guard.Store(x.Node, cmp.Or(int(column.Held.Base().Scale), datum.FineScale))
+		scale := cmp.Or(int(column.Held.Base().Scale), datum.FineScale)
+		if column.Held.KeepsDigits() && !a.LacksCurrentUser && !a.release04 { // it refuses no digits
+			scale = datum.FineScale
+			if a.isExact() {
+				scale = datum.MaxPlaces
+			}
+		}
+		a.staging.guard.Store(x.Node, scale)
 	}
 	if a.isExact() && x.Type.OID == pgvalue.Numeric && column.OID == pgvalue.Numeric && !isFixed(x) {
-		x.Node = a.staging.exact.Store(x.Node, column, a.staging.guard.IsApproximate(x.Node))
+		x.Node = a.staging.exact.Store(x.Node, column, q == nil && column.Held.KeepsDigits())
 	}
 	return x
 }

@@ -18,7 +18,7 @@ func (d *definer) changeType(name string, def *pg.ColumnDef, earlier []string) {
 		d.unsupported(def.Location, "reading a column whose type the same statement changes")
 	}
 	old, to := d.expr(own, d.scope), d.columnType(def)
-	if to.Held = to.Held.Grown(d.Grown[name]); old.Type.Held.GrownFrom(to.Held) {
+	if old.Type.Held.GrownFrom(to.Held) {
 		to = old.Type
 	}
 	using := d.using(cmp.Or(def.RawDefault, own), pgvalue.Column{Name: name, Type: to})

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
@@ -54,8 +55,8 @@ type Options struct {
 	// LacksCurrentUser tells that a replica does not have builtin.CurrentUserFunction. No routine then
 	// keeps its caller's ID, so current_user_id() has the same result.
 	LacksCurrentUser bool
-	// Grown has the types that ALTER TABLE gives to plain numeric columns whose values need more places.
-	Grown map[string]datum.Type
+	// Extents has those of the columns with long values. They affect no definition.
+	Extents *extent.Set
 	// Embedding is set for a statement of a routine.
 	Embedding *Embedding
 	// Standing is set for a live query, which can call only functions that are inlined.
@@ -69,6 +70,8 @@ type Options struct {
 	named map[int32]bool
 	// bindings, if not nil, receives the meanings of the names in the statement.
 	bindings *bindings
+	// widens applies Extents to a definition whose query is not stored.
+	widens bool
 	// release04 reproduces the stored views of release 0.4.
 	release04 bool
 	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.
@@ -298,7 +301,7 @@ func (a *analyzer) result(q *query) *query {
 	if a.JSONAsText {
 		q = a.convert(q, jsonAsText, true)
 	}
-	a.out.Columns = q.columns()
+	a.out.Columns = numerics{a}.shown(q)
 	return q
 }
 

@@ -30,6 +30,7 @@ type Step struct {
 	Params       int // how many parameters precede the arguments of callback.Rows
 
 	inputs []*sqltree.Node // the placeholders of these arguments
+	asText bool            // its plain numerics are read as text, so they can be long numbers
 }
 
 // Timing tells when a Step runs.
@@ -65,10 +66,12 @@ type staging struct {
 	ordersCalls               bool // the translation would differ with Options.ordered
 	skipsSequence             bool // a sequence function is in a branch
 
-	guard digits.Guard
-	exact digits.Exact
+	guard   digits.Guard
+	exact   digits.Exact
+	padding digits.Padding
 
 	embedded  bool // the statement belongs to a routine
+	readsLong bool // it names a relation with long values
 	readsView bool // it names a plain view
 	perUser   int  // counts the relations with the rows of users that it reads
 
@@ -94,6 +97,7 @@ func (g *staging) begin(n *pg.Node, o Options) {
 		return false
 	})
 	g.standing, g.exact = o.Standing, newExact(o)
+	g.exact.IsStored = g.guard.IsStored
 }
 
 func (g *staging) noteHome(f *pg.FuncCall, r *pgfunc.RoutineCall) {
@@ -115,7 +119,14 @@ func (g *staging) needsOrder(st *Statement) bool {
 // finish completes the translated statement.
 func (g *staging) finish(st *Statement) {
 	for _, s := range slices.Backward(g.steps) { // a step precedes its reader
-		s.Query, s.Write = g.final(s.Query), g.final(s.Write)
+		tree := &s.Query
+		if s.Query == nil {
+			tree = &s.Write
+		}
+		if s.asText && s.View == nil {
+			g.exact.Returns = digits.AllColumns
+		}
+		*tree = g.final(*tree)
 	}
 	st.Calls = g.calls && (g.allowed || strings.HasPrefix(st.SQL, "EXPLAIN ANALYZE"))
 	st.Steps, st.Builtins, st.Stable = g.steps, g.builtins, g.stable
@@ -128,7 +139,7 @@ func (g *staging) finish(st *Statement) {
 // because it has no callbacks, and its conditions select the changes that it is sent.
 func (g *staging) final(tree *sqltree.Node) *sqltree.Node {
 	if tree = g.guard.Apply(tree); g.standing {
-		return tree
+		return g.padding.Apply(tree)
 	}
 	queries := evalorder.Steps{}
 	for _, s := range g.steps {
@@ -136,7 +147,7 @@ func (g *staging) final(tree *sqltree.Node) *sqltree.Node {
 			queries[s.Name] = &s.Query
 		}
 	}
-	return g.exact.Apply(evalorder.Apply(tree, queries))
+	return g.padding.Apply(g.exact.Apply(evalorder.Apply(tree, queries)))
 }
 
 func locks(query *sqltree.Node) bool {
@@ -201,7 +212,17 @@ func (a stager) newStep() *Step {
 
 // field returns a value of a relation. place counts from 0.
 func (a stager) field(relation string, row *sqltree.Node, place int, t pgvalue.Type) typed {
-	return caller(a).callback(callback.Field.Of(relation), t, row, sqltree.Int(place+1))
+	target, args := callback.Field.Of(relation), []*sqltree.Node{row, sqltree.Int(place + 1)}
+	switch {
+	case !t.Held.KeepsDigits() || !t.Held.MayHaveDigits() || relation == callback.Returned || !numerics(a).isExact():
+	case t.IsArray():
+		args = append(args, sqltree.Int(int(t.Held.Base().Scale)))
+	default: // the step may be the first to store a long value
+		x := pgfunc.Unrounded(caller(a).callback(target, pgvalue.Builtin(pgvalue.Text), append(args, sqltree.Int(callback.AsText))...).Node, t)
+		numerics(a).note(x)
+		return x
+	}
+	return caller(a).callback(target, t, args...)
 }
 
 // numbered returns a query without columns for a list of row numbers, and the current number.
@@ -279,7 +300,7 @@ func (a stager) lift(q *query, outer *scope) (*query, *Step) {
 		return q, nil
 	}
 	s := a.newStep()
-	s.Query = tree
+	s.Query, s.asText = tree, numerics(a).isExact()
 	rows := a.rows(s.Name, a.all(s.Name), held.columns())
 	for i, t := range rows.targets {
 		numerics(a).link(t.typed, held.targets[i].Node)

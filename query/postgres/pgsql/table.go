@@ -102,7 +102,6 @@ func (d *definer) columnType(c *pg.ColumnDef) pgvalue.Type {
 func (d *definer) setColumn(name string, def *pg.ColumnDef) {
 	others := slices.DeleteFunc(d.scope.columns, func(c *column) bool { return c.Name == name })
 	t := d.columnType(def)
-	t.Held = t.Held.Grown(d.Grown[name])
 	d.scope.columns = append(others, &column{Column: pgvalue.Column{Name: name, Type: t}, node: sqltree.Name.With(name)})
 	d.scope.sources[0].columns = d.scope.columns
 }

@@ -38,6 +38,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 		body += when(s.Into.SkipData, " WITH NO DATA")
 		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
+	a.widens = true
 	q := a.stored(s.Query, s.Into.ColNames)
 	a.out.ViewZone = when(a.staging.readsView, a.Zone.String())
 	if a.readsPadded { // it may read a view, whose length is outdated after its source is widened
@@ -77,7 +78,8 @@ func (a ddlTranslator) unscaledColumns(tree *pg.Node, q *query) (places []int) {
 		}
 	})
 	for i, c := range q.columns() {
-		if t := c.Type; t.OID == pgvalue.Numeric && t.Held.Scale <= t.Held.AsColumn().Scale && (t.Modifier() < 0 || c.Table == 0 && !declared[t.Modifier()]) {
+		if t := c.Type; t.OID == pgvalue.Numeric && t.Held.Scale <= t.Held.AsColumn().Scale && (t.Modifier() < 0 || c.Table == 0 && !declared[t.Modifier()]) ||
+			t.Held.KeepsDigits() && a.staging.readsLong {
 			places = append(places, i)
 		}
 	}

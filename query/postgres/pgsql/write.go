@@ -226,7 +226,9 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 	if c.Infer == nil {
 		w.fail(c.Location, problem.SyntaxError, "ON CONFLICT DO UPDATE requires inference specification or constraint name")
 	}
-	s := w.scope.within(fromTranslator{w.analyzer}.beside(w.table, requalified(w.table, sqltree.Excluded.Text, sqltree.Excluded)))
+	excluded := requalified(w.table, sqltree.Excluded.Text, sqltree.Excluded)
+	numerics{w.analyzer}.widenLike(excluded.columns, w.table.columns)
+	s := w.scope.within(fromTranslator{w.analyzer}.beside(w.table, excluded))
 	return sqltree.OnConflict.Of(key, where, w.doUpdate(c, s))
 }
 

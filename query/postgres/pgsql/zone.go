@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
@@ -89,17 +90,21 @@ func (a *analyzer) withOffsets(wanted bool, translate func()) {
 	}
 }
 
-// LocalView returns the query of a plain view for a reader in the time zone of o. That is the stored query
-// if the view has no source in PostgreSQL's dialect.
-func LocalView(v *catalog.StoredView, o Options) string {
-	if !IsTranslatedView(v.Query) || len(zonesOf(v.Query, o.Zone)) == 1 {
+// LocalView returns the query of a view for a reader: in the time zone of o if inZone is set, and for the values
+// within some extents unless these are nil. That is the stored query if the view has no source in PostgreSQL's
+// dialect.
+func LocalView(v *catalog.StoredView, o Options, inZone bool, long *extent.Set) string {
+	if !IsTranslatedView(v.Query) || long == nil && len(zonesOf(v.Query, o.Zone)) == 1 {
 		return v.Query
 	}
 	source, form, ok := recordedSource(v, o)
-	if !ok || form.Zone == o.Zone {
+	moves := inZone && form.Zone != o.Zone
+	if !ok || !moves && long == nil {
 		return v.Query
 	}
-	form.Zone, form.LiteralStyle = o.Zone, &pgvalue.Style{Zone: form.Zone, Notation: form.Notation}
+	if form.Extents, form.widens = long, long != nil; moves {
+		form.Zone, form.LiteralStyle = o.Zone, &pgvalue.Style{Zone: form.Zone, Notation: form.Notation}
+	}
 	query, _, _ := translateView(v, source, form) // empty after an error
 	return cmp.Or(query, v.Query)
 }

@@ -43,6 +43,8 @@ type Pending struct {
 	expected []mutation.Mutation
 	appended map[int]bool // the mutations to which Settle has assigned the next version of a stream
 
+	extents *pendingExtents
+
 	live     *Pending                    // nil unless this one is frozen
 	frozenAt *materializer.WorkspaceMark // likewise
 }
@@ -52,7 +54,7 @@ type Pending struct {
 func NewPending(b *mutation.Batch, state *materializer.Materializer, now int64) *Pending {
 	return &Pending{
 		Batch: b, Memo: map[any]any{}, state: state, now: now, preview: state.NewPreview(now), keysOf: state.Catalog(),
-		tables: map[log.TableID]*written{}, pins: map[mutation.Address]int64{}, appended: map[int]bool{},
+		tables: map[log.TableID]*written{}, pins: map[mutation.Address]int64{}, appended: map[int]bool{}, extents: new(pendingExtents),
 	}
 }
 
@@ -61,6 +63,7 @@ func (p *Pending) Add(mutations []mutation.Mutation) {
 	p.Batch.Mutations = append(p.Batch.Mutations, mutations...)
 	for i := range mutations {
 		p.count(mutations[i].Partition.Table)
+		p.noteDigits(&mutations[i])
 	}
 	p.expectCascades(mutations)
 	p.operands += operandMemory(mutations)

@@ -44,7 +44,7 @@ func (sp *space) path(r *predicate.Rows, order []Order) *Path {
 	d := sp.direction(r, order, p.listed)
 	p.Ordered = d.ok
 	for _, prefix := range prefixes {
-		p.Ranges = append(p.Ranges, sp.within(prefix, next, d)...)
+		p.Ranges = append(p.Ranges, sp.within(prefix, sp.after(r, prefix, p.listed), next, d)...)
 	}
 	p.Ranges = slices.DeleteFunc(p.Ranges, func(r storage.Range) bool { return r.End != nil && bytes.Compare(r.Start, r.End) >= 0 })
 	if d.desc {
@@ -96,14 +96,22 @@ func (sp *space) extend(prefixes [][]byte, values []datum.Value) [][]byte {
 	return slices.CompactFunc(out, bytes.Equal) // an index truncates long values
 }
 
-// within returns the ranges of what begins with prefix and goes on within l. With d.nullsApart those
+// after returns the end of what has the values of prefix in the first columns, listed of them.
+func (sp *space) after(r *predicate.Rows, prefix []byte, listed int) []byte {
+	if listed == 0 {
+		return nil
+	}
+	return row.After(prefix, r.Column(sp.columns[listed-1]).Type.Kind)
+}
+
+// within returns the ranges of what lies between prefix and end and goes on within l. With d.nullsApart those
 // that go on with NULL come in front, where forwards they would come last.
-func (sp *space) within(prefix []byte, l *predicate.Column, d direction) []storage.Range {
+func (sp *space) within(prefix, end []byte, l *predicate.Column, d direction) []storage.Range {
 	limited := l != nil && l.Ranged
 	if sp.index == nil {
-		r := storage.Range{Start: prefix, End: storage.After(prefix)}
+		r := storage.Range{Start: prefix, End: end}
 		if limited {
-			r = between(prefix, l)
+			r = between(prefix, end, l)
 		}
 		return []storage.Range{r}
 	}
@@ -112,18 +120,19 @@ func (sp *space) within(prefix []byte, l *predicate.Column, d direction) []stora
 		short := *l
 		// of longer texts the index holds no more
 		short.Low = l.Low[:min(len(l.Low), catalog.MaxIndexedText)]
-		return []storage.Range{between(catalog.IndexedValues(prefix), &short)}
+		values := catalog.IndexedValues(prefix)
+		return []storage.Range{between(values, storage.After(values), &short)}
 	case d.nullsApart:
 		values, nulls := catalog.IndexedValues(prefix), catalog.IndexedNulls(prefix)
 		return []storage.Range{{Start: nulls, End: storage.After(nulls)}, {Start: values, End: storage.After(values)}}
 	case d.computed: // without the failures
 		return []storage.Range{{Start: catalog.IndexedValues(prefix), End: storage.After(catalog.IndexedNulls(prefix))}}
 	}
-	return []storage.Range{{Start: prefix, End: storage.After(prefix)}}
+	return []storage.Range{{Start: prefix, End: end}}
 }
 
-func between(prefix []byte, l *predicate.Column) storage.Range {
-	r := storage.Range{Start: append(slices.Clip(prefix), l.Low...), End: storage.After(prefix)}
+func between(prefix, end []byte, l *predicate.Column) storage.Range {
+	r := storage.Range{Start: append(slices.Clip(prefix), l.Low...), End: end}
 	if l.High != nil {
 		r.End = append(slices.Clip(prefix), l.High...)
 	}

@@ -18,7 +18,11 @@ func (x *run) checkPremises() {
 }
 
 func (x *run) satisfies(p *plan.Premise, v datum.Value) (ok bool) {
-	v, err := datum.CastValue(v, x.query.Fields[p.Of.Column].Type)
+	t, cast := x.query.Fields[p.Of.Column].Type, datum.CastValue
+	if t.MayHaveDigits() {
+		cast = datum.CastKeepingDigits
+	}
+	v, err := cast(v, t)
 	if err == nil {
 		x.frame[p.Of.Column] = v
 		ok, _ = x.holds(p.Test) // an error refutes it

@@ -34,6 +34,7 @@ type Shape struct {
 	Timed     bool            // it certainly does
 	Ticking   string          // a call of it in the result or its order, outside comparisons and other than of the date, or empty
 	Volatile  string          // a part whose result does not follow from the rows, the caller and the time, or empty
+	Items     Items           // of the outermost query
 	Ordered   bool            // the outermost query has ORDER BY
 
 	references []reference      // see Reads
@@ -122,6 +123,7 @@ func analyze(ctx context.Context, db *duck.DB, text string) (*Shape, any, error)
 		w.root, _ = root.(map[string]any)
 	}
 	w.collect(root)
+	w.Items = w.items(member(root.(map[string]any), "node"))
 	w.Ordered = isOrdered(member(root.(map[string]any), "node"))
 	w.Nulls = nullsOf(member(root.(map[string]any), "node"), nullScope{})
 	return w.Shape, root, w.err

@@ -26,7 +26,7 @@ const (
 	Builtin  Kind = "builtin"  // the name of a function that changes the session or waits
 	Session  Kind = "session"  // the name of a function that only reads the session
 	Count    Kind = "count"    // the name of a relation, whose rows are counted
-	Field    Kind = "field"    // the name of a relation; the numbers of a row and a column, from 1
+	Field    Kind = "field"    // the name of a relation; the numbers of a row and a column, from 1; see AsText
 	Query    Kind = "query"    // the name of a step that returns one value; the row of Outer
 	Rows     Kind = "rows"     // the name of a step that adds rows to Returned; its last parameters
 )
@@ -36,6 +36,10 @@ const (
 	Returned = "#"      // the rows of the routines that a query calls, each followed by its ordinal
 	Outer    = "#outer" // the arguments of the innermost Query
 )
+
+// AsText is a third argument of Field, which then returns a number as text, with all its digits. Any other such
+// argument is a scale that the numbers of an array must fit.
+const AsText = -1
 
 // Of returns a target.
 func (k Kind) Of(subject string) string { return string(k) + " " + subject }

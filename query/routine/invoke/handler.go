@@ -160,7 +160,7 @@ func (h *handler) query(name string, outer []datum.Value) (v datum.Value, _ erro
 }
 
 func (h *handler) field(relation string, args []datum.Value) (v datum.Value, _ error) {
-	if len(args) != 2 {
+	if len(args) < 2 || len(args) > 2 && !args[2].Kind().IsInteger() {
 		return v, errInvalid
 	}
 	if !args[0].Kind().IsInteger() || !args[1].Kind().IsInteger() {
@@ -168,9 +168,24 @@ func (h *handler) field(relation string, args []datum.Value) (v datum.Value, _ e
 	}
 	row, err := h.row(relation, args[0].Int())
 	if place := args[1].Int(); place >= 1 && place <= int64(len(row)) {
-		return row[place-1], nil
+		if v = row[place-1]; len(args) == 2 || v.IsNull() {
+			return v, nil
+		}
+		return withAllDigits(v, int(args[2].Int()))
 	}
 	return v, cmp.Or[error](err, errInvalid)
+}
+
+// withAllDigits implements the last argument of callback.Field.
+func withAllDigits(v datum.Value, scale int) (datum.Value, error) {
+	if scale == callback.AsText {
+		return datum.TextOf(v.OwnText()), nil
+	}
+	if _, places := v.Digits(); places > scale {
+		return v, problem.New(problem.OutOfRange, "an element of a numeric array has more than the %d decimal places that are supported here", scale).
+			WithHint("write and read it in separate statements")
+	}
+	return v, nil
 }
 
 // row returns nil if there is no such row.

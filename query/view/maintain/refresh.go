@@ -89,8 +89,11 @@ func assign(columns []row.Column, values []datum.Value) (typed []datum.Value, er
 	typed = make([]datum.Value, len(values))
 	for i := 0; i < len(values) && err == nil; i++ {
 		c := columns[i]
-		c.Type = c.Type.Plain()
-		typed[i], err = drafting.AssignColumn(c, values[i])
+		if c.Type = c.Type.Plain(); c.Type.MayHaveDigits() && values[i].Kind() == c.Type.Kind { // it may be computed from long values
+			typed[i], err = datum.CastKeepingDigits(values[i], c.Type)
+		} else {
+			typed[i], err = drafting.AssignColumn(c, values[i])
+		}
 	}
 	return typed, err
 }

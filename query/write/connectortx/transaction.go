@@ -31,7 +31,6 @@ type Transaction struct {
 
 // Adapter implements Transaction.Relabel and Transaction.Grow.
 type Adapter interface {
-	GrowIn(ctx context.Context, c *call.Call, x *write.Interactive, cause *problem.Error) error
 	Relabel(ctx context.Context, c *call.Call, x *write.Interactive, l *rebind.Label) error
 }
 
@@ -100,11 +99,6 @@ func (x *Transaction) Edit(ctx context.Context, f func(*ddl.Editor) error) error
 // Relabel makes the views, queues and policies that name labels of a column use their new names.
 func (x *Transaction) Relabel(ctx context.Context, l *rebind.Label) error {
 	return x.adapter.Relabel(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, l)
-}
-
-// Grow gives a plain numeric column the decimal places whose lack an error reports. The error must name the table.
-func (x *Transaction) Grow(ctx context.Context, cause *problem.Error) error {
-	return x.adapter.GrowIn(identity.NewContext(ctx, x.call.Caller), x.call, x.Interactive, cause)
 }
 
 // Progress returns the step of a large write. It may be called concurrently with the other methods.

@@ -78,18 +78,14 @@ func (a *applier) apply(ctx context.Context, v *converter, c rowChange) error {
 
 // makeRoom alters a table that has refused a value, and updates its converter. It returns cause if that is not possible.
 func (a *applier) makeRoom(ctx context.Context, v *converter, cause error) (err error) {
-	p, growth := problem.As(cause), a.uncommittedGrowth(cause)
-	if growth == nil && (p == nil || p.Code != problem.NotNull || p.Column == "") {
+	p := problem.As(cause)
+	if p == nil || p.Code != problem.NotNull || p.Column == "" {
 		return cause
 	}
 	if err := a.evaluate(ctx); err != nil {
 		return err
 	}
-	if growth != nil {
-		err = a.growIn(ctx, a.x, growth)
-	} else { // the source has dropped the constraint
-		err = a.x.Try(ctx, "ALTER TABLE "+nameOf(v.local)+" ALTER COLUMN "+sqlquote.Ident(p.Column)+" DROP NOT NULL")
-	}
+	err = a.x.Try(ctx, "ALTER TABLE "+nameOf(v.local)+" ALTER COLUMN "+sqlquote.Ident(p.Column)+" DROP NOT NULL") // as the source has
 	if connector.IsFinal(err) || err == nil && a.catalog().TableByID(v.local.ID).Revision == v.local.Revision {
 		return cause
 	} else if err != nil {

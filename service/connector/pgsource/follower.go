@@ -92,9 +92,8 @@ func (f *follower) run(ctx context.Context) error {
 
 // recover prepares a new stream after one has ended, unless the cause concerns the whole subscription.
 func (f *follower) recover(ctx context.Context, cause error) error {
-	growth, grows := errors.AsType[*growthError](cause)
 	failure, ofTable := errors.AsType[*tableError](cause)
-	if !grows && !ofTable {
+	if !ofTable {
 		return cause
 	}
 	if err := f.Resume(ctx); err != nil {
@@ -102,12 +101,6 @@ func (f *follower) recover(ctx context.Context, cause error) error {
 	}
 	if _, err := f.load(); err != nil {
 		return err
-	}
-	if grows {
-		err := f.grow(ctx, growth)
-		if failure, ofTable = errors.AsType[*tableError](err); !ofTable {
-			return err
-		}
 	}
 	return f.transact(ctx, func(x *connectortx.Transaction) error { return f.setAside(x, failure) })
 }

@@ -185,20 +185,8 @@ func (f *follower) store(ctx context.Context, x *connectortx.Transaction, s *cop
 			WithHint("finish its jobs and drop the queue, run ALTER SUBSCRIPTION ... ENABLE, and create the queue again WITH (start = 'now')"))
 	}
 	compares := !emptied && slices.Max(f.endsOf(own)) > own.FirstOffset // otherwise it has never had rows
-	for {
-		before := x.Savepoint()
-		rows, err := f.storeRows(ctx, x, s, t, compares)
-		growth := f.uncommittedGrowth(err)
-		if growth == nil {
-			return t, rows, explainRefusal(t, err)
-		}
-		if err = x.RollbackTo(ctx, before); err == nil {
-			err = f.growIn(ctx, x, growth)
-		}
-		if err != nil {
-			return nil, 0, err
-		}
-	}
+	rows, err = f.storeRows(ctx, x, s, t, compares)
+	return t, rows, explainRefusal(t, err)
 }
 
 // removeRows removes all rows of a table, and reports whether it had any.

@@ -20,7 +20,6 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/query/define/rescale"
 	"kalamlog.dev/kalam/service/connector"
 )
 
@@ -220,8 +219,7 @@ func (e *rowError) Unwrap() error { return e.error }
 // isRowError reports whether the table of a converter cannot store a row as it is.
 func isRowError(err error) bool {
 	_, refused := errors.AsType[*rowError](err)
-	_, grows := errors.AsType[*growthError](err)
-	return refused || grows
+	return refused
 }
 
 // explain adds the table and the remedy to the error of a value.
@@ -237,9 +235,5 @@ func (v *converter) explain(err error) error {
 	if p.Code == problem.BodyTooLarge {
 		remedy += "; or omit the large column from the publication, and run ALTER SUBSCRIPTION ... COPY"
 	}
-	final := problem.As(connector.Explain(err, "cannot store a row of "+v.table.String(), remedy)).On(problem.Object{Column: p.Column})
-	if _, grows := rescale.TypeFor(err); grows {
-		return &growthError{v.table.OID, v.local, p, final}
-	}
-	return &rowError{final}
+	return &rowError{problem.As(connector.Explain(err, "cannot store a row of "+v.table.String(), remedy)).On(problem.Object{Column: p.Column})}
 }

@@ -2,6 +2,7 @@ package rowjson
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -79,7 +80,6 @@ type Drafter struct {
 
 	decoder   *decoder
 	drafter   *drafting.Drafter
-	growth    growth
 	migration *migration // nil unless Migrate was called
 }
 
@@ -146,14 +146,20 @@ func (d *Drafter) Draft(raw []byte) (m mutation.Mutation, conditional bool, err 
 	if err := d.checkColumns(cond); err != nil {
 		return m, false, err
 	}
-	d.noteDigits()
-	for m, err = d.mutation(cond); err != nil; m, err = d.mutation(cond) { // a generated column may need more places
-		if err := d.grow(err); err != nil {
-			return mutation.Mutation{}, false, err
-		}
+	if m, err = d.mutation(cond); err != nil {
+		return mutation.Mutation{}, false, err
 	}
 	m.Version = cond.Version
 	return m, cond.Given(), nil
+}
+
+// Fault returns the error of Draft if the row has caused it. Otherwise it returns nil, and the row must
+// not be put aside.
+func Fault(err error) *problem.Error {
+	if errors.Is(err, drafting.ErrNoNumber) {
+		return nil
+	}
+	return problem.As(err)
 }
 
 // decode reads a row into the decoder.
@@ -161,10 +167,8 @@ func (d *Drafter) decode(raw []byte) error {
 	if d.migration != nil {
 		return d.decodeEarlier(raw)
 	}
-	for err := d.decoder.decode(raw); err != nil; err = d.decoder.decode(raw) {
-		if err := d.grow(err); err != nil {
-			return err
-		}
+	if err := d.decoder.decode(raw); err != nil {
+		return err
 	}
 	return d.complete(d.decoder)
 }

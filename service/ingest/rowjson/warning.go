@@ -51,7 +51,7 @@ func (d *decoder) watch(column int, text []byte) {
 	}
 	var change string
 	switch k := v.Kind(); {
-	case k == datum.Decimal && decimalRounds(v, text), (k == datum.Real || k == datum.Double) && floatRounds(v, text):
+	case k == datum.Decimal && !v.IsLong() && decimalRounds(v, text), (k == datum.Real || k == datum.Double) && floatRounds(v, text):
 		change = "is rounded to"
 	case (k == datum.Timestamp || k == datum.Time || k == datum.Date) && hasOffset(text):
 		change = "loses its time zone and is stored as"

@@ -158,7 +158,7 @@ func held(v datum.Value, t pgvalue.Type) (datum.Value, error) {
 		return v, nil
 	case t.OID == pgvalue.Numeric && v.Kind() == datum.Text:
 		exact, err := t.WithOwnScale().Hold(v)
-		if err != nil || exact.Places() > int(t.Held.Scale) {
+		if _, places := exact.Digits(); err != nil || places > int(t.Held.Scale) {
 			return exact, err
 		}
 		return t.Hold(exact)
