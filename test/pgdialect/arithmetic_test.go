@@ -87,8 +87,6 @@ func TestQuotientIsNotStoredRounded(t *testing.T) {
 	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, wide numeric(65,30), plain numeric); INSERT INTO t VALUES (1, 2, 1)", "[]")
 	for _, write := range []string{
 		"UPDATE t SET wide = wide / 3",
-		"UPDATE t SET plain = plain / 7000000000001",
-		"UPDATE t SET plain = (plain + 1e-10) * 1.0000000001 * 1.0000000001",
 		"UPDATE t SET wide = (SELECT avg(wide) / 3 FROM t)",
 		"INSERT INTO t SELECT 2, max(v) FROM (SELECT wide / 3 AS v FROM t) q",
 		"INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET wide = t.wide / 3",
@@ -97,9 +95,9 @@ func TestQuotientIsNotStoredRounded(t *testing.T) {
 		expect(t, c, write, "22003")
 	}
 	expect(t, c, "UPDATE t SET wide = round(wide / 3, 21), plain = plain / 8 RETURNING wide, plain", "[[0.666666666666666666667000000000 0.125]]")
+	expect(t, c, "UPDATE t SET plain = (plain + 1e-10) * 1.0000000001 * 1.0000000001 RETURNING plain", "[[0.125000000125000000021250000001]]")
 }
 
-// Release 0.4 has stored these too, although PostgreSQL gives them more than 21 decimal places.
 func TestPlainColumnTakesASmallQuotient(t *testing.T) {
 	t.Parallel()
 	c := connect(t, startKalam(t))
@@ -114,7 +112,7 @@ func TestPlainColumnTakesASmallQuotient(t *testing.T) {
 		"MERGE INTO t USING (SELECT v / 70001 AS q FROM t WHERE id = 0) s ON id = 2 WHEN MATCHED THEN UPDATE SET v = q",
 	} {
 		expect(t, c, write, "[]")
-		expect(t, c, "SELECT DISTINCT v FROM t WHERE id > 0 AND v < 1", "[[0.000014285510206997043]]")
+		expect(t, c, "SELECT DISTINCT v FROM t WHERE id > 0 AND v < 1", "[[0.000014285510206997042899]]")
 	}
 	expect(t, c, "SELECT count(*) FROM t WHERE v < 1", "[[4]]")
 }
@@ -128,7 +126,7 @@ func TestArithmeticBeforeUpgrade(t *testing.T) {
 	expect(t, c, "UPDATE t SET v = v / 4 WHERE v / 3 > 0 RETURNING v", "[[0.000000000002500000000000]]")
 }
 
-func TestRejectedStatementGrowsNoColumn(t *testing.T) {
+func TestRejectedLongValueHasNoEffect(t *testing.T) {
 	t.Parallel()
 	c := connect(t, startKalam(t))
 	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, v numeric CHECK (v > 0)); INSERT INTO t VALUES (1, 1);

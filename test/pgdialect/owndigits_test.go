@@ -1,0 +1,292 @@
+package pgdialect
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/test/process"
+)
+
+// These numbers need 14 and 21 decimal places.
+const (
+	ninth = "21.11111111111111"
+	tiny  = "0.000012345678901234567"
+)
+
+func postRows(t *testing.T, s *process.Server, path, contentType, body string) error {
+	client := process.Client{URL: s.URL}
+	return client.Call(t.Context(), "POST", "/v1/tables/default/"+path, contentType, strings.NewReader(body), nil, new(json.RawMessage))
+}
+
+func produceRows(t *testing.T, s *process.Server, table string, rows ...string) error {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(s.Kafka), kgo.DefaultProduceTopic("default."+table), kgo.ManualFlushing())
+	must(t, err)
+	defer producer.Close()
+	var first kgo.FirstErrPromise
+	for _, row := range rows {
+		producer.Produce(t.Context(), kgo.StringRecord(row), first.Promise())
+	}
+	must(t, producer.Flush(t.Context()))
+	return first.Err()
+}
+
+func TestRowsKeepTheirDigits(t *testing.T) {
+	t.Parallel()
+	s := startProcess(t)
+	c := connect(t, urlOf(s))
+	writers := map[string]func(table string, rows ...string) error{
+		"http": func(table string, rows ...string) error {
+			return postRows(t, s, table+"/rows", "application/json", "["+strings.Join(rows, ",")+"]")
+		},
+		"kafka": func(table string, rows ...string) error { return produceRows(t, s, table, rows...) },
+	}
+	for table, write := range writers {
+		expect(t, c, "CREATE TABLE "+table+` (id int PRIMARY KEY, v numeric UNIQUE, l numeric[], cents numeric(6,2),
+			p numeric, square numeric GENERATED ALWAYS AS (p * p) STORED) WITH (partitions = 1)`, "[]")
+		must(t, write(table, `{"id": 1, "v": 1.50}`, `{"id": 2, "v": `+ninth+`, "cents": `+ninth+`}`,
+			`{"id": 3, "v": 1.2345678901234567e-05, "l": [1, "`+ninth+`"], "p": 1.0000001}`, `{"id": 4, "v": 1e27}`, `{"id": 5, "v": 1e-30}`))
+		expect(t, c, "SELECT v, l, cents, square FROM "+table+" ORDER BY id",
+			"[[1.50   ] ["+ninth+"  21.11 ] ["+tiny+" {1,"+ninth+"}  1.00000020000001] [1"+strings.Repeat("0", 27)+"   ] [0."+strings.Repeat("0", 29)+"1   ]]")
+		for _, row := range []string{`{"id": 6, "v": 1e-1001}`, `{"id": 6, "v": 1e28}`, `{"id": 6, "v": ` + ninth + `0}`} {
+			if write(table, row) == nil {
+				t.Errorf("%s: %s was accepted", table, row)
+			}
+		}
+	}
+}
+
+func TestFilesAndChangeEventsKeepTheirDigits(t *testing.T) {
+	t.Parallel()
+	s := startProcess(t)
+	c := connect(t, urlOf(s))
+	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, a numeric, b numeric, c numeric, d numeric) WITH (partitions = 1);
+		INSERT INTO t (id) VALUES (1)`, "[]")
+	must(t, postRows(t, s, "t/rows?mode=patch", "application/json", `{"id": 1, "a": `+ninth+`}`))
+	must(t, postRows(t, s, "t/rows", "text/csv", "id,b\n2,1.5\n3,"+ninth+"\n"))
+	must(t, produceRows(t, s, "t", `{"op": "c", "source": {}, "before": null, "after": {"id": 4, "c": `+ninth+`}}`))
+	long := "0." + strings.Repeat("1234567890", 4) + "1"
+	for id, value := range map[int]string{6: "0.000000000001", 7: long} {
+		file := filepath.Join(t.TempDir(), "t.csv")
+		must(t, os.WriteFile(file, fmt.Appendf(nil, "id,d\n%d,%s\n", id, value), 0o600))
+		out, err := exec.CommandContext(t.Context(), os.Getenv("KALAM_BINARY"), "load", "--url", s.URL, file).CombinedOutput()
+		if err != nil || strings.Contains(string(out), "rounded") {
+			t.Errorf("load %s: %v\n%s", value, err, out)
+		}
+	}
+	expect(t, c, "SELECT id, coalesce(a, b, c, d) FROM t ORDER BY id",
+		"[[1 "+ninth+"] [2 1.5] [3 "+ninth+"] [4 "+ninth+"] [6 0.000000000001] [7 "+long+"]]")
+}
+
+// A long value takes no lock, and leaves the definition and the range of its column as they are.
+func TestLongValueConcernsNobodyElse(t *testing.T) {
+	t.Parallel()
+	url := startKalam(t)
+	admin, a, b := connect(t, url), connect(t, url), connect(t, url)
+	expect(t, admin, "CREATE ROLE writer; SET lock_timeout = '20s'", "[]")
+	for _, level := range []string{"READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"} {
+		expect(t, admin, `DROP TABLE IF EXISTS t; CREATE TABLE t (id int PRIMARY KEY, v numeric UNIQUE CHECK (v > 0), w numeric);
+			CREATE INDEX ON t (w); GRANT ALL ON t TO writer; INSERT INTO t VALUES (1, 1, 1), (2, 2, 2);
+			ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (v > 0.00001)`, "[]")
+		const versions = "SELECT count(*) FROM system.schema_history"
+		before := valueOf(t, admin, versions)
+		begin := "BEGIN ISOLATION LEVEL " + level + "; SET LOCAL ROLE writer; SET LOCAL lock_timeout = '20s';"
+		expect(t, a, begin+"UPDATE t SET v = v * 1.5 WHERE id = 1; INSERT INTO t VALUES (3, 1e27, 3)", "[]")
+		expect(t, b, begin+"INSERT INTO t VALUES (4, "+ninth+", "+ninth+"); SAVEPOINT s", "[]")
+		expect(t, b, "INSERT INTO t VALUES (5, "+ninth+")", "23505")
+		expect(t, b, "ROLLBACK TO s; INSERT INTO t VALUES (5, 0.00000999999999999)", "42501")
+		expect(t, b, "ROLLBACK TO s; UPDATE t SET w = w + "+tiny+" WHERE id = 2 RETURNING w", "[[2.000012345678901234567]]")
+		expect(t, admin, "INSERT INTO t VALUES (6, "+tiny+", "+tiny+")", "[]")
+		expect(t, a, "COMMIT", "[]")
+		expect(t, b, "COMMIT", "[]")
+		expect(t, admin, "SELECT v, w FROM t ORDER BY id",
+			"[[1.5 1] [2 2.000012345678901234567] [1"+strings.Repeat("0", 27)+" 3] ["+ninth+" "+ninth+"] ["+tiny+" "+tiny+"]]")
+		expect(t, admin, versions, "[["+before+"]]")
+	}
+}
+
+// The first long value of a column makes the other sessions translate their statements again.
+func TestFirstLongValuesUnderLoad(t *testing.T) {
+	t.Parallel()
+	const writers, columns = 6, 8
+	url := startKalam(t)
+	c := connect(t, url)
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, n numeric DEFAULT 0)", "[]")
+	for i := range columns {
+		expect(t, c, fmt.Sprintf("ALTER TABLE t ADD v%d numeric", i), "[]")
+	}
+	var group sync.WaitGroup
+	var commits atomic.Int64
+	for id := range writers {
+		own := connect(t, url)
+		expect(t, own, fmt.Sprintf("INSERT INTO t VALUES (%d)", id), "[]")
+		group.Go(func() {
+			for i := range 10 * columns {
+				value := "1.5"
+				if i%10 == 9 {
+					value = ninth
+				}
+				for _, sql := range []string{"BEGIN", "UPDATE t SET n = n + 1 WHERE id = %[1]d", "UPDATE t SET v%[2]d = %[3]s WHERE id = %[1]d", "COMMIT"} {
+					if strings.Contains(sql, "%") {
+						sql = fmt.Sprintf(sql, id, i/10, value)
+					}
+					if _, err := own.Exec(t.Context(), sql).ReadAll(); err != nil {
+						t.Errorf("%s: %s %v", sql, pgtest.SQLState(err), err)
+						return
+					}
+				}
+				commits.Add(1)
+			}
+		})
+	}
+	group.Wait()
+	expect(t, c, "SELECT sum(n), min(v0), max(v7) FROM t", fmt.Sprintf("[[%d %s %s]]", commits.Load(), ninth, ninth))
+}
+
+func TestViewsAndQueuesKeepDigits(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	for _, sql := range []string{
+		"CREATE TABLE t (id int PRIMARY KEY, k int, v numeric)",
+		"INSERT INTO t VALUES (1, 1, 1.5), (2, 1, 2), (3, 2, 4)",
+		"CREATE VIEW positive AS SELECT id, k, v FROM t WHERE v > 0",
+		"CREATE MATERIALIZED VIEW totals AS SELECT k, sum(v) AS total, max(coalesce(v, 0)) AS most FROM positive GROUP BY k",
+		"CREATE UNIQUE INDEX ON totals (k)",
+		"CREATE VIEW large AS SELECT k, total FROM totals WHERE total > 4",
+		"CREATE MATERIALIZED VIEW groups AS SELECT count(*) AS n FROM totals",
+		"CREATE MATERIALIZED VIEW amounts AS SELECT v, count(*) AS n FROM t GROUP BY v",
+		"CREATE MATERIALIZED VIEW hourly WITH (refresh = '1 hour') AS SELECT sum(v) AS total FROM positive",
+		"CREATE QUEUE jobs AS SELECT id, v FROM t WHERE v > 1.75",
+		"CREATE ROLE reader; GRANT SELECT ON totals, large TO reader",
+		"DELETE FROM jobs WHERE id = 2",
+		"INSERT INTO t VALUES (4, 1, " + ninth + ")",
+	} {
+		expect(t, c, sql, "[]")
+	}
+	expect(t, c, "SELECT * FROM totals ORDER BY k", "[[1 24.61111111111111 "+ninth+"] [2 4 4]]")
+	expect(t, c, "SELECT total FROM hourly", "[[7.5]]")
+	expect(t, c, "BEGIN; DELETE FROM t WHERE id = 1; UPDATE t SET v = v + "+tiny+" WHERE id = 2; COMMIT", "[]")
+	expect(t, c, "SET ROLE reader; SELECT * FROM large", "[[1 23.111123456790011234567]]")
+	expect(t, c, "RESET ROLE; SELECT n FROM groups", "[[2]]")
+	expect(t, c, "SELECT v FROM amounts ORDER BY v", "[[2.000012345678901234567] [4] ["+ninth+"]]")
+	expect(t, c, "SELECT id, v = 4 OR v = "+ninth+" FROM jobs WHERE id > 2 ORDER BY id", "[[3 t] [4 t]]")
+	expect(t, c, "SELECT count(*) FROM jobs WHERE v = 2", "[[0]]")
+	expect(t, c, "REFRESH MATERIALIZED VIEW hourly", "[]")
+	expect(t, c, "SELECT total FROM hourly", "[[27.111123456790011234567]]")
+
+	// A large sum can come before or after the first long value.
+	for _, values := range [][2]string{{"1e25", ninth}, {ninth, "1e25"}} {
+		expect(t, c, `DROP TABLE IF EXISTS u CASCADE; CREATE TABLE u (k int, v numeric);
+			CREATE MATERIALIZED VIEW u_total AS SELECT k, sum(v) AS total FROM u GROUP BY k`, "[]")
+		for k, v := range values {
+			expect(t, c, fmt.Sprintf("INSERT INTO u VALUES (%d, %s)", k, v), "[]")
+		}
+		expect(t, c, "SELECT total FROM u_total ORDER BY total", "[["+ninth+"] [1"+strings.Repeat("0", 25)+"]]")
+	}
+}
+
+// The digits survive a flush, a compaction and a crash, in every type of table and in a second Raft group.
+func TestOwnDigitsInEveryTable(t *testing.T) {
+	t.Parallel()
+	options := process.Options{Binary: os.Getenv("KALAM_BINARY"), Data: t.TempDir(), Env: []string{"KALAM_CLUSTER_GROUPS=2"}}
+	s, err := process.Start(t.Context(), options)
+	must(t, err)
+	t.Cleanup(func() { s.Kill() })
+	c := connect(t, urlOf(s))
+	tables := map[string]string{
+		"shared": "(id int PRIMARY KEY, v numeric)",
+		"far.t":  "(id int PRIMARY KEY, v numeric)",
+		"own":    "(id int PRIMARY KEY, v numeric) WITH (type = 'user')",
+		"flow":   "(id int, v numeric) WITH (type = 'stream')",
+		"events": "(id int, version bigint, v numeric, PRIMARY KEY (id, version)) WITH (type = 'events')",
+	}
+	check := func() {
+		t.Helper()
+		for name := range tables {
+			expect(t, c, "SELECT v FROM "+name+" ORDER BY id", "[[1.50] ["+ninth+"] [21.1111111111] [-"+tiny+"]]")
+			expect(t, c, "SELECT id, sum(v) OVER (ORDER BY v) FROM "+name+" WHERE v > 21.1111111111 OR v < 0 ORDER BY id",
+				"[[2 21.111098765432208765433] [4 -"+tiny+"]]")
+		}
+	}
+	expect(t, c, "CREATE SCHEMA far WITH (group = 2)", "[]")
+	for name, definition := range tables {
+		expect(t, c, "CREATE TABLE "+name+" "+definition, "[]")
+		expect(t, c, "INSERT INTO "+name+" (id, v) VALUES (1, 1.50), (2, "+ninth+"), (3, 21.1111111111), (4, -"+tiny+")", "[]")
+	}
+	check()
+	for _, verb := range []string{"FLUSH", "COMPACT"} {
+		for name := range tables {
+			valueOf(t, c, verb+" TABLE "+name)
+		}
+		awaitFlushes(t, c)
+		check()
+	}
+	s.Kill()
+	s, err = process.Start(t.Context(), options)
+	must(t, err)
+	c = connect(t, urlOf(s))
+	check()
+}
+
+// The replicas of release 0.4 cannot read own digits.
+func TestOwnDigitsBeforeUpgrade(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t, "KALAM_CLUSTER_MAX_FEATURE_VERSION=11"))
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric); INSERT INTO t VALUES (1, 1.50), (2, 1e27)", "[]")
+	for _, write := range []string{"INSERT INTO t VALUES (3, " + ninth + ")", "UPDATE t SET v = v + " + ninth + " WHERE id = 1"} {
+		if _, err := c.Exec(t.Context(), write).ReadAll(); err == nil {
+			t.Errorf("%s was accepted", write)
+		}
+	}
+	expect(t, c, "SELECT v FROM t ORDER BY id", "[[1.5] [1"+strings.Repeat("0", 27)+"]]")
+}
+
+// A construct that has one scale for all rows fails instead of storing a rounded value.
+func TestLongValueIsNotStoredRounded(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, v numeric, l numeric[]); CREATE TABLE u (LIKE t);
+		INSERT INTO t VALUES (1, 1e-25)`, "[]")
+	for _, write := range []string{
+		"INSERT INTO u SELECT id, (ARRAY[v])[1] FROM t",
+		"INSERT INTO u SELECT 1, mode() WITHIN GROUP (ORDER BY v) FROM t",
+		"WITH RECURSIVE c (id, v) AS (SELECT id, v FROM t UNION ALL SELECT id + 1, v FROM c WHERE id < 3) INSERT INTO u SELECT * FROM c",
+		"WITH x AS (UPDATE t SET l = '{" + tiny + "}' RETURNING *) INSERT INTO u SELECT * FROM x",
+	} {
+		expect(t, c, write, "22003")
+	}
+	expect(t, c, "SELECT count(*) FROM u", "[[0]]")
+}
+
+// A live query that was opened before the first long value compares its parameter exactly.
+func TestLiveQueryMeetsItsFirstLongValue(t *testing.T) {
+	t.Parallel()
+	url := startKalam(t)
+	c, live := connect(t, url), connect(t, url)
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric) WITH (partitions = 1)", "[]")
+	expect(t, live, "BEGIN", "[]")
+	params := [][]byte{[]byte("0.30000000000000004")}
+	must(t, live.ExecParams(t.Context(), "DECLARE c CURSOR FOR SUBSCRIBE TO SELECT id, v FROM t WHERE v >= $1", params, nil, nil, nil).Read().Err)
+	must(t, live.Exec(t.Context(), "FETCH ALL c WITH (timeout = '0s')").Close())
+	expect(t, c, "INSERT INTO t VALUES (1, 0.3), (2, 0.30000000000000001), (3, 0.30000000000000004), (4, 7)", "[]")
+	var events string
+	for !strings.Contains(events, " 4 7") {
+		results, err := live.Exec(t.Context(), "FETCH 1 c WITH (timeout = '120s')").ReadAll()
+		if must(t, err); len(results[0].Rows) == 0 {
+			break
+		}
+		events += fmt.Sprintf("%s", results[0].Rows)
+	}
+	if strings.Count(events, "insert") != 2 || !strings.Contains(events, " 3 0.30000000000000004") {
+		t.Errorf("got %s", events)
+	}
+}
