@@ -56,7 +56,7 @@ func TestRowsWithOwnDigits(t *testing.T) {
 		if err != nil || row.HasOwnDigits(raw) != (values[0].HasOwnDigits() || values[2].HasOwnDigits()) {
 			t.Fatalf("%v was encoded as %x, %v", values, raw, err)
 		}
-		r, err := decoder.Decode(namedTable("t"), raw)
+		r, err := decoder.Decode(tableName{}, raw)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,8 +65,12 @@ func TestRowsWithOwnDigits(t *testing.T) {
 				t.Fatalf("%s was decoded as %s", values[i].OwnText(), v.OwnText())
 			}
 		}
-		if _, err := decoder.Decode(namedTable("t"), append(raw, 1)); err == nil {
+		if _, err := decoder.Decode(tableName{}, append(raw, 1)); err == nil {
 			t.Fatal("a row with a further byte was decoded")
 		}
 	})
 }
+
+type tableName struct{}
+
+func (tableName) QualifiedName() string { return "t" }
