@@ -239,7 +239,7 @@ func (b *Binder) Rebind(ctx context.Context, before *catalog.Catalog, change Cha
 				storePolicy(d, p, *b.newest(p))
 			}
 		}
-		return cmp.Or(d.Err(), b.checkTranslations(change), r.checkTriggers(ctx, d), r.checkRoutines(d.Catalog))
+		return cmp.Or(d.Err(), b.checkTranslations(change), r.checkTriggers(ctx, d), r.warnOfRoutines(d.Catalog))
 	})
 }
 
@@ -370,7 +370,7 @@ func (r *rebinder) checkTriggers(ctx context.Context, d *ddl.Editor) error {
 		}
 		place, _ := t.Schema().Column(column.Column)
 		for _, o := range c.Objects().Using(catalog.Use{Table: t.ID, Column: t.Schema().Columns[place].Number()}) {
-			err := cmp.Or(r.bindTrigger(ctx, d, t, o), r.checkTriggerOrder(c, column, o))
+			err := cmp.Or(r.bindTrigger(ctx, d, t, o), r.warnOfTrigger(c, column, o))
 			if p := problem.As(err); p != nil {
 				return problem.New(problem.DependentObjects, "%s cannot follow the change: %s", o, p.Message).WithHint(refusalHint, o.Kind)
 			}
@@ -382,8 +382,9 @@ func (r *rebinder) checkTriggers(ctx context.Context, d *ddl.Editor) error {
 	return nil
 }
 
-// checkTriggerOrder is like checkRoutines for the condition of a trigger that is still valid.
-func (r *rebinder) checkTriggerOrder(after *catalog.Catalog, column read.TypeChange, o *catalog.Object) error {
+// warnOfTrigger is like warnOfRoutines for the condition of a trigger that is still valid. Neither refuses the
+// change, because a migration for release 0.4 may replace these objects afterward.
+func (r *rebinder) warnOfTrigger(after *catalog.Catalog, column read.TypeChange, o *catalog.Object) error {
 	g, err := triggerdef.Decode(o)
 	if err != nil || g.When == nil || !column.Reinterprets || r.feeds() {
 		return err
@@ -391,36 +392,10 @@ func (r *rebinder) checkTriggerOrder(after *catalog.Catalog, column read.TypeCha
 	sql, options := r.conditionQuery(after, g)
 	relation := catalog.ViewUse{Namespace: column.Namespace, Name: column.Name}
 	u, _ := pgsql.UsageOf(sql, relation, options) // bindTrigger reports an invalid condition
-	switch {
-	case !slices.Contains(u.Ordered, column.Column):
-	case r.reorders(after, column):
-		return errReinterpreted(column)
-	default:
+	if slices.Contains(u.Ordered, column.Column) {
 		r.warnf("%s compares column %q of %s by the order of its new type", o, column.Column, relation)
 	}
 	return nil
-}
-
-// reorders reports whether the values of a column have become texts that sort differently. Those of
-// dates, UUIDs and booleans keep their order. A column of a view is judged by its sources.
-func (r *rebinder) reorders(after *catalog.Catalog, column read.TypeChange) bool {
-	typeIn := func(c *catalog.Catalog, x read.TypeChange) (none datum.Type) {
-		if t := c.TableNamed(x.Namespace, x.Name); t != nil {
-			if place, ok := t.Schema().Column(x.Column); ok {
-				return t.Schema().Columns[place].Type.Base()
-			}
-		}
-		return none
-	}
-	sources := []read.TypeChange{column}
-	if typeIn(r.before, column).Kind == datum.Null {
-		sources = r.change.Columns
-	}
-	return slices.ContainsFunc(sources, func(x read.TypeChange) bool {
-		from, to := typeIn(r.before, x), typeIn(after, x)
-		return to.Kind == datum.Text && to.Enum == nil &&
-			(from.Kind.IsNumeric() || from.Kind == datum.Interval || from.Enum != nil)
-	})
 }
 
 func (r *rebinder) bindTrigger(ctx context.Context, d *ddl.Editor, t *catalog.Table, o *catalog.Object) error {

@@ -2,7 +2,6 @@ package rebind
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -250,9 +249,8 @@ func (x *body) misfits(columns []pgvalue.Column) (count int) {
 	return count
 }
 
-// checkRoutines warns of the bodies that are invalid for the new types, or may get another order of
-// values. It returns an error for one that would run with another order.
-func (r *rebinder) checkRoutines(after *catalog.Catalog) error {
+// warnOfRoutines warns of the bodies that are invalid for the new types, or get another order of values.
+func (r *rebinder) warnOfRoutines(after *catalog.Catalog) error {
 	for _, column := range r.columns {
 		if column.Alike || r.change.Label != nil || r.feeds() {
 			continue
@@ -264,9 +262,6 @@ func (r *rebinder) checkRoutines(after *catalog.Catalog) error {
 			})
 			if err != nil {
 				return err
-			}
-			if alters && !breaks && r.reorders(after, column) {
-				return r.errBody(r.before, o, fmt.Sprintf("the order of column %q of %s", column.Column, relation))
 			}
 			if breaks || alters {
 				r.warnf("the body of %s depends on the earlier type of column %q of %s; replace it", r.nameOf(r.before, o), column.Column, relation)
