@@ -3,6 +3,7 @@ package row
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"strings"
 	"unsafe"
 
@@ -124,5 +125,5 @@ func After(prefix []byte, last datum.Kind) []byte {
 	if last != datum.Decimal {
 		return storage.After(prefix)
 	}
-	return append(prefix[:len(prefix):len(prefix)], longMark...)
+	return append(slices.Clip(prefix), longMark...)
 }
