@@ -54,6 +54,14 @@ func TestFormats(t *testing.T) {
 	add("applied", applied)
 	add("refusal", outcome.AppendRefused(nil, problem.New(problem.NotNull, "m").WithHint("h"), &rejection.Refusal{Mutation: 1, Key: "(1)", Version: mutation.AnyVersion}))
 
+	plain := datum.TypeOfKind(datum.Decimal).AsColumn()
+	long, _ := datum.ParseOwn("-0.123456789010", plain) // NULL would fail below
+	encoded, _ = row.Encode(nil, rowtest.KeySchema(plain), []datum.Value{long})
+	add("row with own digits", encoded)
+	add("key with own digits", rowtest.MustKey(t, []datum.Value{long}))
+	add("value with own digits", datum.AppendValue(nil, long))
+	add("batch that keeps digits", mutation.EncodeBatch(&mutation.Batch{KeepsDigits: true, Revision: 7}))
+
 	path := filepath.Join("testdata", "formats.txt")
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(out.String()), 0o644); err != nil {

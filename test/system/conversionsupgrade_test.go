@@ -30,3 +30,22 @@ func TestUpgradeFromConversions(t *testing.T) {
 	k.halt()
 	k.verify()
 }
+
+// TestUpgradeFromOwnDigits opens a sample of feature version 12 whose column has grown under version 11. Its
+// server was killed, so the log is applied again.
+func TestUpgradeFromOwnDigits(t *testing.T) {
+	t.Parallel()
+	k := newKillRig(t)
+	k.options.Data = fixture.Unpack(t, "digits")
+	k.start()
+	k.sql(`DELETE FROM grown WHERE v = 0.30000000000000004`)
+	shows(t, k.server, map[string]string{
+		`SELECT v FROM grown WHERE id = 3`:              `[["1.0000000000000000000000001"]]`,
+		`SELECT s FROM total`:                           `[["2.5000000000000000000000001"]]`,
+		`SELECT v FROM rates WHERE v < 0`:               `[["-0.12345678901"]]`,
+		`SELECT count(*)::INT FROM rates WHERE v > 0.1`: `[[2]]`,
+		`SELECT l[1] FROM rates WHERE v = 1.5`:          `[["0.333333333333333330"]]`,
+	})
+	k.halt()
+	k.verify()
+}
