@@ -42,7 +42,7 @@ func TestUpgradeFromOwnDigits(t *testing.T) {
 	shows(t, k.server, map[string]string{
 		`SELECT v FROM grown WHERE id = 3`:              `[["1.0000000000000000000000001"]]`,
 		`SELECT s FROM total`:                           `[["2.5000000000000000000000001"]]`,
-		`SELECT v FROM rates WHERE v < 0`:               `[["-0.12345678901"]]`,
+		`SELECT v FROM rates WHERE v < 0`:               `[["-0.123456789010000000"]]`,
 		`SELECT count(*)::INT FROM rates WHERE v > 0.1`: `[[2]]`,
 		`SELECT l[1] FROM rates WHERE v = 1.5`:          `[["0.333333333333333330"]]`,
 	})
