@@ -101,7 +101,7 @@ func TestBinaryFormsOfDeclaredTypes(t *testing.T) {
 	}
 }
 
-func TestNumericGrowth(t *testing.T) {
+func TestLongValuesBesideEarlierLargeOnes(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	url, ctx := startKalam(t), t.Context()
@@ -122,14 +122,13 @@ func TestNumericGrowth(t *testing.T) {
 	_, err := c.CopyFrom(ctx, strings.NewReader("5\t1\n6\t1.2345678901234567e-05\n"), "COPY t (id, copied) FROM STDIN")
 	must(t, err)
 
-	for _, set := range []string{"was = 1e-11", "k = 1e-11", "v = 1e-22", "v = 1e20"} {
-		expect(t, c, "UPDATE t SET "+set+" WHERE id = 0", "22003")
-	}
 	expect(t, c, "SELECT sum(v), sum(copied) FROM t", "[[3.70000000000000016 1.000012345678901234567]]")
-	expect(t, c, "SELECT v, was = 1e27 FROM CHANGES(t) WHERE id = 0 ORDER BY v", "[[1.5 t] [2.5 f]]")
+	expect(t, c, "UPDATE t SET was = 1e-11, k = 1e-11, v = 1e-22 WHERE id = 0", "[]")
+	expect(t, c, "SELECT v, was = 1e27, was = 1e-11 FROM CHANGES(t) WHERE id = 0 ORDER BY v",
+		"[[0.0000000000000000000001 f t] [1.5 t f] [2.5 f f]]")
 }
 
-func TestRefusedCopyGrowsNoColumn(t *testing.T) {
+func TestRefusedCopyOfALongValue(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, a numeric, b numeric); CREATE ROLE writer; GRANT ALL ON t TO writer", "[]")
 	expect(t, c, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id > 0)", "[]")
@@ -148,26 +147,28 @@ func TestNumericIsNotRoundedSilently(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE TABLE t (v numeric); CREATE TABLE s (f float8); INSERT INTO s VALUES (1.5e-25)", "[]")
 	expect(t, c, "CREATE FUNCTION same(x numeric) RETURNS numeric LANGUAGE plpgsql AS 'BEGIN RETURN x; END'", "[]")
-	for _, grow := range []string{"1", "1e-18", "1e-21"} {
-		expect(t, c, "INSERT INTO t VALUES ("+grow+")", "[]")
-		for _, rows := range []string{
-			"SELECT 1 + f::numeric FROM s",
-			"VALUES (same(1e-25))",
-			"VALUES ('1e-25'::jsonb::numeric)",
-			"SELECT sum(f::numeric) FROM s",
-			"SELECT DISTINCT f::numeric FROM s",
-			"SELECT f::numeric FROM s GROUP BY 1",
-			"SELECT 1 UNION ALL SELECT abs(f::numeric) FROM s",
-			"WITH q AS (SELECT same(1e-25) AS x) SELECT x FROM q",
-			"SELECT x FROM (VALUES (1), ((SELECT f::numeric FROM s))) q (x)",
-			"SELECT v * 1e-15 * 1e-15 FROM t",
-		} {
-			expect(t, c, "INSERT INTO t "+rows, "22003")
+	expect(t, c, "CREATE TABLE small (v numeric); INSERT INTO small VALUES (1)", "[]")
+	for rows, want := range map[string]string{
+		"SELECT 1 + f::numeric FROM s":                                   "1 + 1.5e-25",
+		"VALUES (same(1e-25))":                                           "1e-25",
+		"VALUES ('1e-25'::jsonb::numeric)":                               "1e-25",
+		"SELECT sum(f::numeric) FROM s":                                  "1.5e-25",
+		"SELECT DISTINCT f::numeric FROM s":                              "1.5e-25",
+		"SELECT f::numeric FROM s GROUP BY 1":                            "1.5e-25",
+		"SELECT 1 UNION ALL SELECT abs(f::numeric) FROM s":               "1 + 1.5e-25",
+		"WITH q AS (SELECT same(1e-25) AS x) SELECT x FROM q":            "1e-25",
+		"SELECT x FROM (VALUES (1), ((SELECT f::numeric FROM s))) q (x)": "1 + 1.5e-25",
+		"SELECT v * 1e-15 * 1e-15 FROM small":                            "1e-30",
+	} {
+		expect(t, c, "DELETE FROM t", "[]")
+		if _, err := c.Exec(t.Context(), "INSERT INTO t "+rows).ReadAll(); pgtest.SQLState(err) != "22003" { // DuckDB cannot hold it
+			must(t, err)
+			expect(t, c, "SELECT sum(v) = "+want+" FROM t -- "+rows, "[[t]]")
 		}
 	}
 }
 
-func TestCopyGrowsArraysAndGeneratedColumns(t *testing.T) {
+func TestCopyKeepsDigitsInArraysAndGeneratedColumns(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE TABLE t (a numeric, l numeric[], g numeric GENERATED ALWAYS AS (a * 2) STORED)", "[]")
 	_, err := c.CopyFrom(t.Context(), strings.NewReader("1\t{1}\n0.30000000000000004\t{1e-20}\n"), "COPY t (a, l) FROM STDIN")

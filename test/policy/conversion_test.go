@@ -343,7 +343,7 @@ func TestConversionsAgreeOnEveryPath(t *testing.T) {
 		{"double precision", "0.1", "real"},
 		{"real", "'NaN'", "text USING @ || '!'"},
 		{"numeric(30,4)", "12345678901234567890.125", "numeric(25,2)"},
-		{"text", "'1.50'", "numeric USING @::numeric"},
+		{"text", "'1.500000000000000000001'", "numeric USING @::numeric"},
 		{"text", "'1e-300'", "double precision USING @::float8"},
 		{"text", "'1 mon 2 days 00:00:03.5'", "interval USING @::interval"},
 		{"interval", "'-1 year 3 hours'", "text USING @::text || '!'"},

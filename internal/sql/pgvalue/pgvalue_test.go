@@ -126,7 +126,7 @@ func TestValuesThatKalamCannotHold(t *testing.T) {
 	for _, c := range [][3]string{
 		{"numeric", "NaN", "0A000"},
 		{"numeric", "1e38", "22003"},
-		{"numeric", "1e-1001", "22003"},
+		{"numeric", "1e-5000", "22003"},
 		{"_int4", "[0:1]={1,2}", "0A000"},
 		{"_int4", "{{1}}", "0A000"},
 		{"timestamp", "294276-01-01", "22008"},

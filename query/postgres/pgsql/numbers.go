@@ -146,7 +146,12 @@ func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
 		a.staging.guard.Store(x.Node, scale)
 	}
 	if a.isExact() && x.Type.OID == pgvalue.Numeric && column.OID == pgvalue.Numeric && !isFixed(x) {
-		x.Node = a.staging.exact.Store(x.Node, column, q == nil && column.Held.KeepsDigits())
+		n := a.staging.exact.Store(x.Node, column, q == nil && column.Held.KeepsDigits())
+		held, plain := x.Type.Held, column.Held.AsColumn()
+		if n == x.Node && column.Held.KeepsDigits() && held.Width != 0 && held.Scale > 0 && held.Scale < plain.Scale {
+			n = sqltree.ImpliedCast(plain.Plain().String(), n) // the column would keep its padding
+		}
+		x.Node = n
 	}
 	return x
 }

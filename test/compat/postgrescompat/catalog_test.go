@@ -113,7 +113,7 @@ func TestCatalogFollowsTheSession(t *testing.T) {
 	s.step("errors", func(s *server) {
 		s.equal(s.psql(`\set ON_ERROR_STOP off
 			`+strings.ReplaceAll(`SELECT 'x'::regclass; SELECT 'x'::regtype; SELECT 'x'::regnamespace; SELECT pg_get_serial_sequence('orders', 'x');
-			DELETE FROM pg_class; CREATE TABLE t (s text DEFAULT current_schema());`, ";", ";\n\\echo :SQLSTATE\n")),
+			DELETE FROM pg_class; CREATE TABLE t (s text CHECK (s = current_schema()));`, ";", ";\n\\echo :SQLSTATE\n")),
 			"42P01\n42704\n3F000\n42703\n0A000\n0A000")
 	})
 	s.step("invalid kalam_sql", func(s *server) {

@@ -34,14 +34,11 @@ func TestTypeChangeKeepsDigits(t *testing.T) {
 	s := startKalam(t)
 	s.psql(`CREATE TABLE t (n numeric(30,24), f float8, s text, l numeric(30,24)[], d numeric(30,24) DEFAULT 1e-22);
 		INSERT INTO t VALUES (1e-22, 1e-30, '1e-22', '{1e-22}', 1)`)
-	changes := []string{"n TYPE numeric", "f TYPE numeric", "s TYPE numeric USING s::numeric", "l TYPE numeric[]"}
-	for _, change := range append(changes, "d TYPE numeric") {
-		if _, err := s.answers()("ALTER TABLE t ALTER " + change); err == nil || !strings.Contains(err.Error(), "digits") {
-			t.Errorf("%s: got %v, want an error about the digits", change, err)
-		}
-	}
-	s.equal(s.psql("UPDATE t SET n = 0.1, f = 0.1, s = '0.1', l = '{0.1}'; ALTER TABLE t ALTER "+strings.Join(changes, ", ALTER ")+"; SELECT n, f, s, l FROM t"),
-		"0.1|0.1|0.1|{0.1}")
+	s.psql(`ALTER TABLE t ALTER n TYPE numeric, ALTER f TYPE numeric, ALTER s TYPE numeric USING s::numeric,
+		ALTER l TYPE numeric[], ALTER d TYPE numeric; INSERT INTO t DEFAULT VALUES`)
+	small := "0." + strings.Repeat("0", 21) + "1"
+	s.equal(s.psql("SELECT n, f, s, l, d FROM t ORDER BY n"),
+		small+"|0."+strings.Repeat("0", 29)+"1|"+small+"|{"+small+"}|1\n||||"+small)
 }
 
 func TestTypeChangeWithTranslations(t *testing.T) {
