@@ -58,6 +58,9 @@ func (s *Undoer) Column(ctx context.Context, st parse.UndropColumn) (none result
 		return none, problem.New(problem.UnknownColumn, "%s has no dropped column %q", t.QualifiedName(), st.Name).WithHint(listHint)
 	}
 	st.Target = cmp.Or(st.Target, all[i].Name)
+	if e := all[i].Type.BaseEnum(); e != nil && checkLabels(s.Transaction().Catalog(), e, t) != nil { // or it was created again
+		s.warnf("the labels of %s have changed since the drop, and the values keep their earlier texts", e)
+	}
 	if !st.Into {
 		if err := s.addColumn(ctx, t, st, &all[i].Column); err != nil {
 			return none, err
