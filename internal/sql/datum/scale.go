@@ -22,7 +22,7 @@ func WideDecimal(precision, scale int) (_ Type, ok bool) {
 	return t, precision > numeric.MaxPrecision && precision <= most && scale >= 0 && scale <= precision
 }
 
-// CanGrow reports whether t is a plain NUMERIC, or a list of it, whose column can get more decimal places.
+// CanGrow reports whether release 0.4 could give t, a plain NUMERIC or a list of it, more decimal places.
 func (t Type) CanGrow() bool {
 	if t.Elem != nil {
 		return t.Alias == nil && t.Elem.CanGrow()

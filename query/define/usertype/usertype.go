@@ -113,7 +113,7 @@ func (s definer) storedType(n *pg.TypeName, collation *pg.CollateClause) (none d
 		return u.Type, nil
 	}
 	stored := t.Stored()
-	if stored.CanGrow() { // it cannot do so later
+	if stored.CanGrow() { // its values cannot keep their own digits
 		stored = stored.Grown(datum.GrownTo(datum.FineScale))
 	}
 	switch element := pgvalue.Of(stored.Base()).Definition(); {

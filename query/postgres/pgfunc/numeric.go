@@ -141,7 +141,7 @@ func numericQuotient(l, r Expr) Expr {
 	return numericProduct(l, castAs(sqltree.Constant.With(divisor.FloatString(places)), numericOf(places+1, places, true)))
 }
 
-// isFine reports whether t has the greatest scale that a plain numeric column can get.
+// isFine reports whether t has the greatest scale with which a plain numeric column is read.
 func isFine(t pgvalue.Type) bool {
 	return isUnscaled(t) && t.Held.Precision == maxDigits && scaleOf(t) == datum.FineScale
 }

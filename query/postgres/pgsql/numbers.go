@@ -137,7 +137,7 @@ func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
 			x = of(pgvalue.Text, text)
 		}
 		scale := cmp.Or(int(column.Held.Base().Scale), datum.FineScale)
-		if column.Held.KeepsDigits() && !a.LacksCurrentUser && !a.release04 { // it refuses no digits
+		if column.Held.KeepsDigits() && !a.LacksCurrentUser && !a.release04 { // with feature.Conversions, it refuses no digits
 			scale = datum.FineScale
 			if a.isExact() {
 				scale = datum.MaxPlaces
