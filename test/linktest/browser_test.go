@@ -58,7 +58,8 @@ func browseTabs(t *testing.T, r *Rig, script string, files http.Handler, address
 	})
 	mux.Handle("/", files)
 	r.Serve(mux)
-	exited := startBrowser(t, address)
+	exited, stop := startBrowser(t, address)
+	defer stop()
 	var reports []report
 	timeout := time.After(timeLeft(t))
 	for len(reports) < tabs {
@@ -76,9 +77,9 @@ func browseTabs(t *testing.T, r *Rig, script string, files http.Handler, address
 	return reports
 }
 
-// startBrowser opens an address in Chromium, which is stopped when the test ends. A failed test
-// shows the browser's output, which includes the consoles of its pages.
-func startBrowser(t *testing.T, address string) (exited <-chan struct{}) {
+// startBrowser opens an address in Chromium. stop ends it and logs its output, which includes the
+// consoles of its pages, so that a failure is reported after that output.
+func startBrowser(t *testing.T, address string) (exited <-chan struct{}, stop func()) {
 	t.Helper()
 	flags := []string{
 		"--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
@@ -102,14 +103,11 @@ func startBrowser(t *testing.T, address string) (exited <-chan struct{}) {
 		defer close(ended)
 		_ = browser.Wait() // the output is more informative than the error
 	}()
-	t.Cleanup(func() {
+	return ended, func() {
 		_ = syscall.Kill(-browser.Process.Pid, syscall.SIGKILL) // with its children
 		<-ended
-		if t.Failed() {
-			t.Logf("output of the browser:\n%s", &text)
-		}
-	})
-	return ended
+		t.Logf("output of the browser:\n%s", &text)
+	}
 }
 
 // The tests of package link pass in a browser. Its examples do not run there: they need a pipe for
@@ -135,7 +133,7 @@ await go.run(instance);
 	})
 	said := browse(t, r, script, files)
 	if !said.OK {
-		t.Fatal(said.Text)
+		t.Fatal(withoutProgress(said.Text))
 	}
 	t.Logf("%d tests passed in Chromium", strings.Count(said.Text, "--- PASS"))
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -82,10 +83,15 @@ func try(t *testing.T, dir string, env []string, name string, args ...string) (s
 	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
 	out, err := c.CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+		return "", fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, withoutProgress(string(out)))
 	}
 	return string(out), nil
 }
+
+var progressLine = regexp.MustCompile(`(?m)^ *(=== (RUN|PAUSE|CONT)|--- (PASS|SKIP):) .*\n`)
+
+// withoutProgress removes the lines of go test -v that would bury a failure.
+func withoutProgress(output string) string { return progressLine.ReplaceAllString(output, "") }
 
 // dependOn invalidates the cached result of go test when a file in one of the directories changes.
 func dependOn(t *testing.T, dirs ...string) {
