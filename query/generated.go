@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -64,7 +65,7 @@ func (e *Engine) Generated(ctx context.Context, table log.TableID, written []mut
 	if len(places) == 0 {
 		return g, nil
 	}
-	seen, err := e.policies.For(ctx, caller, t, identity.Select)
+	seen, err := e.policies.For(ctx, caller, t, identity.Select, policy.Present)
 	if err != nil {
 		return g, err
 	}

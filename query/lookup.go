@@ -122,7 +122,7 @@ func (e *Engine) LookupIn(ctx context.Context, t *catalog.Table, may *authorize.
 		return Row{}, err
 	}
 	for {
-		seen, err := e.policies.For(ctx, caller, t, identity.Select)
+		seen, err := e.policies.For(ctx, caller, t, identity.Select, policy.Present)
 		if err != nil {
 			return Row{}, err
 		}

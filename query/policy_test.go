@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 // openChat has rooms, who is in them, and messages in them.
@@ -62,7 +63,7 @@ func TestPoliciesAreBound(t *testing.T) {
 			s.exec("CREATE POLICY p ON messages " + c.policy)
 			table, err := s.state.Catalog().Table("default", "messages")
 			s.must(err)
-			b, err := s.Policies().For(t.Context(), c.caller, table, c.access)
+			b, err := s.Policies().For(t.Context(), c.caller, table, c.access, policy.Present)
 			if err != nil || !b.Limited {
 				t.Fatalf("bound to %+v: %v", b, err)
 			}
@@ -72,7 +73,7 @@ func TestPoliciesAreBound(t *testing.T) {
 			if check := expr.SQL(b.Check); c.check != "" && check != c.check {
 				t.Errorf("CHECK is %s", check)
 			}
-			if all, err := s.Policies().For(t.Context(), identity.Root, table, c.access); err != nil || all.Limited {
+			if all, err := s.Policies().For(t.Context(), identity.Root, table, c.access, policy.Present); err != nil || all.Limited {
 				t.Errorf("root is limited: %+v, %v", all, err)
 			}
 		})
@@ -93,7 +94,7 @@ func TestBoundPoliciesFollowTheirTables(t *testing.T) {
 		{"DROP POLICY p ON messages; CREATE POLICY p ON messages USING (author = 'eve')", `("author" = 'eve')`},
 	} {
 		s.exec(step.sql)
-		b, err := s.Policies().For(t.Context(), identity.Caller{Name: "ann"}, table, identity.Select)
+		b, err := s.Policies().For(t.Context(), identity.Caller{Name: "ann"}, table, identity.Select, policy.Present)
 		if err != nil || expr.SQL(b.Using) != step.using {
 			t.Errorf("after %s: %s, %v", step.sql, expr.SQL(b.Using), err)
 		}
@@ -126,7 +127,7 @@ func TestPoliciesThatMakeNoSense(t *testing.T) {
 		{"CREATE POLICY q ON messages USING (room = (SELECT room, member FROM members))", problem.Unsupported},
 		{"CREATE POLICY q ON messages USING (author = (SELECT member FROM members m WHERE m.room = messages.room))", problem.Unsupported},
 		{"CREATE POLICY q ON messages USING (room IN (SELECT room FROM messages))", problem.InvalidDefinition},
-		{"CREATE POLICY q ON messages USING (now() > '2026-01-01')", problem.Unsupported},
+		{"CREATE POLICY q ON messages USING (ulid() > 'a')", problem.Unsupported},
 		{"CREATE POLICY q ON messages USING (count(*) > 1)", problem.Unsupported},
 		{"CREATE POLICY q ON messages USING (secret_function(id))", problem.UnknownFunction},
 		{"CREATE POLICY q ON messages FOR INSERT USING (true)", problem.InvalidDefinition},

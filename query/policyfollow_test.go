@@ -45,9 +45,9 @@ func TestBoundPoliciesAreRenewed(t *testing.T) {
 			if random.IntN(3) == 0 {
 				continue // it comes back later
 			}
-			renewed, err := s.Policies().For(t.Context(), caller, table, identity.Select)
+			renewed, err := s.Policies().For(t.Context(), caller, table, identity.Select, policy.Present)
 			s.must(err)
-			fresh, err := policy.New(s.state, s.log, s.Clock).For(t.Context(), caller, table, identity.Select)
+			fresh, err := policy.New(s.state, s.log, s.Clock).For(t.Context(), caller, table, identity.Select, policy.Present)
 			s.must(err)
 			if got, want := expr.SQL(renewed.Using), expr.SQL(fresh.Using); got != want {
 				t.Fatalf("after %q %s sees the rows with\n%s, and should see those with\n%s", changes, caller.Name, got, want)

@@ -27,7 +27,7 @@ func openTickets(t *testing.T, n int) *stack {
 func (s *stack) repliesOfAnn(e *policy.Engine) policy.Bound {
 	replies, err := s.state.Catalog().Table("default", "replies")
 	s.must(err)
-	b, err := e.For(s.Context(), identity.Caller{Name: "ann"}, replies, identity.Select)
+	b, err := e.For(s.Context(), identity.Caller{Name: "ann"}, replies, identity.Select, policy.Present)
 	s.must(err)
 	return b
 }

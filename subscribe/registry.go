@@ -162,7 +162,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err == nil {
 		err = s.openTable(ctx, caller, statement, row)
 	}
-	if r.needsRerun(err) {
+	if r.needsRerun(err) && (!errors.Is(err, visibility.ErrTimed) || q.checkRerun() == nil) {
 		s = r.newSubscription(q, caller.Name)
 		err = s.openRerun(ctx, caller)
 	}

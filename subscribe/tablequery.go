@@ -173,6 +173,9 @@ func (s *tableQuery) Advance(ctx context.Context) error {
 		s.guard.MarkStale() // advance may have cleared it before the interruption, and must run again
 		return nil
 	}
+	if errors.Is(err, visibility.ErrTimed) {
+		return errBecameTimed
+	}
 	return err
 }
 

@@ -12,7 +12,10 @@ import (
 // ErrTypeChanged ends a translated query when one of its columns gets another type.
 var ErrTypeChanged = errOutdated("a column of the live query has changed its type")
 
-var errFunctionChanged = errOutdated("a function of the live query was replaced or dropped")
+var (
+	errFunctionChanged = errOutdated("a function of the live query was replaced or dropped")
+	errBecameTimed     = errOutdated("the row policies of the live query now depend on the current time")
+)
 
 // errOutdated returns an error after which the clients subscribe again by themselves.
 func errOutdated(reason string) *problem.Error {

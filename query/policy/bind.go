@@ -26,6 +26,7 @@ type binding struct {
 	view    *materializer.View
 	catalog *catalog.Catalog // of the view
 	caller  *identity.Caller
+	now     int64
 	policy  *rights.Policy // the one that is being bound
 	sets    []Set
 	known   []Set // the first ones, if they were read already
@@ -36,14 +37,15 @@ type binding struct {
 
 	looksUp  bool  // subqueries may become lookups
 	previous []Set // of an earlier binding of the same policies
+	timing
 }
 
 // bind works out what the policies of a table leave to a caller, as of one moment. old is what they
 // left earlier, or nil.
-func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, old *Bound) (*Bound, error) {
-	b, err := e.bindCommitted(ctx, caller, table, a, old)
+func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, now int64, old *Bound) (*Bound, error) {
+	b, err := e.bindCommitted(ctx, caller, table, a, now, old)
 	if errors.Is(err, errNeedsValues) {
-		if b, err = e.Complete().bindCommitted(ctx, caller, table, a, nil); err == nil {
+		if b, err = e.Complete().bindCommitted(ctx, caller, table, a, now, nil); err == nil {
 			b.needsValues = true
 		}
 	}
@@ -51,13 +53,13 @@ func (e *Engine) bind(ctx context.Context, caller *identity.Caller, table log.Ta
 }
 
 // tryBind is like bind, but may fail with errNeedsValues.
-func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, old *Bound) (*Bound, error) {
+func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, now int64, old *Bound) (*Bound, error) {
 	v, err := e.state.View()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	b := &binding{Engine: e, ctx: ctx, view: v, catalog: v.Catalog(), caller: caller}
+	b := &binding{Engine: e, ctx: ctx, view: v, catalog: v.Catalog(), caller: caller, now: now}
 	if c := e.newestCatalog(); c.IsPrivate() {
 		b.catalog = c
 	}
@@ -81,24 +83,28 @@ func (e *Engine) tryBind(ctx context.Context, caller *identity.Caller, table log
 		b.previous, out.needsValues = old.Sets, old.needsValues
 	}
 	b.looksUp = !e.complete && !out.needsValues
-	if renewable && e.changes == nil && b.renew(old) {
+	// At another time, the results of steady subqueries are still reused.
+	if renewable && e.changes == nil && (old.holdsAt(now) || !old.unsteady) && b.renew(old) && old.holdsAt(now) {
 		*out = *old
 		out.Sets = b.known
 		return out, nil
 	}
-	var using, check []expr.Node
+	var using, check, moving []expr.Node
 	for _, one := range []identity.Access{identity.Insert, identity.Update, identity.Delete, identity.Select} {
 		if a&one == 0 {
 			continue
 		}
-		u, c, err := b.command(t, one)
+		c, err := b.command(t, one)
 		if err != nil {
 			return nil, err
 		}
-		using, check = append(using, b.withOwner(t, u)), append(check, c)
+		using, check, moving = append(using, b.withOwner(t, c.using)), append(check, c.check), append(moving, c.moving)
 	}
 	out.Limited, out.Sets, out.values, out.Voided = true, b.sets, b.values, b.voided > 0
 	out.Using, out.Check = all(using), all(check)
+	if out.timing = b.timing; out.ReadsTime() {
+		out.moving = all(moving)
+	}
 	out.paths = &boundPaths{catalog: b.catalog, user: caller.RowOwner()}
 	if out.using, err = expr.CompileWhere(out.Using, t.Fields()); err != nil {
 		return nil, err
@@ -121,30 +127,46 @@ func (b *binding) withOwner(t *catalog.Table, n expr.Node) expr.Node {
 	}))
 }
 
+// conditions are the fields of a Bound for one right.
+type conditions struct{ using, check, moving expr.Node }
+
 // command joins the policies for one right: one permissive policy and all restrictive ones must
 // hold. The new rows of a statement that reads must be visible too, so what Select checks is its
 // Using.
-func (b *binding) command(t *catalog.Table, a identity.Access) (using, check expr.Node, err error) {
+func (b *binding) command(t *catalog.Table, a identity.Access) (conditions, error) {
 	defer func(outer *rights.Policy) { b.policy = outer }(b.policy)
 	policies, _ := authorize.For(b.catalog, b.subject(b.caller)).PoliciesFor(t, a)
-	var anyUsing, anyCheck, allUsing, allCheck []expr.Node
+	var using, check, moving combination
 	for _, p := range policies {
 		b.policy = p
 		u, c, err := b.unlessVoid(t, p)
 		if err != nil {
-			return nil, nil, explain(err, t, p)
+			return conditions{}, explain(err, t, p)
 		}
-		if u, c = safe(t, u), safe(t, c); a == identity.Select {
+		moving.add(p, u)
+		if u = safe(t, b.fixTime(t, u)); a == identity.Select {
 			c = u
-		}
-		if p.Restrictive {
-			allUsing, allCheck = append(allUsing, u), append(allCheck, c)
 		} else {
-			anyUsing, anyCheck = append(anyUsing, u), append(anyCheck, c)
+			c = safe(t, b.fixTime(t, c))
 		}
+		using.add(p, u)
+		check.add(p, c)
 	}
-	return all(append(allUsing, some(anyUsing))), all(append(allCheck, some(anyCheck))), nil
+	return conditions{using.join(), check.join(), moving.join()}, nil
 }
+
+// combination has one condition of each of some policies.
+type combination struct{ permissive, restrictive []expr.Node }
+
+func (c *combination) add(p *rights.Policy, n expr.Node) {
+	if p.Restrictive {
+		c.restrictive = append(c.restrictive, n)
+	} else {
+		c.permissive = append(c.permissive, n)
+	}
+}
+
+func (c *combination) join() expr.Node { return all(append(c.restrictive, some(c.permissive))) }
 
 // explain says which policy an error is about.
 func explain(err error, t *catalog.Table, p *rights.Policy) error {
@@ -199,7 +221,7 @@ func (e *Engine) parsedIn(c *catalog.Catalog, p *rights.Policy) (*parsed, error)
 }
 
 // condition binds a condition over the rows of t. Its result is true, not nil, if there is none.
-// strict says that it is the WHERE of a strict subquery.
+// strict says that it is the WHERE of a strict subquery. Calls of the clock remain; see fixTime.
 func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.Node, error) {
 	if c.Node == nil {
 		return truth(true), nil
@@ -219,6 +241,7 @@ func (b *binding) condition(t *catalog.Table, c condition, strict bool) (expr.No
 		switch {
 		case !ok || failed != nil || unset != nil && slices.ContainsFunc(call.Args, readsSetting):
 		case call.Name == parse.AmongCall:
+			call.Args = b.fixTimes(t, call.Args)
 			n, failed = among(t, call, false)
 		case call.Name == memberCall:
 			i := memberOf(call)

@@ -32,6 +32,9 @@ type Bound struct {
 	version      uint64      // of the catalog
 	paths        *boundPaths
 	needsValues  bool // see errNeedsValues
+
+	timing
+	moving expr.Node // Using with its calls of the clock, and without its protection from errors; see Lookahead
 }
 
 // Set is what the subquery of a policy has read: the values that Columns have in the rows of Table

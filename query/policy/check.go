@@ -36,7 +36,7 @@ type checker struct {
 
 // note records the feature version that some expressions require.
 func (k *checker) note(all ...expr.Node) {
-	if expr.Since(expr.Array{Elems: all}) >= feature.Conversions {
+	if n := (expr.Array{Elems: all}); expr.Since(n) >= feature.Conversions || contains(n, isClock) {
 		k.since = feature.Conversions
 	}
 }
@@ -63,6 +63,11 @@ func (k *checker) condition(t *catalog.Table, c condition) error {
 			var result datum.Type
 			result, failed = k.member(t, c.Members[memberOf(call)], call.Args[1:])
 			return unknown(result)
+		}
+		if isClock(call) {
+			v, _, err := expr.Session{}.Call(call)
+			failed = err
+			return unknown(datum.TypeOf(v))
 		}
 		if _, ok, err := b.callerValue(call); ok || err != nil {
 			failed = err
@@ -105,7 +110,7 @@ func (k *checker) member(t *catalog.Table, m membership, values []expr.Node) (da
 	}
 	k.note(m.Columns...)
 	for i, column := range m.Columns {
-		a, err := expr.Compile(column, of.Fields())
+		a, err := expr.Compile(new(binding).fixTime(of, column), of.Fields())
 		if err != nil {
 			return result, err
 		}

@@ -11,9 +11,9 @@ import (
 
 // bindCommitted is tryBind, which waits for a large transaction if the earlier rows of a subquery are
 // unavailable.
-func (e *Engine) bindCommitted(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, old *Bound) (b *Bound, err error) {
+func (e *Engine) bindCommitted(ctx context.Context, caller *identity.Caller, table log.TableID, a identity.Access, now int64, old *Bound) (b *Bound, err error) {
 	err = e.state.RetryAfterCommit(ctx, func() (err error) {
-		b, err = e.tryBind(ctx, caller, table, a, old)
+		b, err = e.tryBind(ctx, caller, table, a, now, old)
 		return err
 	})
 	return b, err

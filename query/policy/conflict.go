@@ -17,10 +17,10 @@ type Conflicts struct {
 }
 
 // Conflicts binds these policies of t.
-func (e *Engine) Conflicts(ctx context.Context, caller identity.Caller, t *catalog.Table) (_ *Conflicts, err error) {
+func (e *Engine) Conflicts(ctx context.Context, caller identity.Caller, t *catalog.Table, now int64) (_ *Conflicts, err error) {
 	c := &Conflicts{table: t}
-	if c.insert, err = e.For(ctx, caller, t, identity.Insert|identity.Select); err == nil {
-		c.update, err = e.For(ctx, caller, t, identity.Update|identity.Select)
+	if c.insert, err = e.For(ctx, caller, t, identity.Insert|identity.Select, now); err == nil {
+		c.update, err = e.For(ctx, caller, t, identity.Update|identity.Select, now)
 	}
 	return c, err
 }

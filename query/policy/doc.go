@@ -1,8 +1,8 @@
 // Package policy converts the row policies of a table into conditions on its rows. For binds the
-// policies to a caller: current_user_id(), current_role() and jwt('path') become constants, and
-// subqueries are replaced with their results at that moment. The outcome is an expr.Node that
-// depends only on the row, and that reads, writes, live queries and DuckDB all evaluate in the same
-// way.
+// policies to a caller and a time: current_user_id(), current_role(), jwt('path') and now() become
+// constants, and subqueries are replaced with their results at that moment. The outcome is an
+// expr.Node that depends only on the row, and that reads, writes, live queries and DuckDB all evaluate
+// in the same way. A reader that outlasts its statement must check Bound.ReadsTime.
 //
 // A condition starts as the plan of SELECT true FROM table WHERE condition, from package bind. Its
 // correlated subqueries are then converted to tests of membership in uncorrelated ones.

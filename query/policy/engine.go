@@ -20,7 +20,7 @@ import (
 )
 
 // Engine binds policies. It remembers what it has bound until the catalog changes, or a table that
-// the policies have read. It is safe for concurrent use.
+// the policies have read, or the time if they read it. It is safe for concurrent use.
 type Engine struct {
 	*shared
 	changes *access.Pending // of the transaction that the engine is for, or nil
@@ -95,13 +95,17 @@ func New(m *materializer.Materializer, l *log.Log, c clock.Clock) *Engine {
 // Delete. It is Update|Select or Delete|Select, and Insert|Select, if the statement has a WHERE,
 // RETURNING or ON CONFLICT DO UPDATE that reads the rows too: then the policies for SELECT must hold
 // as well, for the new rows too. Of Insert, Using is what existing rows must fulfil that stand in
-// the way. The subqueries of policies need no grant, and see the rows that the caller sees.
+// the way. The subqueries of policies need no grant, and see the rows that the caller sees. now is the
+// result of now() in microseconds, or Present.
 //
 // The error is a *problem.Error if a policy cannot be evaluated any more.
-func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Table, a identity.Access) (Bound, error) {
+func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Table, a identity.Access, now int64) (Bound, error) {
 	c := e.newestCatalog()
 	if !authorize.For(c, e.subject(&caller)).HasPoliciesFor(t) {
 		return Bound{}, nil
+	}
+	if now == Present {
+		now = clock.Micros(e.clock)
 	}
 	key := boundKey{table: t.ID, access: a, name: caller.Name, role: caller.Login.Role, foreign: caller.Login.Foreign, claims: caller.Login.Claims}
 	key.session, key.behalf, key.maintains = caller.Login.Session(), caller.Behalf, caller.Maintains
@@ -113,10 +117,10 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		key.privileges, key.schemas = s.Access, strings.Join(s.Schemas, "\x00")
 	}
 	if e.changes != nil && e.isolation != nil {
-		return e.inSnapshot(ctx, caller, t, key)
+		return e.inSnapshot(ctx, caller, t, key, now)
 	}
 	if e.changes != nil {
-		return e.inTransaction(ctx, caller, t, key)
+		return e.inTransaction(ctx, caller, t, key, now)
 	}
 	if e.live {
 		release, err := e.awaitTurn(ctx, key)
@@ -126,11 +130,11 @@ func (e *Engine) For(ctx context.Context, caller identity.Caller, t *catalog.Tab
 		defer release()
 	}
 	old := e.remembered(c.GeneralVersion(), key)
-	if old != nil && e.Current(old) && !e.readsCommitting(old) {
+	if old != nil && old.holdsAt(now) && e.Current(old) && !e.readsCommitting(old) {
 		return *old, nil
 	}
 	mine := caller // which stays on the heap, while most calls end above
-	b, err := e.bind(ctx, &mine, t.ID, a, old)
+	b, err := e.bind(ctx, &mine, t.ID, a, now, old)
 	if err != nil {
 		return Bound{}, err
 	}

@@ -52,11 +52,11 @@ type Frozen struct {
 }
 
 // Freeze binds the policies of t for all batches of a statement in a transaction.
-func (e *Engine) Freeze(ctx context.Context, caller identity.Caller, t *catalog.Table, kind Kind) *Frozen {
+func (e *Engine) Freeze(ctx context.Context, caller identity.Caller, t *catalog.Table, kind Kind, now int64) *Frozen {
 	if !authorize.For(e.newestCatalog(), caller).HasPoliciesFor(t) {
 		return nil
 	}
-	g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
+	g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, now: now, tables: map[*catalog.Table]*bounds{}}
 	for _, bind := range []func(*catalog.Table) (*Bound, error){g.inserts, g.updates, g.removes} {
 		_, _ = bind(t) // Guard reports the errors of those that the statement needs
 	}
@@ -65,7 +65,7 @@ func (e *Engine) Freeze(ctx context.Context, caller identity.Caller, t *catalog.
 
 // Guard returns the mutations of a batch as the policies allow them. Rows that the caller does not
 // see are not there for UPDATE and DELETE. The result is nil if the caller is not subject to
-// policies. now is the time of the new rows, in microseconds.
+// policies. now is the time of the statement and its new rows, in microseconds.
 //
 // The error is a *problem.Error Forbidden if a new row violates the policies, or what the batch is
 // refused for anyway.
@@ -74,7 +74,7 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *mutation.
 	if !limited {
 		return nil, nil //nolint:nilnil // nothing to guard is not an error
 	}
-	if kind.CatchUp.Needed() && (reads || e.insertsRead(ctx, caller, b, kind)) {
+	if kind.CatchUp.Needed() && (reads || e.insertsRead(ctx, caller, b, kind, now)) {
 		if err := kind.CatchUp.Wait(ctx); err != nil {
 			return nil, err
 		}
@@ -85,9 +85,9 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *mutation.
 	var out *Guarded
 	var refused error
 	err := Repeat(ctx, func() bool {
-		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
+		g := &guard{Engine: e, ctx: ctx, caller: caller, kind: kind, now: now, tables: map[*catalog.Table]*bounds{}}
 		catalog := e.newestCatalog()
-		out, refused = g.run(catalog, b, reads, now)
+		out, refused = g.run(catalog, b, reads)
 		if errors.Is(refused, row.ErrDamaged) && catalog != e.newestCatalog() {
 			return false // a row may have a schema version that catalog lacks
 		}
@@ -104,7 +104,7 @@ func (e *Engine) Guard(ctx context.Context, caller identity.Caller, b *mutation.
 }
 
 // run is the work of Guard once it is known that policies apply.
-func (g *guard) run(catalog *catalog.Catalog, b *mutation.Batch, reads bool, now int64) (*Guarded, error) {
+func (g *guard) run(catalog *catalog.Catalog, b *mutation.Batch, reads bool) (*Guarded, error) {
 	g.out = &Guarded{Mutations: b.Mutations}
 	if reads { // else none is changed
 		g.out.Mutations, g.out.pinned = slices.Clone(g.out.Mutations), make([]bool, len(b.Mutations))
@@ -123,7 +123,7 @@ func (g *guard) run(catalog *catalog.Catalog, b *mutation.Batch, reads bool, now
 	}
 	tried := *b
 	tried.Mutations = g.out.Mutations
-	p, err := g.preview(&tried, now)
+	p, err := g.preview(&tried)
 	if err != nil {
 		return nil, g.Hide(g.ctx, g.caller, &tried, err)
 	}
@@ -150,8 +150,8 @@ func limitedIn(c *catalog.Catalog, caller identity.Caller, ms []mutation.Mutatio
 
 // insertsRead reports whether the policies for a batch of plain inserts have subqueries, or fail,
 // which a subquery may have caused.
-func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *mutation.Batch, kind Kind) bool {
-	g := &guard{Engine: e.In(nil), ctx: ctx, caller: caller, kind: kind, tables: map[*catalog.Table]*bounds{}}
+func (e *Engine) insertsRead(ctx context.Context, caller identity.Caller, b *mutation.Batch, kind Kind, now int64) bool {
+	g := &guard{Engine: e.In(nil), ctx: ctx, caller: caller, kind: kind, now: now, tables: map[*catalog.Table]*bounds{}}
 	catalog := e.newestCatalog()
 	for i := range b.Mutations {
 		if t := catalog.TableByID(b.Mutations[i].Partition.Table); t != nil {
@@ -169,6 +169,7 @@ type guard struct {
 	ctx     context.Context //nolint:containedctx // a guard lives as long as its call
 	caller  identity.Caller
 	kind    Kind
+	now     int64
 	tables  map[*catalog.Table]*bounds
 	out     *Guarded
 	sets    []Set       // of all bounds
@@ -233,7 +234,7 @@ func (g *guard) bound(known **Bound, t *catalog.Table, a identity.Access) (*Boun
 	if *known != nil {
 		return *known, nil
 	}
-	b, err := g.For(g.ctx, g.caller, t, a)
+	b, err := g.For(g.ctx, g.caller, t, a, g.now)
 	if err != nil {
 		return nil, err
 	}
@@ -451,7 +452,7 @@ func (e *Engine) Hide(ctx context.Context, caller identity.Caller, b *mutation.B
 	if t == nil || !authorize.For(e.newestCatalog(), caller).HasPoliciesFor(t) || t.Kind == catalog.Events && m.Op == mutation.Insert { // see Redact
 		return err
 	}
-	seen, failed := e.For(ctx, caller, t, identity.Select)
+	seen, failed := e.For(ctx, caller, t, identity.Select, Present)
 	if failed != nil {
 		return failed
 	}

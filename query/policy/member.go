@@ -46,9 +46,9 @@ func (b *binding) member(t *catalog.Table, m membership, values []expr.Node, str
 	}
 	q := &subquery{
 		of: of, where: visible, strict: strict,
-		exists: m.Exists, scalar: m.Scalar, first: m.first, columns: m.Columns, values: values,
+		exists: m.Exists, scalar: m.Scalar, first: m.first, columns: b.fixTimes(of, m.Columns), values: b.fixTimes(t, values),
 	}
-	if err := q.restrict(where); err != nil {
+	if err := q.restrict(b.fixTime(of, where)); err != nil {
 		return nil, err
 	}
 	if err := q.compile(t); err != nil {

@@ -32,11 +32,11 @@ func (b *binding) visibleIn(t *catalog.Table, definer parse.Definer) (expr.Node,
 		parts = append(parts, b.ownRows())
 	}
 	if authorize.For(b.catalog, b.subject(b.caller)).HasPoliciesFor(t) {
-		using, _, err := b.command(t, identity.Select)
+		c, err := b.command(t, identity.Select)
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, using)
+		parts = append(parts, c.using)
 	}
 	return all(parts), nil
 }

@@ -76,8 +76,8 @@ func (b *binding) callerValue(n expr.Call) (v expr.Node, ok bool, err error) {
 	case funckind.Caller:
 		value, ok, err := expr.SessionOf(b.caller).Call(n)
 		return expr.Literal{Value: value}, ok, err
-	case funckind.Clock, funckind.Random:
-		return nil, true, problem.New(problem.Unsupported, "%s() gives another value each time: a policy depends on rows and on the caller alone", n.Name)
+	case funckind.Random:
+		return nil, true, problem.New(problem.Unsupported, "%s() gives another value each time: a policy depends on rows, the caller and the time alone", n.Name)
 	default:
 		return nil, false, nil
 	}

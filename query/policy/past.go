@@ -5,6 +5,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/rights"
@@ -21,13 +22,17 @@ type Past struct {
 }
 
 // Earlier returns what the SELECT policies of t left to a caller at an earlier moment. The error is
-// a *problem.Error Trimmed if the log does not reach back that far.
+// a *problem.Error Trimmed if the log does not reach back that far, or if the policies read the time,
+// because the log does not tell when the caller has read its rows.
 func (e *Engine) Earlier(ctx context.Context, caller identity.Caller, t *catalog.Table, at Past) (Bound, error) {
 	then := e.Complete()
 	then.past = &at
-	b, err := then.bind(ctx, &caller, t.ID, identity.Select, nil)
+	b, err := then.bind(ctx, &caller, t.ID, identity.Select, clock.Micros(e.clock), nil)
 	if err != nil {
 		return Bound{}, err
+	}
+	if b.ReadsTime() {
+		return Bound{}, problem.New(problem.Trimmed, "the earlier policies of %s depended on the time", t.QualifiedName())
 	}
 	return *b, nil
 }

@@ -51,9 +51,9 @@ func folded(t *catalog.Table, n expr.Node) expr.Node {
 	return n
 }
 
-// constantOf evaluates n. Its type is zero if it depends on the row or fails.
+// constantOf evaluates n. Its type is zero if it depends on the row or the time, or fails.
 func constantOf(t *catalog.Table, n expr.Node) (v datum.Value, of datum.Type, _ error) {
-	if contains(n, readsRows) {
+	if contains(n, varies) {
 		return v, of, nil
 	}
 	p, err := expr.Compile(n, t.Fields())
@@ -66,12 +66,12 @@ func constantOf(t *catalog.Table, n expr.Node) (v datum.Value, of datum.Type, _ 
 	return v.Clone(), p.Type(), nil
 }
 
-func readsRows(n expr.Node) bool {
+func varies(n expr.Node) bool {
 	switch n.(type) {
 	case expr.Column, expr.Probe:
 		return true
 	}
-	return false
+	return isClock(n)
 }
 
 func readsSetting(n expr.Node) bool { return expr.CallsNamed(n, builtin.SettingFunction) }

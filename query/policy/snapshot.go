@@ -31,14 +31,14 @@ var errWithdrawn = isolation.Conflict("a row that a policy relies on has changed
 
 // inSnapshot is For above READ COMMITTED. Access that was granted after the snapshot has no effect. Access
 // that was withdrawn fails the statement, so that a transaction cannot outlast a revocation.
-func (e *Engine) inSnapshot(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey) (_ Bound, err error) {
+func (e *Engine) inSnapshot(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey, now int64) (_ Bound, err error) {
 	memo := snapshotKey{boundKey: key}
 	if c := e.newestCatalog(); c.IsPrivate() {
 		memo.private = c
 	}
 	b, ok := e.changes.Memo[memo].(Bound)
-	if !ok || b.version != e.state.Catalog().GeneralVersion() || slices.ContainsFunc(b.Sets, func(s Set) bool { return e.changes.Count(s.Table) != s.changes }) {
-		if b, err = e.bindSnapshot(ctx, caller, t, key); err != nil {
+	if !ok || !b.holdsAt(now) || b.version != e.state.Catalog().GeneralVersion() || slices.ContainsFunc(b.Sets, func(s Set) bool { return e.changes.Count(s.Table) != s.changes }) {
+		if b, err = e.bindSnapshot(ctx, caller, t, key, now); err != nil {
 			return Bound{}, err
 		}
 	}
@@ -52,9 +52,9 @@ func (e *Engine) inSnapshot(ctx context.Context, caller identity.Caller, t *cata
 }
 
 // bindSnapshot binds the policies as of the snapshot, and records what their subqueries read.
-func (e *Engine) bindSnapshot(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey) (Bound, error) {
+func (e *Engine) bindSnapshot(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey, now int64) (Bound, error) {
 	x := e.isolation
-	b, err := e.inTransaction(ctx, caller, t, key)
+	b, err := e.inTransaction(ctx, caller, t, key, now)
 	if err != nil || len(b.Sets) == 0 {
 		return b, err
 	}
@@ -66,7 +66,7 @@ func (e *Engine) bindSnapshot(ctx context.Context, caller identity.Caller, t *ca
 	if !e.Current(&b) || slices.ContainsFunc(b.Sets, func(s Set) bool { return !x.IsUnchanged(s.Table) }) {
 		then := *e
 		then.past = &Past{Position: x.Position}
-		earlier, err := then.bind(ctx, &caller, t.ID, key.access, nil)
+		earlier, err := then.bind(ctx, &caller, t.ID, key.access, now, nil)
 		if err != nil {
 			return b, err
 		}

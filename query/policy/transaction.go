@@ -38,7 +38,7 @@ type memoKey struct {
 
 // inTransaction is For in a transaction. If the transaction has written to a table that the
 // policies read, they are bound for it alone, and again whenever it writes to such a table.
-func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey) (Bound, error) {
+func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *catalog.Table, key boundKey, now int64) (Bound, error) {
 	changed := func(s Set) bool { return e.changes.Count(s.Table) != s.changes }
 	memo := memoKey{boundKey: key}
 	if c := e.newestCatalog(); c.IsPrivate() {
@@ -46,18 +46,18 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *c
 	}
 	own, _ := e.changes.Memo[memo].(*Bound)
 	if own == nil && memo.private == nil {
-		b, err := e.In(nil).For(ctx, caller, t, key.access)
+		b, err := e.In(nil).For(ctx, caller, t, key.access, now)
 		if err == nil && !slices.ContainsFunc(b.Sets, changed) {
 			return b, nil
 		}
 		own = &b
-	} else if own != nil && own.version == e.state.Catalog().GeneralVersion() && e.Current(own) && !slices.ContainsFunc(own.Sets, changed) {
+	} else if own != nil && own.version == e.state.Catalog().GeneralVersion() && own.holdsAt(now) && e.Current(own) && !slices.ContainsFunc(own.Sets, changed) {
 		return *own, nil
 	}
 	if err := e.changes.Settle(); err != nil {
 		return Bound{}, err
 	}
-	own, err := e.bind(ctx, &caller, t.ID, key.access, own)
+	own, err := e.bind(ctx, &caller, t.ID, key.access, now, own)
 	if err != nil {
 		return Bound{}, err
 	}
@@ -66,9 +66,9 @@ func (e *Engine) inTransaction(ctx context.Context, caller identity.Caller, t *c
 }
 
 // preview works out what a batch would do after the changes of the transaction, if there is one.
-func (g *guard) preview(b *mutation.Batch, now int64) (*materializer.Preview, error) {
+func (g *guard) preview(b *mutation.Batch) (*materializer.Preview, error) {
 	if g.changes == nil {
-		p := g.state.NewPreview(now)
+		p := g.state.NewPreview(g.now)
 		p.Visible = g.isVisible
 		return p, p.Add(b)
 	}

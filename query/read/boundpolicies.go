@@ -37,7 +37,7 @@ type policyKey struct {
 func (e *Engine) bindPolicies(ctx context.Context, c *call.Call, p *Plan, changes *access.Pending) (boundPolicies, error) {
 	var s boundPolicies
 	bind := func(policies *policy.Engine, t *catalog.Table, owner string) error {
-		b, err := policies.For(ctx, c.Caller, t, identity.Select)
+		b, err := policies.For(ctx, c.Caller, t, identity.Select, c.Now)
 		if err == nil && b.Limited {
 			if s == nil {
 				s = boundPolicies{}

@@ -73,6 +73,7 @@ type Evaluation struct {
 	Now, Horizon int64
 	Due          map[string]int64
 	Unsteady     bool // see exec.Result
+	Fleeting     bool // the policies may hide one of its rows before Horizon
 
 	Scanned bool          // DuckDB has run the query
 	Cost    time.Duration // the processor time; it is also set after an error
@@ -222,9 +223,33 @@ func isFallback(err error) bool {
 const lookAhead = time.Minute
 
 func (x *evaluator) setHorizon(after time.Duration) {
-	if x.Now = x.statement.Now; x.plan.timed {
+	if x.Now, x.Horizon, x.Fleeting = x.statement.Now, 0, false; x.plan.timed {
 		x.Horizon = x.Now + after.Microseconds()
 	}
+}
+
+// expireAt lowers the horizon for a policy that reads the time. fleeting says that it is unknown when its rows change.
+func (x *evaluator) expireAt(t int64, fleeting bool) {
+	if fleeting {
+		t, x.Unsteady, x.Fleeting = x.Now+exec.Tick.Microseconds(), true, true
+	}
+	x.Horizon = min(cmp.Or(x.Horizon, t), t)
+}
+
+// lookAhead replaces the guards of r that read the time, and returns the new ones.
+func (r *shortRead) lookAhead(horizon int64) (all []*policy.Lookahead, _ error) {
+	for _, guards := range r.env.Guards {
+		for i, g := range guards {
+			if b, ok := g.(*policy.Bound); ok && b.ReadsTime() {
+				ahead, err := b.Lookahead(horizon)
+				if err != nil {
+					return nil, err
+				}
+				guards[i], all = ahead, append(all, ahead)
+			}
+		}
+	}
+	return all, nil
 }
 
 // selectParts restricts the execution to the parts that have changed since an earlier one, if possible.
@@ -270,6 +295,10 @@ func (x *evaluator) fromState(ctx context.Context, at Moment, earlier *Earlier) 
 func (x *evaluator) execute(ctx context.Context, r *shortRead, earlier *Earlier) error {
 	x.setHorizon(lookAhead)
 	x.selectParts(ctx, earlier)
+	timed, err := r.lookAhead(cmp.Or(x.Horizon, x.Now+lookAhead.Microseconds()))
+	if err != nil {
+		return err
+	}
 	x.Reads = r.recordReads()
 	var verdicts *Verdicts
 	if x.sharing != Unshared {
@@ -287,6 +316,9 @@ func (x *evaluator) execute(ctx context.Context, r *shortRead, earlier *Earlier)
 		return fallback("its parts do not fit the earlier ones")
 	}
 	x.rewound, x.Parts, x.Due, x.Unsteady = r.rewound, r.Parts, r.Due, r.Unsteady
+	for _, guard := range timed {
+		x.expireAt(guard.Until, guard.Unsteady)
+	}
 	e := x.engine
 	columns, err := e.columnsOf(ctx, x.statement, x.plan, r.variant)
 	if err != nil {
@@ -319,7 +351,7 @@ func (r *shortRead) recordReads() (all []*readset.Read) {
 	for _, s := range r.Scans {
 		read := &readset.Read{Table: s.Table, Columns: r.placesOf(s), User: r.env.User}
 		for _, g := range r.env.Guards[s] {
-			if b, ok := g.(*policy.Bound); ok {
+			if b, ok := g.(interface{ Restrict(*readset.Read) }); ok {
 				b.Restrict(read)
 			}
 		}
@@ -347,7 +379,11 @@ func (x *evaluator) fromDuckDB(ctx context.Context, at Moment) error {
 			if x.Private = x.Verdicts == nil; x.rewound {
 				x.Verdicts = nil
 			}
-			return x.begin(ctx, began, position, slices.Collect(maps.Values(snap.policies)))
+			policies := slices.Collect(maps.Values(snap.policies))
+			if slices.ContainsFunc(policies, (*policy.Bound).ReadsTime) {
+				x.expireAt(0, true)
+			}
+			return x.begin(ctx, began, position, policies)
 		})
 	})
 }

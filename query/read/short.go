@@ -149,7 +149,7 @@ func (e *Engine) prepareShort(ctx context.Context, c *call.Call, p *Plan, change
 }
 
 func (r *shortRead) guard(ctx context.Context, policies *policy.Engine, c *call.Call, s *plan.Scan) error {
-	b, err := policies.For(ctx, c.Caller, s.Table, identity.Select)
+	b, err := policies.For(ctx, c.Caller, s.Table, identity.Select, c.Now)
 	if err != nil || !b.Limited {
 		return err
 	}

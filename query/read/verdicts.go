@@ -156,7 +156,7 @@ func (r *shortRead) outline(p *Plan, sharing Sharing) (sum [sha256.Size]byte, gu
 			if guard.Bound, ok = g.(*policy.Bound); ok {
 				guard.columns, ok = guard.Columns()
 			}
-			if !ok {
+			if !ok || guard.ReadsTime() { // its verdicts hold only for a moment
 				return sum, nil, false
 			}
 			var condition string

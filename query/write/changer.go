@@ -206,7 +206,7 @@ func (c *changer) view(ctx context.Context) (v *materializer.View, err error) {
 		return c.snapshot(ctx)
 	}
 	if changing := policy.Repeat(ctx, func() bool {
-		if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
+		if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select, c.Now); err != nil {
 			return true
 		}
 		if v, err = c.Materializer.WholeView(ctx, c.table.ID); err != nil || c.Policies.Valid(ctx, c.seen.Sets) {

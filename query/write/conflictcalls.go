@@ -51,7 +51,7 @@ func (in *inserter) newUpdate(sets []parse.Set) (*patcher, error) {
 // bindCalls precedes the drafting of rows. p may be nil.
 func (p *patcher) bindCalls(ctx context.Context) (err error) {
 	if p != nil && p.calls != nil {
-		p.calls.visible, err = p.policies().For(ctx, p.Caller, p.table, identity.Select|identity.Update)
+		p.calls.visible, err = p.policies().For(ctx, p.Caller, p.table, identity.Select|identity.Update, p.Now)
 	}
 	return err
 }

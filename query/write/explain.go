@@ -73,7 +73,7 @@ func (s explainer) addChange(ctx context.Context, t *catalog.Table, of search) e
 		return err
 	}
 	c := s.Catalog(s.Materializer)
-	seen, _ := s.policies().For(ctx, s.Caller, t, identity.Select) // the write itself reports an error
+	seen, _ := s.policies().For(ctx, s.Caller, t, identity.Select, s.Now) // the write itself reports an error
 	for _, path := range s.withinPolicies(ctx, c, t, &seen, where, read.PathsTo(ctx, c, predicate.Of(t, where, s.Restricted()), where)) {
 		s.explanation.Path(path, false)
 	}

@@ -46,7 +46,7 @@ func (c *changer) snapshot(ctx context.Context) (_ *materializer.View, err error
 	if err := c.Isolation.Use(ctx, c.table.ID); err != nil {
 		return nil, err
 	}
-	if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select); err != nil {
+	if c.seen, err = c.policies().For(ctx, c.Caller, c.table, identity.Select, c.Now); err != nil {
 		return nil, err
 	}
 	return c.Isolation.View()

@@ -165,7 +165,7 @@ func (w *writing) evaluateAside(ctx context.Context, b *proposal, searched bool,
 	x, s := w.Interactive(), *w.statement
 	s.out = held
 	b.probes = w.aside.probes
-	b.bounds = s.policies().Freeze(ctx, s.Caller, w.table, policy.Kind{Reads: w.returning != nil || b.probes})
+	b.bounds = s.policies().Freeze(ctx, s.Caller, w.table, policy.Kind{Reads: w.returning != nil || b.probes}, s.Now)
 	var answer writing
 	end := w.endOfPart()
 	err := w.lockAndRun(ctx, searched, func(ctx context.Context) error {

@@ -192,7 +192,7 @@ func (l *rowLocker) observe(ctx context.Context, t *lockedTable) (err error) {
 			return err
 		}
 	}
-	t.may, err = l.policies().For(ctx, l.Caller, t.table, identity.Update)
+	t.may, err = l.policies().For(ctx, l.Caller, t.table, identity.Update, l.Now)
 	return err
 }
 

@@ -114,10 +114,10 @@ func (m *merger) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if m.update, err = m.policies().For(ctx, m.Caller, m.table, identity.Update); err != nil {
+	if m.update, err = m.policies().For(ctx, m.Caller, m.table, identity.Update, m.Now); err != nil {
 		return err
 	}
-	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete); err != nil {
+	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete, m.Now); err != nil {
 		return err
 	}
 	if err := m.query(ctx, m.finder(), m); m.refused == nil && err != nil {

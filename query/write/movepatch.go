@@ -114,7 +114,7 @@ func (in *inserter) runMoving(ctx context.Context, fresh func() (*inserter, erro
 			return err
 		}
 		next.may = in.may
-		if next.allowed, err = in.policies().Conflicts(ctx, in.Caller, in.table); err != nil {
+		if next.allowed, err = in.policies().Conflicts(ctx, in.Caller, in.table, in.Now); err != nil {
 			return err
 		}
 		if err := next.draft(ctx); err != nil {

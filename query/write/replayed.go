@@ -30,7 +30,7 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 	if c.Op == row.Deleted {
 		raw = c.Old
 	}
-	seen, err := w.Policies.For(ctx, w.Caller, t, identity.Select)
+	seen, err := w.Policies.For(ctx, w.Caller, t, identity.Select, w.Now)
 	if err != nil || !seen.Limited || !w.replayed && !usesVersion(t, seen.Using) {
 		return false, err
 	}

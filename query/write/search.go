@@ -128,7 +128,7 @@ func (s *searcher) run(ctx context.Context) error {
 		access = identity.Delete
 	}
 	var err error
-	if s.may, err = s.policies().For(ctx, s.Caller, s.table, access); err != nil {
+	if s.may, err = s.policies().For(ctx, s.Caller, s.table, access, s.Now); err != nil {
 		return err
 	}
 	if err := s.query(ctx, s.finder(), s); s.refused == nil && err != nil {

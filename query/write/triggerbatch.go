@@ -102,7 +102,7 @@ func (x *Interactive) writeRows(ctx context.Context, c *call.Call, b *Batch, row
 	}
 	f := s.newFiring(t, events, trigger.Assigned(t, own...))
 	s.fires, s.permit, f.run.Sequential = f, s.Policies.Permit(x.Catalog(), c.Caller, t, 0), true
-	f.bounds = s.policies().Freeze(ctx, c.Caller, t, policy.Kind{})
+	f.bounds = s.policies().Freeze(ctx, c.Caller, t, policy.Kind{}, c.Now)
 	f.run.Changed = func(r *trigger.Row, place int, change *row.Change) error {
 		x.reply.places[r.Tag-1] = place
 		if b.OnDisk {

@@ -144,7 +144,7 @@ func (f *firing) write(ctx context.Context, b *proposal, ret *returning.Clause) 
 		return err
 	}
 	f.reads = f.reads || ret != nil
-	f.bounds = f.policies().Freeze(ctx, f.Caller, f.table, policy.Kind{Reads: f.reads})
+	f.bounds = f.policies().Freeze(ctx, f.Caller, f.table, policy.Kind{Reads: f.reads}, f.Now)
 	if err := f.begin(ctx); err != nil {
 		return err
 	}

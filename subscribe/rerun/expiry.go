@@ -11,6 +11,8 @@ type expiry struct {
 	horizon  int64            // see read.Evaluation
 	due      map[string]int64 // likewise; it passes from each version to the next, like parts
 	unsteady bool             // likewise
+	fleeting bool             // likewise
+	began    time.Time
 	at       time.Time
 	timer    *time.Timer
 }
@@ -24,7 +26,7 @@ func newExpiry(ev *read.Evaluation, began time.Time, before *expiry, wake func()
 	if ev.Horizon == 0 {
 		return nil
 	}
-	e := &expiry{horizon: ev.Horizon, due: ev.Due, unsteady: ev.Unsteady}
+	e := &expiry{horizon: ev.Horizon, due: ev.Due, unsteady: ev.Unsteady, fleeting: ev.Fleeting, began: began}
 	if before != nil && len(before.due) > 0 {
 		e.due = before.due
 		for _, part := range ev.Only.Parts {
@@ -46,6 +48,9 @@ func newExpiry(ev *read.Evaluation, began time.Time, before *expiry, wake func()
 }
 
 func (e *expiry) hasPassed() bool { return e != nil && !now().Before(e.at) }
+
+// mayOutlast reports whether the result may have rows that the policies had hidden by some time.
+func (e *expiry) mayOutlast(t time.Time) bool { return e != nil && e.fleeting && e.began.Before(t) }
 
 // appendDue appends the parts that are due at a time of the engine. It reports false if all are.
 func (e *expiry) appendDue(parts []string, at int64) (_ []string, ok bool) {

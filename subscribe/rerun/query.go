@@ -88,6 +88,7 @@ type demand struct {
 	user    *user // pays for an execution; set by obtain
 	at      log.Position
 	moment  read.Moment // without a Snapshot, any later position is as good
+	opened  time.Time   // of a new subscriber, who must not get rows that had expired by then; otherwise zero
 
 	wanted context.Context // if not nil, its end stops the wait for query.pace
 }
@@ -252,7 +253,7 @@ func (q *query) obtain(ctx context.Context, d *demand) (answer, error) {
 // reuse meets a demand with the latest version, if possible.
 func (q *query) reuse(ctx context.Context, d *demand) (answer, bool) {
 	v, _ := q.current()
-	if v == nil || !v.basis.Holds(d.caller) || v.isStale() {
+	if v == nil || !v.basis.Holds(d.caller) || v.isStale() || v.expiry.mayOutlast(d.opened) {
 		return answer{}, false
 	}
 	a := answer{version: v, position: d.positionOf(v)}

@@ -52,7 +52,7 @@ func (qs *Queries) Open(ctx context.Context, request read.LiveQuery, sub Subscri
 		return nil, err
 	}
 	r := &Reader{node: qs, request: request, caller: sub.Caller, query: qs.acquire(&request, &caller), checked: now(), wakeup: make(chan struct{}, 1)}
-	first, err := r.query.retry(ctx, demand{request: &r.request, caller: caller, at: qs.options.Log.Position()}, false)
+	first, err := r.query.retry(ctx, demand{request: &r.request, caller: caller, at: qs.options.Log.Position(), opened: r.checked}, false)
 	if err != nil {
 		r.Close()
 		return nil, err

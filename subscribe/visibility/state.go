@@ -26,6 +26,10 @@ import (
 	"kalamlog.dev/kalam/subscribe/feed"
 )
 
+// ErrTimed reports that the visible rows do not follow from the log. Such a query has to be executed again.
+var ErrTimed = problem.New(problem.Unsupported, "the row policies depend on the current time, so a live query cannot send earlier changes").
+	WithHint("leave out from and last_rows")
+
 // Evaluator evaluates visibility for a node. All fields are required. It is safe for concurrent use.
 type Evaluator struct {
 	Log          *changelog.Log
@@ -136,7 +140,10 @@ func (vs *State) bind(ctx context.Context, t *catalog.Table) (bound policy.Bound
 			return bound, err
 		}
 	}
-	bound, err = vs.engine.For(ctx, vs.caller, t, identity.Select)
+	bound, err = vs.engine.For(ctx, vs.caller, t, identity.Select, policy.Present)
+	if bound.ReadsTime() {
+		return bound, ErrTimed
+	}
 	if err == nil && len(vs.watches) > 0 {
 		vs.readBy, err = vs.node.awaitState(ctx)
 	}

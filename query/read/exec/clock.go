@@ -82,9 +82,16 @@ func (c *clock) observe(s *plan.Scalar) {
 		c.markUnsteady()
 	}
 	for _, part := range use.parts {
-		if part.Type().Kind != datum.Bool && (c.x.result.Unsteady || c.isContinuous(part)) {
+		now := c.x.Session.Now
+		valueAt := func(t int64) (datum.Value, error) {
+			if t == now {
+				return c.x.evalUnobserved(part)
+			}
+			return c.valueAt(part, t)
+		}
+		if part.Type().Kind != datum.Bool && (c.x.result.Unsteady || isContinuous(valueAt, now)) {
 			c.markUnsteady()
-		} else if t, err := c.nextChange(part); err != nil { // AND, OR or CASE may guard it
+		} else if t, err := nextChange(valueAt, now, c.due()); err != nil { // AND, OR or CASE may guard it
 			c.markUnsteady()
 		} else {
 			c.setDue(t)
@@ -98,11 +105,14 @@ func (c *clock) markUnsteady() {
 	c.setDue(c.x.Session.Now + Tick.Microseconds())
 }
 
-// isContinuous reports whether a monotonic expression changes all the time, rather than in steps.
-func (c *clock) isContinuous(s *plan.Scalar) bool {
-	last, _ := c.x.evalUnobserved(s)
+// monotonic evaluates an expression that never returns to an earlier value, for a time.
+type monotonic func(t int64) (datum.Value, error)
+
+// isContinuous reports whether an expression changes all the time, rather than in steps.
+func isContinuous(valueAt monotonic, now int64) bool {
+	last, _ := valueAt(now)
 	for i := range int64(2) {
-		v, _ := c.valueAt(s, c.x.Session.Now+(i+1)*leastStep)
+		v, _ := valueAt(now + (i+1)*leastStep)
 		if isSame(v, last) {
 			return false
 		}
@@ -136,15 +146,13 @@ func (c *clock) setDue(t int64) {
 	c.x.result.Due[c.x.part()] = t
 }
 
-// nextChange returns the first time at which a monotonic expression has another value than now,
-// or else c.due.
-func (c *clock) nextChange(s *plan.Scalar) (int64, error) {
-	low, high := c.x.Session.Now, c.due()
-	now, err := c.x.evalUnobserved(s)
+// nextChange returns the first time at which an expression has another value than at low, or else high.
+func nextChange(valueAt monotonic, low, high int64) (int64, error) {
+	now, err := valueAt(low)
 	differs := func(t int64) bool {
 		var v datum.Value
 		if err == nil {
-			v, err = c.valueAt(s, t)
+			v, err = valueAt(t)
 		}
 		return err == nil && !isSame(v, now)
 	}

@@ -57,7 +57,7 @@ func (p *pass) insertOrResolve(ctx context.Context, r *Row, insert mutation.Muta
 func (p *pass) resolve(ctx context.Context, r *Row, insert mutation.Mutation, values []datum.Value) (bool, error) {
 	c := p.statement.Conflict
 	at, possible := c.Holder(insert)
-	allowed, err := p.statement.Policies.Conflicts(ctx, p.call.Caller, p.table)
+	allowed, err := p.statement.Policies.Conflicts(ctx, p.call.Caller, p.table, p.call.Now)
 	if !possible || err != nil {
 		return false, err
 	}

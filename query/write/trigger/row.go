@@ -103,7 +103,7 @@ func (p *pass) matches(ctx context.Context, m *mutation.Mutation, old *materiali
 		access = identity.Select | identity.Delete
 	}
 	if p.bounds[access] == nil {
-		b, err := p.statement.Policies.For(ctx, p.call.Caller, p.table, access)
+		b, err := p.statement.Policies.For(ctx, p.call.Caller, p.table, access, p.call.Now)
 		if err != nil {
 			return false, err
 		}
