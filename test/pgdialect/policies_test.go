@@ -9,6 +9,22 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
+func TestPoliciesOnTheTimeFollowTypeChanges(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE ROLE reader", "[]")
+	for i, condition := range []string{
+		"at > now() - interval '1 day'", "at::date <= current_date", "local < localtimestamp + interval '1 day'", "local > now() - interval '7 days'",
+		"at > date_trunc('century', now())", "age(at) < '1 year'", "extract(dow FROM now()) < 7 AND localtime IS NOT NULL",
+	} {
+		for j, zone := range []string{"UTC", "Asia/Tokyo"} {
+			expect(t, c, strings.ReplaceAll(`SET TIME ZONE '`+zone+`'; CREATE TABLE @ (n int, at timestamptz DEFAULT now(), local timestamp DEFAULT now());
+				INSERT INTO @ VALUES (0), (1); GRANT SELECT ON @ TO reader; CREATE POLICY p ON @ USING (n > 0 AND `+condition+`);
+				RESET TIME ZONE; ALTER TABLE @ ALTER n TYPE bigint; ALTER TABLE @ RENAME at TO since; SET LOCAL ROLE reader; SELECT n FROM @`,
+				"@", fmt.Sprintf("t%d_%d", i, j)), "[[1]]")
+		}
+	}
+}
+
 func TestDependentsOfPolicies(t *testing.T) {
 	config, err := pgconn.ParseConfig(startKalam(t))
 	must(t, err)

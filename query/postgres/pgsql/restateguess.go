@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
 
@@ -19,7 +20,7 @@ import (
 // listed without the prefix pg_.
 var origins = map[string]string{
 	"//": "/", "integer_div": "/", "float_div": "/", "numeric_div": "/", "interval_div": "/", "integer_mod": "%", "numeric_mod": "%",
-	"numeric_mul": "*", "interval_mul": "*", "date_diff": "-", "time_diff": "-", "add_interval": "+", "interval_add": "+", "xor": "#",
+	"numeric_mul": "*", "interval_mul": "*", "date_diff": "-", "time_diff": "-", "add_interval": "+ -", "interval_add": "+", "xor": "#",
 	"regexp_like": "~ ~*", "array_contains": "@>", "array_overlap": "&&",
 	"json_get": "-> #>", "json_get_text": "->> #>>", "jsonb_get": "->", "jsonb_get_text": "->>", "jsonb_get_path": "#>",
 	"jsonb_get_path_text": "#>>", "jsonb_contains": "@>", "jsonb_contained": "<@", "jsonb_exists": "?", "jsonb_delete": "-",
@@ -46,6 +47,9 @@ func (r *restater) guesses(n *pg.Node, s *scope) (all []*pg.Node) {
 	if n.GetBoolExpr() != nil {
 		n = simplified(n)
 	}
+	if r.Kind == pgcatalog.Policy && isLocalNow(n) {
+		all = each([]string{"current_date", "localtimestamp", "localtime"}, func(word string) *pg.Node { return firstItem(queryTree("SELECT " + word)) })
+	}
 	restated := mapOperands(n, func(operand *pg.Node) *pg.Node { return r.operand(operand, s) })
 	if c := restated.GetTypeCast(); c != nil {
 		if name, ok := map[string]string{"double": "float8", "blob": "bytea"}[lastWord(c.TypeName.Names)]; ok {
@@ -53,7 +57,7 @@ func (r *restater) guesses(n *pg.Node, s *scope) (all []*pg.Node) {
 		}
 		free := proto.CloneOf(restated)
 		free.GetTypeCast().TypeName.Typmods = nil
-		return append(r.guesses(n.GetTypeCast().Arg, s), free, restated)
+		return slices.Concat(all, r.guesses(n.GetTypeCast().Arg, s), []*pg.Node{free, restated})
 	}
 	bare := mapOperands(restated, withoutCast)
 	forms := []*pg.Node{mapOperands(bare, asText), bare, restated}
@@ -64,6 +68,13 @@ func (r *restater) guesses(n *pg.Node, s *scope) (all []*pg.Node) {
 		all = append(all, respellings(form)...)
 	}
 	return slices.CompactFunc(all, func(a, b *pg.Node) bool { return proto.Equal(a, b) })
+}
+
+// isLocalNow reports whether n is a conversion of now().
+func isLocalNow(n *pg.Node) bool {
+	_, operands := dissect(n)
+	converts := n.GetTypeCast() != nil || lastWord(n.GetFuncCall().GetFuncname()) == "pg_to_local"
+	return converts && len(operands) > 0 && (lastWord(operands[0].GetFuncCall().GetFuncname()) == "now" || isLocalNow(operands[0]))
 }
 
 // operand restates a part of an expression. If it has no meaning by itself, the translator has probably
@@ -105,6 +116,12 @@ func respellings(n *pg.Node) (all []*pg.Node) {
 		return []*pg.Node{firstItem(queryTree("SELECT " + word))}
 	}
 	_, args := dissect(n)
+	if plain, zoned := strings.CutSuffix(name, "_in_zone"); zoned && len(args) > 1 { // the zone comes first
+		return respellings(pg.MakeFuncCallNode([]*pg.Node{pg.MakeStrNode("pg_" + plain)}, args[1:], -1))
+	}
+	if lastWord(n.GetFuncCall().GetFuncname()) == "pg_date_trunc" && len(args) == 2 {
+		return []*pg.Node{pg.MakeFuncCallNode([]*pg.Node{pg.MakeStrNode(name)}, []*pg.Node{args[1], args[0]}, -1)}
+	}
 	if name == "output" && len(args) > 0 {
 		return []*pg.Node{textCast(args[0])}
 	}
