@@ -33,10 +33,24 @@ func (r *reducer) raise(s *syntax.Raise, rest []syntax.Statement) typed {
 	}
 	r.need(condition != "" || len(parts) > 0, "it uses RAISE without parameters")
 	condition = cmp.Or(condition, "P0001")
-	states, empty := syntax.StatesOf(condition), sqltree.String.With("")
+	states := syntax.StatesOf(condition)
 	r.need(states != nil, "it raises an unknown condition")
-	failing := sqltree.Call.With(pgeval.Raise, sqltree.String.With(cmp.Or(when(states[0] != "00000", states[0]), "P0001")),
-		cmp.Or(parts["MESSAGE"], sqltree.String.With(condition)), cmp.Or(parts["DETAIL"], empty), cmp.Or(parts["HINT"], empty))
+	return r.failure(cmp.Or(when(states[0] != "00000", states[0]), "P0001"), cmp.Or(parts["MESSAGE"], sqltree.String.With(condition)), parts["DETAIL"], parts["HINT"])
+}
+
+// failedAssert is the action of the path on which the condition of an ASSERT is not true. A definition must
+// not depend on the session, so it ignores plpgsql.check_asserts.
+type failedAssert struct{ *syntax.Assert }
+
+func (r *reducer) failAssert(message *syntax.SQL) typed {
+	text := r.evaluate(message, pgvalue.Builtin(pgvalue.Text))
+	return r.failure("P0004", sqltree.Fill("coalesce($1, 'assertion failed')", text.Node), nil, nil)
+}
+
+// failure returns a result that raises an error. detail and hint may be nil.
+func (r *reducer) failure(state string, message, detail, hint *sqltree.Node) typed {
+	empty := sqltree.String.With("")
+	failing := sqltree.Call.With(pgeval.Raise, sqltree.String.With(state), message, cmp.Or(detail, empty), cmp.Or(hint, empty))
 	result := r.evaluate(nil, r.called.Result)
 	return typed{Node: onlyIf(failing, result.Node), Type: result.Type}
 }

@@ -63,6 +63,11 @@ func (r *reducer) run(path []syntax.Statement) (x typed) {
 		x = r.evaluate(s.Value, r.called.Result)
 	case *syntax.Raise:
 		x = r.raise(s, path[1:])
+	case *syntax.Assert:
+		r.need(!r.staging.prefersCalls, "it uses ASSERT")
+		x = r.choose(syntax.Choice{Branches: []syntax.Branch{{When: s.Condition}}, Else: []syntax.Statement{{Action: failedAssert{s}}}}, path[1:])
+	case failedAssert:
+		x = r.failAssert(s.Message)
 	default:
 		r.need(false, "it uses "+path[0].Name)
 	}
