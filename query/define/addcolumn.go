@@ -57,7 +57,7 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 		return def, nil
 	}
 	if def.Func != "" && (!a.Translated || expr.Calls(def.Call(), funckind.Random)) {
-		a.warnings = append(a.warnings, fmt.Sprintf("existing rows have NULL in column %q, because its default is not a constant; UPDATE can fill them", c.Name))
+		a.warnings = append(a.warnings, unfilledWarning(c.Name))
 		return def, nil
 	}
 	v, _, err := datum.DecodeValue(def.Literal)
@@ -78,6 +78,10 @@ func (a *alteration) fitted(def *row.Default, c parse.ColumnDef) (*row.Default, 
 		return nil, datum.InColumn(c.Name, err)
 	}
 	return &row.Default{Literal: literal, Source: def.Source, OfDomain: def.OfDomain}, nil
+}
+
+func unfilledWarning(column string) string {
+	return fmt.Sprintf("existing rows have NULL in column %q, because its default is not a constant; UPDATE can fill them", column)
 }
 
 // maxAddedBytes bounds addedBytes. Older rows do not store these defaults, so no limit on writes has

@@ -52,21 +52,36 @@ func reformats(from, to datum.Type) bool { return to.Format() != nil && !to.Form
 
 // columnDefault returns the default of a column, or else that of its domain.
 func (s *statement) columnDefault(c parse.ColumnDef) (d *row.Default, err error) {
-	domains := c.Type.Domains()
-	if domains == nil || isGenerated(c) {
+	if c.Type.Domains() == nil || isGenerated(c) {
 		return s.ownDefault(c)
 	}
 	if c.Default != nil { // even NULL overrides the domain
 		d, err = s.ownDefault(c)
 		return cmp.Or(d, &row.Default{Literal: datum.AppendValue(nil, datum.Value{})}), err
 	}
-	if _, u := s.Catalog(s.Materializer).Types().UserType(domains[0].Namespace, domains[0].Name); u != nil && u.Default != nil {
-		c.Default, _ = expr.Decode(u.Default.Expr) // the server has encoded it
-		if d, err = s.ownDefault(c); d != nil {
-			d.OfDomain, d.Source = true, u.Default.Source
-		}
+	c, inherited := s.withDomainDefault(c)
+	if d, err = s.ownDefault(c); d != nil {
+		d.OfDomain, d.Source = true, inherited
 	}
 	return d, err
+}
+
+// withDomainDefault gives a column that has no default that of its domain, whose source it also returns.
+func (s *statement) withDomainDefault(c parse.ColumnDef) (parse.ColumnDef, *expr.Source) {
+	t, _ := s.columnType(c.Type) // its user reports an unknown type
+	domains := t.Domains()
+	if domains == nil || c.Default != nil {
+		return c, nil
+	}
+	_, u := s.Catalog(s.Materializer).Types().UserType(domains[0].Namespace, domains[0].Name)
+	if u == nil || u.Default == nil {
+		return c, nil
+	}
+	c.Default, _ = expr.Decode(u.Default.Expr) // the server has encoded it
+	if source := u.Default.Source; source != nil && source.Called {
+		c.Source = source
+	}
+	return c, u.Default.Source
 }
 
 // inheritChecks is ddl.Alteration.InheritChecks, if the table may have the types of its columns.

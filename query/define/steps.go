@@ -49,7 +49,7 @@ func (s *statement) needsSteps(c *catalog.Catalog, st parse.AlterTable) bool {
 			}
 		}
 		return a.Using != nil || s.retypesInSteps(c, t, a) || s.dropsPolicies(c, t, a) || s.mayHideKey(t) && dropsStoredKey(t, a) ||
-			a.Kind == parse.SetType && s.hasLongValues(t, a.Name) || s.Translated && (addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
+			a.Kind == parse.SetType && s.hasLongValues(t, a.Name) || s.Translated && (s.addsComputed(t, a) || a.Kind == parse.SetType && (!s.widens(c, t, a) || s.mustTrim(t.Schema(), a)))
 	})
 }
 
@@ -59,9 +59,12 @@ func (s *statement) dropsPolicies(c *catalog.Catalog, t *catalog.Table, a parse.
 }
 
 // addsComputed reports whether an action adds a column whose value differs between rows.
-func addsComputed(t *catalog.Table, a parse.Alteration) bool {
-	_, exists := t.Schema().Column(a.Name)
-	return a.Kind == parse.AddColumn && !exists && (isGenerated(a.Column) || expr.Calls(a.Column.Default, funckind.Random))
+func (s *statement) addsComputed(t *catalog.Table, a parse.Alteration) bool {
+	if _, exists := t.Schema().Column(a.Name); a.Kind != parse.AddColumn || exists {
+		return false
+	}
+	c, _ := s.withDomainDefault(a.Column)
+	return isGenerated(c) || expr.Calls(c.Default, funckind.Random)
 }
 
 func dropsStoredKey(t *catalog.Table, a parse.Alteration) bool {
@@ -78,7 +81,7 @@ func (s *statement) alterInSteps(ctx context.Context, c *catalog.Catalog, st par
 	}
 	t, err := s.OwnTable(c, st.Table)
 	rewrites := func(a parse.Alteration) bool {
-		return a.Kind == parse.SetType || addsComputed(t, a) || !t.KeyAdded && dropsStoredKey(t, a)
+		return a.Kind == parse.SetType || s.addsComputed(t, a) || !t.KeyAdded && dropsStoredKey(t, a)
 	}
 	if err == nil && slices.ContainsFunc(st.Actions, rewrites) && !authorize.For(c, s.Caller).ShowsAllRows(t) {
 		err = problem.New(problem.Forbidden, "%s holds the rows of other users too: only administrators may rewrite them", t.QualifiedName())
@@ -132,7 +135,7 @@ func (p *stepper) apply(ctx context.Context, a parse.Alteration) (err error) {
 		}
 	}
 	switch t := p.table(); {
-	case addsComputed(t, a):
+	case p.addsComputed(t, a):
 		return p.addComputed(ctx, a)
 	case a.Kind == parse.SetType:
 		err = p.convert(ctx, a)
@@ -161,9 +164,19 @@ func (p *stepper) addComputed(ctx context.Context, a parse.Alteration) error {
 		later = append(later, parse.Alteration{Kind: parse.AddConstraint, Checks: []parse.Check{check}})
 	}
 	a.Column.NotNull, a.Keys, a.Checks = false, nil, nil
+	own := a.Column
+	if t, _ := p.columnType(own.Type); t.Domains() != nil && !isGenerated(own) { // the domain may forbid NULL
+		later = append([]parse.Alteration{
+			{Kind: parse.SetType, Name: a.Name, Column: parse.ColumnDef{Name: own.Name, Type: own.Type, Spelling: own.Spelling}},
+			{Kind: parse.SetDefault, Name: a.Name, Column: own},
+		}, later...)
+		a.Column, _ = p.withDomainDefault(own)
+		a.Column.Type = t.WithoutDomain()
+	}
 	if err := p.redefine(ctx, a); err != nil {
 		return err
 	}
+	p.warnings = slices.DeleteFunc(p.warnings, func(w string) bool { return w == unfilledWarning(own.Name) })
 	if err := p.fillColumn(ctx, a.Column); err != nil {
 		return err
 	}

@@ -255,6 +255,9 @@ func TestExtendedFunctionsNeedTheirVersion(t *testing.T) {
 		"CREATE DOMAIN d AS text CHECK (VALUE LIKE ANY ('{a%}'))",
 		"CREATE POLICY p ON t USING ('1' LIKE ANY (l))",
 		"CREATE POLICY q ON t USING (id IN (SELECT gcd(id, 6) FROM other))",
+		"CREATE POLICY r ON t USING (at <= now())",
+		"CREATE POLICY s ON t USING (id IN (SELECT id FROM other WHERE current_date > '2020-01-01'))",
+		"CREATE DOMAIN home AS text DEFAULT current_schema",
 		"CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT id, l::int[] FROM t",
 		"INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET local = t.at",
 	}

@@ -69,7 +69,9 @@ func (s definer) setDefault(u *catalog.UserType, tree *pg.Node) error {
 	if err != nil {
 		return err
 	}
-	x.Expr, u.Default = expr.Encode(n), &x
+	if x.Expr, u.Default = expr.Encode(n), &x; isCalled(&x) {
+		return nil
+	}
 	if n, err = s.Fix(n); err == nil {
 		_, err = expr.CompileLocal(expr.Extend(n), nil)
 	}

@@ -14,6 +14,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -158,10 +159,24 @@ func (s definer) alter(ctx context.Context, kind catalog.ObjectKind, names []*pg
 	})
 }
 
+func expressionsOf(u *catalog.UserType) []catalog.DomainExpression {
+	return append(slices.Clone(u.Checks), *cmp.Or(u.Default, new(catalog.DomainExpression)))
+}
+
+// isCalled reports whether x, which may be nil, is a default that each write evaluates as a query.
+func isCalled(x *catalog.DomainExpression) bool {
+	return x != nil && x.Source != nil && x.Source.Called
+}
+
 // put stores a type with its dependencies.
 func (s definer) put(ctx context.Context, d *ddl.Editor, o catalog.Object, u *catalog.UserType) error {
+	if isCalled(u.Default) {
+		if err := s.Writer.Require(ctx, feature.Conversions, "this default of a domain"); err != nil {
+			return err
+		}
+	}
 	o.Uses = nil
-	for _, x := range append(slices.Clone(u.Checks), *cmp.Or(u.Default, new(catalog.DomainExpression))) {
+	for _, x := range expressionsOf(u) {
 		for _, id := range x.Functions {
 			o.Uses = append(o.Uses, catalog.Use{Object: id})
 		}
@@ -212,11 +227,18 @@ func follow(_ context.Context, s *object.Statement, d *ddl.Editor, c object.Chan
 	return cmp.Or(checkFree(d.Catalog, c.New.Namespace, c.New.Name, c.New.ID), d.RenameType(r, s.Now))
 }
 
-// checkNotInlined refuses to change a function of which a domain has a copy.
+// checkNotInlined refuses to change a function of which a domain has a copy, or to rename one that its default calls.
 func checkNotInlined(c *catalog.Catalog, change object.Change) error {
 	old, next := change.Old, change.New
-	if next == nil || old.QualifiedName() == next.QualifiedName() && bytes.Equal(old.Definition, next.Definition) ||
-		!slices.ContainsFunc(c.Objects().Using(catalog.Use{Object: old.ID}), func(o *catalog.Object) bool { return o.Kind == catalog.DomainObject }) {
+	breaks := func(o *catalog.Object) bool {
+		if o.Kind != catalog.DomainObject {
+			return false
+		}
+		_, u := c.Types().UserType(o.Namespace, o.Name)
+		inlines := func(x catalog.DomainExpression) bool { return !isCalled(&x) && slices.Contains(x.Functions, old.ID) }
+		return old.QualifiedName() != next.QualifiedName() || !bytes.Equal(old.Definition, next.Definition) && slices.ContainsFunc(expressionsOf(u), inlines)
+	}
+	if next == nil || !slices.ContainsFunc(c.Objects().Using(catalog.Use{Object: old.ID}), breaks) {
 		return nil
 	}
 	return problem.New(problem.DependentObjects, "a domain uses %s", old).WithHint("drop its constraint or default first")

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
@@ -85,7 +86,11 @@ func (t TypeDefinition) Expression(n *pg.Node, base datum.Type, isCheck bool) (x
 				return n
 			})
 		} else {
-			node, _ = d.value(n, catalog.DomainValue)
+			node, _ = d.translatedDefault(n, catalog.DomainValue)
+		}
+		if node == nil {
+			x, sql = d.calledDomainDefault(n), sqltree.Call.With(pgeval.CalledDefault).String()
+			return
 		}
 		x.Functions = each(d.staging.inlined, func(r *routinedef.Routine) uint32 { return r.ID })
 		n = proto.CloneOf(n)
@@ -94,6 +99,18 @@ func (t TypeDefinition) Expression(n *pg.Node, base datum.Type, isCheck bool) (x
 		x.Source = when(!isCheck, &expr.Source{SQL: x.SQL, Zone: d.Zone.String(), DateStyle: d.Notation.DateStyle(), IntervalStyle: d.Notation.IntervalStyle()})
 	})
 	return x, sql, err
+}
+
+// calledDomainDefault is calledDefault for a domain.
+func (d *definer) calledDomainDefault(n *pg.Node) catalog.DomainExpression {
+	source, calls := d.calledDefault(proto.CloneOf(n), catalog.DomainValue)
+	x := catalog.DomainExpression{SQL: d.withPublicSchema(source.SQL), Source: &source}
+	for _, r := range calls {
+		for _, o := range d.Catalog.Catalog.Objects().Named(catalog.RoutineObject, r.Namespace, r.Name) {
+			x.Functions = append(x.Functions, when(r.Names(o), []uint32{o.ID})...)
+		}
+	}
+	return x
 }
 
 // withPublicSchema spells an expression of a domain as PostgreSQL shows it.

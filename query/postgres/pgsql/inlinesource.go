@@ -103,23 +103,29 @@ func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
 	return sqltree.Group.Of(sqltree.Joined.Of(sqltree.Opaque.With(d.sourceComment(source, functions)), condition))
 }
 
-// columnDefault returns the placeholder of a default. One that reads the catalog or the session is not
+// columnDefault returns the placeholder of a default.
+func (d *definer) columnDefault(n *pg.Node, column string) *pg.Node {
+	if node, source := d.translatedDefault(n, column); node != nil {
+		return d.withSource(node, source)
+	}
+	s, _ := d.calledDefault(n, column)
+	return d.sourced(sqltree.Call.With(pgeval.CalledDefault), s)
+}
+
+// translatedDefault is value for a default, or returns nil. One that reads the catalog or the session is not
 // translated. Neither is one that calls users' functions, unless they can be inlined and every interface can
 // compute the result.
-func (d *definer) columnDefault(n *pg.Node, column string) *pg.Node {
-	var node *sqltree.Node
-	var source *pg.Node
+func (d *definer) translatedDefault(n *pg.Node, column string) (node *sqltree.Node, source *pg.Node) {
 	var inlined []string
 	var err error
 	readsSession := d.aside(func() {
 		err = d.attemptInlining(func() { inlined = caller{d.analyzer}.functionsIn(func() { node, source = d.value(n, column) }) })
 	})
-	if !readsSession && !node.Calls(duck.HostFunction) && !errors.Is(err, errNotInlinable) && (len(inlined) == 0 || source != nil && isPortable(node)) {
-		d.check(-1, err)
-		return d.withSource(node, source)
+	if readsSession || node.Calls(duck.HostFunction) || errors.Is(err, errNotInlinable) || len(inlined) > 0 && (source == nil || !isPortable(node)) {
+		return nil, nil
 	}
-	d.aside(func() { n = d.calledDefault(n, column) })
-	return n
+	d.check(-1, err)
+	return node, source
 }
 
 // aside is Options.Aside, which may be nil.
@@ -131,25 +137,28 @@ func (d *definer) aside(translate func()) (readsSession bool) {
 	return d.Aside(translate)
 }
 
-// calledDefault returns the placeholder of a default whose source each write evaluates as a query.
-func (d *definer) calledDefault(n *pg.Node, column string) *pg.Node {
+// calledDefault returns the source of a default that each write evaluates as a query, and the functions that it calls.
+func (d *definer) calledDefault(n *pg.Node, column string) (s expr.Source, calls []callback.Routine) {
 	if hasSubquery(n) {
 		d.fail(location(n), problem.Unsupported, "cannot use subquery in DEFAULT expression")
 	}
 	d.stores = true // as in a view, all calls stay
 	defer func() { d.stores = false }()
 	c := d.pick(d.scope.columns, column, -1).Column
-	s := expr.Source{Called: true, Zone: d.env.Zone.String()}
-	d.assigned(n, c, &scope{clause: "DEFAULT expressions"}).Contains(func(n *sqltree.Node) bool {
+	s = expr.Source{Called: true, Zone: d.env.Zone.String()}
+	var value *sqltree.Node
+	d.aside(func() { value = d.assigned(n, c, &scope{clause: "DEFAULT expressions"}) })
+	value.Contains(func(n *sqltree.Node) bool {
 		var r callback.Routine
 		if _, subject := callback.Split(n.Target()); json.Unmarshal([]byte(subject), &r) == nil {
 			s.Functions = append(s.Functions, callback.Routine{Namespace: r.Namespace, Name: r.Name, Detail: r.Detail}.String())
+			calls = append(calls, r)
 		}
 		return false
 	})
 	d.qualifyNames(n)
 	s.SQL = parenthesized(n)
-	return d.sourced(sqltree.Call.With(pgeval.CalledDefault), s)
+	return s, calls
 }
 
 // isPortable reports whether every interface can compute a default.
