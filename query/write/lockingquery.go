@@ -22,6 +22,7 @@ import (
 type Locking struct {
 	parse.Locking
 	limit, offset expr.Node // nil without the clause
+	hasEffects    bool      // it matters for how many rows the query is evaluated
 	last          atomic.Pointer[lockingQuery]
 }
 
@@ -40,6 +41,7 @@ func (p *Prepared) Locking() (l *Locking, err error) {
 	if l.limit, err = parseCount(l.Limit); err != nil {
 		return nil, err
 	}
+	l.hasEffects = sqltree.TreeOf(l.Tree).HasEffects()
 	p.locking.Store(l)
 	return l, nil
 }

@@ -58,8 +58,8 @@ type lockedRow struct {
 func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q *Locking) (out result.Table, warnings []string, _ error) {
 	l := &rowLocker{statement: e.start(st, terms, nil), Locking: q, x: terms.Interactive()}
 	offset, err := l.prepare(ctx)
-	for spare, done := 8, false; err == nil && !done; spare = min(2*spare, noLimit) {
-		var found, locked []candidate
+	var found, locked []candidate
+	for spare, done := l.firstSpare(), false; err == nil && !done; spare = l.nextSpare(spare, len(found)-len(locked)) {
 		fetch := min(l.wanted+spare, noLimit)
 		if out.Columns, found, err = l.find(ctx, fetch); err != nil {
 			break
@@ -77,6 +77,28 @@ func (e *Engine) LockRows(ctx context.Context, st call.Statement, terms Terms, q
 		}
 	}
 	return out, sourceWarnings(l.statement), err
+}
+
+// A query fetches spare rows beyond its limit, in place of those that it cannot lock.
+const (
+	usualSpare = 8
+	// maxExactSpare is the number of skipped rows up to which a query with effects evaluates no further ones.
+	maxExactSpare = 256
+)
+
+func (l *rowLocker) firstSpare() int {
+	if l.hasEffects {
+		return 0
+	}
+	return usualSpare
+}
+
+// nextSpare returns the spare rows of the next attempt. The last one has passed over skipped rows.
+func (l *rowLocker) nextSpare(spare, skipped int) int {
+	if l.hasEffects && skipped <= maxExactSpare {
+		return skipped
+	}
+	return min(2*max(spare, usualSpare), noLimit)
 }
 
 // prepare resolves and locks the tables, and evaluates LIMIT and OFFSET.

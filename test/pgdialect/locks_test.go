@@ -32,6 +32,9 @@ func TestLockedRows(t *testing.T) {
 		"SELECT * FROM (" + skipping + ") c WHERE is_late(id) AND clock_timestamp() > '2020-01-01' LIMIT 1",
 		"SELECT * FROM (" + skipping + ") c WHERE current_setting('app.absent', true) IS NULL LIMIT 1",
 		"WITH c AS (" + skipping + ") SELECT * FROM c WHERE random() < 2 LIMIT 1",
+		"SELECT * FROM (" + skipping + ") c WHERE is_noted(id) LIMIT 2",
+		"SELECT * FROM (" + skipping + ") c WHERE id > 1 AND pg_try_advisory_xact_lock(id) LIMIT 1",
+		"SELECT * FROM j WHERE is_noted(id) ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
 		"SELECT claim(2)",
 		"SELECT first_free()",
 
@@ -44,28 +47,36 @@ func TestLockedRows(t *testing.T) {
 		"WITH c AS (" + skipping + ") SELECT * FROM c WHERE id = 2",
 		"WITH c AS (" + skipping + ") SELECT (SELECT id FROM c LIMIT 1), (SELECT count(*) FROM c)",
 	}
+	contended := "SELECT * FROM (" + skipping + ") c WHERE is_noted(id) LIMIT 1"
 	answers := func(url string) (all []string) {
 		worker, other := newScriptClient(t, url), newScriptClient(t, url)
 		must(t, worker.query(`CREATE TABLE j (id int PRIMARY KEY, s int);
 			INSERT INTO j SELECT n, n % 2 FROM generate_series(1, 6) n;
 			CREATE FUNCTION is_late(n int) RETURNS bool STABLE LANGUAGE plpgsql AS 'BEGIN RETURN n > 2; END';
+			CREATE TABLE noted (id int);
+			CREATE FUNCTION is_noted(n int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN INSERT INTO noted VALUES (n); RETURN n > 2; END';
 			CREATE FUNCTION claim(n int) RETURNS SETOF int LANGUAGE plpgsql AS
 				'BEGIN RETURN QUERY SELECT * FROM (`+skipping+`) c LIMIT n; END';
 			CREATE FUNCTION first_free() RETURNS int LANGUAGE plpgsql AS
 				'DECLARE n int; BEGIN SELECT id INTO n FROM (`+skipping+`) c; RETURN n; END'`).err)
+		effects := func() string {
+			return ", with effects: " + worker.query("SELECT id FROM noted UNION ALL SELECT objid::int FROM pg_locks WHERE locktype = 'advisory' ORDER BY 1").String()
+		}
 		for _, sql := range statements {
 			must(t, worker.query("BEGIN").err)
 			result, free := worker.query(sql), other.query(skipping)
 			if result.err != nil {
 				t.Errorf("%s: %v", sql, result.err)
 			}
-			all = append(all, result.String()+", and free: "+free.String())
+			all = append(all, result.String()+", and free: "+free.String()+effects())
 			must(t, worker.query("ROLLBACK").err)
 		}
+		must(t, other.query("BEGIN; SELECT FROM j WHERE id IN (3, 4) FOR UPDATE").err)
+		all = append(all, worker.query(contended).String()+effects())
 		return all
 	}
 	got, want := answers(startKalam(t)), answers(pgtest.Start(t).URL())
-	for i, sql := range statements {
+	for i, sql := range append(statements, contended) {
 		if got[i] != want[i] {
 			t.Errorf("%s\n got %s\nwant %s", sql, got[i], want[i])
 		}

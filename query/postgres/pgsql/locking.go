@@ -153,8 +153,11 @@ func (l lockNarrower) pushConditions(st *pg.SelectStmt) {
 	}
 	var kept []*pg.Node
 	pushed := conjuncts(inner.WhereClause)
+	// PostgreSQL filters a WITH query after it has locked the row. A condition with effects must also
+	// not overtake the others.
+	effects := r == nil && withinSubquery(st.WhereClause, sub) != nil
 	for _, n := range conjuncts(st.WhereClause) {
-		if moved := l.withinSubquery(n, sub); moved != nil {
+		if moved := withinSubquery(n, sub); moved != nil && (effects || l.hasNoEffects(n)) {
 			pushed = append(pushed, moved)
 		} else {
 			kept = append(kept, n)
@@ -164,9 +167,8 @@ func (l lockNarrower) pushConditions(st *pg.SelectStmt) {
 }
 
 // withinSubquery returns a condition on the columns of a subquery in terms of its tables, or nil.
-func (l lockNarrower) withinSubquery(condition *pg.Node, sub *pg.RangeSubselect) *pg.Node {
+func withinSubquery(condition *pg.Node, sub *pg.RangeSubselect) *pg.Node {
 	moved, movable := proto.CloneOf(condition), !hasSubquery(condition)
-	visit(moved, func(f *pg.FuncCall) { movable = movable && l.hasNoEffects(f) })
 	visit(moved, func(ref *pg.ColumnRef) {
 		table, name := qualified(ref.Fields)
 		alias := sub.Alias.GetAliasname()
@@ -177,8 +179,14 @@ func (l lockNarrower) withinSubquery(condition *pg.Node, sub *pg.RangeSubselect)
 	return when(movable, moved)
 }
 
-// hasNoEffects reports whether f may be called for more rows than are locked.
-func (l lockNarrower) hasNoEffects(f *pg.FuncCall) bool {
+// hasNoEffects reports whether a condition may be evaluated for more rows than are locked.
+func (l lockNarrower) hasNoEffects(condition *pg.Node) bool {
+	none := true
+	visit(condition, func(f *pg.FuncCall) { none = none && l.isPure(f) })
+	return none
+}
+
+func (l lockNarrower) isPure(f *pg.FuncCall) bool {
 	if all := l.candidates(f); all != nil {
 		return !slices.ContainsFunc(all, func(r *routinedef.Routine) bool { return r.Set || r.Volatility == routinedef.Volatile })
 	}
