@@ -8,11 +8,8 @@ import (
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
-	"kalamlog.dev/kalam/materializer/authorize"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
@@ -96,17 +93,11 @@ func (e recaller) answerWithKept(ctx context.Context, x transaction, failed erro
 }
 
 // mayReadAgain reports whether the statement of x is still valid for its caller, who must also be able to
-// read the tables that it has changed, without row policies.
+// read the rows that it has changed.
 func (e recaller) mayReadAgain(ctx context.Context, x transaction, applied []mutation.Applied) bool {
-	c := e.Materializer.Catalog()
-	may := authorize.For(c, x.call.Caller)
-	isHidden := func(a mutation.Applied) bool {
-		t := c.TableByID(a.Partition.Table)
-		return a.Done && a.Partition.Table >= catalog.FirstUserTable && (t == nil || may.Require(identity.Select, t) != nil || may.HasPoliciesFor(t))
-	}
 	described := *x.call
 	described.Describe = true
-	return !slices.ContainsFunc(applied, isHidden) && x.run(ctx, &described, x.pieces[x.first], write.Terms{}, new(result.Buffer)) == nil
+	return e.writes.ShowsAll(ctx, x.call, applied) && x.run(ctx, &described, x.pieces[x.first], write.Terms{}, new(result.Buffer)) == nil
 }
 
 // recall replaces the refusal of a request if an earlier request has applied the refused statement

@@ -9,10 +9,13 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
@@ -23,22 +26,15 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 	if !w.replayed && w.table.Kind != catalog.Events {
 		return false, nil
 	}
-	t, raw := w.Catalog(w.Materializer).TableByID(w.table.ID), c.New // policies need the newest schema
+	t := w.Catalog(w.Materializer).TableByID(w.table.ID) // policies need the newest schema
 	if t == nil {
 		return true, nil
-	}
-	if c.Op == row.Deleted {
-		raw = c.Old
 	}
 	seen, err := w.Policies.For(ctx, w.Caller, t, identity.Select, w.Now)
 	if err != nil || !seen.Limited || !w.replayed && !usesVersion(t, seen.Using) {
 		return false, err
 	}
-	row, err := t.DecodeRow(raw)
-	if err != nil {
-		return false, err
-	}
-	if shown, err := seen.Shows(&row); shown || err != nil {
+	if shown, err := showsChange(&seen, t, c); shown || err != nil {
 		return false, err
 	}
 	if !w.replayed {
@@ -47,6 +43,52 @@ func (w *writing) withholds(ctx context.Context, c row.Change) (bool, error) {
 		w.warn("an earlier request has made these changes; rows that the policies hide now are not returned")
 	}
 	return true, nil
+}
+
+// showsChange reports whether a caller sees the row that a change has written or deleted.
+func showsChange(seen *policy.Bound, t *catalog.Table, c row.Change) (bool, error) {
+	raw := c.New
+	if c.Op == row.Deleted {
+		raw = c.Old
+	}
+	r, err := t.DecodeRow(raw)
+	if err != nil {
+		return false, err
+	}
+	return seen.Shows(&r)
+}
+
+// ShowsAll reports whether the caller may now read all rows that an earlier request has changed.
+func (e *Engine) ShowsAll(ctx context.Context, c *call.Call, applied []mutation.Applied) bool {
+	cat, bounds := e.Materializer.Catalog(), map[*catalog.Table]*policy.Bound{}
+	var changes returning.ChangeReader
+	for _, a := range applied {
+		if !a.Done || a.Partition.Table < catalog.FirstUserTable {
+			continue
+		}
+		t := cat.TableByID(a.Partition.Table)
+		if bounds[t] == nil {
+			if t == nil || authorize.For(cat, c.Caller).Require(identity.Select, t) != nil {
+				return false
+			}
+			seen, err := e.Policies.For(ctx, c.Caller, t, identity.Select, c.Now)
+			if err != nil {
+				return false
+			}
+			bounds[t] = &seen
+		}
+		if !bounds[t].Limited {
+			continue
+		}
+		change, err := changes.Read(e.Log, a, true)
+		if err != nil {
+			return false
+		}
+		if shown, _ := showsChange(bounds[t], t, change); !shown {
+			return false
+		}
+	}
+	return true
 }
 
 // usesVersion reports whether a condition reads the version column of an event table.

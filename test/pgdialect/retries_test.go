@@ -37,6 +37,8 @@ func TestRetriedClaimNeedsItsPrivileges(t *testing.T) {
 		{"SELECT", "[[1]]"},
 		{"REVOKE SELECT ON %s FROM worker", "already_applied"},
 		{"ALTER TABLE %s ENABLE ROW LEVEL SECURITY", "already_applied"},
+		{"CREATE POLICY p ON %s USING (id = 1)", "[[1]]"},
+		{"CREATE POLICY p ON %s USING (id = 2)", "already_applied"},
 	} {
 		table := fmt.Sprint("jobs", i)
 		named := func(sql string) string { return strings.ReplaceAll(sql, "%s", table) }
