@@ -39,6 +39,17 @@ func TestSecondWriteCompilesNothing(t *testing.T) {
 		{"INSERT INTO u SELECT id, $2, v FROM t WHERE id = $1 RETURNING *", "1 8", "2 9", "2 | 9 | 1"},
 		{"SELECT b FROM u WHERE a = $1 ORDER BY b DESC LIMIT $2 FOR UPDATE", "1 1", "2 1", "9"},
 		{"UPDATE u SET v = 5 WHERE a = $1 AND b = (SELECT b FROM u WHERE a = $1 ORDER BY b LIMIT 1 FOR UPDATE SKIP LOCKED) RETURNING a, b", "1", "2", "2 | 1"},
+		{"MERGE INTO t USING (VALUES ($1::int, $2::int)) n (id, v) ON t.id = n.id WHEN MATCHED THEN UPDATE SET v = n.v WHEN NOT MATCHED THEN INSERT (id, v) VALUES (n.id, n.v)", "1 4", "3 6", ""},
+		{"MERGE INTO t USING (VALUES ($1::int)) n (id) ON t.id = n.id WHEN MATCHED THEN UPDATE SET id = t.id + $2", "3 1", "4 1", ""},
+		{"UPDATE t SET id = $2, s = upper($3), v = v + 1 WHERE id = $1 RETURNING id, s, v", "5 6 ga", "6 7 gb", "7 | GB | 8"},
+		{"UPDATE t SET id = $1, v = $2 WHERE id = $1 RETURNING id, v", "1 30", "2 40", "2 | 40"},
+		{"UPDATE t SET v = v + 1 WHERE s LIKE $1 RETURNING id", "e%", "G_", "7"},
+		{"UPDATE t SET v = v + 1 WHERE s ILIKE $1 RETURNING id", "%E", "%b", "7"},
+		{"UPDATE t SET v = v + 1 WHERE id = $1 OR id = $2 RETURNING id", "1 9", "8 2", "2"},
+		{"UPDATE t SET v = v + 1 WHERE s = $1 OR v > $2 RETURNING id", "e 99", "x 40", "2"},
+		{"UPDATE t SET v = v + 1 WHERE lower(s) = $1 AND v <> $2 RETURNING id", "e 0", "gb 1", "7"},
+		{"UPDATE t SET v = v + 1 WHERE id = ANY ($1) RETURNING id", "{1,3}", "{4,5,7}", "7"},
+		{"UPDATE t SET v = v + 1 WHERE id BETWEEN $1 AND $2 RETURNING id", "1 1", "3 7", "7"},
 		{"DELETE FROM u WHERE a = $1 AND b IN ($2, $3) RETURNING a, b", "1 1 7", "2 7 2", "2 | 2"},
 	} {
 		run := c.prepare(step.sql)
@@ -58,7 +69,7 @@ func TestKeptProgramsServeAllValues(t *testing.T) {
 	c := s.connectAs("root")
 	c.exec(`CREATE TYPE mood AS ENUM ('sad', 'fine', 'happy');
 		CREATE TABLE t (id int PRIMARY KEY, n smallint NOT NULL, s varchar(3), code char(3), m mood, price numeric(6, 2), token uuid);
-		INSERT INTO t VALUES (1, 1, 'ab', 'x', 'sad', 1.5), (2, 2, 'cd', 'y', 'happy', 2.25), (3, 3, NULL, 'z', 'fine', 3)`)
+		INSERT INTO t VALUES (1, 1, 'ab', 'x', 'sad', 1.5), (2, 2, 'cd', 'y', 'happy', 2.25), (3, 3, NULL, 'z', 'fine', 3); CREATE INDEX ON t (s)`)
 	type execution struct {
 		params []string
 		want   string
@@ -86,7 +97,23 @@ func TestKeptProgramsServeAllValues(t *testing.T) {
 		"UPDATE t SET n = n WHERE id = $1 AND price = $2 RETURNING id": {
 			{[]string{"2", "2.25"}, "2", ""}, {[]string{"2", "2.251"}, "", ""}, {[]string{"1", "1.50"}, "1", ""}, {[]string{"1", "2.25"}, "", ""},
 		},
-		"UPDATE t SET n = n WHERE s LIKE $1 RETURNING id": {{[]string{"a%"}, "1", ""}, {[]string{"%d"}, "2", ""}},
+		"UPDATE t SET n = n WHERE s LIKE $1 RETURNING id": {
+			{[]string{"a%"}, "1", ""}, {[]string{"%d"}, "2", ""}, {[]string{`\c_`}, "2", ""}, {[]string{`a\%`}, "", ""}, {[]string{"NULL"}, "", ""},
+		},
+		"UPDATE t SET n = n WHERE s LIKE $1 OR id = $2 RETURNING id": {{[]string{"a%", "3"}, "1\n3", ""}, {[]string{"c%", "NULL"}, "2", ""}, {[]string{"x", "1"}, "1", ""}},
+		"UPDATE t SET n = n WHERE id = ANY ($1) RETURNING id": {
+			{[]string{"{1,1,NULL}"}, "1", ""}, {[]string{"{}"}, "", ""}, {[]string{"NULL"}, "", ""}, {[]string{"{NULL}"}, "", ""}, {[]string{"{2,9}"}, "2", ""},
+		},
+		"UPDATE t SET n = n WHERE code = ANY ($1) RETURNING id":      {{[]string{"{x}"}, "1", ""}, {[]string{`{"y  "}`}, "2", ""}},
+		"UPDATE t SET n = n WHERE m = ANY ($1) RETURNING id":         {{[]string{"{sad}"}, "1", ""}, {[]string{"{happy}"}, "2", ""}},
+		"UPDATE t SET n = n WHERE id BETWEEN $1 AND $2 RETURNING id": {{[]string{"2", "2"}, "2", ""}, {[]string{"3", "1"}, "", ""}, {[]string{"NULL", "1"}, "", ""}},
+		"UPDATE t SET id = $2, s = $3 WHERE id = $1 RETURNING id, s": {
+			{[]string{"3", "3", "a"}, "3 | a", ""},
+			{[]string{"3", "4", "b"}, "4 | b", ""},
+			{[]string{"4", "1", "c"}, "", problem.DuplicateKey},
+			{[]string{"4", "3", "long"}, "", problem.OutOfRange},
+			{[]string{"4", "3", "NULL"}, "3 | NULL", ""},
+		},
 	} {
 		run := c.prepare(sql)
 		for _, x := range executions {
@@ -95,12 +122,14 @@ func TestKeptProgramsServeAllValues(t *testing.T) {
 			}
 		}
 	}
-	draw := c.prepare("UPDATE t SET token = gen_random_uuid()")
 	c.exec("CREATE TABLE seen (token uuid PRIMARY KEY)")
-	for range 2 {
-		_, err := draw()
-		s.must(err)
-		c.exec("INSERT INTO seen SELECT token FROM t") // fails if a value recurs
+	for _, sql := range []string{"UPDATE t SET token = gen_random_uuid()", "UPDATE t SET token = uuid_v7(), id = id + 10"} {
+		draw := c.prepare(sql)
+		for range 2 {
+			_, err := draw()
+			s.must(err)
+			c.exec("INSERT INTO seen SELECT token FROM t") // fails if a value recurs
+		}
 	}
 }
 

@@ -64,7 +64,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 	case parse.Delete:
 		return e.writes.Delete(ctx, st, terms, w, x, out)
 	case parse.Merge:
-		return e.writes.Merge(ctx, st, terms, x, out)
+		return e.writes.Merge(ctx, st, terms, w, x, out)
 	case parse.Truncate:
 		return e.truncate(ctx, st, terms, x, out)
 	case parse.Take:

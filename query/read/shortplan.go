@@ -178,11 +178,20 @@ func (p *Plan) needsDuckDB() string {
 	return ""
 }
 
-func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Value) *variant {
-	params = slices.Clone(params)
-	for i, value := range params { // the plan outlives the request
-		params[i] = value.Clone()
+// bind sets v.Result and the values that it has inlined.
+func (v *variant) bind(q *parse.Relational, o bind.Options) (err error) {
+	o.Params = slices.Clone(o.Params)
+	for i, value := range o.Params { // the plan outlives the request
+		o.Params[i] = value.Clone()
 	}
+	v.Result, err = bind.Query(q, o)
+	for _, i := range v.Inlined {
+		v.inlined = append(v.inlined, o.Params[i])
+	}
+	return err
+}
+
+func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Value) *variant {
 	v := &variant{signature: string(bind.AppendSignature(nil, params)), translated: c.Translated, live: c.Caller.Subscribes}
 	o := bind.Options{
 		Catalog: p.planner.catalog, Namespace: p.planner.namespace, View: p.parseView,
@@ -191,12 +200,7 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 	if !v.live {
 		o.Hosted = p.hostedRelation
 	}
-	var err error
-	v.Result, err = bind.Query(q, o)
-	for _, i := range v.Inlined {
-		v.inlined = append(v.inlined, params[i])
-	}
-	switch {
+	switch err := v.bind(q, o); {
 	case err != nil:
 		v.err = unsupported(err.Error())
 	case slices.ContainsFunc(v.Scans, func(s *plan.Scan) bool { return !p.authorizes(s, v.Used) }):

@@ -188,6 +188,21 @@ func (c *changer) scan(ctx context.Context, left *predicate.Rows, w *writing) er
 	return err
 }
 
+// plannedPaths returns read.PathsTo for the condition, from the plan of an earlier execution if possible.
+func (c *changer) plannedPaths(ctx context.Context, in *catalog.Catalog, rows *predicate.Rows) []*access.Path {
+	params, kept := c.filter.Inputs()
+	if !kept {
+		return read.PathsTo(ctx, in, rows, c.filter.Where)
+	}
+	// rows has the prefix of a pattern, which suffices for a plain index.
+	where := func() expr.Node { return c.filter.Template(len(c.table.ComputingIndexes()) > 0) }
+	paths, planned := c.kept.search.PathsTo(ctx, in, rows, params, where)
+	if planned {
+		c.Compilations.Add(1)
+	}
+	return paths
+}
+
 // withinPolicies replaces paths that scan all of t, if the policies select a range such as a tenant's.
 func (s *statement) withinPolicies(ctx context.Context, in *catalog.Catalog, t *catalog.Table, seen *policy.Bound, where expr.Node, paths []*access.Path) []*access.Path {
 	if !seen.Limited || access.AreLimited(paths) {

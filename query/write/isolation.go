@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/plan/predicate"
-	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/read/readset"
 	"kalamlog.dev/kalam/query/session/isolation"
@@ -54,7 +53,7 @@ func (c *changer) snapshot(ctx context.Context) (_ *materializer.View, err error
 
 // pathsTo returns the paths to the rows of the statement, and records them if the transaction is serializable.
 func (c *changer) pathsTo(ctx context.Context, in *catalog.Catalog, rows *predicate.Rows) []*access.Path {
-	paths := c.withinPolicies(ctx, in, c.table, &c.seen, c.filter.Where, read.PathsTo(ctx, in, rows, c.filter.Where))
+	paths := c.withinPolicies(ctx, in, c.table, &c.seen, c.filter.Where, c.plannedPaths(ctx, in, rows))
 	if c.Isolation != nil && !c.Isolation.HasIndexes(c.table) {
 		paths = []*access.Path{access.Through(nil, rows, nil)}
 	}

@@ -35,10 +35,9 @@ import (
 type merger struct {
 	*statement
 	parse.Merge
+	merging
 	table   *catalog.Table
 	schema  *row.Schema
-	places  [][]int // indexes of the columns that each action sets
-	first   []int   // index at which the values of each action begin in those of all actions
 	drafter *drafting.Drafter
 	row     []datum.Value
 	set     []bool
@@ -48,13 +47,22 @@ type merger struct {
 	refused error
 	mover   *mover // nil if the rows keep their keys
 
-	quotients      quotient.Columns
 	update, remove policy.Bound // which rows the caller may change
 }
 
-// Merge runs MERGE atomically.
-func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, merge parse.Merge, out result.Sink) error {
-	return e.runSearching(ctx, st, terms, nil, out, func(s *statement) error { return s.conclude(ctx, nil, s.merge(ctx, merge)) })
+// merging is the query of a MERGE, with the meaning of its columns.
+type merging struct {
+	composed  *composed
+	places    [][]int // indexes of the columns that each action sets
+	first     []int   // index at which the values of each action begin in those of all actions
+	quotients quotient.Columns
+	moves     bool // an action sets a column of the key
+	triggered bool // it is for a statement that fires triggers
+}
+
+// Merge runs MERGE atomically. p is the same statement, or nil.
+func (e *Engine) Merge(ctx context.Context, st call.Statement, terms Terms, p *Prepared, merge parse.Merge, out result.Sink) error {
+	return e.runSearching(ctx, st, terms, p, out, func(s *statement) error { return s.conclude(ctx, nil, s.merge(ctx, merge)) })
 }
 
 func (s *statement) merge(ctx context.Context, st parse.Merge) error {
@@ -80,8 +88,29 @@ func (s *statement) merge(ctx context.Context, st parse.Merge) error {
 // number, because DuckDB evaluates each of them for each value of the others.
 const maxMergeActions = 100
 
-// prepare finds the columns and values of the actions.
+// prepare sets m.merging, unless an earlier execution has left one.
 func (m *merger) prepare() error {
+	// The query depends on which parameters are documents; see isDocument.
+	keeps := m.kept.keeps() && !slices.ContainsFunc(m.Params, func(v datum.Value) bool {
+		_, ok := v.Document()
+		return ok
+	})
+	m.triggered = m.fires != nil
+	if last := m.kept.merging.Load(); keeps && last != nil && last.triggered == m.triggered {
+		m.merging = *last
+		return nil
+	}
+	if err := m.resolveActions(); err != nil {
+		return err
+	}
+	if m.composed = m.finder(); keeps {
+		m.kept.merging.Store(new(m.merging))
+	}
+	return nil
+}
+
+// resolveActions finds the columns and values of the actions.
+func (m *merger) resolveActions() error {
 	if len(m.Actions) > maxMergeActions {
 		return problem.New(problem.Unsupported, "a MERGE has at most %d WHENs", maxMergeActions).At(m.Actions[maxMergeActions].Position)
 	}
@@ -114,13 +143,16 @@ func (m *merger) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if m.moves {
+		m.mover = newMover(m.statement, m.table)
+	}
 	if m.update, err = m.policies().For(ctx, m.Caller, m.table, identity.Update, m.Now); err != nil {
 		return err
 	}
 	if m.remove, err = m.policies().For(ctx, m.Caller, m.table, identity.Delete, m.Now); err != nil {
 		return err
 	}
-	if err := m.query(ctx, m.finder(), m); m.refused == nil && err != nil {
+	if err := m.query(ctx, m.composed, m); m.refused == nil && err != nil {
 		return err
 	}
 	if m.refused != nil {
@@ -149,7 +181,7 @@ func (m *merger) resolve(a parse.MergeAction) ([]int, error) {
 	p := &patcher{statement: m.statement, table: m.table}
 	for _, set := range a.Sets {
 		if p.keys = a.Do == parse.MergeInsert; !p.keys && m.fires == nil && mayMove(m.table, set.Column) {
-			p.keys, m.mover = true, newMover(m.statement, m.table)
+			p.keys, m.moves = true, true
 		}
 		place, err := p.place(parse.Set{Column: set.Column, Position: set.Position}, nil)
 		if err != nil {

@@ -21,8 +21,9 @@ import (
 type mover struct {
 	*statement
 	drafter *drafting.Drafter
+	table   *catalog.Table
 	schema  *row.Schema
-	given   map[int]expr.Node // values that use no columns; nil for the default
+	given   map[int]func() (datum.Value, error) // values that use no columns; nil for the default
 	row     []datum.Value
 	set     []bool
 	left    []mutation.Mutation // remove the rows from their old keys
@@ -35,8 +36,8 @@ func newMover(s *statement, t *catalog.Table) *mover {
 	drafter := s.newDrafter(t)
 	drafter.KeepPadding() // so that an update can remove it
 	return &mover{
-		statement: s, drafter: drafter, schema: t.Schema(),
-		given: map[int]expr.Node{}, row: make([]datum.Value, n), set: make([]bool, n),
+		statement: s, drafter: drafter, table: t, schema: t.Schema(),
+		given: map[int]func() (datum.Value, error){}, row: make([]datum.Value, n), set: make([]bool, n),
 		targets: map[mutation.Address]mutation.Address{},
 	}
 }
@@ -52,14 +53,14 @@ func (m *mover) gives(place int) bool {
 
 // assign decides whether m or the query evaluates an assignment to the column at place. It returns
 // computed, with place added if the query does.
-func (m *mover) assign(computed []int, place int, set parse.Set) []int {
+func (m *mover) assign(computed []int, place int, set parse.Set, kept *assignment) []int {
 	if !set.Beyond && set.Place == 0 && len(expr.ColumnsIn(set.Value)) == 0 {
 		if set.Value == nil {
 			m.given[place] = nil
 			return computed
 		}
-		value := expr.ForColumn(set.Value, m.schema.Columns[place].Type)
-		if _, err := m.Constant(value); !needsQuery(err) {
+		value := m.constantFor(m.table, place, set.Value, kept)
+		if _, err := value(); !needsQuery(err) {
 			m.given[place] = value
 			return computed
 		}
@@ -101,11 +102,11 @@ func (s *searcher) moved(old mutation.Mutation, key, values []datum.Value) (muta
 			return old, err
 		}
 	}
-	for place, n := range m.given {
-		if m.set[place] = n != nil; n == nil {
+	for place, value := range m.given {
+		if m.set[place] = value != nil; value == nil {
 			continue
 		}
-		if m.row[place], err = m.Constant(n); err != nil {
+		if m.row[place], err = value(); err != nil {
 			return old, s.Locate(err)
 		}
 	}
@@ -157,11 +158,18 @@ func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 	if !slices.ContainsFunc(st.Set, isKey) {
 		return false
 	}
-	where, err := s.Fix(st.Where)
-	if err != nil || st.Search.Beyond {
+	if st.Search.Beyond {
 		return true
 	}
-	fixed := predicate.Of(t, where, "")
+	var fixed *predicate.Rows
+	if f, ok := s.keptFilter(t, s.kept.where, false); ok {
+		fixed = predicate.Limited(t, f.Limits, "")
+	} else if where, err := s.Fix(st.Where); err == nil {
+		s.Compilations.Add(1)
+		fixed = predicate.Of(t, where, "")
+	} else {
+		return true
+	}
 	sets := slices.DeleteFunc(slices.Clone(st.Set), func(set parse.Set) bool {
 		if !isKey(set) || set.Value == nil || len(expr.ColumnsIn(set.Value)) > 0 {
 			return false
@@ -171,7 +179,7 @@ func (s *statement) setsKey(t *catalog.Table, st *parse.Update) bool {
 		if schema.Columns[place].Identity() == row.Always || left == nil || !left.Listed || len(left.Values) != 1 {
 			return false
 		}
-		v, err := s.Constant(set.Value)
+		v, err := s.constantFor(t, place, set.Value, assignmentOf(s.kept.sets, 0, set))()
 		if err == nil {
 			v, err = datum.CastForColumn(v, schema.Columns[place].Type)
 		}

@@ -54,7 +54,7 @@ type keptPatch struct {
 func newPatcher(s *statement, t *catalog.Table, sets []parse.Set, where expr.Node, kept keptPatch, excluded bool) (*patcher, error) {
 	p := &patcher{statement: s, table: t, mayExtend: excluded && s.Translated}
 	for i, set := range sets {
-		a := element(kept.sets, i)
+		a := assignmentOf(kept.sets, i, set)
 		p.keys = excluded && (a == nil || t.Schema().IsKey(a.place)) && mayMove(t, set.Column)
 		if err := p.add(set, a, excluded); err != nil {
 			return nil, err
@@ -82,12 +82,7 @@ func (p *patcher) add(set parse.Set, kept *assignment, excluded bool) error {
 		n = defaultNode(*c)
 	}
 	fields := func() []datum.Field { return fieldsOf(p.table, excluded) }
-	program, ok := compiled.Program{}, false
-	if kept != nil {
-		program, ok = kept.For(p.Call, n, fields, func(n expr.Node, fields []datum.Field) (expr.Node, *expr.Program, error) {
-			return p.forColumn(c.Type, n, func(n expr.Node) (*expr.Program, error) { return expr.Compile(n, fields) })
-		})
-	}
+	program, ok := p.keptValue(kept, c.Type, n, fields)
 	if ok && p.check(c, program, set.Position) == nil {
 		n, err = expr.Bind(program.Node(), p.Params)
 	} else if n, err = expr.Bind(p.Widen(n, fields()), p.Params); err == nil {
@@ -97,6 +92,33 @@ func (p *patcher) add(set parse.Set, kept *assignment, excluded bool) error {
 		p.places, p.values, p.programs = append(p.places, place), append(p.values, n), append(p.programs, program.Program)
 	}
 	return err
+}
+
+// keptValue returns the program of an assignment, which may be nil, for a column of type t. See compiled.Expression.For.
+func (s *statement) keptValue(kept *assignment, t datum.Type, n expr.Node, fields func() []datum.Field) (_ compiled.Program, ok bool) {
+	if kept == nil {
+		return compiled.Program{}, false
+	}
+	return kept.For(s.Call, n, fields, func(n expr.Node, fields []datum.Field) (expr.Node, *expr.Program, error) {
+		return s.forColumn(t, n, func(n expr.Node) (*expr.Program, error) { return expr.Compile(n, fields) })
+	})
+}
+
+// constantFor returns a function that evaluates the value of an item of SET that reads no column of t. Each
+// call generates new IDs.
+func (s *statement) constantFor(t *catalog.Table, place int, n expr.Node, kept *assignment) func() (datum.Value, error) {
+	to := t.Schema().Columns[place].Type
+	if p, ok := s.keptValue(kept, to, n, t.Fields); ok {
+		return func() (datum.Value, error) {
+			p.Redraw(s.Call)
+			return p.Eval(p.Over(nil))
+		}
+	}
+	n = expr.ForColumn(n, to)
+	return func() (datum.Value, error) {
+		s.Compilations.Add(1)
+		return s.Constant(n)
+	}
 }
 
 // forColumn compiles a value for a column of type t, with the casts that it needs.
@@ -239,8 +261,8 @@ func defaultNode(c row.Column) expr.Node {
 	return expr.Literal{Value: v}
 }
 
-// condition binds the parameters of a WHERE clause and compiles it. kept may be nil.
-func (s *statement) condition(t *catalog.Table, where expr.Node, kept *compiled.Condition, excluded bool) (compiled.Filter, error) {
+// keptFilter is condition with the programs of earlier executions. See compiled.Condition.For.
+func (s *statement) keptFilter(t *catalog.Table, kept *compiled.Condition, excluded bool) (_ compiled.Filter, ok bool) {
 	key := t.Schema().Key
 	if excluded { // the row is known
 		key = nil
@@ -250,7 +272,12 @@ func (s *statement) condition(t *catalog.Table, where expr.Node, kept *compiled.
 		program, err := expr.CompileFilter(n, fields)
 		return n, program, err
 	}
-	if f, ok := kept.For(s.Call, func() []datum.Field { return fieldsOf(t, excluded) }, key, compile); ok {
+	return kept.For(s.Call, func() []datum.Field { return fieldsOf(t, excluded) }, key, compile)
+}
+
+// condition binds the parameters of a WHERE clause and compiles it. kept may be nil.
+func (s *statement) condition(t *catalog.Table, where expr.Node, kept *compiled.Condition, excluded bool) (compiled.Filter, error) {
+	if f, ok := s.keptFilter(t, kept, excluded); ok {
 		return f, s.checkRichTypes(f.Filter...)
 	}
 	s.Compilations.Add(1)

@@ -15,7 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/write/returning"
 )
 
-// Prepared is a read.Statement that also keeps what an INSERT, UPDATE or DELETE has resolved and compiled.
+// Prepared is a read.Statement that also keeps what an INSERT, UPDATE, DELETE or MERGE has resolved and compiled.
 // Privileges and policies are not part of it. It is safe for concurrent use.
 type Prepared struct {
 	*read.Statement
@@ -48,11 +48,14 @@ type resolved struct {
 	insertion atomic.Pointer[insertion]
 	source    atomic.Pointer[composed] // the query of an INSERT
 	finding   atomic.Pointer[finding]
+	merging   atomic.Pointer[merging]
+	search    read.KeptSearch // of where
 }
 
 // assignment is an item of SET.
 type assignment struct {
-	place int // of its column, or -1
+	column string
+	place  int // of the column, or -1
 	compiled.Expression
 }
 
@@ -69,6 +72,8 @@ type insertion struct {
 // finding is the query of a search, with the meaning of its columns.
 type finding struct {
 	composed  *composed
+	assigns   int      // the number of items of SET, of which setsKey may have removed some
+	whole     bool     // it returns the columns that a mover needs
 	computed  []int    // columns whose values the query computes, in the order of the query
 	others    []string // columns of other tables that RETURNING uses
 	numbered  bool     // the last column of the query is parse.ReturningOrder
@@ -125,19 +130,22 @@ func assignments(t *catalog.Table, sets []parse.Set) []assignment {
 	all := make([]assignment, len(sets))
 	for i, set := range sets {
 		place, ok := t.Schema().Column(set.Column)
-		if all[i].place = place; !ok {
+		if all[i].column, all[i].place = set.Column, place; !ok {
 			all[i].place = -1
 		}
 	}
 	return all
 }
 
-// assignmentsOf returns the assignments of an UPDATE, or nil if setsKey has removed some of its sets.
-func (r *resolved) assignmentsOf(sets []parse.Set) []assignment {
-	if !r.keeps() || len(sets) != len(r.sets) {
-		return nil
+// assignmentOf returns the assignment for the item of SET with an index, or nil. setsKey may have removed
+// earlier items.
+func assignmentOf(all []assignment, index int, set parse.Set) *assignment {
+	for i := index; i < len(all); i++ {
+		if all[i].column == set.Column {
+			return &all[i]
+		}
 	}
-	return r.sets
+	return nil
 }
 
 // element returns nil if all is too short.

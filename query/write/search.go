@@ -95,20 +95,19 @@ func (s *searcher) prepare() error {
 		s.mover = newMover(s.statement, s.table)
 	}
 	kept := s.kept
-	assigned := kept.assignmentsOf(s.sets)
 	for i, set := range s.sets {
-		if err := s.assign(set, element(assigned, i)); err != nil {
+		if err := s.assign(set, assignmentOf(kept.sets, i, set)); err != nil {
 			return err
 		}
 	}
-	keeps := kept.keeps() && !s.moves && len(assigned) == len(s.sets)
-	if last := kept.finding.Load(); keeps && last != nil && slices.Equal(last.computed, s.computed) {
+	s.assigns, s.whole = len(s.sets), s.moves
+	if last := kept.finding.Load(); last != nil && last.assigns == s.assigns && last.whole == s.whole && slices.Equal(last.computed, s.computed) {
 		s.finding = *last
 	} else {
 		s.numbered = s.isNumbered()
 		s.nameOthers()
 		s.composed = s.composeFinder()
-		if keeps {
+		if kept.keeps() {
 			kept.finding.Store(new(s.finding))
 		}
 	}
@@ -184,7 +183,7 @@ func (s *searcher) assign(set parse.Set, kept *assignment) error {
 		return problem.New(problem.DuplicateColumn, "column %q is set twice", set.Column).At(set.Position)
 	}
 	if s.mover != nil {
-		s.computed = s.mover.assign(s.computed, place, set)
+		s.computed = s.mover.assign(s.computed, place, set, kept)
 		return nil
 	}
 	if !set.Beyond && set.Place == 0 && (s.From.Empty() || len(expr.ColumnsIn(set.Value)) == 0) {

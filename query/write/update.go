@@ -49,7 +49,7 @@ func (s *statement) update(ctx context.Context, st parse.Update) error {
 	if err != nil {
 		return err
 	}
-	p, err := newPatcher(s, t, st.Set, where, keptPatch{s.kept.assignmentsOf(st.Set), s.keptCondition(e)}, false)
+	p, err := newPatcher(s, t, st.Set, where, keptPatch{s.kept.sets, s.keptCondition(e)}, false)
 	if needsQuery(err) || err == nil && (s.isHeavy(t, p.filter.Where, e) || p.hasHeavyValues()) {
 		return s.search(ctx, t, search)
 	}

@@ -101,6 +101,29 @@ func TestJobStatements(t *testing.T) {
 	}
 }
 
+func TestKeptConditionsUseIndexes(t *testing.T) {
+	c := connect(t, startKalam(t))
+	expect(t, c, `CREATE TABLE plain (id int PRIMARY KEY, name varchar(9), v int); CREATE INDEX ON plain (name);
+		CREATE TABLE computed (LIKE plain); CREATE INDEX ON computed (lower(name)); CREATE INDEX ON computed (name) WHERE id > 0`, "[]")
+	expect(t, c, "INSERT INTO plain SELECT n, chr(96 + n) || 'x', 0 FROM generate_series(1, 20) n; INSERT INTO computed TABLE plain", "[]")
+	for _, x := range []struct{ table, where, first, second string }{
+		{"plain", "name LIKE $1", "a%", "b_"},
+		{"plain", "name = ANY ($1)", "{ax}", "{bx,none}"},
+		{"plain", "id BETWEEN $1 AND $2", "0 @ 1", "2 @ 2"},
+		{"plain", "name = $1 OR id = $2", "ax @ 77", "none @ 2"},
+		{"plain", "name LIKE $1 OR id = $2", "a% @ 77", "b% @ 77"},
+		{"computed", "lower(name) = $1", "ax", "bx"},
+		{"computed", "id > 0 AND name LIKE $1", "a%", "b%"},
+	} {
+		for _, params := range []string{x.first, x.second} {
+			if rows := rowsRead(t, c, "UPDATE "+x.table+" SET v = v + 1 WHERE "+x.where+" @ "+params); rows != "1" {
+				t.Errorf("%s with %s reads %s rows", x.where, params, rows)
+			}
+		}
+	}
+	expect(t, c, "SELECT id, v FROM (TABLE plain UNION ALL TABLE computed) u WHERE v > 0 ORDER BY v, id", "[[1 2] [2 2] [1 5] [2 5]]")
+}
+
 // The plan of a statement must not depend on the rows that its subquery has locked.
 func TestClaimsArePlannedOnce(t *testing.T) {
 	c := connect(t, startKalam(t))

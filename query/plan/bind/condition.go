@@ -66,6 +66,11 @@ func (b *binder) escapedPrefix(like expr.Binary) string {
 	}
 	pattern, _ := b.constant(call.Args[0], false)
 	escape, _ := b.constant(call.Args[1], false)
+	return LikePrefix(pattern, escape)
+}
+
+// LikePrefix returns the text with which all matches of a pattern of LIKE start.
+func LikePrefix(pattern, escape datum.Value) string {
 	if pattern.Kind() != datum.Text || escape.Kind() != datum.Text || len(escape.Str()) != 1 {
 		return ""
 	}

@@ -38,7 +38,7 @@ func FilterOf(where expr.Node, programs expr.Filter) Filter {
 	return Filter{Filter: programs, Where: where, Limits: predicate.Limits(programs)}
 }
 
-// For is Expression.For for a condition. Literals may give a conjunct a limit that its inputs do not give
+// For is Expression.For for a condition. Literals may give a comparison a limit that its inputs do not give
 // it, so ok is false for such a conjunct, unless the others fix all columns in key.
 func (w *Condition) For(c *call.Call, fields func() []datum.Field, key []int, compile Compiler) (_ Filter, ok bool) {
 	if w == nil {
@@ -52,7 +52,7 @@ func (w *Condition) For(c *call.Call, fields func() []datum.Field, key []int, co
 			return Filter{}, false
 		}
 		f.Filter[i], f.kept[i], f.Limits[i] = p.Program, p, p.limit()
-		loses = loses || f.Limits[i] == nil && p.HasInputs()
+		loses = loses || f.Limits[i] == nil && p.HasInputs() && p.of.compares
 	}
 	isOpen := func(place int) bool {
 		return !slices.ContainsFunc(f.Limits, func(l *operand.Limit) bool { return l != nil && l.Column == place && len(l.Values) > 0 })
@@ -91,63 +91,27 @@ func (f Filter) Match(b *meter.Budget, row datum.Row) (bool, error) {
 	return true, nil
 }
 
-// bound is a comparison of a column with values that depend only on the inputs.
-type bound struct {
-	place    int
-	operator string
-	values   []*expr.Program
+// Inputs returns the values of the inputs of all conjuncts. It reports false if the programs are not kept.
+func (f Filter) Inputs() (values []datum.Value, kept bool) {
+	for _, p := range f.kept {
+		values = append(values, p.values...)
+	}
+	return values, f.kept != nil
 }
 
-// boundOf returns nil unless n is a bound whose values have the type of its column.
-func (v *variant) boundOf(n expr.Node, fields []datum.Field) *bound {
-	comparison, _ := n.(expr.Binary)
-	values := []expr.Node{comparison.R}
-	if in, ok := n.(expr.In); ok && !in.Not {
-		comparison, values = expr.Binary{Op: "=", L: in.X}, in.List
-	}
-	column, ok := comparison.L.(expr.Column)
-	place := slices.IndexFunc(fields[:v.width], func(f datum.Field) bool { return f.Name == column.Name })
-	if !ok || place < 0 || !slices.Contains([]string{"=", "<", "<=", ">", ">="}, comparison.Op) {
-		return nil
-	}
-	t := fields[place].Type
-	if t.Kind == datum.List || t.Kind == datum.Decimal || t.Kind.IsJSON() || t.Enum != nil && comparison.Op != "=" {
-		return nil
-	}
-	b := &bound{place: place, operator: comparison.Op}
-	for _, value := range values {
-		p, err := expr.Compile(value, fields)
-		if err != nil || (Program{Program: p, of: v}).ReadsRow() {
-			return nil
-		}
-		if k := p.Type().Kind; k != t.Kind && (!k.IsInteger() || !t.Kind.IsInteger()) {
-			return nil
-		}
-		b.values = append(b.values, p)
-	}
-	return b
-}
-
-// limit returns what a conjunct tells about a column, or nil.
-func (p Program) limit() *operand.Limit {
-	b := p.of.bound
-	if !p.HasInputs() {
-		return p.Limit()
-	} else if b == nil {
-		return nil
-	}
-	values, inputs := make([]datum.Value, len(b.values)), p.Over(nil)
-	for i, value := range b.values {
-		var err error
-		if values[i], err = value.Eval(inputs); err != nil || values[i].IsNull() {
-			return nil
+// Template returns the clause with a parameter for each of Inputs. Unless patterns is set, it omits the
+// conjuncts that match an input as a pattern, because a plan serves only one pattern.
+func (f Filter) Template(patterns bool) (where expr.Node) {
+	before := 0
+	for _, p := range f.kept {
+		n := p.with(func(i int) expr.Node { return expr.Param{Number: before + i + 1} })
+		switch before += len(p.values); {
+		case !patterns && p.HasInputs() && isLike(n):
+		case where == nil:
+			where = n
+		default:
+			where = expr.Binary{Op: "AND", L: where, R: n}
 		}
 	}
-	switch b.operator {
-	case "<", "<=":
-		return &operand.Limit{Column: b.place, High: values[0], Below: b.operator == "<"}
-	case ">", ">=":
-		return &operand.Limit{Column: b.place, Low: values[0], Above: b.operator == ">"}
-	}
-	return &operand.Limit{Column: b.place, Values: values}
+	return where
 }

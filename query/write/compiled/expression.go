@@ -38,6 +38,7 @@ type variant struct {
 	program   *expr.Program // nil if the expression needs the values
 	width     int           // the number of columns before the inputs
 	bound     *bound        // may be nil
+	compares  bool          // with literals for its inputs, it may have a limit
 
 	older *variant
 	count int // of the older ones
@@ -130,14 +131,16 @@ func valueOf(c *call.Call, input expr.Node) (v datum.Value, ok bool) {
 	case isDocument, expr.IsFractionText(v):
 		return v, false
 	case k == datum.Text:
-		return v, !strings.HasSuffix(v.Str(), " ")
+		return v, !isPadded(v)
 	case k == datum.Decimal:
 		return v, !datum.IsWholeLiteral(v)
 	case k == datum.List:
-		return v, datum.TypeOf(v).Equal(datum.CommonType(v))
+		return v, datum.TypeOf(v).Equal(datum.CommonType(v)) && !slices.ContainsFunc(v.List(), isPadded)
 	}
 	return v, true
 }
+
+func isPadded(v datum.Value) bool { return v.Kind() == datum.Text && strings.HasSuffix(v.Str(), " ") }
 
 // compile sets the program, unless n needs the values of its inputs.
 func (v *variant) compile(c *call.Call, n expr.Node, fields []datum.Field, values []datum.Value, compile Compiler) {
@@ -156,13 +159,14 @@ func (v *variant) compile(c *call.Call, n expr.Node, fields []datum.Field, value
 	})
 	n, program, err := compile(n, fields)
 	if err == nil && program.Misread() == nil && !v.needsTexts(n, program, fields) {
-		v.node, v.program, v.bound = n, program, v.boundOf(n, fields)
+		v.node, v.program = n, program
+		v.findBound(fields)
 	}
 }
 
 // needsTexts reports whether an expression that reads the row has a text input that must be a literal.
-// Such a text becomes a label next to an enum. As a pattern or a format, it may be one that only DuckDB
-// supports, which must be known before the write is proposed.
+// Such a text becomes a label next to an enum. As a regular expression or a format, it may be one that only
+// DuckDB supports, which must be known before the write is proposed.
 func (v *variant) needsTexts(n expr.Node, program *expr.Program, fields []datum.Field) (needs bool) {
 	if !(Program{Program: program, of: v}).ReadsRow() {
 		return false
@@ -182,10 +186,10 @@ func (v *variant) needsTexts(n expr.Node, program *expr.Program, fields []datum.
 				return
 			}
 		case expr.Call:
-			interpreted = interpreted || !expr.ReturnsArgument(x.Name)
+			interpreted = interpreted || !expr.ReturnsArgument(x.Name) && x.Name != "like_escape"
 		case expr.Binary:
 			_, compares := builtin.ComparisonOf(x.Op)
-			interpreted = interpreted || !compares && !slices.Contains([]string{"||", "AND", "OR", "IS DISTINCT FROM"}, x.Op)
+			interpreted = interpreted || !compares && !isLike(x) && !slices.Contains([]string{"||", "AND", "OR", "IS DISTINCT FROM", "= ANY"}, x.Op)
 		}
 		expr.MapChildren(n, func(child expr.Node) expr.Node {
 			visit(child, interpreted)
