@@ -113,3 +113,18 @@ func TestPolicyBeginsToReadTheTime(t *testing.T) {
 	}
 	l.equalsSelect("the policy has changed again")
 }
+
+func TestPoliciesOnTheTimeInOtherTypesOfTable(t *testing.T) {
+	for _, definition := range []string{"(id INT PRIMARY KEY, due TIMESTAMPTZ) WITH (type = 'user')", "(id INT, due TIMESTAMPTZ) WITH (type = 'stream')"} {
+		t.Run(definition, func(t *testing.T) {
+			r, now := newClockRig(t, 100)
+			r.sql("CREATE TABLE notes " + definition + `; GRANT ALL ON notes TO ann;
+				CREATE POLICY p ON notes USING ((due > now()) = (id = 1)) WITH CHECK (true);
+				EXECUTE AS USER ann (INSERT INTO notes SELECT i, now() + INTERVAL '0.1 s' FROM range(1, 3) r(i))`)
+			l := r.list("ann", "SELECT id FROM notes")
+			l.equalsSelect("opening")
+			now.Move(time.Second)
+			l.awaitChange("delete insert")
+		})
+	}
+}
