@@ -145,6 +145,12 @@ func RowClaim(t *catalog.Table, op mutation.Op, at mutation.Address) (lock.Claim
 	return c, op.IsRowOp() && op != mutation.Check && t.Kind != catalog.Stream && t.ID >= catalog.FirstUserTable
 }
 
+// IsPinned reports whether the commit of a transaction expects the row of m in the version that m has found.
+// The position of a live query is saved without locks, so only the condition of m protects that row.
+func IsPinned(m *mutation.Mutation) bool {
+	return m.Partition.Table != catalog.SystemLiveQueries || m.Miss != mutation.Skip || m.Op != mutation.Patch && m.Op != mutation.Remove
+}
+
 // Claiming implements apply.Step.
 func (s *step) Claiming() bool { return s.claiming }
 

@@ -148,7 +148,7 @@ func (e *chunkEvaluator) define(m mutation.Mutation, c *row.Change) {
 	}
 	e.store.Flush()
 	switch _, again := e.store.Find(t, m.Partition.ID, m.Key); {
-	case again:
+	case again, !IsPinned(&m):
 	case c.HasPrevious:
 		m.Miss, m.Version = mutation.Refuse, int64(c.Previous)
 	default:

@@ -63,15 +63,19 @@ func (s *statement) dropTable(c *catalog.Catalog, st parse.DropTable) ([]mutatio
 	if err := d.DropTable(t, st.Cascade).Err(); err != nil {
 		return nil, err
 	}
-	ids, err := s.LiveQueriesOf(t)
+	queries, err := s.LiveQueriesOf(t)
 	if err != nil {
 		return nil, err
 	}
-	if len(ids) > 0 && !st.Cascade {
+	if len(queries) > 0 && !st.Cascade {
+		var ids []string
+		for _, q := range queries {
+			ids = append(ids, q.ID)
+		}
 		return nil, problem.New(problem.DependentObjects, "%s is read by live queries: %s", t.QualifiedName(), some(ids)).
 			WithHint("end them with KILL LIVE QUERY, or use DROP %s ... CASCADE", strings.ToUpper(t.Noun()))
 	}
-	return d.Add(proposal.RemoveLiveQueries(c, ids)).Result()
+	return d.Add(proposal.RemoveLiveQueries(c, queries, false)).Result()
 }
 
 // some lists the first of many names.

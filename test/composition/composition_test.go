@@ -121,9 +121,9 @@ func (r *runner) run(t *testing.T, s setting) {
 }
 
 // startServer starts a server with the user ann.
-func startServer(t *testing.T) *process.Server {
+func startServer(t *testing.T, env ...string) *process.Server {
 	suite.Long(t)
-	server, err := process.Start(t.Context(), process.Options{Binary: fixture.Binary(t), Data: t.TempDir()})
+	server, err := process.Start(t.Context(), process.Options{Binary: fixture.Binary(t), Data: t.TempDir(), Env: env})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,17 +65,6 @@ func (x *trial) expand(sql string) string {
 }
 
 func (x *trial) run(dialect, sql string) ([]wire.Result, error) {
-	results, err := x.runOnce(dialect, sql)
-	// A transaction that edits a named live query conflicts with the background write of its position, which
-	// takes no lock. That write happens once after a poll.
-	if refused, ok := errors.AsType[*process.RefusedError](err); ok && refused.Reply.SQLState == "40001" &&
-		strings.Contains(refused.Reply.Message, "its lock was not in effect") {
-		return x.runOnce(dialect, sql)
-	}
-	return results, err
-}
-
-func (x *trial) runOnce(dialect, sql string) ([]wire.Result, error) {
 	body, err := json.Marshal(wire.SQLRequest{SQL: x.expand(sql), Dialect: dialect})
 	if err != nil {
 		return nil, err

@@ -3,66 +3,39 @@ package rebind
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
-	"strings"
 
-	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/livequery"
 	"kalamlog.dev/kalam/materializer/mutation"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
 
-// The columns of system.live_queries.
-const (
-	liveID = iota
-	liveSQL
-	liveOptions
-)
-
-// liveQuery is the text and the options of a stored live query.
-type liveQuery struct{ sql, options string }
-
 // editLiveQueries calls edit for the named live queries of c that read a relation, and adds to d those for which
 // it returns true. A zero relation selects all. Any user can store one, so it never prevents a change.
 func (b *Binder) editLiveQueries(d *ddl.Editor, c *catalog.Catalog, relation catalog.ViewUse, edit func(*proposal.LiveQuery) bool) error {
-	queries := map[liveQuery][]string{}
-	_, err := b.LiveQueries(func(stored row.Row) bool {
-		q := liveQuery{stored.Column(liveSQL).Str(), stored.Column(liveOptions).Str()}
-		if strings.Contains(strings.ToLower(q.sql+q.options), strings.ToLower(relation.Name)) {
-			queries[q] = append(queries[q], stored.Column(liveID).Str())
-		}
-		return false
-	})
-	for stored, ids := range queries {
-		q := proposal.DecodeLiveQuery(c, stored.sql, stored.options)
+	rows, err := b.LiveQueries(func(r proposal.LiveQueryRow) bool { return r.Mentions(relation.Name) })
+	equal := map[[2]string][]proposal.LiveQueryRow{}
+	for _, r := range rows {
+		stored := [2]string{r.SQL, r.Options}
+		equal[stored] = append(equal[stored], r)
+	}
+	for _, rows := range equal {
+		q := proposal.DecodeLiveQuery(c, rows[0].SQL, rows[0].Options)
 		q.Written = cmp.Or(q.Written, &livequery.Written{SQL: q.SQL, Source: q.Source, Reads: slices.Clone(q.Reads)})
 		reads := relation.Name == "" || slices.Contains(q.Tables(), [2]string{relation.Namespace, relation.Name})
 		if !q.Named || !reads || !edit(&q) {
 			continue
 		}
-		options, invalid := merged(stored.options, q)
-		for i := 0; invalid == nil && i < len(ids); i++ {
-			m, err := c.TableByID(catalog.SystemLiveQueries).KeyMutation(mutation.Patch, []datum.Value{datum.TextOf(ids[i])})
-			m.Miss, m.Where = mutation.Skip, expr.Binary{Op: "AND", L: hasText("sql", stored.sql), R: hasText("options", stored.options)}
-			m.Set = []mutation.Assignment{
-				{Column: liveSQL, Expr: expr.Literal{Value: datum.TextOf(q.SQL)}},
-				{Column: liveOptions, Expr: expr.Literal{Value: datum.JSONOf(options)}},
-			}
+		for _, r := range rows {
+			m, err := r.Edit(c, q)
 			d.Add([]mutation.Mutation{m}, err)
 		}
 	}
 	return d.Add(nil, err).Err()
-}
-
-func hasText(column, text string) expr.Node {
-	return expr.Binary{Op: "=", L: expr.Cast{X: expr.Column{Name: column}, Type: datum.Type{Kind: datum.Text}}, R: expr.Literal{Value: datum.TextOf(text)}}
 }
 
 // liveOptions returns the context in which q is translated for c.
@@ -133,20 +106,4 @@ func (b *Binder) followInLiveQueries(d *ddl.Editor, before *catalog.Catalog, cha
 			return pgsql.Addition{Before: before, After: after, Relation: change.Relation, Columns: change.Added}.Statement(sql)
 		}) && q.Source != source
 	})
-}
-
-// merged returns a JSON object with the members of o in place of its own.
-func merged(object string, o proposal.LiveQuery) (string, error) {
-	changes, err := json.Marshal(o)
-	if err != nil {
-		return "", err
-	}
-	var members map[string]json.RawMessage
-	for _, text := range [][]byte{[]byte(object), changes} {
-		if err := json.Unmarshal(text, &members); err != nil {
-			return "", err
-		}
-	}
-	text, err := json.Marshal(members)
-	return string(text), err
 }

@@ -18,7 +18,6 @@ import (
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
@@ -276,12 +275,11 @@ func (s *Definer) leave(c *catalog.Catalog, user string) ([]mutation.Mutation, e
 			WithHint("DELETE FROM %s WHERE %s = %s removes them; ALTER ROLE ... NOLOGIN keeps them and lets nobody in",
 				t.QualifiedName(), catalog.UserColumn, sqlquote.String(user))
 	}
-	const owner = 3
-	ids, err := s.LiveQueries(func(row row.Row) bool { return row.Column(owner).Str() == user })
+	queries, err := s.LiveQueries(func(r proposal.LiveQueryRow) bool { return r.Owner == user })
 	if err != nil {
 		return nil, err
 	}
-	return proposal.RemoveLiveQueries(c, ids)
+	return proposal.RemoveLiveQueries(c, queries, true)
 }
 
 // tableWithRowsOf returns a user table in which a user has rows, nil if there is none.

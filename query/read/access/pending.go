@@ -185,7 +185,7 @@ func (p *Pending) settleDone(place int, m *mutation.Mutation, c *row.Change) {
 		w.add(m.Address(), c)
 		return
 	}
-	if w.rows[at] == nil {
+	if w.rows[at] == nil && materializer.IsPinned(m) {
 		m.Miss = mutation.Refuse
 		if c.HasPrevious {
 			m.Version = int64(c.Previous)
