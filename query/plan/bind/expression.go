@@ -70,6 +70,9 @@ func (b *block) resolve(n expr.Node) expr.Node {
 				return bound
 			}
 		}
+		if document := b.rowDocument(x); document != nil {
+			return document
+		}
 		return b.call(x)
 	case expr.Binary:
 		if b.comparesAge(x) {
@@ -109,7 +112,7 @@ func (b *block) call(c expr.Call) expr.Node {
 	case c.Name == hosted.Function && len(c.Args) == 2 && b.Hosted != nil:
 		return b.hostedCall(c)
 	case c.Name == "json_object":
-		return b.jsonObject(c.Args)
+		return b.jsonObject(b.bindAll(c.Args))
 	case c.Name == "json_group_array" && len(c.Args) == 1, b.Stored && c.Name == "json_group_object" && len(c.Args) == 2:
 		return b.jsonGroup(c)
 	case kind == funckind.Random:

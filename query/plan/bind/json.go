@@ -7,6 +7,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/plan"
 )
 
 func concatenation(l, middle, r expr.Node) expr.Node {
@@ -14,8 +15,10 @@ func concatenation(l, middle, r expr.Node) expr.Node {
 }
 
 // jsonText binds a value, and converts it to the text that it has in a JSON document of DuckDB.
-func (b *block) jsonText(n expr.Node) expr.Node {
-	n = b.bind(n)
+func (b *block) jsonText(n expr.Node) expr.Node { return b.inDocument(b.bind(n)) }
+
+// inDocument is jsonText for a bound value.
+func (b *block) inDocument(n expr.Node) expr.Node {
 	switch t := b.scalar(n).Type(); {
 	case !b.Stored && (IsUntyped(t) || t.Base().Kind == datum.Interval):
 		refuse("it converts %s to JSON", t)
@@ -28,7 +31,7 @@ func (b *block) jsonText(n expr.Node) expr.Node {
 	return callOf("left", callOf("right", list, one), one)
 }
 
-// jsonObject binds json_object(name, value, ...).
+// jsonObject returns json_object(name, value, ...) for bound values.
 func (b *block) jsonObject(args []expr.Node) expr.Node {
 	text, separator := textOf("{"), ""
 	for pair := range slices.Chunk(args, 2) {
@@ -36,10 +39,32 @@ func (b *block) jsonObject(args []expr.Node) expr.Node {
 		if len(pair) < 2 || name.Value.Kind() != datum.Text {
 			refuse("the names in json_object are not literals")
 		}
-		member := concatenation(b.jsonText(name), textOf(":"), b.jsonText(pair[1]))
+		member := concatenation(b.inDocument(name), textOf(":"), b.inDocument(pair[1]))
 		text, separator = concatenation(text, textOf(separator), member), ","
 	}
 	return castTo(datum.JSON, expr.Binary{Op: "||", L: text, R: textOf("}")})
+}
+
+// rowDocument binds a call that converts the whole row of a relation to JSON. It returns nil for any other.
+func (b *block) rowDocument(c expr.Call) expr.Node {
+	if !b.Stored || len(c.Args) != 1 || !slices.Contains([]string{"to_json", "row_to_json", "to_jsonb"}, c.Name) {
+		return nil
+	}
+	name, isName := c.Args[0].(expr.Column)
+	if _, isTerm := parse.TermOf(name); !isName || isTerm {
+		return nil
+	}
+	var members []expr.Node
+	for _, field := range b.scope.rowNamed(parse.ColumnPath(name)) {
+		members = append(members, textOf(field.name), plan.Ref(field.id))
+	}
+	switch {
+	case members == nil:
+		return nil
+	case c.Name == "to_jsonb":
+		return callOf("jsonb_build_object", members...)
+	}
+	return b.jsonObject(members)
 }
 
 // jsonGroup binds json_group_array(value) and json_group_object(name, value), which are macros in DuckDB.

@@ -79,6 +79,17 @@ func (s *scope) resolve(path []string, fields []datum.Field) plan.Column {
 	return 0
 }
 
+// rowNamed returns the columns of the relation that a name refers to, or nil. Columns and aliases take precedence.
+func (s *scope) rowNamed(path []string) []column {
+	for ; s != nil && len(path) == 1 && find(s.columns, path...) < 0 && !s.hasAlias(path[0]); s = s.parent {
+		row := slices.DeleteFunc(slices.Clone(s.columns), func(c column) bool { return c.hidden || !sameName(c.table, path[0]) })
+		if len(row) > 0 {
+			return row
+		}
+	}
+	return nil
+}
+
 func (s *scope) defines(name string) bool {
 	return slices.ContainsFunc(s.columns, func(c column) bool { return strings.EqualFold(c.table, name) || strings.EqualFold(c.name, name) })
 }
