@@ -33,6 +33,43 @@ func (t *Table) Enums() (all []*datum.Enum) {
 	return all
 }
 
+// EnumHistory is the definition of an EnumObject. It tells a renamed label from one of an earlier type with that name.
+type EnumHistory struct {
+	Renamed []FormerLabel `json:"renamed,omitempty"`
+}
+
+// FormerLabel is a name that the label with a rank has had.
+type FormerLabel struct {
+	Label string  `json:"label"`
+	Rank  float64 `json:"rank"`
+}
+
+// EnumHistory returns that of an enum. It lacks the renames of release 0.4, and is empty without an EnumOwner.
+func (types TypeSet) EnumHistory(e *datum.Enum) EnumHistory {
+	if o := types.EnumOwner(e); o != nil {
+		if h, err := DefinitionOf[EnumHistory](o); err == nil {
+			return *h
+		}
+	}
+	return EnumHistory{}
+}
+
+// RenamedLabels returns the labels of e by those of an earlier version of it that have the same ranks and differ.
+// It returns nil if e lacks one of these ranks.
+func RenamedLabels(earlier, e *datum.Enum) map[string]string {
+	names := map[string]string{}
+	for i, rank := range earlier.Ranks {
+		at, ok := slices.BinarySearch(e.Ranks, rank)
+		if !ok {
+			return nil
+		}
+		if e.Labels[at] != earlier.Labels[i] {
+			names[earlier.Labels[i]] = e.Labels[at]
+		}
+	}
+	return names
+}
+
 // EnumCopies returns the copies of enums in the newest schema of t and in its plans.
 func (t *Table) EnumCopies() []*datum.Enum {
 	all := t.Enums()

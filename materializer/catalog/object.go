@@ -20,7 +20,7 @@ const (
 	TriggerObject   ObjectKind = "trigger"
 	DomainObject    ObjectKind = "domain"
 	CompositeObject ObjectKind = "type"
-	EnumObject      ObjectKind = "enum" // has only the owner of the enum with its name
+	EnumObject      ObjectKind = "enum" // has the owner and the EnumHistory of the enum with its name
 	ExtensionObject ObjectKind = "extension"
 	ScheduleObject  ObjectKind = "schedule"
 	SettingsObject  ObjectKind = "settings" // of the role with its name

@@ -37,17 +37,29 @@ func (e *Editor) PutEnum(enum *datum.Enum, now int64) *Editor {
 func (e *Editor) SetEnumOwner(enum *datum.Enum, owner string, now int64) *Editor {
 	o := *cmp.Or(e.Catalog.Types().EnumOwner(enum), &catalog.Object{Kind: catalog.EnumObject, Namespace: enum.Namespace, Name: enum.Name})
 	o.Owner = owner
-	return e.PutObject(o, struct{}{}, now)
+	return e.PutObject(o, e.Catalog.Types().EnumHistory(enum), now)
 }
 
-// CopyEnumOwner gives an enum the owner and the comment of another, if that has an owner.
+// CopyEnumOwner gives an enum the owner, the comment and the history of another, if that has an owner.
 func (e *Editor) CopyEnumOwner(from, to *datum.Enum, now int64) *Editor {
 	if o := e.Catalog.Types().EnumOwner(from); o != nil {
 		next := *cmp.Or(e.Catalog.Types().EnumOwner(to), &catalog.Object{Kind: catalog.EnumObject, Namespace: to.Namespace, Name: to.Name})
 		next.Owner, next.Comment = o.Owner, o.Comment
-		e.PutObject(next, struct{}{}, now)
+		e.PutObject(next, e.Catalog.Types().EnumHistory(from), now)
 	}
 	return e
+}
+
+// RecordLabel adds the label at a position of an enum, which is about to be renamed, to its history. An enum without an
+// owner has none.
+func (e *Editor) RecordLabel(enum *datum.Enum, at int, now int64) *Editor {
+	o, h := e.Catalog.Types().EnumOwner(enum), e.Catalog.Types().EnumHistory(enum)
+	label := catalog.FormerLabel{Label: enum.Labels[at], Rank: enum.Ranks[at]}
+	if o == nil || slices.Contains(h.Renamed, label) {
+		return e
+	}
+	h.Renamed = append(slices.Clip(h.Renamed), label)
+	return e.PutObject(*o, h, now)
 }
 
 // DropEnum plans DROP TYPE. The batch is rejected if a table uses the type.
@@ -58,23 +70,28 @@ func (e *Editor) DropEnum(enum *datum.Enum) *Editor {
 
 // withEnum returns the next revision of t, in which e replaces old.
 func withEnum(t *catalog.Table, old, e *datum.Enum) *catalog.Table {
-	replaced := func(columns []row.Column) []row.Column {
-		columns = slices.Clone(columns)
-		for i, c := range columns {
-			columns[i].Type = c.Type.Map(replacing(e, e))
-		}
-		return columns
-	}
 	a := Alter(t)
-	a.schema.Columns, a.columns = replaced(a.schema.Columns), mentions(t.Schema(), e)
+	a.schema.Columns, a.columns = withEnumInColumns(a.schema.Columns, e, e), mentions(t.Schema(), e)
 	next := a.Table()
 	next.Revision++
 	if t.Derived == nil {
 		return next
 	}
-	return WithGenerations(next, func(g *catalog.Generation) {
-		g.Added, g.Plan = replaced(g.Added), bytes.ReplaceAll(g.Plan, enumJSON(old), enumJSON(e))
+	return withEnumInPlans(next, old, e)
+}
+
+func withEnumInPlans(t *catalog.Table, old, e *datum.Enum) *catalog.Table {
+	return WithGenerations(t, func(g *catalog.Generation) {
+		g.Added, g.Plan = withEnumInColumns(g.Added, old, e), bytes.ReplaceAll(g.Plan, enumJSON(old), enumJSON(e))
 	})
+}
+
+func withEnumInColumns(columns []row.Column, old, e *datum.Enum) []row.Column {
+	columns = slices.Clone(columns)
+	for i, c := range columns {
+		columns[i].Type = c.Type.Map(replacing(old, e))
+	}
+	return columns
 }
 
 func enumJSON(e *datum.Enum) []byte {

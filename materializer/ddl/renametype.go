@@ -23,7 +23,8 @@ type Renaming struct {
 	old, next *datum.Enum // if the type is an enum
 }
 
-// RenameEnum gives an enum a new name, which no materialized view may need. It sets r.Type.
+// RenameEnum gives an enum a new name, and sets r.Type. The materialized views and queues that use it must
+// get new generations before the commit.
 func (e *Editor) RenameEnum(old *datum.Enum, namespace, name string, r Renaming, now int64) error {
 	next := *old
 	next.Namespace, next.Name, next.RenamedFrom = namespace, name, old.String()
@@ -129,6 +130,9 @@ func (r Renaming) table(t *catalog.Table) *catalog.Table {
 		if ix.Declared != nil {
 			ix.Declared = r.key(*ix.Declared, fields)
 		}
+	}
+	if t.Derived != nil && r.old != nil {
+		return withEnumInPlans(a.Table(), r.old, r.next)
 	}
 	return a.Table()
 }

@@ -24,12 +24,13 @@ type columnChange struct {
 	spelling string
 	trimmed  bool
 	using    expr.Node // converts the existing values; nil for a cast
+	relabels bool      // its enum has been replaced by RENAME VALUE
 }
 
 // reencodesKey reports whether c changes the stored form of the view's key.
 func (b *rebinding) reencodesKey(c columnChange) bool {
 	s := b.old.Schema()
-	return s.IsKey(c.place) && !validate.KeepsKeys(s.Columns[c.place].Type, c.to)
+	return s.IsKey(c.place) && (c.relabels || !validate.KeepsKeys(s.Columns[c.place].Type, c.to))
 }
 
 // sourceChange is a column that the new plan reads, and whose type or values have changed.
@@ -100,6 +101,8 @@ func (b *rebinding) compareTypes(previous, types []datum.Type) {
 		switch {
 		case c.place < 0: // only the next generation has it
 			continue
+		case len(renamedLabels(column.Type, c.to)) > 0:
+			c.using, c.relabels = relabeled(column, renamedLabels(column.Type, c.to)), true
 		case isCopy:
 			c.copyFrom(&source, column)
 		case sameType(column.Type, c.to), previous != nil && sameType(previous[i], c.to):
@@ -111,6 +114,32 @@ func (b *rebinding) compareTypes(previous, types []datum.Type) {
 			b.changes = append(b.changes, c)
 		}
 	}
+}
+
+// renamedLabels is catalog.RenamedLabels for two types that may be versions of an enum or of its array.
+func renamedLabels(from, to datum.Type) map[string]string {
+	if from.BaseEnum() == nil || !sameType(from, to) {
+		return nil
+	}
+	return catalog.RenamedLabels(from.BaseEnum(), to.BaseEnum())
+}
+
+// relabeled returns the value of a column with renamed labels as a text, or as an array of texts.
+func relabeled(column row.Column, names map[string]string) expr.Node {
+	text := datum.Type{Kind: datum.Text}
+	if column.Type.Elem != nil {
+		text = datum.Type{Kind: datum.List, Elem: new(text)}
+	}
+	var n expr.Node = expr.Cast{X: expr.Column{Name: column.Name}, Type: text}
+	for old, label := range names { // RENAME VALUE changes only one
+		from, to := expr.Literal{Value: datum.TextOf(old)}, expr.Literal{Value: datum.TextOf(label)}
+		if text.Elem != nil {
+			n = expr.Cast{X: expr.Call{Name: "pg_array_replace", Args: []expr.Node{n, from, to}}, Type: text}
+		} else {
+			n = expr.Case{Operand: n, Whens: []expr.When{{Cond: from, Then: to}}, Else: n}
+		}
+	}
+	return n
 }
 
 func (c *columnChange) copyFrom(source *sourceChange, own row.Column) {

@@ -79,7 +79,7 @@ func (change Change) Views(c *catalog.Catalog) []*catalog.StoredView {
 	var all []*catalog.StoredView
 	for _, v := range c.Dependents() {
 		direct := slices.ContainsFunc(change.columns(), func(column read.TypeChange) bool { return column.IsReadBy(v) }) ||
-			change.isNamedBy(v) || change.Function != "" && v.Table != nil && viewOf(c, v).Calls(change.Function)
+			change.replacesEnum() && change.isNamedBy(viewOf(c, v).View) || change.Function != "" && v.Table != nil && viewOf(c, v).Calls(change.Function)
 		if direct && !slices.Contains(all, v) {
 			all = append(c.DependentViews(v.QualifiedName(), all), v)
 		}

@@ -43,8 +43,8 @@ func (l *Label) enumColumns() (all []read.TypeChange) {
 	return all
 }
 
-// CastsTo reports whether SQL in Kalam's dialect has a cast to an enum. home is the schema of unqualified names.
-func CastsTo(sql, home string, e *datum.Enum) bool { return len(castsTo(sql, home, e)) > 0 }
+// namesEnum reports whether SQL in Kalam's dialect has a cast to an enum. home is the schema of unqualified names.
+func namesEnum(sql, home string, e *datum.Enum) bool { return len(castsTo(sql, home, e)) > 0 }
 
 func castsTo(sql, home string, e *datum.Enum) []parse.TypeUse {
 	return slices.DeleteFunc(parse.TypeUses(sql), func(use parse.TypeUse) bool {
@@ -58,7 +58,8 @@ func (change Change) isNamedBy(v *catalog.StoredView) bool {
 		return false
 	}
 	e := change.Label.whole
-	return CastsTo(v.Query, v.Home, e) || slices.ContainsFunc(v.Columns, func(c catalog.ViewColumn) bool { return c.Enum == e.String() })
+	return namesEnum(v.Query, v.Home, e) || v.Table != nil && slices.ContainsFunc(v.Table.EnumCopies(), e.Is) ||
+		slices.ContainsFunc(v.Columns, func(c catalog.ViewColumn) bool { return c.Enum == e.String() })
 }
 
 // castingPolicies returns the policies that name the enum that the change replaces.
@@ -68,7 +69,7 @@ func (change Change) castingPolicies(c *catalog.Catalog) []Dependent {
 	}
 	return slices.DeleteFunc(All(c), func(d Dependent) bool {
 		e, p := change.Label.whole, d.Policy
-		return p == nil || !CastsTo(p.Using, p.Schema, e) && !CastsTo(p.Check, p.Schema, e)
+		return p == nil || !namesEnum(p.Using, p.Schema, e) && !namesEnum(p.Check, p.Schema, e)
 	})
 }
 

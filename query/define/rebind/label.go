@@ -75,12 +75,7 @@ func relabeling(old, next *catalog.Table) *pgsql.Relabeling {
 			continue
 		}
 		if to := next.Schema().Columns[place].Type.BaseEnum(); to != nil && len(to.Labels) == len(from.Labels) {
-			l := &Label{Names: map[string]string{}}
-			for i, label := range from.Labels {
-				if label != to.Labels[i] {
-					l.Names[label] = to.Labels[i]
-				}
-			}
+			l := &Label{Names: catalog.RenamedLabels(from, to)}
 			return &pgsql.Relabeling{From: from, To: to, Constant: l.renamed}
 		}
 	}

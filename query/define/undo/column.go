@@ -58,9 +58,6 @@ func (s *Undoer) Column(ctx context.Context, st parse.UndropColumn) (none result
 		return none, problem.New(problem.UnknownColumn, "%s has no dropped column %q", t.QualifiedName(), st.Name).WithHint(listHint)
 	}
 	st.Target = cmp.Or(st.Target, all[i].Name)
-	if e := all[i].Type.BaseEnum(); e != nil && checkLabels(s.Transaction().Catalog(), e, t) != nil { // or it was created again
-		s.warnf("the labels of %s have changed since the drop, and the values keep their earlier texts", e)
-	}
 	if !st.Into {
 		if err := s.addColumn(ctx, t, st, &all[i].Column); err != nil {
 			return none, err
@@ -130,7 +127,7 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 			a.SetRestores(st.Target, old.ID)
 		}
 		if old.Default != nil && old.Sequence() == "" {
-			err = a.SetDefault(st.Target, old.Default)
+			err = a.SetDefault(st.Target, relabeledDefault(old.Default, s.renamedLabels(old.Type.BaseEnum())))
 		}
 		return cmp.Or(err, d.ReplaceTable(a.Table(), s.Now).Err())
 	}))
@@ -146,6 +143,7 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 	}
 	former := &catalog.Table{Versions: old.Table.Versions[:old.Version]}
 	decoder, from := row.NewDecoder(former.Versions), former.Schema().ColumnByID(old.ID)
+	names := s.renamedLabels(old.Type.BaseEnum())
 	valueIn := func(raw []byte) (null datum.Value, _ error) {
 		if raw == nil {
 			return null, nil
@@ -154,7 +152,7 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 		if err != nil {
 			return null, err
 		}
-		return drafting.AssignColumn(schema.Columns[place], r.Column(from))
+		return drafting.AssignColumn(schema.Columns[place], relabeled(r.Column(from), names))
 	}
 	var restored int64
 	_, err := s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
@@ -189,6 +187,49 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 		return err
 	})
 	return restored, err
+}
+
+// renamedLabels returns the present labels by those that RENAME VALUE has changed since a drop. old may be nil.
+func (s *Undoer) renamedLabels(old *datum.Enum) map[string]string {
+	c := s.Transaction().Catalog()
+	if old == nil || c.Enum(old.Namespace, old.Name) == nil {
+		return nil
+	}
+	names, history := catalog.RenamedLabels(old, c.Enum(old.Namespace, old.Name)), c.Types().EnumHistory(old)
+	for i, label := range old.Labels {
+		if _, differs := names[label]; differs && !slices.Contains(history.Renamed, catalog.FormerLabel{Label: label, Rank: old.Ranks[i]}) {
+			s.warnf("the labels of %s have changed since the drop, and the values keep their earlier texts", old)
+			return nil // the type may have been created again
+		}
+	}
+	return names
+}
+
+// relabeled returns a label or an array of labels with their new names.
+func relabeled(v datum.Value, names map[string]string) datum.Value {
+	if len(names) == 0 || v.IsNull() {
+		return v
+	}
+	if v.Kind() == datum.List {
+		items := slices.Clone(v.List())
+		for i := range items {
+			items[i] = relabeled(items[i], names)
+		}
+		return datum.ListOf(items)
+	}
+	if label, ok := names[v.Str()]; ok {
+		return datum.TextOf(label)
+	}
+	return datum.TextOf(v.Str())
+}
+
+// relabeledDefault is like relabeled for a default that may be a constant.
+func relabeledDefault(d *row.Default, names map[string]string) *row.Default {
+	v, _, err := datum.DecodeValue(d.Literal)
+	if err != nil || len(names) == 0 {
+		return d
+	}
+	return &row.Default{Literal: datum.AppendValue(nil, relabeled(v, names))}
 }
 
 var errErased = problem.New(problem.Trimmed, "the values of the column have been deleted by a purge, or to free a full disk").

@@ -182,15 +182,10 @@ func checkLabels(c *catalog.Catalog, own *datum.Enum, t *catalog.Table) error {
 		return nil
 	}
 	var renames []string
-	for i, rank := range own.Ranks {
-		at, ok := slices.BinarySearch(e.Ranks, rank)
-		if !ok {
-			return nil // it is another type, which RestoreTable refuses
-		}
-		if e.Labels[at] != own.Labels[i] {
-			renames = append(renames, sqlquote.String(e.Labels[at])+" TO "+sqlquote.String(own.Labels[i]))
-		}
+	for old, label := range catalog.RenamedLabels(own, e) { // RestoreTable refuses another type
+		renames = append(renames, sqlquote.String(label)+" TO "+sqlquote.String(old))
 	}
+	slices.Sort(renames)
 	if renames == nil {
 		return nil
 	}

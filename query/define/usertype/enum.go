@@ -37,19 +37,23 @@ func (s definer) ownEnum(names []*pg.Node) (*datum.Enum, error) {
 	return e, s.Checker().RequireEnumOwner(e)
 }
 
-// enum is ownEnum for an enum that no materialized view uses.
+// enum is ownEnum for an enum whose tables the caller owns too.
 func (s definer) enum(names []*pg.Node) (*datum.Enum, error) {
 	e, err := s.ownEnum(names)
-	if err != nil {
-		return e, err
-	}
-	_, err = s.ownedTables(e.Namespace, e.Name)
-	for _, t := range s.View().Catalog.DerivedTables() {
-		if slices.ContainsFunc(t.EnumCopies(), e.Is) || rebind.CastsTo(t.AsView().Query, t.AsView().Home, e) {
-			err = cmp.Or[error](err, t.AsView().Prevents("uses type %s", e).WithHint("drop the %s first", t.Noun()))
-		}
+	if err == nil {
+		_, err = s.ownedTables(e.Namespace, e.Name)
 	}
 	return e, err
+}
+
+// checkUnplanned returns an error if a materialized view or a queue uses an enum.
+func checkUnplanned(c *catalog.Catalog, e *datum.Enum) error {
+	for _, t := range c.DerivedTables() {
+		if slices.ContainsFunc(t.EnumCopies(), e.Is) {
+			return t.AsView().Prevents("uses type %s", e).WithHint("drop the %s first", t.Noun())
+		}
+	}
+	return nil
 }
 
 // planEnumMove returns nil for a domain or composite type. An empty namespace or name stays the same.
@@ -60,6 +64,9 @@ func (s definer) planEnumMove(old *pg.Node, namespace, name string) object.Actio
 	return func(ctx context.Context) error {
 		return s.Edit(ctx, func(d *ddl.Editor) error {
 			e, err := s.enum(namesOf(old))
+			if err == nil {
+				err = checkUnplanned(d.Catalog, e)
+			}
 			if err != nil || namespace == e.Namespace {
 				return err
 			}
@@ -84,7 +91,7 @@ func (s definer) planEnumComment(st *pg.CommentStmt) object.Action {
 			}
 			o := *d.Catalog.Types().EnumOwner(e)
 			o.Comment = st.Comment
-			return d.PutObject(o, struct{}{}, s.Now).Err()
+			return d.PutObject(o, nil, s.Now).Err()
 		})
 	}
 }
@@ -118,13 +125,20 @@ func (s definer) renameLabel(ctx context.Context, st *pg.AlterEnumStmt, rebinder
 		return err
 	}
 	label := rebind.EnumLabel(c, e, st.OldVal, st.NewVal, func() error { return s.replaceEnum(ctx, e, next, st) })
-	return rebinder(ctx, s.Definition, c, rebind.Change{Label: label})
+	if err := rebinder(ctx, s.Definition, c, rebind.Change{Label: label}); err != nil {
+		return err
+	}
+	return s.Edit(ctx, func(d *ddl.Editor) error { return d.DropEnum(d.Catalog.Enum(e.Namespace, rebind.ReplacedEnum)).Apply() })
 }
 
-// replaceEnum puts next in the place of e and converts its columns, because rows store their labels.
+// replaceEnum puts next in the place of e and converts the columns of tables, because rows store their labels.
+// Materialized views and queues keep e under another name until they follow.
 func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.AlterEnumStmt) error {
 	const replaced = rebind.ReplacedEnum
 	err := s.Edit(ctx, func(d *ddl.Editor) error {
+		if err := d.RecordLabel(e, slices.Index(e.Labels, st.OldVal), s.Now).Apply(); err != nil {
+			return err
+		}
 		if err := cmp.Or(s.moveEnum(d, e, e.Namespace, replaced), d.PutEnum(next, s.Now).Apply()); err != nil {
 			return err
 		}
@@ -136,6 +150,9 @@ func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.Al
 	}
 	old := s.View().Catalog.Enum(next.Namespace, replaced)
 	for _, t := range s.View().Catalog.Types().TablesWith(old) {
+		if t.Derived != nil {
+			continue
+		}
 		if err := s.alterTable(ctx, t, conversions(t, old, next, st)); err != nil {
 			if p := problem.As(err); p != nil {
 				p.Message = strings.ReplaceAll(p.Message, replaced, next.Name)
@@ -143,9 +160,7 @@ func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.Al
 			return err
 		}
 	}
-	return s.Edit(ctx, func(d *ddl.Editor) error {
-		return d.CopyEnumOwner(old, next, s.Now).DropEnum(old).Apply()
-	})
+	return s.Edit(ctx, func(d *ddl.Editor) error { return d.CopyEnumOwner(old, next, s.Now).Apply() })
 }
 
 func relabeled(c *catalog.Catalog, e *datum.Enum, st *pg.AlterEnumStmt) (*datum.Enum, error) {
