@@ -213,7 +213,41 @@ func (a *alteration) bindParts(c *catalog.Catalog, t *catalog.Table, actions []p
 	for i := 0; err == nil && i < len(parts); i++ {
 		err = a.storePart(c, parts[i])
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return a.bindWholeRows(c, t)
+}
+
+// bindWholeRows adapts the parts with whole rows to the new columns of t. As in PostgreSQL, it validates no check.
+func (a *alteration) bindWholeRows(c *catalog.Catalog, t *catalog.Table) error {
+	if slices.Equal(t.Schema().ColumnNames(), a.Schema().ColumnNames()) {
+		return nil
+	}
+	next := a.Table()
+	parts := rebind.WholeRows.Parts(next)
+	if len(parts) == 0 {
+		return nil
+	}
+	trial := withoutReaders(c, t)
+	if err := trial.ReplaceTable(next, a.Now).Apply(); err != nil {
+		return err
+	}
+	for _, d := range parts {
+		bound, err := a.binder().BindParts(trial.Catalog, trial.Catalog, rebind.WholeRows, []rebind.Dependent{d}, next)
+		switch {
+		case problem.As(err) != nil, err == nil && bound == nil: // one of its functions may name the renamed column
+			continue
+		case err == nil && d.Kind == rebind.Check:
+			_, err = a.putCheck(bound[0])
+		case err == nil:
+			err = a.storePart(c, bound[0])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // isKept reports whether next has a part of the earlier definition, and no action has defined it anew.
@@ -263,23 +297,28 @@ func (a *alteration) storePart(c *catalog.Catalog, d rebind.Dependent) error {
 }
 
 func (a *alteration) storeCheck(c *catalog.Catalog, d rebind.Dependent) error {
+	k, err := a.putCheck(d)
+	if err == nil && !k.Unproven {
+		a.recheck(c, d.Name)
+	}
+	return err
+}
+
+// putCheck is storeCheck without the validation.
+func (a *alteration) putCheck(d rebind.Dependent) (k catalog.Constraint, _ error) {
 	e := d.Expressions[0]
 	compiled, err := a.constraint(a.Table(), a.Schema(), parse.Check{Name: d.Name, Expr: e.Node})
 	if err != nil {
-		return d.Refusal(err)
+		return k, d.Refusal(err)
 	}
-	k := d.Table.Checks[slices.IndexFunc(d.Table.Checks, func(k catalog.Constraint) bool { return k.Name == d.Name })]
+	k = d.Table.Checks[slices.IndexFunc(d.Table.Checks, func(k catalog.Constraint) bool { return k.Name == d.Name })]
 	k.Expr, k.Source = compiled.Expr, a.kept(e.Source)
 	stored, missing := a.FindCheck(d.Name)
-	if missing == nil {
-		*stored = k
-	} else if err := a.AddCheck(k); err != nil {
-		return err
+	if missing != nil {
+		return k, a.AddCheck(k)
 	}
-	if !k.Unproven {
-		a.recheck(c, d.Name)
-	}
-	return nil
+	*stored = k
+	return k, nil
 }
 
 // storeKey builds a unique index again, unless the table still has it with the same expressions.

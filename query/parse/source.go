@@ -13,6 +13,10 @@ import (
 // argument is an expr.Source in JSON.
 const SourceFunction = "pg_source"
 
+// WholeRow stands among the functions of a source that refers to a whole row, because its translation has the
+// names of all columns. Among the columns of an expr.Source, it stands for the row of the table.
+const WholeRow = "{row}"
+
 // ReturningOrder can name a column in the FROM of a translated UPDATE, or in the USING of a DELETE. The
 // rows are then changed and returned in its order.
 const ReturningOrder = "_returning_order"

@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/tidwall/gjson"
+
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
 )
 
 func TestRowsByCitextKey(t *testing.T) {
@@ -75,4 +77,41 @@ func TestUniqueKeyRefusesNestedCitext(t *testing.T) {
 	}
 	expect(t, c, "CREATE UNIQUE INDEX ON t (lower((pair).tag)); INSERT INTO t VALUES (1, ROW('a'))", "[]")
 	expect(t, c, "INSERT INTO t VALUES (2, ROW('A'))", "23505")
+}
+
+// TestDumpedCitextKeepsItsMeaning evaluates printed definitions on both servers, with the search_path of a dump.
+func TestDumpedCitextKeepsItsMeaning(t *testing.T) {
+	kalam, postgres := connect(t, startKalam(t)), connect(t, pgtest.Start(t).URL())
+	for _, c := range []*pgconn.PgConn{kalam, postgres} {
+		expect(t, c, `CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, e citext, f citext, s text);
+			INSERT INTO t VALUES (1, 'A', 'a', 'A'); CREATE TABLE u (g citext); INSERT INTO u VALUES ('a'), ('B'); SET search_path = ''`, "[]")
+	}
+	holds := func(definition, printed, query string) {
+		t.Helper()
+		must(t, kalam.Exec(t.Context(), "BEGIN; SET LOCAL search_path = public; "+definition+"; SET LOCAL search_path = ''").Close())
+		results, err := kalam.Exec(t.Context(), printed+"; ROLLBACK").ReadAll()
+		must(t, err)
+		query = strings.Replace(query, "$1", strings.TrimSuffix(string(results[0].Rows[0][0]), ";"), 1)
+		expect(t, postgres, query, "[[t]]")
+		expect(t, kalam, query, "[[t]]")
+	}
+	for _, condition := range []string{
+		"e = f AND e LIKE 'a' AND e !~ 'B'", "e IN ('a', 'b')", "e BETWEEN 'a' AND f", "e = ANY ('{a}')",
+		"nullif(e, 'a') IS NULL", "nullif(e, 'b')::text = 'A'", "nullif(nullif(e, 'b'), f) IS NULL", "nullif(s, 'a') = 'A'",
+		"e IS NOT DISTINCT FROM f", "NOT 'a' IS DISTINCT FROM e", "s IS DISTINCT FROM f",
+		"CASE e WHEN 'b' THEN false WHEN f THEN true END",
+		"(e, id) = (f, 1)", "(s, e) <= ('A', 'a') AND (e, id) > (f, 0)", "(id, e) IN ((1, 'a'), (2, 'b'))", "(e, id) IS NOT DISTINCT FROM (f, 1)",
+		"strpos(e, 'a') = 1 AND strpos(s, 'a') = 0", "replace(e, f, 'x') = 'x'", "regexp_replace(e, 'a', 'x') = 'x'",
+		"e IN (SELECT g FROM u)", "(e, 1) IN (SELECT g, 1 FROM u)", "(e, 1) = (SELECT g, 1 FROM u WHERE g::text = 'a')",
+		"EXISTS (SELECT 1 FROM u WHERE g IN ('A', 'x') AND nullif(g, 'A') IS NULL AND g = 'A')", "(SELECT max(g)::text FROM u) = 'B'",
+	} {
+		holds("CREATE VIEW v AS SELECT "+condition+" FROM t", "SELECT pg_get_viewdef('public.v')", "$1")
+		if !strings.HasPrefix(condition, "(e, 1)") && !strings.Contains(condition, "max") { // a policy cannot have these
+			holds("CREATE FUNCTION yes() RETURNS bool RETURN true; CREATE POLICY p ON t USING (yes() AND "+condition+")",
+				"SELECT replace(qual, 'public.yes()', 'true') FROM pg_policies", "SELECT $1 FROM public.t")
+		}
+		if !strings.Contains(condition, "SELECT") {
+			holds("ALTER TABLE t ADD CONSTRAINT k CHECK ("+condition+")", "SELECT pg_get_expr(conbin, conrelid) FROM pg_constraint WHERE conname = 'k'", "SELECT $1 FROM public.t")
+		}
+	}
 }

@@ -88,3 +88,20 @@ func TestLiveQueryEndsWithTheTypesOfItsTranslation(t *testing.T) {
 		expect(t, live, "ROLLBACK", "[]")
 	}
 }
+
+func TestViewsFixRelativeTimes(t *testing.T) {
+	s := startProcess(t)
+	c := connect(t, urlOf(s))
+	expect(t, c, `SET TIME ZONE 'Asia/Tokyo'; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); BEGIN;
+		CREATE TABLE created AS SELECT now() AS at, current_date AS day, localtime AS time;
+		CREATE VIEW v AS SELECT id, 'now'::timestamptz AS at, DATE 'Today' AS day, 'now'::time AS time, TIMESTAMP '13:30 tomorrow' AS due,
+			'now'::text::timestamptz AS moving, 'now' AS word FROM t;
+		COMMIT`, "[]")
+	// Release 0.4 has stored such views.
+	_, err := s.SQL(t.Context(), `CREATE VIEW old AS SELECT /* PostgreSQL: "SELECT 'now'::timestamptz AS at, id FROM \"default\".t" */ now() AS "at", "t"."id" FROM "default"."t"`)
+	must(t, err)
+	expect(t, c, "ALTER TABLE t ALTER id TYPE bigint; SET TIME ZONE 'America/Lima'", "[]")
+	expect(t, c, `SELECT v.at = c.at, v.day = c.day, v.time = c.time, due - c.day = '1 day 13:30', moving = now(), word, old.at = now()
+		FROM v, created c, old`, "[[t t t t t now t]]")
+	expect(t, c, "SELECT pg_get_viewdef('v') ILIKE '%today%', pg_get_viewdef('old') LIKE '%now()%'", "[[f t]]")
+}

@@ -61,6 +61,7 @@ type rebinding struct {
 	edit      *ddl.Editor
 	committed *catalog.Table // the view as other transactions see it, or nil
 	changes   []columnChange
+	former    *rebinding // has the query for before, if a rename has already changed it
 }
 
 // Rebind follows SetAside and the change of the sources. t is the definition in before, and query is its
@@ -69,10 +70,23 @@ func (s *Definer) Rebind(ctx context.Context, before *catalog.Catalog, d *ddl.Ed
 	if err := d.Apply(); err != nil {
 		return err
 	}
+	return s.rebind(ctx, before, d, t, query, nil)
+}
+
+// Replan gives t, a table of d, a new generation if the rename of a column has changed its plan.
+func (s *Definer) Replan(ctx context.Context, before *catalog.Catalog, d *ddl.Editor, t *catalog.Table) error {
+	if err := s.awaitSwitch(ctx, t); err != nil {
+		return err
+	}
+	former := &rebinding{derivation: s.restate(before, before.TableByID(t.ID)), before: before}
+	return s.rebind(ctx, before, d, t, t.Derived.Generations()[0].Query, former)
+}
+
+func (s *Definer) rebind(ctx context.Context, before *catalog.Catalog, d *ddl.Editor, t *catalog.Table, query string, former *rebinding) error {
 	if isRefreshing(t) { // the new generation overtakes it
 		t = ddl.WithNext(t, nil)
 	}
-	b := &rebinding{derivation: s.restate(d.Catalog, t), before: before, edit: d, committed: before.Committed().TableByID(t.ID)}
+	b := &rebinding{derivation: s.restate(d.Catalog, t), before: before, edit: d, committed: before.Committed().TableByID(t.ID), former: former}
 	changed, err := b.plan(ctx, query)
 	switch {
 	case err != nil:
@@ -89,11 +103,12 @@ func (s *Definer) Rebind(ctx context.Context, before *catalog.Catalog, d *ddl.Ed
 
 // plan plans the query, and reports whether the view needs another generation.
 func (b *rebinding) plan(ctx context.Context, query string) (changed bool, _ error) {
-	g := &b.generation
-	if err := b.findUserColumn(ctx); err != nil {
+	g, former := &b.generation, cmp.Or(b.former, b)
+	if err := former.findUserColumn(ctx); err != nil {
 		return false, err
 	}
-	previous, _ := b.planStored(b.before) // a view with refresh has no plan
+	g.UserColumn = former.generation.UserColumn
+	previous, _ := former.planStored(b.before) // a view with refresh has no plan
 	if err := b.setQuery(ctx, query); err != nil {
 		return false, err
 	}

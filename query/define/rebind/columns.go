@@ -30,6 +30,13 @@ func (b *Binder) FollowColumns(d *ddl.Editor, before *catalog.Catalog, change Co
 	if err := b.followInLiveQueries(d, before, change); err != nil {
 		return err
 	}
+	if err := b.followInTexts(d, before, change); err != nil || len(change.Added) == 0 {
+		return err
+	}
+	return b.rowsInPolicies(d, change.Relation)
+}
+
+func (b *Binder) followInTexts(d *ddl.Editor, before *catalog.Catalog, change Columns) error {
 	routines, policies := routinesUsing(before, change.Relation), policiesNaming(before, change.Relation, change.Added...)
 	if len(routines)+len(policies) == 0 {
 		return b.resume(d)

@@ -23,7 +23,7 @@ type Rename struct {
 }
 
 // Rename calls apply, which adds a rename to d, and makes the views, queues, policies, routines and named
-// live queries follow it. The plans of incremental views refer to IDs, and remain as they are.
+// live queries follow it. The plans of incremental views refer to IDs, and remain unless they have whole rows.
 func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply func() error) error {
 	r := &renamer{Binder: b, Rename: name, edit: d, before: d.Catalog}
 	steps := []func() error{
@@ -36,6 +36,9 @@ func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply f
 		r.regclasses, r.followIndirectly, r.policies,
 		func() error { return b.resume(d) },
 		func() error { return r.liveQueries(ctx) },
+	}
+	if name.From != "" {
+		steps = append(steps, func() error { return b.rowsInPolicies(d, name.Next) }, func() error { return r.rowsInViews(ctx) })
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {

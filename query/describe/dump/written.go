@@ -2,9 +2,11 @@ package dump
 
 import (
 	"slices"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/query/parse"
 )
 
 // Sources reads the sources of translated expressions. Package pgsql, which imports this one, has both functions.
@@ -16,11 +18,14 @@ type Sources struct {
 // written returns an expression that calls users' functions as its author wrote it, and otherwise "". A
 // complete script keeps the stored form, which depends on neither the order of statements nor settings.
 func (s *Script) written(source *expr.Source) string {
-	if s.complete || s.Sources == nil || !source.HasFunctions() || source.SQL == "" {
+	if s.complete || s.Sources == nil || !source.HasFunctions() || lacksText(source) {
 		return ""
 	}
 	return s.Sources.Text(source)
 }
+
+// lacksText reports whether a source has no text that Kalam's dialect accepts.
+func lacksText(source *expr.Source) bool { return source.SQL == "" || source.Reads(parse.WholeRow) }
 
 // writtenCondition is like written for a condition of a policy.
 func (s *Script) writtenCondition(stored string) string {
@@ -28,6 +33,9 @@ func (s *Script) writtenCondition(stored string) string {
 		return ""
 	}
 	source, functions := s.Sources.Inlined(stored)
+	if strings.HasSuffix(functions, "-- "+parse.WholeRow) { // it calls no function
+		return ""
+	}
 	return s.written(&expr.Source{SQL: source, Functions: []string{functions}})
 }
 
@@ -42,7 +50,7 @@ func (s *Script) spellingOf(k *catalog.Key) spelling {
 	switch {
 	case !k.SourceOf(k.Where).HasFunctions() && !slices.ContainsFunc(k.Parts, calls):
 		return asStored
-	case s.complete || s.Sources == nil || slices.ContainsFunc(k.Sources, func(x *expr.Source) bool { return x.SQL == "" }):
+	case s.complete || s.Sources == nil || slices.ContainsFunc(k.Sources, lacksText):
 		return withSource
 	}
 	return func(_ string, source *expr.Source) string { return s.Sources.Text(source) }

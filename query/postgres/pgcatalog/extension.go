@@ -80,7 +80,7 @@ func (v *View) extensionFunctions(name string) []pgfunc.Signature {
 
 // HasExtensionFunction reports whether an extension in a schema has a function.
 func (v *View) HasExtensionFunction(schema, name string) bool {
-	o := v.Installed(pgfunc.ExtensionOf(name))
+	o := v.Installed(either(pgfunc.HasCitextOverload(name), CitextExtension, pgfunc.ExtensionOf(name)))
 	return o != nil && o.Namespace == v.Namespace(schema)
 }
 

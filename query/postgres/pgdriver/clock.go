@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -10,6 +11,12 @@ import (
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 )
+
+// fixedTime implements pgsql.Options.Clock.
+func (p *processor) fixedTime() time.Time {
+	p.volatile = true
+	return time.UnixMicro(p.Now)
+}
 
 // withStatementTime makes statement_timestamp a constant in a transaction, where it differs from now.
 // A definition keeps the call, because it is evaluated later.

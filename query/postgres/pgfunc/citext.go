@@ -66,6 +66,22 @@ func citextSignatures() []Signature {
 	return o
 }
 
+// citextParameters has the functions of citextSignatures, each with the number of its leading citext parameters.
+var citextParameters = map[string]int{
+	"min": 1, "max": 1, "strpos": 2, "translate": 2, "replace": 3, "split_part": 2,
+	"regexp_match": 2, "regexp_matches": 2, "regexp_replace": 2, "regexp_split_to_array": 2, "regexp_split_to_table": 2,
+}
+
+// HasCitextOverload reports whether the extension citext has a function with a name.
+func HasCitextOverload(name string) bool { return citextParameters[name] > 0 }
+
+// CallsCitext reports whether PostgreSQL resolves a call to a function of that extension.
+func CallsCitext(c Call) bool {
+	leading := c.Args[:min(citextParameters[c.Name], len(c.Args))]
+	return slices.ContainsFunc(leading, func(x Expr) bool { return oneOf(x.Type, pgvalue.Citext) }) &&
+		!slices.ContainsFunc(leading, func(x Expr) bool { return !oneOf(x.Type, pgvalue.Citext, pgvalue.Unknown) })
+}
+
 // withoutCase calls the regexp function for texts, and puts i before its argument with the flags.
 func withoutCase(flags int) emitter {
 	return func(e *Env, c Call) (Result, error) {

@@ -69,6 +69,9 @@ type Env struct {
 	OnInstant func(literal *string, text string)
 	// OnTime is like OnInstant for each literal whose value may depend on the time zone or a style.
 	OnTime func(literal *string, text string)
+	// Clock, if not nil, returns the time with which a literal such as 'today' is replaced in its tree. Such a
+	// literal is otherwise computed by each execution.
+	Clock func() time.Time
 	// Functions returns further overloads of a name, which depend on the catalog or the session.
 	Functions func(name string) []Signature
 }

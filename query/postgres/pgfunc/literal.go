@@ -102,7 +102,14 @@ func (e *Env) convertLiteral(x Expr, to pgvalue.Type) (Expr, error) {
 	if s := e.LiteralStyle; s != nil {
 		reader = &Env{Zone: s.Zone, Notation: s.Notation, Functions: e.Functions}
 	}
+	fixes := e.Clock != nil && x.Constant != nil && isRelative(*x.Constant, to)
+	if fixes {
+		*x.Constant = atTime(*x.Constant, to, e.Clock().In(cmp.Or(reader.Zone, time.UTC)))
+	}
 	y, err := reader.castFromText(x, to)
+	if fixes && y.Constant != nil {
+		*x.Constant = *y.Constant
+	}
 	if e.OnInstant != nil && x.Constant != nil && y.Constant != nil && baseOf(to).Subtype().OID == pgvalue.TimestampTZ {
 		e.OnInstant(x.Constant, *y.Constant)
 	}
@@ -121,10 +128,11 @@ func needsSettings(text string, t pgvalue.Type) bool {
 
 // parseLiteral translates a constant of a type without modifier.
 func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
-	if categoryOf(t) == 'D' && strings.EqualFold(strings.TrimSpace(text), "now") {
+	if isNow(text, t) {
 		return e.convertTime(exprOf(pgvalue.TimestampTZ, sqltree.Fill("now()")), t), nil
 	}
-	if at := relativeDay.FindStringIndex(text); at != nil && oneOf(t, pgvalue.Date, pgvalue.Timestamp, pgvalue.TimestampTZ) {
+	if isRelative(text, t) {
+		at := relativeDay.FindStringIndex(text)
 		return e.onRelativeDay(text[at[0]:at[1]], text[:at[0]]+" "+text[at[1]:], t)
 	}
 	if t.IsArray() && !isVectorType(t) { // the text decides on the dimensions
@@ -158,6 +166,29 @@ func (e *Env) parseLiteral(text string, t pgvalue.Type) (Expr, error) {
 }
 
 var relativeDay = regexp.MustCompile(`(?i)\b(?:yesterday|today|tomorrow)\b`)
+
+func isNow(text string, t pgvalue.Type) bool {
+	return categoryOf(t) == 'D' && strings.EqualFold(strings.TrimSpace(text), "now")
+}
+
+// isRelative reports whether the value of a literal depends on the current time.
+func isRelative(text string, t pgvalue.Type) bool {
+	return isNow(text, t) || oneOf(t, pgvalue.Date, pgvalue.Timestamp, pgvalue.TimestampTZ) && relativeDay.MatchString(text)
+}
+
+// atTime returns the text that a relative literal stands for at a time.
+func atTime(text string, t pgvalue.Type, now time.Time) string {
+	const timeOfDay = "15:04:05.999999-07:00"
+	switch {
+	case oneOf(t, pgvalue.Time, pgvalue.TimeTZ):
+		return now.Format(timeOfDay)
+	case isNow(text, t):
+		return now.Format(time.DateOnly + " " + timeOfDay)
+	}
+	return relativeDay.ReplaceAllStringFunc(text, func(word string) string {
+		return now.AddDate(0, 0, map[string]int{"yesterday": -1, "tomorrow": 1}[strings.ToLower(word)]).Format(time.DateOnly)
+	})
+}
 
 // onRelativeDay translates a constant that has a word for its date. rest has its other fields.
 func (e *Env) onRelativeDay(word, rest string, t pgvalue.Type) (Expr, error) {

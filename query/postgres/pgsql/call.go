@@ -47,6 +47,7 @@ func (a exprTranslator) call(f *pg.FuncCall, s *scope) pgfunc.Result {
 		return pgfunc.Result{Expr: a.enumRange(a.expr(f.Args[0], s).Type, f.Location)}
 	}
 	c := a.arguments(f, s)
+	a.citextUses.note(citextUse{at: f.Location}, a.citextUses != nil && !users && pgfunc.CallsCitext(c))
 	r := caller(a).choose(f, c, users, s)
 	if r.Kind == pgfunc.Aggregate && s.sets && (pgfunc.IsVolatile(r.Expr) || r.Node.HasEffects()) {
 		if has(s.volatile, r.Node) { // DuckDB would compute it once, unless a condition that always holds sets it apart

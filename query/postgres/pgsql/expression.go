@@ -226,6 +226,7 @@ func (a exprTranslator) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typ
 	defer func(outer branch) { s.branch = outer }(s.branch)
 	calls := s.aggregates + s.windowCalls
 	var operand typed
+	var values [][]typed
 	if c.Arg != nil {
 		operand = a.known(a.expr(c.Arg, s))
 	}
@@ -234,13 +235,15 @@ func (a exprTranslator) caseExpr(c *pg.CaseExpr, to *pgvalue.Type, s *scope) typ
 		if c.Arg == nil {
 			tests = append(tests, a.boolean(w.Expr, s, "CASE/WHEN"))
 		} else {
-			tests = append(tests, a.must(w.Location)(a.env.Operator("=", operand, a.expr(w.Expr, s))).Node)
+			value := a.expr(w.Expr, s)
+			tests, values = append(tests, a.must(w.Location)(a.env.Operator("=", operand, value)).Node), append(values, []typed{value})
 		}
 		test, before, movable := tests[len(tests)-1], s.branch, calls == s.aggregates+s.windowCalls
 		s.branch = before.unless(sqltree.Fill("$1 IS NOT TRUE", test), movable)
 		results = append(results, a.expr(w.Result, s))
 		s.branch = before.unless(test, movable)
 	}
+	a.citextUses.noteFields(c.Location, when(c.Arg != nil, []typed{operand}), values...)
 	if c.Defresult != nil {
 		results[0] = a.expr(c.Defresult, s)
 	}

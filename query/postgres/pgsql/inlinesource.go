@@ -35,6 +35,13 @@ func (a caller) functionsIn(translate func()) []string {
 	return slices.Compact(all)
 }
 
+// usesIn is like functionsIn, but adds parse.WholeRow if translate refers to one.
+func (a caller) usesIn(translate func()) []string {
+	before := a.staging.wholeRows
+	all := a.functionsIn(translate)
+	return append(all, when(a.staging.wholeRows > before, []string{parse.WholeRow})...)
+}
+
 // isIndexed reports whether an index has inlined a function.
 func isIndexed(c *catalog.Catalog, r *routinedef.Routine) bool {
 	id := callback.RoutineOf(r.Object).String()
@@ -53,7 +60,8 @@ func (a *analyzer) sourceComment(source string, functions []string) string {
 }
 
 // InlinedSource returns the source of a stored view or policy, and a text that contains the identities of
-// the functions that it has inlined. Both are empty if there are no such functions.
+// the functions that it has inlined. Both are empty unless there are such functions, or a policy has
+// parse.WholeRow.
 func InlinedSource(stored string) (source, functions string) {
 	source = commentedSource(stored)
 	at := strings.LastIndex(source, functionsComment+"{")
@@ -89,7 +97,7 @@ func SourceText(s *expr.Source) (sql string) {
 
 // policyCondition translates an optional condition of a policy.
 func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
-	functions := caller{d.analyzer}.functionsIn(func() {
+	functions := caller{d.analyzer}.usesIn(func() {
 		d.withOffsets(!d.env.IsUTC(), func() { condition = d.condition(n, d.scope, "POLICY") })
 	})
 	var source string

@@ -22,11 +22,13 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	case pg.A_Expr_Kind_AEXPR_OP_ANY, pg.A_Expr_Kind_AEXPR_OP_ALL:
 		return a.withElements(op, e, s)
 	case pg.A_Expr_Kind_AEXPR_DISTINCT:
-		return a.compare("IS DISTINCT FROM", a.operands(e.Lexpr, s), a.operands(e.Rexpr, s), e.Location)
+		return a.compareOperands("IS DISTINCT FROM", e, s)
 	case pg.A_Expr_Kind_AEXPR_NOT_DISTINCT:
-		return a.compare("IS NOT DISTINCT FROM", a.operands(e.Lexpr, s), a.operands(e.Rexpr, s), e.Location)
+		return a.compareOperands("IS NOT DISTINCT FROM", e, s)
 	case pg.A_Expr_Kind_AEXPR_NULLIF:
-		return must(a.env.NullIf(a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)))
+		left, right := a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)
+		a.citextUses.noteOperator(op, e.Location, left.Type, right.Type)
+		return must(a.env.NullIf(left, right))
 	case pg.A_Expr_Kind_AEXPR_IN:
 		return a.in(op, e, s)
 	case pg.A_Expr_Kind_AEXPR_BETWEEN, pg.A_Expr_Kind_AEXPR_NOT_BETWEEN, pg.A_Expr_Kind_AEXPR_BETWEEN_SYM, pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
@@ -37,16 +39,26 @@ func (a operatorTranslator) operator(e *pg.A_Expr, s *scope) typed {
 	case e.Lexpr == nil:
 		return must(a.env.Operator(op, a.expr(e.Rexpr, s)))
 	case e.Lexpr.GetRowExpr() != nil && e.Rexpr.GetRowExpr() != nil:
-		return a.compare(op, a.operands(e.Lexpr, s), a.operands(e.Rexpr, s), e.Location)
+		return a.compareOperands(op, e, s)
 	case e.Lexpr.GetRowExpr() != nil && link.GetSubLinkType() == pg.SubLinkType_EXPR_SUBLINK:
-		return truth(a.compareWithRows(op, a.operands(e.Lexpr, s), a.subquery(link.Subselect, s), e.Location).node())
+		left, q := a.operands(e.Lexpr, s), a.subquery(link.Subselect, s)
+		a.citextUses.noteFields(e.Location, left, valuesOf(q.targets))
+		return truth(a.compareWithRows(op, left, q, e.Location).node())
 	}
 	left, right := a.expr(e.Lexpr, s), a.expr(e.Rexpr, s)
 	x := must(a.env.Operator(op, left, right))
+	a.citextUses.noteOperator(op, e.Location, left.Type, right.Type)
 	if a.defines {
-		markExtension(e, left.Type, right.Type, x.Type)
+		markExtension(e, x.Type)
 	}
 	return x
+}
+
+// compareOperands translates an operator whose operands may be rows.
+func (a operatorTranslator) compareOperands(op string, e *pg.A_Expr, s *scope) typed {
+	left, right := a.operands(e.Lexpr, s), a.operands(e.Rexpr, s)
+	a.citextUses.noteFields(e.Location, left, right)
+	return a.compare(op, left, right, e.Location)
 }
 
 // withElements translates ANY or ALL with an array. The catalog prints IN in this form, so a definition
@@ -58,7 +70,7 @@ func (a operatorTranslator) withElements(op string, e *pg.A_Expr, s *scope) type
 	if element.IsArray() {
 		element = element.Element()
 	}
-	a.noteCitext(op, citextTest{at: e.Location}, []typed{left}, element)
+	a.citextUses.noteOperator(op, e.Location, left.Type, element)
 	items, isIn := e.Rexpr.GetAArrayExpr().GetElements(), op == "=" && !all || op == "<>" && all
 	if a.defines && !a.stores && isIn && len(items) > 0 && x.Node.Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.Lambda) }) {
 		return a.in(op, &pg.A_Expr{Lexpr: e.Lexpr, Rexpr: pg.MakeListNode(items), Location: e.Location}, s)
@@ -120,9 +132,7 @@ func tuple(fields []*sqltree.Node) *sqltree.Node {
 func (a operatorTranslator) between(words string, e *pg.A_Expr, s *scope) typed {
 	x, bounds := a.operands(e.Lexpr, s), e.Rexpr.GetList().Items
 	low, high := a.operands(bounds[0], s), a.operands(bounds[1], s)
-	for i, bound := range [][]typed{low, high} {
-		a.noteCitext("<=", citextTest{e.Location, i}, x, each(bound, typeOfValue)...)
-	}
+	a.citextUses.noteList(e.Location, x, low, high)
 	within := func(low, high []typed) *sqltree.Node {
 		return sqltree.Fill("($1 AND $2)", a.compare(">=", x, low, e.Location).Node, a.compare("<=", x, high, e.Location).Node)
 	}
@@ -136,12 +146,10 @@ func (a operatorTranslator) between(words string, e *pg.A_Expr, s *scope) typed 
 func (a operatorTranslator) in(op string, e *pg.A_Expr, s *scope) typed {
 	left := a.operands(e.Lexpr, s)
 	items := each(e.Rexpr.GetList().Items, func(n *pg.Node) []typed { return a.operands(n, s) })
+	a.citextUses.noteList(e.Location, left, items...)
 	if list := slices.Concat(items...); len(left) == 1 && len(list) == len(items) {
 		a.resolveItems(left[0], list, e.Location)
 		items = each(list, func(x typed) []typed { return []typed{x} })
-		for i, x := range list {
-			a.noteCitext(op, citextTest{e.Location, i}, left, x.Type)
-		}
 		if x, ok := a.inList(left[0], list, e.Location); ok {
 			return truth(sqltree.Infix.With(when(op == "<>", "NOT ")+"IN", x.Node, sqltree.Group.Of(pgfunc.Nodes(list)...)))
 		}
@@ -222,7 +230,11 @@ func (a operatorTranslator) quantified(link *pg.SubLink, left []typed, q *query,
 	if len(left) != len(q.targets) {
 		a.fail(link.Location, problem.SyntaxError, "subquery has %d columns instead of %d", len(q.targets), len(left))
 	}
-	a.noteCitext(op, citextTest{at: link.Location}, left, each(valuesOf(q.targets), typeOfValue)...)
+	if len(left) == 1 {
+		a.citextUses.noteOperator(op, link.Location, left[0].Type, q.targets[0].Type)
+	} else {
+		a.citextUses.noteFields(link.Location, left, valuesOf(q.targets))
+	}
 	test := cmp.Or(when(op == "=" && word == "ANY", "IN"), op+" "+word)
 	// DuckDB has IN for rows only with an independent subquery. Policies and incremental queries need that form.
 	byRow := test != "IN" || correlated && !caller(a).mustInline()

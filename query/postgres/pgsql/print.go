@@ -24,7 +24,9 @@ func (r *restater) print(n *pg.Node, s *scope) string {
 	zone := r.neededZone(n, s)
 	r.a.stores = true // users' functions need not be inlined
 	p := printer{r, s}
-	t := p.term(r.withShortNames(n))
+	n = r.withShortNames(n)
+	p.addCitextSchema(n)
+	t := p.term(n)
 	if t.Type.OID == pgvalue.Unknown {
 		t = p.converted(t, r.Columns[0].Type)
 	}
@@ -66,6 +68,8 @@ func (p printer) columnName(ref *pg.ColumnRef) string {
 	switch names := words(ref.Fields); {
 	case p.Kind == pgcatalog.DomainCheck:
 		return "VALUE"
+	case p.Kind != pgcatalog.TriggerCondition && isStar(ref.Fields):
+		return pgcatalog.Identifier(lastWord(ref.Fields)) + ".*"
 	case p.Kind != pgcatalog.TriggerCondition:
 		return pgcatalog.Identifier(lastWord(ref.Fields))
 	case len(names) == 1 || isStar(ref.Fields):

@@ -122,7 +122,7 @@ func (r Rebinding) sourceOf(old, next *catalog.Table, e Expression) (text string
 		var tree *pg.Node
 		switch constant, isConstant := e.Node.(expr.Literal); {
 		case e.Source != nil && e.Source.SQL != "":
-			tree = sourceTree(e.Source)
+			tree = sourceTree(e.Source, old.Name)
 		case isConstant && e.Purpose == ForDefault:
 			tree = d.typedConstant(constant.Value, d.pick(d.scope.columns, e.Column, -1).Type)
 		default:
@@ -285,6 +285,7 @@ func recordedSource(v *catalog.StoredView, o Options) (source string, form Optio
 // translateView returns the query that v would store if it were created from source.
 func translateView(v *catalog.StoredView, source string, o Options) (query string, _ *Statement, _ error) {
 	schema := cmp.Or(when(v.Namespace == o.Catalog.Temporary, "pg_temp"), quote(o.Catalog.Schema(v.Namespace)))
+	o.Clock = nil // in a view of release 0.4, 'now' is computed by each execution
 	st, err := Translate("CREATE "+when(v.Table != nil, "MATERIALIZED ")+"VIEW "+schema+"."+quote(v.Name)+" AS "+source, o)
 	if err != nil {
 		return "", nil, err

@@ -55,7 +55,7 @@ type restater struct {
 	materialized bool           // see recordedQuery
 	sessionZone  *time.Location // Zone is that of the current guess
 
-	citextTests map[citextTest]bool // of the last translateQuery
+	citextUses citextUses // of the last translateQuery
 
 	// printed counts the bytes of all terms so far.
 	printed int
@@ -95,7 +95,7 @@ func (r *restater) tableScope(sql string) (*pg.Node, *scope) {
 func (r *restater) printSource() string {
 	r.a = newAnalyzer("SELECT "+r.Source.SQL, r.Options)
 	r.a.defines, r.a.env.LiteralStyle = true, nil
-	n, s := sourceTree(r.Source), new(scope)
+	n, s := sourceTree(r.Source, r.Name), new(scope)
 	if r.Source.Zone != "" {
 		(&definer{analyzer: r.a}).useSettings(r.Source)
 	}
@@ -149,8 +149,8 @@ func (r *restater) columnNames() []*pg.Node {
 
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
 	a := newAnalyzer(r.a.text, r.Options)
-	r.citextTests = map[citextTest]bool{}
-	a.materializes, a.citextTests = r.materialized, r.citextTests
+	r.citextUses = citextUses{}
+	a.materializes, a.citextUses = r.materialized, r.citextUses
 	return ddlTranslator{a}.viewQuery(ddlTranslator{a}.stored(proto.CloneOf(tree), names)).String()
 }
 
@@ -159,7 +159,7 @@ func (r *restater) printQuery(tree *pg.Node, translation string) string {
 	sql := deparsed(r.withShortNames(tree))
 	pieces, err := parse.Split(r.translateQuery(r.begin(sql), nil) + ";" + translation)
 	require(err == nil && len(pieces) == 2 && strings.TrimSpace(pieces[0].Text()) == strings.TrimSpace(pieces[1].Text()))
-	return r.withCitextOperators(sql)
+	return r.withCitextSchema(sql)
 }
 
 // replace turns an expression in Kalam's dialect into one in PostgreSQL's, and translates that.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 	"google.golang.org/protobuf/proto"
@@ -32,6 +33,7 @@ func (a ddlTranslator) viewBody(n *pg.Node, names []*pg.Node) (columns, sql stri
 		return when(len(names) > 0, " ("+commas(words(names), quote)+")"), a.verbatim(call)
 	}
 	var q *query
+	a.env.Clock = a.Clock
 	functions := caller(a).functionsIn(func() { a.withOffsets(!a.env.IsUTC(), func() { q = a.stored(n, names) }) })
 	sql = a.viewQuery(q).String()
 	succeeds(func() {
@@ -168,6 +170,7 @@ func (r *restater) recordedQuery() string {
 		tree := r.begin(source)
 		a := newAnalyzer(source, r.Options)
 		a.materializes = r.materialized
+		a.env.Clock = func() time.Time { panic(failure{}) } // a restore would fix the literal, so it needs a guess
 		var targets []target
 		a.withOffsets(r.Zone != r.sessionZone || !a.env.IsUTC(), func() { targets = ddlTranslator{a}.stored(tree, nil).targets })
 		for i, c := range r.Columns {
@@ -250,14 +253,11 @@ func (a *analyzer) verbatim(call *pg.Node) string {
 	return ""
 }
 
-// markExtension qualifies an operator of pg_trgm or citext with that name, for the source of a view.
-// Built-in operators with the symbols of pg_trgm have other result types.
-func markExtension(e *pg.A_Expr, left, right, result pgvalue.Type) {
-	switch op := lastWord(e.Name); {
-	case (result.OID == pgvalue.Bool || result.OID == pgvalue.Float4) && pgfunc.ExtensionOf(op) != "":
+// markExtension qualifies an operator of pg_trgm with that name, for the source of a view. Built-in operators with
+// its symbols have other result types.
+func markExtension(e *pg.A_Expr, result pgvalue.Type) {
+	if op := lastWord(e.Name); (result.OID == pgvalue.Bool || result.OID == pgvalue.Float4) && pgfunc.ExtensionOf(op) != "" {
 		e.Name = each([]string{pgfunc.ExtensionOf(op), op}, pg.MakeStrNode)
-	case isCitextOperator(op, left, right):
-		e.Kind, e.Name = pg.A_Expr_Kind_AEXPR_OP, each([]string{pgcatalog.CitextExtension, op}, pg.MakeStrNode)
 	}
 }
 
@@ -273,7 +273,7 @@ func (r *restater) qualifyExtensions(tree *pg.Node) {
 		}
 	})
 	visit(tree, func(e *pg.A_Expr) {
-		if mark, op := qualified(e.Name); mark == pgcatalog.CitextExtension || mark != "" && mark == pgfunc.ExtensionOf(op) {
+		if mark, op := qualified(e.Name); mark != "" && mark == pgfunc.ExtensionOf(op) {
 			e.Name = qualify(mark, op)
 		}
 	})

@@ -217,6 +217,7 @@ func (a resolver) wholeRow(src *source, s *scope, at int32) typed {
 	if src.scalar {
 		return columns[0].value()
 	}
+	a.staging.wholeRows++
 	x := exprTranslator(a).record(each(columns, func(c *column) target {
 		return target{typed: c.value(), name: catalog.UnescapedName(cmp.Or(c.field, c.Name))}
 	}))

@@ -26,9 +26,12 @@ func (d *definer) withSource(node *sqltree.Node, n *pg.Node) *pg.Node {
 	d.dropIdleCasts(n, d.scope)
 	d.qualifyNames(n)
 	var want *sqltree.Node
-	s.Functions = caller{d.analyzer}.functionsIn(func() { want = d.expr(n, d.scope).Node })
+	s.Functions = caller{d.analyzer}.usesIn(func() { want = d.expr(n, d.scope).Node })
 	visit(n, func(n *pg.Node) {
 		if name := lastWord(n.GetColumnRef().GetFields()); name != "" {
+			if isRow := isStar(n.GetColumnRef().Fields) || d.pick(d.scope.columns, name, -1) == nil; isRow && slices.Contains(s.Functions, parse.WholeRow) {
+				name = parse.WholeRow
+			}
 			if !s.Reads(name) {
 				s.Columns = append(s.Columns, name)
 			}
@@ -67,7 +70,10 @@ func parenthesized(n *pg.Node) string {
 // recorded returns the expression of a source, and makes its settings the current ones.
 func (d *definer) recorded(s *expr.Source) *pg.Node {
 	d.useSettings(s)
-	return sourceTree(s)
+	if !s.Reads(parse.WholeRow) {
+		return sourceTree(s, "")
+	}
+	return sourceTree(s, d.scope.sources[0].name)
 }
 
 func (d *definer) useSettings(s *expr.Source) {
@@ -78,12 +84,16 @@ func (d *definer) useSettings(s *expr.Source) {
 	d.env.Notation, _ = d.env.Notation.WithIntervalStyle(s.IntervalStyle)
 }
 
-// sourceTree returns the expression of a source with the names of its columns.
-func sourceTree(s *expr.Source) *pg.Node {
+// sourceTree returns the expression of a source with the names of its columns and its table.
+func sourceTree(s *expr.Source, table string) *pg.Node {
 	tree := firstItem(queryTree("SELECT " + s.SQL))
 	visit(tree, func(n *pg.Node) {
 		if p := n.GetParamRef(); p != nil {
-			n.Node = pg.MakeColumnRefNode([]*pg.Node{pg.MakeStrNode(s.Columns[p.Number-1])}, -1).Node
+			fields := []*pg.Node{pg.MakeStrNode(s.Columns[p.Number-1])}
+			if s.Columns[p.Number-1] == parse.WholeRow { // a column may have the name of the table
+				fields = []*pg.Node{pg.MakeStrNode(table), pg.MakeAStarNode()}
+			}
+			n.Node = pg.MakeColumnRefNode(fields, -1).Node
 		}
 	})
 	return tree

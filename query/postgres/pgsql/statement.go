@@ -34,6 +34,8 @@ type Options struct {
 	Notation pgvalue.Notation
 	// LiteralStyle, if not nil, has the settings with which the statement was prepared.
 	LiteralStyle *pgvalue.Style
+	// Clock, if not nil, returns the time at which a new view fixes literals such as 'today'.
+	Clock func() time.Time
 	// Declared has the OIDs of the first parameters, with 0 for those whose types are to be inferred.
 	Declared []uint32
 	// Params, if not nil, replaces Declared with complete types.
@@ -159,8 +161,8 @@ type analyzer struct {
 	mergesUser  bool                             // see mergedValues
 	lockedRows  map[*pg.SelectStmt]*sqltree.Node // see confined
 
-	groupedKeys []catalog.ViewUse   // see Grouping
-	citextTests map[citextTest]bool // nil unless a restater needs them
+	groupedKeys []catalog.ViewUse // see Grouping
+	citextUses  citextUses        // nil unless a restater needs them
 
 	replaced *pgcatalog.Relation // the materialized view that has the new one's name, or nil
 

@@ -73,6 +73,7 @@ type staging struct {
 	embedded  bool // the statement belongs to a routine
 	readsLong bool // it names a relation with long values
 	readsView bool // it names a plain view
+	wholeRows int  // the references to whole rows so far
 	perUser   int  // counts the relations with the rows of users that it reads
 
 	onlyIndexed  bool // no other functions are inlined
