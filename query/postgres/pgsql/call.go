@@ -113,7 +113,7 @@ func filtered(x typed, n *pg.Node, filter *sqltree.Node) typed {
 func (a exprTranslator) valueFunction(name string, f *pg.SQLValueFunction) typed {
 	r, err := a.env.Call(pgfunc.Call{Name: name})
 	a.check(f.Location, err)
-	if a.LacksCurrentUser && r.Node.IsCall(builtin.CurrentUserFunction) {
+	if a.BeforeConversions && r.Node.IsCall(builtin.CurrentUserFunction) { // no routine keeps its caller's ID yet
 		r.Node = sqltree.Call.With("current_user_id")
 	}
 	if f.Typmod < 0 {

@@ -22,7 +22,7 @@ type numerics struct{ *analyzer }
 
 func newExact(o Options) digits.Exact {
 	return digits.Exact{
-		Writes:     !o.LacksCurrentUser, // the same feature version
+		Writes:     !o.BeforeConversions,
 		IsVolatile: func(n *sqltree.Node) bool { return pgfunc.IsVolatile(typed{Node: n}) },
 		IsIndexed: func(namespace, name string) bool {
 			t := o.Catalog.Catalog.TableNamed(namespace, name)
@@ -137,7 +137,7 @@ func (a numerics) stored(x typed, column pgvalue.Type, q *query) typed {
 			x = of(pgvalue.Text, text)
 		}
 		scale := cmp.Or(int(column.Held.Base().Scale), datum.FineScale)
-		if column.Held.KeepsDigits() && !a.LacksCurrentUser && !a.release04 { // with feature.Conversions, it refuses no digits
+		if column.Held.KeepsDigits() && !a.BeforeConversions && !a.release04 { // with feature.Conversions, it refuses no digits
 			scale = datum.FineScale
 			if a.isExact() {
 				scale = datum.MaxPlaces

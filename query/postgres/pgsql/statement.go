@@ -52,9 +52,9 @@ type Options struct {
 	JSONAsText bool
 	// ExactNumbers tells that all replicas have the functions with which a write avoids rounding.
 	ExactNumbers bool
-	// LacksCurrentUser tells that a replica does not have builtin.CurrentUserFunction. No routine then
-	// keeps its caller's ID, so current_user_id() has the same result.
-	LacksCurrentUser bool
+	// BeforeConversions tells that the cluster has not reached feature.Conversions, so a write or a definition
+	// must use only what release 0.4 can apply.
+	BeforeConversions bool
 	// Extents has those of the columns with long values. They affect no definition.
 	Extents *extent.Set
 	// Embedding is set for a statement of a routine.
@@ -173,7 +173,7 @@ func newAnalyzer(text string, o Options) *analyzer {
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
-	a.env.ExactCharArrays = o.release04 || o.LacksCurrentUser // replicas of that release lack lambda functions
+	a.env.ExactCharArrays = o.release04 || o.BeforeConversions // replicas of that release lack lambda functions
 	if o.bindings != nil {
 		a.env.OnTime = o.bindings.noteTime
 	}
