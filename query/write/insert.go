@@ -312,7 +312,7 @@ func (in *inserter) add(row []datum.Value) error {
 		if err := in.checkGenerated(place); err != nil {
 			return err
 		}
-		in.values[place] = row[i]
+		in.values[place] = in.withFloatDigits(row[i], in.schema.Columns[place].Type)
 		if in.schema.Columns[place].Name == catalog.UserColumn {
 			if err := in.checkOwner(in.table, row[i]); err != nil {
 				return err

@@ -204,7 +204,7 @@ func (l *rowLocker) rowsOf(keys []datum.Value) (rows []lockedRow, _ error) {
 		if keys = keys[len(key):]; key[0].IsNull() {
 			continue
 		}
-		m, err := t.table.KeyMutation(mutation.Check, key)
+		m, err := foundMutation(t.table, mutation.Check, key)
 		if err == nil {
 			err = l.checkOwner(t.table, key[0])
 		}

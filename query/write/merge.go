@@ -302,7 +302,7 @@ func (m *merger) draft(due int, version datum.Value, key, values []datum.Value) 
 	if err := m.checkOwner(m.table, key[0]); err != nil {
 		return mutation.Mutation{}, err
 	}
-	out, err := m.table.KeyMutation(mutation.Patch, key)
+	out, err := foundMutation(m.table, mutation.Patch, key)
 	if err != nil {
 		return out, err
 	}

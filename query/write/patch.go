@@ -107,7 +107,10 @@ func (s *statement) forColumn(t datum.Type, n expr.Node, compile func(expr.Node)
 	if err != nil {
 		return nil, nil, err
 	}
-	if readsDay(program.Type(), t) && len(program.Columns()) > 0 || datum.HasOwnCast(program.Type(), t) ||
+	if s.keepsFloatDigits(program.Type().Kind, t) && !expr.Calls(n, funckind.Random) {
+		n = floatDigitsOf(n, t)
+		program, err = compile(n)
+	} else if readsDay(program.Type(), t) && len(program.Columns()) > 0 || datum.HasOwnCast(program.Type(), t) ||
 		t.HoldsJSONB() && datum.HasExactCast(program.Type(), t) {
 		// A value without a cast is converted at apply as the first release did it, which accepts
 		// '1/2/24' as a date and rounds 0.575 to 0.57.

@@ -259,7 +259,7 @@ func (s *searcher) found(values []datum.Value, number int64) error {
 	if err := s.checkOwner(s.table, key[0]); err != nil {
 		return err
 	}
-	m, err := s.table.KeyMutation(mutation.Remove, key)
+	m, err := foundMutation(s.table, mutation.Remove, key)
 	if err != nil {
 		return err
 	}
@@ -304,6 +304,21 @@ func (s *searcher) found(values []datum.Value, number int64) error {
 	return s.makeRoom()
 }
 
+// foundMutation is KeyMutation for a key that a query has returned. DuckDB gives a column with long values
+// another scale, which would change the encoding.
+func foundMutation(t *catalog.Table, op mutation.Op, key []datum.Value) (_ mutation.Mutation, err error) {
+	schema := t.Schema()
+	for i, place := range schema.Key {
+		if c := &schema.Columns[place]; c.Type.MayHaveDigits() {
+			key = slices.Clone(key)
+			if key[i], err = datum.CastKeepingDigits(key[i], c.Type.Plain()); err != nil {
+				return mutation.Mutation{}, err
+			}
+		}
+	}
+	return t.KeyMutation(op, key)
+}
+
 // makeRoom sets the found rows aside if they fill a batch.
 func (s *searcher) makeRoom() error {
 	if err := s.collected.count(len(s.rows), s.bytes); err != nil {
@@ -321,7 +336,7 @@ func (s *searcher) makeRoom() error {
 }
 
 func (s *searcher) computedValue(c row.Column, v datum.Value) (datum.Value, error) {
-	v, err := datum.CastInput(v, c.Type)
+	v, err := datum.CastInput(s.withFloatDigits(v, c.Type), c.Type)
 	if err != nil {
 		return v, datum.InColumn(c.Name, err)
 	}
