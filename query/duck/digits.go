@@ -68,33 +68,49 @@ func ExactText(prefix string, c *row.Column) string {
 }
 
 // Widened returns the SQL for a column of a full view with the scale that suits its long values. If no scale
-// holds them, they get an odd last digit, so that they still compare correctly with shorter numbers.
-func Widened(c *row.Column, e extent.Extent) string {
+// holds them, they get an odd last digit, so that they still compare correctly with shorter numbers. With strict,
+// such a value is an error instead.
+func Widened(c *row.Column, e extent.Extent, strict bool) string {
 	t, exact := e.Holding(c.Type.Plain())
 	digits := sqlquote.Ident(datafile.DigitsColumn(c.ID))
 	text := digits
-	if !exact && t.Kind == datum.Decimal {
+	switch {
+	case exact:
+	case strict && t.Kind == datum.List:
+		text = fmt.Sprintf("pg_numeric_fit(CAST(%s AS %s), %d, 'exact')", digits, textsLike(t), t.Base().Scale)
+	case strict:
+		text = fmt.Sprintf("pg_long_text(pg_long_round(%s, %d, 'exact'), false)", digits, t.Scale)
+	case t.Kind == datum.Decimal:
 		text = fmt.Sprintf("pg_long_fit(%s, %d, %d, 'odd')", digits, numeric.MaxPrecision, t.Scale)
 	}
 	return fmt.Sprintf("CASE WHEN %s IS NULL THEN CAST(%s AS %s) ELSE CAST(%s AS %[3]s) END", digits, sqlquote.Ident(c.Name), t, text)
 }
 
-// ExactCondition returns the SQL that evaluates a condition on a full view of s with package expr, which
-// knows the own digits of values. Its result is NULL if that fails.
-func ExactCondition(condition expr.Node, s *row.Schema) string {
-	call := conversionCall{Conversion: &row.Conversion{Expr: expr.Encode(condition)}, Result: row.Column{Type: datum.TypeOfKind(datum.Bool)}}
+// textsLike returns the type of a list of texts with the dimensions of t.
+func textsLike(t datum.Type) datum.Type {
+	if t.Kind == datum.List {
+		return datum.ListType(textsLike(*t.Elem))
+	}
+	return datum.TypeOfKind(datum.Text)
+}
+
+// Evaluated returns the SQL that evaluates an expression on a view of s with package expr, which knows the own
+// digits of values. It must be a full view if a column is long. The result is the text of a value of type t, or
+// NULL if the evaluation fails.
+func Evaluated(n expr.Node, t datum.Type, s *row.Schema, extents extent.Table) string {
+	call := conversionCall{Conversion: &row.Conversion{Expr: expr.Encode(n)}, Result: row.Column{Type: t}}
 	var inputs strings.Builder
-	for _, i := range s.PlacesIn(condition) {
+	for _, i := range s.PlacesIn(n) {
 		c := &s.Columns[i]
 		input := "CAST(" + sqlquote.Ident(c.Name) + " AS " + heldType(c.Type).InDuckDB() + ")"
-		if c.Type.MayHaveDigits() {
+		if extents[c.ID].IsLong() {
 			input = ExactText("", c)
 		}
 		call.Inputs = append(call.Inputs, row.Column{Name: c.Name, Type: c.Type})
 		inputs.WriteString(", " + input)
 	}
 	encoded, _ := json.Marshal(call) //nolint:errchkjson // the catalog stores the same values as JSON
-	return fmt.Sprintf("CAST(%s(%s%s) AS BOOLEAN)", conversionCallback, sqlquote.String(string(encoded)), &inputs)
+	return fmt.Sprintf("%s(%s%s)", conversionCallback, sqlquote.String(string(encoded)), &inputs)
 }
 
 // digitsIn reads which columns have their digits in the files of a table that the mirror has not seen.

@@ -224,6 +224,9 @@ func (s *snapshot) joinProbes(ctx context.Context, source string, condition expr
 		result, args := expr.Case{Else: found}, make([]string, len(probe.Args))
 		for i, x := range probe.Args {
 			args[i] = expr.ForDuckDB(expr.Attempt(x))
+			if isComparedAsText(probe.Set.(*policy.ValueSet).Types[i]) { // tableOf has checked its type
+				args[i] = fmt.Sprintf("pg_long_text(%s, true)", args[i])
+			}
 			// The condition evaluates x again, so that it fails where the probe would.
 			result.Whens = append(result.Whens, expr.When{Cond: expr.Unary{Op: "IS NULL", X: x}, Then: expr.Literal{Value: datum.BoolOf(false)}})
 		}
@@ -277,7 +280,8 @@ func (s *snapshot) tableOf(ctx context.Context, set expr.ProbeSet) (string, erro
 	if !ok {
 		return "", fmt.Errorf("read: DuckDB cannot evaluate a %T", set)
 	}
-	name, err := s.Store(ctx, values.Types, values.Tuples())
+	types, tuples := withTexts(values)
+	name, err := s.Store(ctx, types, tuples)
 	if err != nil {
 		return "", err
 	}

@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/datafile"
@@ -20,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/duck"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/read/references"
 )
@@ -30,12 +34,16 @@ import (
 //   - A column with long values gets a scale that suits them, and views are translated for that scale.
 //   - A column that the query returns as it is brings its digits in an additional result column.
 //   - The functions with which PostgreSQL's dialect reads the digits of a column get its exact text.
+//   - A write in Kalam's dialect fails if it computes with a value that this scale does not hold.
 
 // digitsPlan is the part of a planner that concerns own digits.
 type digitsPlan struct {
-	extents *extent.Set                         // nil for the declared types
-	carries bool                                // the result may have additional columns
-	exposed map[*references.Table][]*row.Column // the columns whose digits the text reads
+	extents   *extent.Set                         // nil for the declared types
+	carries   bool                                // the result may have additional columns
+	exposed   map[*references.Table][]*row.Column // the columns whose digits the text reads
+	long      parse.LongColumns                   // of the stored query that is planned
+	strict    bool                                // the query is that of a write in Kalam's dialect
+	unrounded map[*references.Table][]string      // if so, the columns whose rounded values can reach the result
 }
 
 // carried is a result column whose digits are in an additional one.
@@ -47,6 +55,7 @@ type carried struct {
 // exactPlan caches a result of Engine.withDigits.
 type exactPlan struct {
 	extents *extent.Set
+	strict  bool
 	plan    *Plan
 }
 
@@ -57,12 +66,13 @@ func (e *Engine) withDigits(ctx context.Context, c *call.Call, p *Plan, changes 
 	if c.Names != nil && !p.hasSameExtents(c.Long, committed.Long()) {
 		return nil, restart.ErrCatalogChanged
 	}
-	if last := p.planner.exact.Load(); last != nil && last.extents == extents && last.plan.source == p.source && last.plan.catalog == p.catalog {
+	strict := p.planner.ofWrite && !c.Translated
+	if last := p.planner.exact.Load(); last != nil && last.extents == extents && last.strict == strict && last.plan.source == p.source && last.plan.catalog == p.catalog {
 		q = last.plan
-	} else if q, err = e.replan(ctx, c, p, digitsPlan{extents: extents, carries: true}); err != nil {
+	} else if q, err = e.replan(ctx, c, p, digitsPlan{extents: extents, carries: true, strict: strict}); err != nil {
 		return nil, err
 	} else if q != p && len(q.past)+len(q.pivots) == 0 {
-		p.planner.exact.Store(&exactPlan{extents, q})
+		p.planner.exact.Store(&exactPlan{extents, strict, q})
 	}
 	q = new(*q)
 	q.align, q.isolation, q.isOutline, q.maintains, q.committed = p.align, p.isolation, p.isOutline, p.maintains, committed
@@ -81,7 +91,7 @@ func (e *Engine) replan(ctx context.Context, c *call.Call, p *Plan, digits digit
 	}
 	cat, sel := c.Catalog(e.Materializer), parse.Select{Text: p.source, Internal: p.planner.internal, Bytes: p.planner.bytes}
 	if v := p.planner.within; v != nil && digits.extents.OfView(cat, v).IsLong() {
-		query, err := e.LocalView(cat, v, "", digits.extents)
+		query, err := e.LocalView(cat, v, "", digits.extents, p.planner.long)
 		if err != nil {
 			return nil, err
 		}
@@ -119,6 +129,50 @@ func (p *planner) exposeDigits() {
 	if p.carries && !p.Natural && len(p.WholeRows(p.columnNames)) == 0 && len(p.Pivots) == 0 {
 		p.carryDigits(reads)
 	}
+	if p.strict {
+		p.findUnrounded(reads)
+	}
+}
+
+// findUnrounded sets p.unrounded. A column that is only compared, rounded or returned with its digits may have
+// an odd last digit.
+func (p *planner) findUnrounded(reads []references.Read) {
+	p.unrounded = map[*references.Table][]string{}
+	compared := comparedOffsets(p.Text)
+	for _, r := range reads {
+		if !compared[r.At] && (p.plan.carried == nil || !p.isItem(r.At)) {
+			p.unrounded[r.Table] = append(p.unrounded[r.Table], r.Column)
+		}
+	}
+}
+
+// isItem reports whether a whole item of the outermost select list is at an offset.
+func (p *planner) isItem(at int) bool {
+	return at >= 0 && (p.Items.Star && at < p.Items.From || slices.Contains(p.Items.Columns, at))
+}
+
+// comparedOffsets returns those of the tokens in conditions, in sort keys, and in the arguments of functions
+// that discard decimal places.
+func comparedOffsets(query string) map[int]bool {
+	type level struct{ outer, own bool }
+	all, levels := map[int]bool{}, []level{{}}
+	var last parse.Token
+	for t := range parse.Tokens(query) {
+		switch top := &levels[len(levels)-1]; {
+		case t.IsSymbol("("):
+			levels = append(levels, level{outer: top.outer || top.own || slices.ContainsFunc([]string{"round", "trunc", "floor", "ceil", "count"}, last.Is)})
+		case t.IsSymbol(")") && len(levels) > 1:
+			levels = levels[:len(levels)-1]
+		case last.IsSymbol("."), last.Is("as"): // it is a name
+		case t.Is("where"), t.Is("having"), t.Is("on") && !last.Is("distinct"), t.Is("order"):
+			top.own = true
+		case t.Is("select"), t.Is("from") && !last.Is("distinct"), t.Is("join"), t.IsSymbol(","):
+			top.own = false
+		}
+		top := levels[len(levels)-1]
+		all[t.Start], last = top.outer || top.own, t
+	}
+	return all
 }
 
 // columnWithDigits returns the column to which the name at an offset refers, if it has own digits.
@@ -201,7 +255,7 @@ func (p *planner) fromFullView(r *references.Table, s scan, columns []string) (s
 	for i, name := range columns {
 		items[i] = sqlquote.Ident(name)
 		if place, ok := schema.Column(name); ok && s.extents[schema.Columns[place].ID].IsLong() {
-			items[i] = duck.Widened(&schema.Columns[place], s.extents[schema.Columns[place].ID]) + " AS " + items[i]
+			items[i] = duck.Widened(&schema.Columns[place], s.extents[schema.Columns[place].ID], slices.Contains(p.unrounded[r], name)) + " AS " + items[i]
 		}
 	}
 	for _, c := range p.exposed[r] {
@@ -219,29 +273,91 @@ func (p *planner) readsDigits(r *references.Table, t *catalog.Table) bool {
 	return p.extents != nil && (p.extents.Of(t).IsLong() || p.exposed[r] != nil && !p.full)
 }
 
-// joinExact replaces the parts of a policy's condition that read long values with columns, and returns source
-// with these columns added. DuckDB would see the truncated values.
-func (s *scan) joinExact(source string, condition expr.Node) (string, expr.Node) {
+// isLong reports whether an expression on the table of s can have more digits than DuckDB would give it.
+func (s *scan) isLong(n expr.Node) bool {
 	schema := s.table.Schema()
-	if !slices.ContainsFunc(schema.PlacesIn(condition), func(i int) bool { return s.extents[schema.Columns[i].ID].IsLong() }) {
-		return source, condition
-	}
-	if n, ok := condition.(expr.Binary); ok && (n.Op == "AND" || n.Op == "OR") {
-		source, n.L = s.joinExact(source, n.L)
-		source, n.R = s.joinExact(source, n.R)
-		return source, n
-	}
-	hasProbe := false
-	expr.Rewrite(condition, func(n expr.Node) expr.Node {
-		_, isProbe := n.(expr.Probe)
-		hasProbe = hasProbe || isProbe
+	return slices.ContainsFunc(schema.PlacesIn(n), func(i int) bool { return s.extents[schema.Columns[i].ID].IsLong() }) ||
+		hasNode(n, func(l expr.Literal) bool {
+			return l.Value.IsLong() || l.Value.Kind() == datum.List && l.Value.HasOwnDigits()
+		}) ||
+		hasNode(n, func(c expr.Call) bool { return strings.HasPrefix(c.Name, builtin.UnroundedPrefix) })
+}
+
+func hasNode[T expr.Node](n expr.Node, is func(T) bool) (found bool) {
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		x, ok := n.(T)
+		found = found || ok && is(x)
 		return n
 	})
-	if hasProbe { // it cannot be encoded
-		return source, condition
+	return found
+}
+
+// joinExact replaces the parts of a policy's condition that have long values with columns, and returns source
+// with these columns added. DuckDB would see the truncated values. A probe then compares the texts of its decimals.
+func (s *scan) joinExact(source string, condition expr.Node) (string, expr.Node) {
+	column := func(sql string) expr.Node {
+		c := expr.Column{Name: rand.Text()} // which no column of the table has
+		source = fmt.Sprintf("(SELECT *, %s AS %s FROM %s)", sql, expr.SQL(c), source)
+		return c
 	}
-	holds := expr.Column{Name: rand.Text()} // which no column of the table has
-	return fmt.Sprintf("(SELECT *, %s AS %s FROM %s)", duck.ExactCondition(condition, schema), expr.SQL(holds), source), holds
+	var exact func(expr.Node) expr.Node
+	exact = func(n expr.Node) expr.Node {
+		logical, _ := n.(expr.Binary)
+		switch negation, _ := n.(expr.Unary); {
+		case logical.Op == "AND", logical.Op == "OR":
+			logical.L, logical.R = exact(logical.L), exact(logical.R)
+			return logical
+		case !hasNode(n, func(expr.Probe) bool { return true }): // a probe cannot be encoded
+			if s.isLong(n) {
+				return column("CAST(" + duck.Evaluated(n, datum.TypeOfKind(datum.Bool), s.table.Schema(), s.extents) + " AS BOOLEAN)")
+			}
+			return n
+		case negation.Op == "NOT":
+			negation.X = exact(negation.X)
+			return negation
+		}
+		return expr.Rewrite(n, func(n expr.Node) expr.Node {
+			probe, _ := n.(expr.Probe)
+			set, _ := probe.Set.(*policy.ValueSet)
+			if set == nil {
+				return n
+			}
+			probe.Args = slices.Clone(probe.Args)
+			for i, x := range probe.Args {
+				if isComparedAsText(set.Types[i]) && s.isLong(x) && !hasNode(x, func(expr.Probe) bool { return true }) {
+					probe.Args[i] = column(duck.Evaluated(x, set.Types[i].AsColumn(), s.table.Schema(), s.extents))
+				}
+			}
+			return probe
+		})
+	}
+	condition = exact(condition)
+	return source, condition
+}
+
+// isComparedAsText reports whether a probe compares the trimmed texts of a type, because its values may be long.
+func isComparedAsText(t datum.Type) bool { return t.Kind == datum.Decimal && t.MayHaveDigits() }
+
+// withTexts returns the types and the tuples of a set, with texts where isComparedAsText.
+func withTexts(set *policy.ValueSet) ([]datum.Type, iter.Seq2[[]datum.Value, error]) {
+	types := slices.Clone(set.Types)
+	for i, t := range types {
+		if isComparedAsText(t) {
+			types[i] = datum.TypeOfKind(datum.Text)
+		}
+	}
+	return types, func(yield func([]datum.Value, error) bool) {
+		for tuple, err := range set.Tuples() {
+			for i, v := range tuple {
+				if isComparedAsText(set.Types[i]) {
+					tuple[i] = datum.TextOf(pgvalue.TrimScale(v.String()))
+				}
+			}
+			if !yield(tuple, err) {
+				return
+			}
+		}
+	}
 }
 
 // digitsSink merges the additional columns of a result into those whose digits they have.

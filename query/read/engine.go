@@ -18,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
 )
 
@@ -43,7 +44,7 @@ type Engine struct {
 	Plans *PlanCache
 	// LocalView returns the query of a view for a reader in a time zone, or in its own if that is empty. Unless
 	// long is nil, the query suits the values within these extents. It must be set before the first query.
-	LocalView func(c *catalog.Catalog, v *catalog.StoredView, zone string, long *extent.Set) (string, error)
+	LocalView func(c *catalog.Catalog, v *catalog.StoredView, zone string, long *extent.Set, columns parse.LongColumns) (string, error)
 
 	localViews *lru.Cache[localView, string]
 

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/view/align"
 )
@@ -102,12 +103,20 @@ func (e *Engine) openWhole(ctx context.Context, c *call.Call, p *Plan, changes *
 	return nil, problem.New(problem.Overloaded, "a materialized view is continuously publishing large changes").WithHint("retry")
 }
 
-// RunAsOwner runs v, a query on behalf of g, with the privileges of its owner. changes may be nil.
+// RunAsOwner runs v, a query on behalf of g, with the privileges of its owner. changes may be nil. A
+// numeric of the result can be a long number, which is a JSONB.
 func (e *Engine) RunAsOwner(ctx context.Context, c call.Call, cat *catalog.Catalog, v *catalog.StoredView, g *catalog.Generation,
 	changes *access.Pending, out result.Sink,
 ) error {
 	c.Caller, c.Namespace = authorize.PolicySubject(cat, v), g.Home
-	p, err := e.PlanStored(identity.NewContext(ctx, c.Caller), &c, cat, v)
+	query, err := e.LocalView(cat, v, "", nil, parse.AsNeeded)
+	if err != nil {
+		return err
+	}
+	if query != v.Query {
+		query = parse.WholeNumbers(query)
+	}
+	p, err := e.plan(identity.NewContext(ctx, c.Caller), &c, cat, parse.Select{Text: query}, v, digitsPlan{long: parse.AsNeeded})
 	c.Caller.Resolved = false // the routines that it calls resolve their names when they run
 	ctx = identity.NewContext(ctx, c.Caller)
 	if err == nil {

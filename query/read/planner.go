@@ -32,11 +32,12 @@ type planner struct {
 	past *moment // when a view's tables are read, nil for now
 	plan *Plan
 
-	viewQuery func(*catalog.StoredView) (string, error) // see Engine.viewQueries
+	viewQuery func(*catalog.StoredView, parse.LongColumns) (string, error) // see Engine.viewQueries
 
 	repeatable *call.Snapshot // of the call, or nil
 	isolated   bool           // the call has an Isolation
 
+	ofWrite  bool                // a write has composed the query
 	internal []int               // see parse.Select
 	bytes    parse.ResultColumns // likewise
 	reads    map[*references.Table]*columnReads

@@ -123,10 +123,14 @@ func (e *Engine) prepareSearch(ctx context.Context, c *call.Call, sel parse.Sele
 		return &Prepared{Query: &plan}, true, nil
 	}
 	p := new(Prepared)
-	if p.Query, err = e.Plan(ctx, withoutSnapshot(c), cat, sel); err == nil && p.fits(parse.NormalForm{}) {
+	if p.Query, err = e.Plan(ctx, withoutSnapshot(c), cat, sel); err != nil {
+		return p, false, err
+	}
+	p.Query.planner.ofWrite = true
+	if p.fits(parse.NormalForm{}) {
 		e.Plans.keep(key, p)
 	}
-	return p, false, err
+	return p, false, nil
 }
 
 // PlanStored plans the query of v without the columns that its tables have gained since.

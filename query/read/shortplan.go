@@ -58,7 +58,7 @@ func (m *memo[K, V]) get(key K, compute func() (V, error)) (V, error) {
 // shortPlans is shared by the texts with one normal form.
 type shortPlans struct {
 	templates memo[string, *template]
-	views     memo[*catalog.StoredView, *parse.Relational]
+	views     memo[localView, *parse.Relational]
 	columns   memo[string, []result.Column]
 }
 
@@ -212,9 +212,10 @@ func (p *Plan) newVariant(q *parse.Relational, c *call.Call, params []datum.Valu
 	return v
 }
 
-func (p *Plan) parseView(v *catalog.StoredView) (*parse.Relational, error) {
-	return p.planner.short.views.get(v, func() (*parse.Relational, error) {
-		text, err := p.planner.viewQuery(v)
+func (p *Plan) parseView(v *catalog.StoredView, alias string) (*parse.Relational, error) {
+	key := localView{view: v, columns: parse.LongColumnsOf(alias)}
+	return p.planner.short.views.get(key, func() (*parse.Relational, error) {
+		text, err := p.planner.viewQuery(v, key.columns)
 		if err != nil {
 			return nil, err
 		}

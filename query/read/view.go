@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"weak"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -28,7 +29,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	if len(p.plan.Views) == maxViews {
 		return "", nil, problem.New(problem.Unsupported, "the query opens more than %d views", maxViews)
 	}
-	text, err := p.viewQuery(v)
+	text, err := p.viewQuery(v, parse.LongColumnsOf(r.Alias))
 	if err != nil {
 		return "", nil, inView(err, v)
 	}
@@ -38,7 +39,7 @@ func (p *planner) expand(ctx context.Context, r *references.Table, v *catalog.St
 	}
 	invoker := cmp.Or(p.invoker, &p.caller)
 	in := &planner{reader: p.reader, catalog: p.catalog, caller: authorize.ViewReader(p.catalog, v, *invoker), invoker: invoker, within: v, namespace: v.Home, Shape: sh, past: at, repeatable: p.repeatable, isolated: p.isolated, viewQuery: p.viewQuery}
-	in.extents = p.extents
+	in.extents, in.strict = p.extents, p.strict
 	in.plan = &Plan{Text: sh.Text, literals: sh.Literals, clock: sh.Clock, volatile: sh.Volatile, timed: sh.Timed, ticking: sh.Ticking, Views: append(p.plan.Views, v), past: p.plan.past}
 	if err := in.rewrite(ctx); problem.Is(err, problem.Forbidden) && !v.Invoker {
 		return "", nil, ownerDenied(v, err)
@@ -65,16 +66,22 @@ type localView struct {
 	view *catalog.StoredView
 	zone string
 	long *extent.Set
+
+	columns parse.LongColumns
+	catalog weak.Pointer[catalog.Catalog] // set with columns, because the query then depends on the views that it reads
 }
 
 // viewQueries returns ViewQuery for a reader in a time zone. Without one, views keep those of their creators.
 // Unless extents is nil, the queries suit the long values of their tables.
-func (e *Engine) viewQueries(c *catalog.Catalog, zone string, extents *extent.Set) func(*catalog.StoredView) (string, error) {
-	return func(v *catalog.StoredView) (text string, err error) {
-		key := localView{view: v, zone: zone}
+func (e *Engine) viewQueries(c *catalog.Catalog, zone string, extents *extent.Set) func(*catalog.StoredView, parse.LongColumns) (string, error) {
+	return func(v *catalog.StoredView, columns parse.LongColumns) (text string, err error) {
+		key := localView{view: v, zone: zone, columns: columns}
+		if columns != "" {
+			key.catalog = weak.Make(c)
+		}
 		if extents != nil && extents.OfView(c, v).IsLong() {
 			key.long = cmp.Or(extents.Long(), extents)
-		} else if zone == "" {
+		} else if zone == "" && columns == "" {
 			return ViewQuery(v), nil
 		}
 		text, known := e.localViews.Get(key)
@@ -82,7 +89,7 @@ func (e *Engine) viewQueries(c *catalog.Catalog, zone string, extents *extent.Se
 			return text, nil
 		}
 		local := *v
-		if local.Query, err = e.LocalView(c, v, zone, key.long); err != nil {
+		if local.Query, err = e.LocalView(c, v, zone, key.long, columns); err != nil {
 			return "", err
 		}
 		text = ViewQuery(&local)

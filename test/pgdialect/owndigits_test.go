@@ -267,6 +267,91 @@ func TestLongValueIsNotStoredRounded(t *testing.T) {
 	expect(t, c, "SELECT count(*) FROM u", "[[0]]")
 }
 
+func TestDigitsInDuckDB(t *testing.T) {
+	for _, name := range []string{"owndigits", "viewdigits"} {
+		t.Run(name, func(t *testing.T) {
+			text, err := os.ReadFile("testdata/" + name + ".txt")
+			must(t, err)
+			file := filepath.Join(t.TempDir(), name)
+			must(t, os.WriteFile(file, append([]byte("SET enable_indexscan = off\n"), text...), 0o600))
+			compareStatements(t, file)
+		})
+	}
+}
+
+// DuckDB has one scale for the elements of an array.
+func TestLongValueIsNotRoundedInAnArray(t *testing.T) {
+	t.Parallel()
+	c := connect(t, startKalam(t))
+	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric); INSERT INTO t VALUES (1, 1e-25), (2, 1.5); SET enable_indexscan = off", "[]")
+	for _, query := range []string{
+		"SELECT unnest(ARRAY[v]) FROM t WHERE id = %d",
+		"SELECT l[1] FROM (SELECT array_agg(v) AS l FROM t WHERE id = %d) q",
+		"SELECT (r).v FROM (SELECT t AS r FROM t WHERE id = %d) q",
+	} {
+		expect(t, c, fmt.Sprintf(query, 1), "22003")
+		expect(t, c, fmt.Sprintf(query, 2), "[[1.5]]")
+	}
+}
+
+func TestWritesInKalamsDialectKeepDigits(t *testing.T) {
+	s := startTriggered(t)
+	small := "0." + strings.Repeat("0", 24) + "1"
+	s.expect(`CREATE TABLE n (id INT PRIMARY KEY, v NUMERIC, f DOUBLE); CREATE TABLE m (id INT PRIMARY KEY, v NUMERIC);
+		INSERT INTO n VALUES (1, 1e-25, 2.5e-12), (2, 0.1e0 + 0.2e0, 123456.0625e0), (3, 1e20, NULL)`, "results.#", "3")
+	expect(t, s.conn, "SELECT v FROM n WHERE id < 3 ORDER BY id", "[["+small+"] [0.3]]")
+
+	const inDuckDB = "SET enable_indexscan = off; "
+	for _, write := range []string{
+		"INSERT INTO m SELECT id, v + 1 FROM n",
+		"INSERT INTO m SELECT * FROM (SELECT id, v FROM n) q",
+		"INSERT INTO m SELECT 1, sum(v) FROM n",
+		"CREATE TABLE copied AS SELECT id, -v AS v FROM n",
+	} {
+		s.expect(inDuckDB+write, "", small+" has more than")
+	}
+	s.expect(inDuckDB+"INSERT INTO m SELECT id, v FROM n WHERE v > 0 ORDER BY v", "results.1.row_count", "3")
+	s.expect(inDuckDB+"UPDATE m SET v = n.v * 2 FROM n WHERE n.id = m.id", "", small+" has more than")
+	s.expect(inDuckDB+"UPDATE m SET v = n.v * 2 FROM n WHERE n.id = m.id AND n.id = 2", "results.1.row_count", "1")
+	s.expect(inDuckDB+"INSERT INTO m SELECT id + 10, round(v, 2) FROM n WHERE id = 1", "results.1.row_count", "1")
+	s.expect(inDuckDB+"INSERT INTO m SELECT id + 20, f FROM n WHERE id = 1", "results.1.row_count", "1")
+	expect(t, s.conn, "SELECT id, v FROM m WHERE id <> 3 AND v <> 0 ORDER BY id", "[[1 "+small+"] [2 0.6] [21 0.0000000000025]]")
+	s.expect(inDuckDB+"CREATE TABLE copied AS SELECT * FROM n", "results.#", "2")
+	expect(t, s.conn, "SELECT v FROM copied WHERE id = 1", "[["+small+"]]")
+
+	s.expect("UPDATE n SET v = f WHERE id < 3; UPDATE n SET v = 1e-25 WHERE id = 3", "results.#", "2")
+	expect(t, s.conn, "SELECT v FROM n ORDER BY id", "[[0.0000000000025] [123456.0625] ["+small+"]]")
+}
+
+// Release 0.4 cannot apply the functions that keep all digits, and its definitions keep their results.
+func TestEarlierDefinitionsKeepRounding(t *testing.T) {
+	t.Parallel()
+	options := process.Options{Binary: os.Getenv("KALAM_BINARY"), Data: t.TempDir(), Env: []string{"KALAM_CLUSTER_MAX_FEATURE_VERSION=11"}}
+	s, err := process.Start(t.Context(), options)
+	must(t, err)
+	t.Cleanup(func() { s.Kill() })
+	const rounded = "0.00001428571428571429"
+	c := connect(t, urlOf(s))
+	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, a numeric, b numeric CHECK (a / b <> `+rounded+` OR id = 1));
+		INSERT INTO t VALUES (1, 1, 70000); CREATE VIEW plain AS SELECT a / b AS q FROM t`, "[]")
+	expect(t, c, "CREATE MATERIALIZED VIEW kept AS SELECT id, a / b AS q FROM t", "[]")
+	s.Kill()
+	options.Env = nil
+	s, err = process.Start(t.Context(), options)
+	must(t, err)
+	c = connect(t, urlOf(s))
+	expect(t, c, "CREATE TABLE probe (v numeric)", "[]")
+	for c.Exec(t.Context(), "INSERT INTO probe VALUES ("+ninth+")").Close() != nil { // until the cluster is upgraded
+		must(t, c.Exec(t.Context(), "SELECT pg_sleep(0.02)").Close())
+	}
+	expect(t, c, "ALTER TABLE t RENAME a TO dividend", "[]")
+	expect(t, c, "INSERT INTO t VALUES (2, 1, 70000)", "23514")
+	expect(t, c, "UPDATE t SET dividend = 2, b = 140000", "[]")
+	expect(t, c, "SELECT q FROM kept", "[["+rounded+"]]")
+	expect(t, c, "SELECT definition LIKE '%dividend / %' FROM pg_matviews", "[[t]]")
+	expect(t, c, "SELECT q FROM plain", "[[0.000014285714285714285714]]")
+}
+
 // A live query that was opened before the first long value compares its parameter exactly.
 func TestLiveQueryMeetsItsFirstLongValue(t *testing.T) {
 	t.Parallel()

@@ -121,3 +121,7 @@ func factorType(from, as, t datum.Type) datum.Type {
 	}
 	return datum.DecimalType(t.Precision, as.Scale)
 }
+
+// UnroundedPrefix starts the names of the numeric functions whose results keep their digits in a cast to a
+// DECIMAL, as the values of a plain NUMERIC do. Only DuckDB rounds them.
+const UnroundedPrefix = "pg_unrounded_"

@@ -284,6 +284,14 @@ func CastKeepingDigits(v Value, t Type) (r Value, err error) {
 	return r, err
 }
 
+// CastAnyDigits is CastKeepingDigits if the values of t may have their own digits, and otherwise CastValue.
+func CastAnyDigits(v Value, t Type) (Value, error) {
+	if t.MayHaveDigits() {
+		return CastKeepingDigits(v, t)
+	}
+	return CastValue(v, t)
+}
+
 // CastForColumn is CastValue, except that it does not round a decimal for a plain NUMERIC.
 func CastForColumn(v Value, t Type) (Value, error) {
 	if t.KeepsDigits() {

@@ -1,13 +1,17 @@
 package expr
 
 import (
+	"strings"
+
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/operand"
 )
 
 // PostgreSQL's dialect casts the results of some functions to a scale that suffices for the declared types of
 // their operands. A definition or a live query keeps that translation when a column gets long values. These
-// casts therefore keep the further digits, which only such values can cause.
+// casts therefore keep the further digits, which only such values can cause. So do those of the functions
+// with builtin.UnroundedPrefix.
 
 // bindLongCast binds such a cast. ok is false for any other.
 func (c *compiler) bindLongCast(n Cast) (_ operand.Operand, ok bool, _ error) {
@@ -19,7 +23,7 @@ func (c *compiler) bindLongCast(n Cast) (_ operand.Operand, ok bool, _ error) {
 	switch {
 	case call.Name == "pg_long_guard" && len(call.Args) > 0: // only DuckDB needs the guard
 		n.X = call.Args[0]
-	case call.Name != "pg_numeric_mod" && call.Name != "pg_numeric_fit":
+	case call.Name != "pg_numeric_mod" && call.Name != "pg_numeric_fit" && !strings.HasPrefix(call.Name, builtin.UnroundedPrefix):
 		return operand.Operand{}, false, nil
 	}
 	x, err := c.bind(n.X)

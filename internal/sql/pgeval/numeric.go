@@ -36,18 +36,27 @@ func numericFunctions() []builtin.Extension {
 		define("pg_numeric_compare(DECIMAL, DECIMAL) INTEGER", func(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 			return datum.IntOf(datum.Integer, int64(datum.Compare(v[0], v[1]))), nil
 		}),
-		defineNumeric("mul", 2, stepsOfNumeric, func(x []*big.Rat) (*big.Rat, int, error) { return x[0].Mul(x[0], x[1]), maxNumericScale, nil }),
-		defineNumeric("div", 2, stepsOfNumeric, numericDiv),
-		defineNumeric("quotient", 2, stepsOfNumeric, numericQuotient),
-		defineNumeric("mod", 2, stepsOfNumeric, numericMod),
-		defineNumeric("bucket", 4, stepsOfNumeric, numericBucket),
-		defineNumeric("variance", 4, stepsOfNumeric, numericVariance),
-		defineNumeric("stddev", 4, stepsOfNumeric, numericStddev),
-		defineNumeric("sqrt", 1, stepsOfNumeric, numericSqrt),
-		defineNumeric("exp", 1, stepsOfSeries, numericExp),
-		defineNumeric("ln", 1, stepsOfSeries, numericLn),
-		defineNumeric("log", 2, stepsOfSeries, numericLog),
-		defineNumeric("power", 2, stepsOfSeries, numericPower),
+		defineNumeric(roundedPrefix+"quotient", 2, stepsOfNumeric, numericQuotient),
+		defineNumeric(roundedPrefix+"mod", 2, stepsOfNumeric, numericMod),
+		defineNumeric(roundedPrefix+"bucket", 4, stepsOfNumeric, numericBucket),
+	}
+}
+
+const roundedPrefix = "pg_numeric_"
+
+// inexactFunctions returns those whose results may not fit the greatest scale. The prefix of their names tells
+// whether they round them to it.
+func inexactFunctions(prefix string) []builtin.Extension {
+	return []builtin.Extension{
+		defineNumeric(prefix+"mul", 2, stepsOfNumeric, numericMul),
+		defineNumeric(prefix+"div", 2, stepsOfNumeric, numericDiv),
+		defineNumeric(prefix+"variance", 4, stepsOfNumeric, numericVariance),
+		defineNumeric(prefix+"stddev", 4, stepsOfNumeric, numericStddev),
+		defineNumeric(prefix+"sqrt", 1, stepsOfNumeric, numericSqrt),
+		defineNumeric(prefix+"exp", 1, stepsOfSeries, numericExp),
+		defineNumeric(prefix+"ln", 1, stepsOfSeries, numericLn),
+		defineNumeric(prefix+"log", 2, stepsOfSeries, numericLog),
+		defineNumeric(prefix+"power", 2, stepsOfSeries, numericPower),
 	}
 }
 
@@ -71,7 +80,7 @@ func numericScaled(_ *meter.Budget, v []datum.Value) (datum.Value, error) {
 
 // defineNumeric declares a function of n numbers, which the least and the greatest scale follow.
 func defineNumeric(name string, n int, steps int64, f numericFunction) builtin.Extension {
-	declaration := "pg_numeric_" + name + "(" + strings.Repeat("ANY, ", n) + "BIGINT, BIGINT) TEXT"
+	declaration := name + "(" + strings.Repeat("ANY, ", n) + "BIGINT, BIGINT) TEXT"
 	return define(declaration, func(b *meter.Budget, v []datum.Value) (_ datum.Value, err error) {
 		if err := b.Spend(datum.Cost{Steps: steps}); err != nil {
 			return datum.Value{}, err
@@ -90,7 +99,10 @@ func defineNumeric(name string, n int, steps int64, f numericFunction) builtin.E
 		}
 		most := min(int(v[n+1].Int()), maxNumericScale)
 		text := r.FloatString(min(max(scale, least), most))
-		if name == "mod" && (v[0].IsLong() || v[1].IsLong()) {
+		switch {
+		case strings.HasPrefix(name, builtin.UnroundedPrefix):
+			text = r.FloatString(min(max(scale, least), datum.MaxPlaces))
+		case name == roundedPrefix+"mod" && (v[0].IsLong() || v[1].IsLong()):
 			text = r.FloatString(least)
 		}
 		if whole, _, _ := strings.Cut(strings.TrimLeft(text, "-0"), "."); len(whole)+most > maxNumericScale {
@@ -169,6 +181,11 @@ func leadingGroup(x *big.Rat) (weight, digit int) {
 }
 
 func zeroDivisor() error { return invalid("22012", "division by zero") }
+
+func numericMul(x []*big.Rat) (*big.Rat, int, error) {
+	places, _ := x[0].Mul(x[0], x[1]).FloatPrec()
+	return x[0], max(places, maxNumericScale), nil
+}
 
 func numericDiv(x []*big.Rat) (*big.Rat, int, error) {
 	if x[1].Sign() == 0 {

@@ -60,7 +60,7 @@ func guardDigits(b *meter.Budget, v []datum.Value) (datum.Value, error) {
 	unit := powerOfTen(-scale)
 	if !x.Quo(x, unit).IsInt() {
 		if v[2].Bool() {
-			return datum.Value{}, problem.New(problem.OutOfRange, "%s would be rounded to %d decimal places before it is stored", problem.Shorten(v[0].Str()), scale).
+			return datum.Value{}, problem.New(problem.OutOfRange, "%s would be rounded to %d decimal places here", problem.Shorten(v[0].Str()), scale).
 				WithHint("round it, or cast it to numeric(precision, scale)")
 		}
 		x.SetInt(new(big.Int).SetBit(wholeNumber(x, "floor").Num(), 0, 1))

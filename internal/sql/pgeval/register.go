@@ -12,13 +12,13 @@ import (
 
 func init() {
 	builtin.Register(slices.Concat(
-		arithmeticFunctions(), numericFunctions(), castFunctions(), recent(compositeFunctions(), zoned("pg_row_json(ANY, TEXT, TEXT?) JSON", toJSON)),
+		arithmeticFunctions(), numericFunctions(), inexactFunctions(roundedPrefix), castFunctions(), recent(compositeFunctions(), zoned("pg_row_json(ANY, TEXT, TEXT?) JSON", toJSON)),
 		textFunctions(), byteaFunctions(), byteaBitFunctions(), addressFunctions(), rangeFunctions(), formatFunctions(), likeFunctions(), regexpFunctions(),
 		timeFunctions(), intervalFunctions(), datePartFunctions(), pictureFunctions(),
 		arrayFunctions(), jsonFunctions(), toJSONFunctions(), checkFunctions(), volatileFunctions(),
 		recent(exactNumericFunctions(), systemColumnFunctions(), assignFunctions(), seededHashFunctions(), timeTZFunctions()),
 		recent(vectorFunctions(), searchFunctions(), trigramFunctions(), cryptoFunctions(), uuidFunctions(), networkFunctions()),
-		since(feature.Conversions, longFunctions(), jsonPathFunctions(), fittingFunctions()),
+		since(feature.Conversions, longFunctions(), inexactFunctions(builtin.UnroundedPrefix), jsonPathFunctions(), fittingFunctions()),
 	)...)
 }
 

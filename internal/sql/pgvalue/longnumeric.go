@@ -1,6 +1,7 @@
 package pgvalue
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -74,4 +75,20 @@ func (t Type) holdLong(v datum.Value) (datum.Value, error) {
 		}
 	}
 	return own, nil
+}
+
+// IsLongArray reports whether t is an array of numerics, and v has its elements as JSONB.
+func (t *Type) IsLongArray(v datum.Value) bool {
+	return v.Kind() == datum.List && t.Held.Base().Kind == datum.Decimal &&
+		slices.ContainsFunc(v.List(), func(e datum.Value) bool { return e.Kind() == datum.JSONB || t.IsLongArray(e) })
+}
+
+func (t Type) holdLongArray(v datum.Value) (_ datum.Value, err error) {
+	elements := slices.Clone(v.List())
+	for i := 0; i < len(elements) && err == nil; i++ {
+		if !elements[i].IsNull() {
+			elements[i], err = t.Element().Hold(elements[i])
+		}
+	}
+	return datum.ListOf(elements), err
 }

@@ -329,10 +329,13 @@ func (t Type) WithOwnScale() Type {
 // HasOwnScale reports whether t is a result of WithOwnScale.
 func (t Type) HasOwnScale() bool { return t.OID == Numeric && t.Held.Width == ownScale }
 
-// Hold converts a value of another kind to that of t.
+// Hold converts a value of another kind to that of t, or an array of long numbers to one of numerics.
 func (t Type) Hold(v datum.Value) (datum.Value, error) {
 	if t.OID == Numeric && v.Kind() == datum.JSONB {
 		return t.holdLong(v)
+	}
+	if t.IsLongArray(v) {
+		return t.holdLongArray(v)
 	}
 	if t.HasOwnScale() {
 		return parseNumeric(v.String())

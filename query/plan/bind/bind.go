@@ -27,8 +27,8 @@ type Options struct {
 	Namespace string
 	// Within is the stored query that is bound again, or nil.
 	Within *catalog.StoredView
-	// View parses the query of a view. If it is nil, views are not supported.
-	View func(*catalog.StoredView) (*parse.Relational, error)
+	// View parses the query of a view that is read under an alias. If it is nil, views are not supported.
+	View func(v *catalog.StoredView, alias string) (*parse.Relational, error)
 	// Hosted returns a relation of PostgreSQL's catalog, or nil. If it is nil, they are not supported.
 	Hosted func(name string) *hosted.Relation
 	// Params are the values of the parameters. The plan is also valid for others with the same

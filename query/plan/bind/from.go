@@ -27,7 +27,7 @@ func (b *block) from(f *parse.Relation, s *scope) relation {
 	case s.view != nil && len(f.Columns) > 0:
 		refuse("a view renames the columns of a table")
 	}
-	return b.renamed(b.named(f.Table, s), f)
+	return b.renamed(b.named(f.Table, f.Alias, s), f)
 }
 
 func (b *binder) renamed(r relation, f *parse.Relation) relation {
@@ -49,7 +49,7 @@ func (b *binder) renamed(r relation, f *parse.Relation) relation {
 }
 
 // named binds a table, a view or a query of WITH.
-func (b *binder) named(name parse.TableName, s *scope) (r relation) {
+func (b *binder) named(name parse.TableName, alias string, s *scope) (r relation) {
 	for at := s; at != nil && name.Namespace == ""; at = at.parent {
 		if at.with != nil && sameName(at.with.Alias, name.Name) {
 			return b.expand(at)
@@ -59,7 +59,7 @@ func (b *binder) named(name parse.TableName, s *scope) (r relation) {
 	if namespace == hosted.Namespace && b.Hosted != nil && b.Hosted(name.Name) != nil {
 		r = b.hostedRelation(b.Hosted(name.Name))
 	} else if v := b.Catalog.StoredView(namespace, name.Name); v != nil {
-		r = b.storedView(v)
+		r = b.storedView(v, alias)
 	} else {
 		t, err := b.Catalog.Table(namespace, name.Name)
 		if err != nil && (namespace == catalog.SystemNamespace || namespace == "information_schema") {
@@ -105,11 +105,11 @@ func (b *binder) table(t *catalog.Table, within *catalog.StoredView) (r relation
 	return r
 }
 
-func (b *binder) storedView(v *catalog.StoredView) relation {
+func (b *binder) storedView(v *catalog.StoredView, alias string) relation {
 	if b.View == nil {
 		refuse("%s is a view that is not materialized", v.Name)
 	}
-	q, err := b.View(v)
+	q, err := b.View(v, alias)
 	check(err)
 	r := b.typed(b.query(q, &scope{namespace: v.Home, view: v}))
 	if !slices.EqualFunc(r.columns, v.Columns, func(c column, of catalog.ViewColumn) bool { return c.name == "" || sameName(c.name, of.Source) }) {

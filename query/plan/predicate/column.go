@@ -73,11 +73,7 @@ func (c *Column) list(values []datum.Value) (whole bool) {
 	for _, v := range values {
 		if v.Kind() != c.Type.Kind || v.Kind() == datum.Decimal {
 			var err error
-			cast := datum.CastValue
-			if c.Type.MayHaveDigits() {
-				cast = datum.CastKeepingDigits
-			}
-			if v, err = cast(v, c.Type); err != nil {
+			if v, err = datum.CastAnyDigits(v, c.Type); err != nil {
 				continue // the column cannot hold this value
 			}
 		}

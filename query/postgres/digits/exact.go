@@ -1,6 +1,8 @@
 package digits
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -10,22 +12,19 @@ import (
 	"kalamlog.dev/kalam/query/routine/callback"
 )
 
-// Delivery tells which columns of a result can be long numbers.
-type Delivery int
+// Delivery selects the columns of a result that are long numbers. It gets their positions, and estimates
+// that are positive if they can have more digits than their types.
+type Delivery func(i, parts int) bool
 
-// The deliveries.
-const (
-	NoColumns  Delivery = iota
-	SetColumns          // those of a set operation, whose common type may not hold them
-	AllColumns
-)
+// AllColumns is the Delivery of all digits.
+func AllColumns(_, parts int) bool { return parts > 0 }
 
 // Exact rewrites a query or a write so that its arithmetic has PostgreSQL's digits.
 //
 // The translation rounds a quotient, a root or a long product to the scale of a DECIMAL. Exact computes it
 // as a long number instead, which has its own scale (see pgeval), and so all that is derived from it. It
-// rounds only where the number reaches a construct that it does not know, such as an array or the argument
-// of a routine. A statement without such operations is not changed.
+// rounds only where the number reaches a construct that it does not know, such as the argument of a
+// routine. A statement without such operations is not changed.
 //
 // An expression is always rewritten in the same way, so it still matches its key in GROUP BY.
 type Exact struct {
@@ -37,8 +36,10 @@ type Exact struct {
 	Writes bool
 	// IsStored reports whether the digits of an expression can reach a column that must not round them.
 	IsStored func(*sqltree.Node) bool
-	// Returns applies to the next call of Apply.
-	Returns Delivery
+	// Returns may be nil. ReturnsArrays lets the arrays of the result have long numbers. Both apply to the
+	// next call of Apply.
+	Returns       Delivery
+	ReturnsArrays bool
 
 	needed      bool
 	hasQuotient bool // or another call that IsInexact
@@ -46,6 +47,7 @@ type Exact struct {
 	types       map[string]pgvalue.Type // of the numbers, by their text; filled by Apply
 	widened     map[*sqltree.Node]bool
 	long        map[*sqltree.Node]int // see NoteLong; the form.parts of each column
+	views       map[string]*relation  // by alias
 }
 
 type number struct {
@@ -55,7 +57,7 @@ type number struct {
 
 // IsInexact reports whether the translation may round the result of a function.
 func IsInexact(function string) bool {
-	switch name, ok := strings.CutPrefix(function, "pg_numeric_"); name {
+	switch name, ok := strings.CutPrefix(function, roundedPrefix); name {
 	case "mul", "div", "sqrt", "exp", "ln", "log", "power", "variance", "stddev":
 		return ok
 	}
@@ -75,6 +77,7 @@ func isLongText(n *sqltree.Node) bool {
 
 // Note records the type of an expression.
 func (e *Exact) Note(n *sqltree.Node, t pgvalue.Type) {
+	e.needed = e.needed || isEquality(ungrouped(n))
 	if t.OID == pgvalue.Numeric {
 		e.numbers, e.needed = append(e.numbers, number{n, t}), e.needed || isInexactCast(n) || isLongText(n)
 		e.hasQuotient = e.hasQuotient || isInexactCast(n)
@@ -87,6 +90,20 @@ func (e *Exact) NoteLong(column *sqltree.Node, places int) {
 		e.long = map[*sqltree.Node]int{}
 	}
 	e.long[column], e.needed = min((places+pgeval.LongPartDigits-1)/pgeval.LongPartDigits, maxParts+1), true
+}
+
+// Result describes the rows of a query.
+type Result struct {
+	Parts       []int // for each column; positive if it is a long number
+	HasQuotient bool
+}
+
+// NoteView records a plain view that returns long numbers.
+func (e *Exact) NoteView(alias *sqltree.Node, labels []string, r *Result) {
+	if e.views == nil {
+		e.views = map[string]*relation{}
+	}
+	e.views[alias.Text], e.needed, e.hasQuotient = &relation{labels: labels, view: r}, true, e.hasQuotient || r.HasQuotient
 }
 
 // Widen records a cast to the common type of a set operation, which must not limit its operand.
@@ -125,11 +142,31 @@ func declaredScale(t pgvalue.Type) int {
 
 // Apply rewrites a whole query or write, which may be nil.
 func (e *Exact) Apply(tree *sqltree.Node) *sqltree.Node {
-	returns := e.Returns
-	e.Returns = NoColumns
-	if !e.needed || tree == nil || isWrite(tree) && !e.Writes {
-		return tree
+	if e.needed && tree != nil && (e.Writes || !isWrite(tree)) {
+		tree, _ = e.Deliver(tree, e.Returns)
 	}
+	e.Returns, e.ReturnsArrays = nil, false
+	return tree
+}
+
+// Deliver is like Apply, and also returns the estimates of all columns.
+func (e *Exact) Deliver(query *sqltree.Node, isLong Delivery) (*sqltree.Node, Result) {
+	r := e.rewriter(query)
+	result := Result{slices.Clone(r.columns(query)), e.hasQuotient}
+	columns := make([]int, len(result.Parts))
+	for i, parts := range result.Parts {
+		if isLong != nil && isLong(i, parts) {
+			columns[i] = max(parts, 1)
+		}
+	}
+	otherwise := r.fixed
+	if e.ReturnsArrays {
+		otherwise = r.returned
+	}
+	return withoutUnusedTwins(r.delivered(query, columns, otherwise)), result
+}
+
+func (e *Exact) rewriter(tree *sqltree.Node) *rewriter {
 	if e.types == nil {
 		e.types = map[string]pgvalue.Type{}
 	}
@@ -139,14 +176,11 @@ func (e *Exact) Apply(tree *sqltree.Node) *sqltree.Node {
 	e.numbers = nil
 	r := &rewriter{
 		Exact: e, forms: map[*sqltree.Node]form{}, estimates: map[*sqltree.Node][]int{},
-		relations: map[string]*relation{}, grouped: map[string]bool{},
+		relations: map[string]*relation{}, grouped: map[string]bool{}, keys: map[string]bool{}, computed: map[*sqltree.Node]bool{},
 	}
+	maps.Copy(r.relations, e.views)
 	r.declare(tree)
-	var columns []int
-	if returns == AllColumns || returns == SetColumns && clause(tree, sqltree.Set) != nil {
-		columns = r.columns(tree)
-	}
-	return withoutUnusedTwins(r.delivered(tree, columns, r.fixed))
+	return r
 }
 
 // rewriter has the state of one call of Apply.
@@ -156,6 +190,8 @@ type rewriter struct {
 	estimates map[*sqltree.Node][]int // the results of columns
 	relations map[string]*relation    // by alias
 	grouped   map[string]bool         // the aliases of the columns in GROUP BY
+	keys      map[string]bool         // the texts of the keys in GROUP BY, and of the items to which keys refer by number
+	computed  map[*sqltree.Node]bool  // the results of isComputed
 	indexed   bool                    // a table of the statement IsIndexed
 }
 
@@ -185,7 +221,7 @@ func (r *rewriter) scaleOf(n *sqltree.Node) (scale int) {
 		_, fraction, _ := strings.Cut(n.Text, ".")
 		return len(fraction)
 	case n.Is(sqltree.Path):
-		if from, i := r.column(n); from != nil {
+		if from, i := r.column(n); from != nil && from.view == nil {
 			inputs = itemsAt(from.query, i)
 		}
 	case n.Is(sqltree.Query):

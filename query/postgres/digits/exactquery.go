@@ -9,13 +9,21 @@ import (
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
-// relation is a subquery in FROM or WITH. It returns its long numbers as such.
+// relation is a subquery in FROM or WITH, or a plain view. It returns its long numbers as such.
 type relation struct {
 	query  *sqltree.Node
+	view   *Result // replaces query
 	labels []string
 	// twins tells that it also returns each long number as a DECIMAL with an odd last digit; see isCoarser.
 	// That conversion then precedes a join.
 	twins bool
+}
+
+func (from *relation) width() int {
+	if from.view != nil {
+		return len(from.view.Parts)
+	}
+	return len(rowsOf(from.query)[0])
 }
 
 const twinPrefix = "pg_long_odd_"
@@ -58,6 +66,7 @@ func (r *rewriter) declare(n *sqltree.Node) {
 		}
 		return false
 	})
+	r.declareKeys(n)
 	for _, arg := range n.Args {
 		r.declare(arg)
 		alias, query := definition(arg)
@@ -73,6 +82,21 @@ func (r *rewriter) declare(n *sqltree.Node) {
 			isPlain := clause(ungrouped(query), sqltree.Select) != nil && !r.isUnrepeatable(list)
 			r.relations[alias.Text] = &relation{query: query, labels: labelsOf(list), twins: isPlain}
 		}
+	}
+}
+
+// declareKeys adds those of a query to r.keys.
+func (r *rewriter) declareKeys(query *sqltree.Node) {
+	if !query.Is(sqltree.Query) {
+		return
+	}
+	for _, keys := range []*sqltree.Node{clause(query, sqltree.GroupBy), clause(query, sqltree.OrderBy), clause(clause(query, sqltree.Select), sqltree.DistinctOn)} {
+		keys.Contains(func(key *sqltree.Node) bool {
+			if x := numbered(key, selectList(query)); x != nil || keys.Is(sqltree.GroupBy) {
+				r.keys[ungrouped(cmp.Or(x, key)).String()] = true
+			}
+			return false
+		})
 	}
 }
 
@@ -124,7 +148,7 @@ func labelOf(item *sqltree.Node) *sqltree.Node {
 // column returns the relation and the position of a column, or nil if it is not that of a subquery.
 func (r *rewriter) column(path *sqltree.Node) (*relation, int) {
 	if from := r.relations[path.Args[0].Text]; from != nil && len(path.Args) == 2 {
-		if i := slices.Index(from.labels, path.Args[1].Text); i >= 0 && i < len(rowsOf(from.query)[0]) {
+		if i := slices.Index(from.labels, path.Args[1].Text); i >= 0 && i < from.width() {
 			return from, i
 		}
 	}
@@ -297,6 +321,10 @@ func (r *rewriter) structure(n *sqltree.Node) *sqltree.Node {
 		return r.named(n)
 	case sqltree.OrderBy, sqltree.PartitionBy, sqltree.DistinctOn:
 		return n.MapArgs(r.key)
+	case sqltree.Array, sqltree.Field:
+		return n.MapArgs(r.contained)
+	case sqltree.ArrayQuery:
+		return replaced(n, r.delivered(n.Args[0], nil, r.contained))
 	case sqltree.WithinGroup:
 		return r.withFixedOrder(n)
 	case sqltree.Window:

@@ -1,6 +1,7 @@
 package digits
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,7 +54,9 @@ func (r *rewriter) special(n *sqltree.Node) form {
 		if parts := r.long[n]; parts > 0 {
 			return form{long("column", n, sqltree.Int(r.scaleOf(n))), parts}
 		}
-		if from, i := r.column(n); from != nil {
+		if from, i := r.column(n); from != nil && from.view != nil {
+			return form{n, from.view.Parts[i]}
+		} else if from != nil {
 			return form{n, r.columns(from.query)[i]}
 		}
 	case sqltree.Group:
@@ -239,6 +242,7 @@ func (r *rewriter) inexact(call *sqltree.Node) form {
 	f := r.operation(name, operands...)
 	if name == "variance" || name == "stddev" { // no type has been noted for the sum of the squares
 		args := slices.Clone(f.node.Args)
+		args[4] = cmp.Or(r.sumOfSquares(operands[2]), args[4])
 		args[5] = sqltree.Int(2 * r.scaleOf(operands[1]))
 		f.node = long(name, args...)
 	}
@@ -254,7 +258,7 @@ func (r *rewriter) call(n *sqltree.Node) form {
 	}
 	parts := r.partsOf(n.Args...)
 	if parts == 0 {
-		return form{}
+		return form{node: r.printed(n)}
 	}
 	x := r.natural(n.Args[0])
 	switch n.Text {
@@ -319,12 +323,17 @@ func passesArgument(name string) bool {
 	return slices.Contains([]string{"min", "max", "any_value", "first", "last", "lag", "lead", "first_value", "last_value", "nth_value"}, name)
 }
 
+// aggregateOf returns n without its FILTER and OVER.
+func aggregateOf(n *sqltree.Node) *sqltree.Node {
+	for n.Is(sqltree.Filter) || n.Is(sqltree.Over) {
+		n = n.Args[0]
+	}
+	return n
+}
+
 // aggregate rewrites a call together with its FILTER and OVER.
 func (r *rewriter) aggregate(n *sqltree.Node) form {
-	call := n
-	for call.Is(sqltree.Filter) || call.Is(sqltree.Over) {
-		call = call.Args[0]
-	}
+	call := aggregateOf(n)
 	list := clause(call, sqltree.List)
 	if !call.Is(sqltree.Aggregate) || list.Arg(0) == nil {
 		return form{}
@@ -338,6 +347,8 @@ func (r *rewriter) aggregate(n *sqltree.Node) form {
 	case passesArgument(call.Text):
 		args[0] = x.node
 		return form{r.called(n, call.Text, args...), x.parts}
+	case collects(call):
+		args[0] = r.contained(list.Args[0])
 	case call.Text == "count":
 		args[0] = x.node
 	case call.Text == "sum" && (x.parts > maxParts || clause(call, sqltree.Distinct) != nil || r.isUnrepeatable(n)):
@@ -360,12 +371,18 @@ func (r *rewriter) called(n *sqltree.Node, name string, args ...*sqltree.Node) *
 		return n.Kind.With(n.Text, r.called(n.Args[0], name, args...), r.fixed(n.Args[1]))
 	}
 	distinct, order := clause(n, sqltree.Distinct), clause(n, sqltree.OrderBy)
-	switch x := r.natural(clause(n, sqltree.List).Args[0]); {
+	argument := clause(n, sqltree.List).Args[0]
+	switch x := r.natural(argument); {
 	case order == nil:
 	case distinct == nil, x.isLong() && args[0] == x.node:
 		order = r.fixed(order)
 	default: // the keys of DISTINCT must equal its arguments
-		order = order.MapArgs(r.fixed)
+		order = order.Replace(func(key *sqltree.Node) *sqltree.Node {
+			if key.Equal(argument) {
+				return args[0]
+			}
+			return when(!key.Is(sqltree.OrderBy) && !key.Is(sqltree.Desc) && !key.Is(sqltree.NullsFirst), r.fixed(key))
+		})
 	}
 	return sqltree.Aggregate.With(name, distinct, sqltree.List.Of(args...), order)
 }
@@ -383,6 +400,9 @@ func (r *rewriter) infix(n *sqltree.Node) form {
 	case "*":
 		return r.ifLong("mul", left, right)
 	case "=", "<>", "<", "<=", ">", ">=", "IS DISTINCT FROM", "IS NOT DISTINCT FROM":
+		if isEquality(n) && r.partsOf(left, right) == 0 && !r.isUnrepeatable(n) {
+			return form{node: r.bracketed(n)}
+		}
 		return form{node: r.comparison(n.Text, left, right)}
 	}
 	isIn := n.Text == "IN" || n.Text == "NOT IN"

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/call"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/session/setting"
 )
 
@@ -91,6 +92,7 @@ type generation struct {
 type translations struct {
 	byText   map[cacheKey]*translation
 	defaults map[*row.Default]expr.Node // see pgsql.LocalDefault
+	views    map[viewKey]*digits.Result
 	bytes    int
 }
 
@@ -120,7 +122,7 @@ func (p *processor) withTranslations(visible *catalog.Catalog, f func(*translati
 		if own != nil {
 			g.bytes -= own.bytes
 		}
-		own = &translations{byText: map[cacheKey]*translation{}, defaults: map[*row.Default]expr.Node{}, bytes: emptyBytes}
+		own = &translations{byText: map[cacheKey]*translation{}, defaults: map[*row.Default]expr.Node{}, views: map[viewKey]*digits.Result{}, bytes: emptyBytes}
 		g.byScope[s], g.bytes = own, g.bytes+emptyBytes
 	}
 	added := f(own)

@@ -41,7 +41,7 @@ func (s *postgresSink) Begin(actual []result.Column) error {
 func (s *postgresSink) Row(values []datum.Value) (err error) {
 	values = values[:len(s.columns)]
 	for i := range values {
-		if t := &s.columns[i].Postgres.Type; values[i].Kind() != t.Held.Kind && !values[i].IsNull() {
+		if t := &s.columns[i].Postgres.Type; values[i].Kind() != t.Held.Kind && !values[i].IsNull() || t.IsLongArray(values[i]) {
 			s.row = append(s.row[:0], values...)
 			values = s.row
 			if values[i], err = t.Hold(values[i]); err != nil {

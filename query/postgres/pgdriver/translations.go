@@ -86,7 +86,7 @@ func (p *processor) options(c *catalog.Catalog) pgsql.Options {
 	return pgsql.Options{
 		Catalog: p.view(c), Zone: p.zone(), LiteralStyle: p.LiteralStyle, Notation: p.style().Notation,
 		Declared: p.ParamTypes, Value: p.constantParam, Functions: p.functions, Aside: p.aside, Effects: effects, Relations: p.relations(),
-		Extents:      p.longExtents(),
+		Extents: p.longExtents(), ViewDigits: p.viewDigits(c),
 		ExactNumbers: p.driver.Writer.Has(feature.Routines), BeforeConversions: !p.driver.Writer.Has(feature.Conversions),
 	}
 }

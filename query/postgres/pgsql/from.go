@@ -120,6 +120,7 @@ func (a *analyzer) table(r *pg.RangeVar) from {
 		src.alias = sqltree.Name.With(as.Alias(a.names.add("t")))
 	}
 	src.relation, src.location = catalog.ViewUse{Namespace: rel.Namespace, Name: rel.Name}, r.Location
+	numerics{a}.readExactly(src)
 	if a.Standing {
 		a.staging.relations = append(a.staging.relations, src.relation)
 	}

@@ -37,7 +37,7 @@ func (a caller) nested(text string, v *pgcatalog.View) *analyzer {
 	}
 	inner := newAnalyzer(text, Options{
 		Catalog: v, Zone: a.env.Zone, Notation: a.env.Notation, Functions: a.Functions, Effects: a.Effects, Standing: a.Standing, ordered: a.ordered,
-		BeforeConversions: a.BeforeConversions,
+		BeforeConversions: a.BeforeConversions, Extents: a.Extents, ViewDigits: a.ViewDigits, widens: a.widens,
 	})
 	inner.names, inner.staging, inner.depth, inner.definer = a.names, a.staging, a.depth+1, a.definer
 	inner.defines, inner.stores, inner.materializes = a.defines, a.stores, a.materializes

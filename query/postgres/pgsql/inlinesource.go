@@ -92,6 +92,7 @@ func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
 	functions := caller{d.analyzer}.functionsIn(func() {
 		d.withOffsets(!d.env.IsUTC(), func() { condition = d.condition(n, d.scope, "POLICY") })
 	})
+	condition = numerics{d.analyzer}.unrounded(condition)
 	var source string
 	switch {
 	case len(functions) > 0:
@@ -116,7 +117,7 @@ func (d *definer) columnDefault(n *pg.Node, column string) *pg.Node {
 	})
 	if !readsSession && !node.Calls(duck.HostFunction) && !errors.Is(err, errNotInlinable) && (len(inlined) == 0 || source != nil && isPortable(node)) {
 		d.check(-1, err)
-		return d.withSource(node, source)
+		return d.withSource(numerics{d.analyzer}.unrounded(node), source)
 	}
 	d.aside(func() { n = d.calledDefault(n, column) })
 	return n
@@ -179,6 +180,7 @@ func (d *definer) generation(n *pg.Node, column string) *pg.Node {
 	functions := caller{d.analyzer}.functionsIn(func() { node, _ = d.value(n, column) })
 	t := d.pick(d.scope.columns, column, -1).Type
 	exact := d.staging.guard.Apply(numerics{d.analyzer}.stored(typed{Node: node, Type: t}, t, nil).Node)
+	exact = numerics{d.analyzer}.unrounded(exact)
 	if len(functions) == 0 && exact == node && !isExtended(node) {
 		return d.placeholder(node)
 	}

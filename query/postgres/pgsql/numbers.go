@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/extent"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
@@ -20,8 +21,9 @@ import (
 // numerics applies package digits wherever a number leaves a query: to a column, a routine or the client.
 type numerics struct{ *analyzer }
 
-func newExact(o Options) digits.Exact {
+func newExact(o Options, guard *digits.Guard) digits.Exact {
 	return digits.Exact{
+		IsStored:   guard.IsStored,
 		Writes:     !o.BeforeConversions,
 		IsVolatile: func(n *sqltree.Node) bool { return pgfunc.IsVolatile(typed{Node: n}) },
 		IsIndexed: func(namespace, name string) bool {
@@ -48,8 +50,10 @@ func isInexact(encoded []byte) (found bool) {
 	return found
 }
 
-// isExact reports whether digits.Exact applies. Definitions and live queries have columns of fixed types.
-func (a numerics) isExact() bool { return !a.defines && !a.stores && !a.Standing }
+// isExact reports whether digits.Exact applies to queries. Stored and live queries have columns of fixed types.
+func (a numerics) isExact() bool {
+	return a.staging.definesExactly || !a.defines && !a.stores && !a.Standing
+}
 
 // note is digits.Exact.Note for a value of any type.
 func (a numerics) note(x typed) {
@@ -76,6 +80,13 @@ func (a numerics) widenColumns(src *source) {
 	for i, c := range src.columns {
 		if t != nil && i < len(t.Schema().Columns) {
 			e = extents[t.Schema().Columns[i].ID]
+		}
+		if src.digits != nil && i < len(src.digits.Parts) && src.digits.Parts[i] > 0 {
+			if e.IsLong() {
+				c.Type.Held, _ = e.Holding(c.Type.Held)
+			}
+			a.note(c.value())
+			continue
 		}
 		if !e.IsLong() || !c.Type.Held.MayHaveDigits() || c.Type.Held.Base().Scale == 0 {
 			continue
@@ -182,9 +193,9 @@ func spelled(x typed, q *query, spell func(*sqltree.Node) *sqltree.Node) *sqltre
 
 // result makes q return the numbers that have their own scales as text, which the driver parses.
 func (a numerics) result(q *query) *query {
-	spell, returns := digits.Returned, digits.AllColumns
-	if a.Embedding != nil || a.out.Procedure != nil {
-		spell, returns = digits.Passed, digits.SetColumns
+	spell, isInner := digits.Returned, a.Embedding != nil || a.out.Procedure != nil
+	if isInner {
+		spell = digits.Passed
 	}
 	q = a.convert(q, func(_ int, x typed) typed {
 		if text := spelled(x, q, spell); text != nil && !a.stores {
@@ -196,7 +207,10 @@ func (a numerics) result(q *query) *query {
 		return x
 	}, true)
 	a.widen(q.operation, 0)
-	a.staging.exact.Returns = returns
+	if !isInner || q.set != nil { // the common type of a set operation may not hold its columns
+		a.staging.exact.Returns = digits.AllColumns
+	}
+	a.staging.exact.ReturnsArrays = !isInner && q.set == nil && !q.distinct
 	return q
 }
 
@@ -239,4 +253,20 @@ func heldTexts(columns []typed) (texts []typed) {
 		}
 	}
 	return texts
+}
+
+// unrounded applies digits.Unrounded to a definition, unless it must keep an earlier form.
+func (a numerics) unrounded(n *sqltree.Node) *sqltree.Node {
+	if a.BeforeConversions || a.roundsQuotients {
+		return n
+	}
+	return digits.Unrounded(n)
+}
+
+// roundsQuotients reports whether a stored text has a call that digits.Unrounded would replace, and no other.
+func roundsQuotients(stored string) (found bool) {
+	for t := range parse.Tokens(stored) {
+		found = found || t.Kind == parse.TokenWord && digits.IsInexact(t.Text)
+	}
+	return found && digits.Rounded(stored) == stored
 }

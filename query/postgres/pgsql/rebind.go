@@ -16,6 +16,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
 
@@ -63,6 +64,7 @@ func (r Rebinding) Expression(old, next *catalog.Table, e Expression) (Expressio
 		return e, errNoSource
 	}
 	var sql string
+	r.After.roundsQuotients = roundsQuotients(expr.SQL(e.Node))
 	err := analyzeDefinition("SELECT "+text, r.After, func(d *definer) {
 		d.enter(old, e)
 		d.retypeColumns(next)
@@ -105,7 +107,11 @@ func (d *definer) retypeColumns(next *catalog.Table) {
 func (d *definer) forPurpose(n *pg.Node, e Expression) *pg.Node {
 	switch e.Purpose {
 	case ForCondition:
-		return d.withSource(d.condition(n, d.scope, "CHECK"), n)
+		condition := d.condition(n, d.scope, "CHECK")
+		if stored := expr.SQL(e.Node); digits.Rounded(stored) != stored { // that of an index never is
+			condition = numerics{d.analyzer}.unrounded(condition)
+		}
+		return d.withSource(condition, n)
 	case ForDefault:
 		return d.columnDefault(n, e.Column)
 	case ForGeneration:
@@ -161,7 +167,7 @@ func (d *definer) recast(next *catalog.Table) (names []string) {
 // constants of a policy get no types, so that they can follow a column that becomes an enum.
 func guessExpression(kind pgcatalog.DefinitionKind, t *catalog.Table, sql string, o Options) string {
 	r := &restater{Options: o, typesLiterals: kind == pgcatalog.Policy, Definition: pgcatalog.Definition{
-		Kind: kind, SQL: sql, Namespace: t.Namespace, Name: t.Name, Columns: []pgvalue.Column{{Type: pgvalue.Builtin(pgvalue.Text)}},
+		Kind: kind, SQL: digits.Rounded(sql), Namespace: t.Namespace, Name: t.Name, Columns: []pgvalue.Column{{Type: pgvalue.Builtin(pgvalue.Text)}},
 	}}
 	return r.expression()
 }
@@ -180,12 +186,14 @@ func (r Rebinding) Policy(t *catalog.Table, stored string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	r.After.roundsQuotients = before.roundsQuotients
 	return translatePolicy(t, source, r.After.in(before.Zone))
 }
 
 // policySource returns the source of a stored condition, and o in the time zone in which it was translated.
 func policySource(t *catalog.Table, stored string, o Options) (source string, _ Options, ok bool) {
 	o = o.forDefinition(stored)
+	o.roundsQuotients = roundsQuotients(stored)
 	source, _ = InlinedSource(stored)
 	for _, zone := range zonesOf(stored, o.Zone) {
 		if source == "" {
@@ -263,6 +271,7 @@ func (r Rebinding) View(v *catalog.StoredView, standalone func() (string, error)
 	}
 	r.After = r.After.in(form.Zone)
 	r.After.narrowColumns = form.narrowColumns || form.release04 // its readers depend on its types
+	r.After.roundsQuotients = form.roundsQuotients
 	return translateView(v, source, r.After)
 }
 

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
 
@@ -24,6 +25,7 @@ func Restate(d pgcatalog.Definition, o Options) (sql string) {
 		d.Source = &expr.Source{SQL: source}
 	}
 	r := &restater{Options: o, Definition: d, sessionZone: o.Zone, typesLiterals: d.Kind != pgcatalog.Query}
+	r.SQL = digits.Rounded(d.SQL) // guesses have this form
 	guess := func(zone *time.Location) bool {
 		r.Zone, r.work = zone, 0
 		return succeeds(func() { sql = r.print(r.tableScope(r.expression())) })

@@ -33,6 +33,9 @@ func (a ddlTranslator) viewBody(n *pg.Node, names []*pg.Node) (columns, sql stri
 	}
 	var q *query
 	functions := caller(a).functionsIn(func() { a.withOffsets(!a.env.IsUTC(), func() { q = a.stored(n, names) }) })
+	if a.longColumns != "" {
+		return "", numerics(a).exactView(q, a.viewQuery(q)).String()
+	}
 	sql = a.viewQuery(q).String()
 	succeeds(func() {
 		require(!readsHistory(n))
@@ -50,7 +53,11 @@ func (a ddlTranslator) viewQuery(q *query) *sqltree.Node {
 	case a.release04:
 		return tree
 	case a.materializes:
-		return digits.WithLargeProducts(tree, !a.narrowColumns && !a.replacesNarrowColumn(q))
+		tree = digits.WithLargeProducts(tree, !a.narrowColumns && !a.replacesNarrowColumn(q))
+		if a.longColumns != "" {
+			return tree
+		}
+		return numerics(a).unrounded(tree)
 	case a.staging.calls:
 		return evalorder.Apply(tree, nil)
 	default:
@@ -77,6 +84,7 @@ func (a ddlTranslator) replacesNarrowColumn(q *query) bool {
 
 // storedForms returns the options with which an existing view may have been translated, starting with o.
 func storedForms(stored string, o Options) (all []Options) {
+	o.roundsQuotients = roundsQuotients(stored)
 	for _, zone := range zonesOf(stored, o.Zone) {
 		plain := o.in(zone)
 		narrow, old := plain, plain

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/digits"
 )
 
 // resolver finds the columns and the items of FROM that names refer to.
@@ -60,6 +61,8 @@ type source struct {
 
 	location  int32 // of a relation in the text
 	namesUser bool  // the statement names its column _user
+
+	digits *digits.Result // of a plain view that is read exactly
 }
 
 type column struct {

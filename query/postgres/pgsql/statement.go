@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
@@ -57,6 +58,8 @@ type Options struct {
 	BeforeConversions bool
 	// Extents has those of the columns with long values. They affect no definition.
 	Extents *extent.Set
+	// ViewDigits returns the result of the function with that name. It may be nil.
+	ViewDigits func(*catalog.StoredView, *extent.Set) *digits.Result
 	// Embedding is set for a statement of a routine.
 	Embedding *Embedding
 	// Standing is set for a live query, which can call only functions that are inlined.
@@ -72,6 +75,10 @@ type Options struct {
 	bindings *bindings
 	// widens applies Extents to a definition whose query is not stored.
 	widens bool
+	// longColumns, if not empty, translates a view for a reader that takes these columns as long numbers.
+	longColumns parse.LongColumns
+	// roundsQuotients reproduces a definition that was translated without digits.Unrounded.
+	roundsQuotients bool
 	// release04 reproduces the stored views of release 0.4.
 	release04 bool
 	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.
@@ -129,6 +136,7 @@ type Statement struct {
 	// Aliases has the types of its columns that are stored as canonical text, by position.
 	Aliases map[int]datum.Type
 
+	digits  *digits.Result // see ViewDigits
 	counts  []countParam
 	origins []origin // inner expressions first
 }
@@ -170,6 +178,7 @@ type analyzer struct {
 
 func newAnalyzer(text string, o Options) *analyzer {
 	a := &analyzer{Options: o, text: text, names: nameSet{}, staging: new(staging), out: Statement{Analyzed: true}}
+	a.staging.exact, a.staging.definesExactly = newExact(o, &a.staging.guard), o.longColumns != ""
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}

@@ -70,6 +70,9 @@ type staging struct {
 	exact   digits.Exact
 	padding digits.Padding
 
+	definesExactly bool // exact applies to the query of a definition, because that query is not stored
+	readsExactView bool // see numerics.readExactly
+
 	embedded  bool // the statement belongs to a routine
 	readsLong bool // it names a relation with long values
 	readsView bool // it names a plain view
@@ -96,8 +99,7 @@ func (g *staging) begin(n *pg.Node, o Options) {
 		}
 		return false
 	})
-	g.standing, g.exact = o.Standing, newExact(o)
-	g.exact.IsStored = g.guard.IsStored
+	g.standing = o.Standing
 }
 
 func (g *staging) noteHome(f *pg.FuncCall, r *pgfunc.RoutineCall) {

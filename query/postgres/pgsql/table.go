@@ -28,7 +28,9 @@ func (d *definer) translateExpressions(n *pg.Node) bool {
 				e.Expr = d.inOwnZone(e.Expr, func(n *pg.Node) *pg.Node { return d.withSource(d.expr(n, d.scope).Node, n) })
 			}
 		}
-		s.IndexStmt.WhereClause = d.storedCondition(s.IndexStmt.WhereClause, "WHERE")
+		s.IndexStmt.WhereClause = d.inOwnZone(s.IndexStmt.WhereClause, func(n *pg.Node) *pg.Node {
+			return d.withSource(d.condition(n, d.scope, "WHERE"), n)
+		})
 	case *pg.Node_CreatePolicyStmt:
 		d.scope = &scope{from: d.table(s.CreatePolicyStmt.Table)}
 		d.policyConditions(&s.CreatePolicyStmt.Qual, &s.CreatePolicyStmt.WithCheck)
@@ -47,9 +49,11 @@ func (d *definer) policyConditions(nodes ...**pg.Node) {
 	}
 }
 
-// storedCondition returns the placeholder of an optional condition and its source.
-func (d *definer) storedCondition(n *pg.Node, clause string) *pg.Node {
-	return d.inOwnZone(n, func(n *pg.Node) *pg.Node { return d.withSource(d.condition(n, d.scope, clause), n) })
+// checkCondition returns the placeholder of the condition of a check and its source.
+func (d *definer) checkCondition(n *pg.Node) *pg.Node {
+	return d.inOwnZone(n, func(n *pg.Node) *pg.Node {
+		return d.withSource(numerics{d.analyzer}.unrounded(d.condition(n, d.scope, "CHECK")), n)
+	})
 }
 
 func (d *definer) useColumnsOf(r *pg.RangeVar) {
@@ -113,7 +117,7 @@ func (d *definer) element(n *pg.Node) {
 		switch c := n.GetConstraint(); {
 		case c.GetRawExpr() == nil:
 		case c.Contype == pg.ConstrType_CONSTR_CHECK:
-			c.RawExpr = d.storedCondition(c.RawExpr, "CHECK")
+			c.RawExpr = d.checkCondition(c.RawExpr)
 		case c.Contype == pg.ConstrType_CONSTR_GENERATED:
 			c.RawExpr = d.inOwnZone(c.RawExpr, func(n *pg.Node) *pg.Node { return d.generation(n, def.GetColname()) })
 		default:

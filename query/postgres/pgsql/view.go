@@ -38,7 +38,7 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 		body += when(s.Into.SkipData, " WITH NO DATA")
 		return "CREATE " + when(replacing(a.text, "materialized") != nil, "OR REPLACE ") + "MATERIALIZED VIEW " + name + columns + options(s.Into.Options) + " AS " + body
 	}
-	a.widens = true
+	a.widens, a.staging.definesExactly = true, !a.BeforeConversions
 	q := a.stored(s.Query, s.Into.ColNames)
 	a.out.ViewZone = when(a.staging.readsView, a.Zone.String())
 	if a.readsPadded { // it may read a view, whose length is outdated after its source is widened
@@ -53,6 +53,13 @@ func (a ddlTranslator) tableAs(s *pg.CreateTableAsStmt) string {
 	a.staging.guard.OnlyReturned = true // released versions round casts and products here
 	for _, t := range q.targets {
 		numerics(a).protect(t.typed)
+	}
+	a.staging.exact.Returns = func(i, parts int) bool {
+		if parts == 0 || !hasOwnScale(q.targets[i].Type) {
+			return false
+		}
+		a.out.Aliases[i] = pgvalue.Builtin(pgvalue.Numeric).Held.AsColumn()
+		return true
 	}
 	return "CREATE TABLE " + name + options(s.Into.Options) + " AS " + a.staging.final(q.node()).String()
 }

@@ -90,23 +90,34 @@ func (a *analyzer) withOffsets(wanted bool, translate func()) {
 	}
 }
 
-// LocalView returns the query of a view for a reader: in the time zone of o if inZone is set, and for the values
-// within some extents unless these are nil. That is the stored query if the view has no source in PostgreSQL's
-// dialect.
-func LocalView(v *catalog.StoredView, o Options, inZone bool, long *extent.Set) string {
-	if !IsTranslatedView(v.Query) || long == nil && len(zonesOf(v.Query, o.Zone)) == 1 {
-		return v.Query
+// LocalView returns the query of a view for a reader: in the time zone of o if inZone is set, for the values
+// within some extents unless these are nil, and with some long columns. That is the stored query if the view has
+// no source in PostgreSQL's dialect, and the reader requires no long columns.
+func LocalView(v *catalog.StoredView, o Options, inZone bool, long *extent.Set, columns parse.LongColumns) (string, error) {
+	isRequired := columns != "" && columns != parse.AsNeeded
+	if !isRequired && (o.BeforeConversions || roundsQuotients(v.Query)) {
+		columns = ""
 	}
+	asStored := long == nil && columns == ""
+	if !isRequired && !IsTranslatedView(v.Query) || asStored && len(zonesOf(v.Query, o.Zone)) == 1 {
+		return v.Query, nil
+	}
+	v = new(*v)
+	v.Table = o.Catalog.Catalog.TableNamed(v.Namespace, v.Name) // the query of a refresh has none
 	source, form, ok := recordedSource(v, o)
 	moves := inZone && form.Zone != o.Zone
-	if !ok || !moves && long == nil {
-		return v.Query
+	query, err := "", error(errNoSource)
+	if ok && (moves || !asStored) {
+		form.Extents, form.widens, form.longColumns = long, !asStored, columns
+		if moves {
+			form.Zone, form.LiteralStyle = o.Zone, &pgvalue.Style{Zone: form.Zone, Notation: form.Notation}
+		}
+		query, _, err = translateView(v, source, form)
 	}
-	if form.Extents, form.widens = long, long != nil; moves {
-		form.Zone, form.LiteralStyle = o.Zone, &pgvalue.Style{Zone: form.Zone, Notation: form.Notation}
+	if err != nil && !isRequired {
+		return v.Query, nil
 	}
-	query, _, _ := translateView(v, source, form) // empty after an error
-	return cmp.Or(query, v.Query)
+	return query, err
 }
 
 // ViewZone returns the time zone that a dump must state for a view of any kind. It is empty if the view can

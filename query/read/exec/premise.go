@@ -18,11 +18,7 @@ func (x *run) checkPremises() {
 }
 
 func (x *run) satisfies(p *plan.Premise, v datum.Value) (ok bool) {
-	t, cast := x.query.Fields[p.Of.Column].Type, datum.CastValue
-	if t.MayHaveDigits() {
-		cast = datum.CastKeepingDigits
-	}
-	v, err := cast(v, t)
+	v, err := datum.CastAnyDigits(v, x.query.Fields[p.Of.Column].Type)
 	if err == nil {
 		x.frame[p.Of.Column] = v
 		ok, _ = x.holds(p.Test) // an error refutes it

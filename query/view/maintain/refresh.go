@@ -11,6 +11,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/dataflow/delta"
@@ -89,13 +90,28 @@ func assign(columns []row.Column, values []datum.Value) (typed []datum.Value, er
 	typed = make([]datum.Value, len(values))
 	for i := 0; i < len(values) && err == nil; i++ {
 		c := columns[i]
-		if c.Type = c.Type.Plain(); c.Type.MayHaveDigits() && values[i].Kind() == c.Type.Kind { // it may be computed from long values
-			typed[i], err = datum.CastKeepingDigits(values[i], c.Type)
-		} else {
+		switch c.Type = c.Type.Plain(); {
+		case c.Type.Kind == datum.Decimal && values[i].Kind() == datum.JSONB: // a long number
+			typed[i], err = longValue(values[i], c.Type)
+		case c.Type.Base().Kind == datum.Decimal && values[i].Kind() == c.Type.Kind: // it may be computed from long values
+			typed[i], err = datum.CastAnyDigits(values[i], c.Type)
+		default:
 			typed[i], err = drafting.AssignColumn(c, values[i])
 		}
 	}
 	return typed, err
+}
+
+// longValue converts a long number without its trailing zeros, which a view does not record.
+func longValue(number datum.Value, t datum.Type) (datum.Value, error) {
+	text, err := pgvalue.LongNumeric(number)
+	if err != nil {
+		return datum.Value{}, err
+	}
+	if !t.MayHaveDigits() {
+		return datum.CastValue(datum.TextOf(text), t)
+	}
+	return datum.ParseOwn(pgvalue.TrimScale(text), t)
 }
 
 func (f *refresher) row(ctx context.Context, values []datum.Value) (err error) {

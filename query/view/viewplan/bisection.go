@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 )
@@ -63,7 +64,7 @@ func (q inequality) direction(n expr.Node) int {
 	cast, isCast := n.(expr.Cast)
 	c, _ := n.(expr.Call)
 	b, t, d := asSum(n), q.typeOf(n), 0
-	if c.Name == "pg_numeric_div" {
+	if c.Name == "pg_numeric_div" || c.Name == builtin.UnroundedPrefix+"div" {
 		b = expr.Binary{Op: "/", L: c.Args[0], R: c.Args[1]}
 	}
 	if b.Op != "" && usesClock(b.R) && (b.Op == "+" || b.Op == "*") {

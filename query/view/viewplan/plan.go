@@ -124,7 +124,7 @@ func bound(sql string, o Options) *plan.Query {
 	q, err := parsed(sql)
 	check(err)
 	var views []*catalog.StoredView
-	view := func(v *catalog.StoredView) (*parse.Relational, error) {
+	view := func(v *catalog.StoredView, _ string) (*parse.Relational, error) {
 		views = append(views, v)
 		return parsed(o.ViewQuery(v))
 	}
