@@ -100,6 +100,7 @@ func (d *definer) policyCondition(n *pg.Node) (condition *sqltree.Node) {
 	functions := caller{d.analyzer}.usesIn(func() {
 		d.withOffsets(!d.env.IsUTC(), func() { condition = d.condition(n, d.scope, "POLICY") })
 	})
+	condition = numerics{d.analyzer}.unrounded(condition)
 	var source string
 	switch {
 	case len(functions) > 0:
@@ -133,7 +134,7 @@ func (d *definer) translatedDefault(n *pg.Node, column string) (node *sqltree.No
 		return nil, nil
 	}
 	d.check(-1, err)
-	return node, source
+	return numerics{d.analyzer}.unrounded(node), source
 }
 
 // aside is Options.Aside, which may be nil.
@@ -196,6 +197,7 @@ func (d *definer) generation(n *pg.Node, column string) *pg.Node {
 	functions := caller{d.analyzer}.functionsIn(func() { node, _ = d.value(n, column) })
 	t := d.pick(d.scope.columns, column, -1).Type
 	exact := d.staging.guard.Apply(numerics{d.analyzer}.stored(typed{Node: node, Type: t}, t, nil).Node)
+	exact = numerics{d.analyzer}.unrounded(exact)
 	if len(functions) == 0 && exact == node && !isExtended(node) {
 		return d.placeholder(node)
 	}

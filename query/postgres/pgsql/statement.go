@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgfunc"
 )
@@ -54,11 +55,13 @@ type Options struct {
 	JSONAsText bool
 	// ExactNumbers tells that all replicas have the functions with which a write avoids rounding.
 	ExactNumbers bool
-	// LacksCurrentUser tells that a replica does not have builtin.CurrentUserFunction. No routine then
-	// keeps its caller's ID, so current_user_id() has the same result.
-	LacksCurrentUser bool
+	// BeforeConversions tells that the cluster has not reached feature.Conversions, so a write or a definition
+	// must use only what release 0.4 can apply.
+	BeforeConversions bool
 	// Extents has those of the columns with long values. They affect no definition.
 	Extents *extent.Set
+	// ViewDigits returns the result of the function with that name. It may be nil.
+	ViewDigits func(*catalog.StoredView, *extent.Set) *digits.Result
 	// Embedding is set for a statement of a routine.
 	Embedding *Embedding
 	// Standing is set for a live query, which can call only functions that are inlined.
@@ -74,6 +77,10 @@ type Options struct {
 	bindings *bindings
 	// widens applies Extents to a definition whose query is not stored.
 	widens bool
+	// longColumns, if not empty, translates a view for a reader that takes these columns as long numbers.
+	longColumns parse.LongColumns
+	// roundsQuotients reproduces a definition that was translated without digits.Unrounded.
+	roundsQuotients bool
 	// release04 reproduces the stored views of release 0.4.
 	release04 bool
 	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.
@@ -131,6 +138,7 @@ type Statement struct {
 	// Aliases has the types of its columns that are stored as canonical text, by position.
 	Aliases map[int]datum.Type
 
+	digits  *digits.Result // see ViewDigits
 	counts  []countParam
 	origins []origin // inner expressions first
 }
@@ -172,10 +180,11 @@ type analyzer struct {
 
 func newAnalyzer(text string, o Options) *analyzer {
 	a := &analyzer{Options: o, text: text, names: nameSet{}, staging: new(staging), out: Statement{Analyzed: true}}
+	a.staging.exact, a.staging.definesExactly = newExact(o, &a.staging.guard), o.longColumns != ""
 	a.env = pgfunc.Env{Zone: o.Zone, LiteralStyle: o.LiteralStyle, Notation: o.Notation, Functions: func(name string) []pgfunc.Signature {
 		return append(o.Functions(name), o.Catalog.Functions(name)...)
 	}}
-	a.env.ExactCharArrays = o.release04 || o.LacksCurrentUser // replicas of that release lack lambda functions
+	a.env.ExactCharArrays = o.release04 || o.BeforeConversions // replicas of that release lack lambda functions
 	if o.bindings != nil {
 		a.env.OnTime = o.bindings.noteTime
 	}
