@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // CatchUp is a barrier that the steps of one request share. It covers all groups unless it is limited.
@@ -17,6 +19,9 @@ type CatchUp struct {
 	done   GroupSet          // the groups that have caught up
 	needs  GroupSet          // the results of the scopes that were removed
 	scopes []func() GroupSet // empty: it is not limited
+
+	onCatalog func()    // see OnCatalog; may be nil
+	catalogAt time.Time // when the first group had caught up
 }
 
 // NewCatchUp returns the barrier for a request that has just arrived. It is nil on a node without
@@ -89,18 +94,75 @@ func (c *CatchUp) Wait(ctx context.Context) error {
 		if err := c.log.barrierInTime(ctx, missing); err != nil {
 			return err
 		}
-		c.mu.Lock()
-		c.done |= missing
-		c.mu.Unlock()
+		c.note(missing)
 	}
 	return nil
 }
 
-// barrierInTime is a barrier of some groups with the time limit and the error of Wait.
+// note records that some groups have caught up.
+func (c *CatchUp) note(groups GroupSet) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if groups.Has(firstGroup) && !c.done.Has(firstGroup) {
+		c.catalogAt = clock.System{}.Now()
+		if c.onCatalog != nil {
+			c.onCatalog()
+		}
+	}
+	c.done |= groups
+}
+
+// OnCatalog makes Wait call f, instead of any earlier function, when the first group has caught up. It
+// reports false if that has happened already, or if there is no leader to ask. f must not use c.
+func (c *CatchUp) OnCatalog(f func()) bool {
+	if c == nil || c.log.Leader().Replica == 0 {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.onCatalog = f
+	return !c.done.Has(firstGroup)
+}
+
+// sharingTime is how long the steps of a request share a barrier. A client cannot tell when they begin, so
+// it only keeps a long request on an isolated node from continuing with old data.
+const sharingTime = time.Second
+
+// ReplacesLease reports whether the first group has caught up, so that the request need not call
+// RenewLease as well.
+func (c *CatchUp) ReplacesLease() bool {
+	passed, recent := c.catalogState()
+	return passed && recent
+}
+
+// NextCatchUp returns the barrier for the next statement of a request whose barrier is c, which may be nil.
+func (l *Log) NextCatchUp(c *CatchUp) *CatchUp {
+	if passed, recent := c.catalogState(); c == nil || passed && !recent {
+		return l.NewCatchUp()
+	}
+	return c
+}
+
+// catalogState reports whether the first group has caught up, and whether that was within sharingTime.
+func (c *CatchUp) catalogState() (passed, recent bool) {
+	if c == nil {
+		return false, false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.done.Has(firstGroup), time.Since(c.catalogAt) < sharingTime
+}
+
+// barrierInTime is a barrier of some groups with the time limit and the error of Wait. If it includes
+// the first group, it extends the lease.
 func (l *Log) barrierInTime(ctx context.Context, s GroupSet) error {
 	asking, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
+	began := time.Since(leaseEpoch)
 	_, err := l.barrierOf(asking, s, (*group).barrier)
+	if err == nil && s.Has(firstGroup) {
+		l.lease.extend(began + leaseTime)
+	}
 	if err != nil && errors.Is(asking.Err(), context.DeadlineExceeded) {
 		return problem.New(problem.Timeout, "this node could not catch up with the cluster in time").
 			WithHint("ask another node; writes need a majority of the nodes").Because(err)

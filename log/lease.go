@@ -24,6 +24,15 @@ type lease struct {
 	renewing atomic.Bool
 }
 
+// extend makes the lease last at least until end.
+func (s *lease) extend(end time.Duration) {
+	for {
+		if old := s.end.Load(); old >= int64(end) || s.end.CompareAndSwap(old, int64(end)) {
+			return
+		}
+	}
+}
+
 // HasLease reports whether RenewLease has nothing to do.
 func (l *Log) HasLease() bool {
 	return !l.groups()[0].hasPeers() || time.Duration(l.lease.end.Load())-time.Since(leaseEpoch) > leaseTime/2
@@ -41,21 +50,13 @@ func (l *Log) RenewLease(ctx context.Context) error {
 	if l.HasLease() {
 		return nil
 	}
-	now := time.Since(leaseEpoch)
-	if time.Duration(l.lease.end.Load()) > now {
+	if l.LeaseHolds() {
 		if !l.lease.renewing.CompareAndSwap(false, true) {
 			return nil
 		}
 		defer l.lease.renewing.Store(false)
 	}
-	if err := l.barrierInTime(ctx, CatalogGroup); err != nil {
-		return err
-	}
-	for end := int64(now + leaseTime); ; {
-		if old := l.lease.end.Load(); old >= end || l.lease.end.CompareAndSwap(old, end) {
-			return nil
-		}
-	}
+	return l.barrierInTime(ctx, CatalogGroup)
 }
 
 // AwaitLeases returns when RenewLease covers, on every node, what this node has applied of the first

@@ -41,7 +41,11 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	if err := m.histories.Record(m.backend, m.checkpoint.Index, next.Index, s.samples, changed); err != nil {
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
 	}
-	before, err := m.publish(s, next, ends)
+	changes, err := m.catalogChanges(s.end)
+	if err != nil {
+		return fmt.Errorf("commit entry %d: %w", c.Index, err)
+	}
+	before, err := m.publish(s, next, ends, changes)
 	if err != nil {
 		s.views = viewcache.Cache{}
 		return fmt.Errorf("commit entry %d: %w", c.Index, err)
@@ -59,7 +63,7 @@ func (m *groupState) commit(s *step, c log.Checkpoint, ends map[log.Partition]lo
 	return nil
 }
 
-func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]log.Offset) (before *catalog.Catalog, err error) {
+func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]log.Offset, catalogChanges uint64) (before *catalog.Catalog, err error) {
 	if offered := m.offerStandIn(); offered != nil {
 		defer m.leave(offered)
 	}
@@ -84,7 +88,7 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 	}
 	m.checkpoint = next
 	m.remembered = m.dedup.Stats()
-	m.noteIndex(next.Index)
+	m.noteIndex(next.Index, catalogChanges)
 	m.publishLargeLocked(s.large.Records())
 	return before, nil
 }
@@ -100,9 +104,10 @@ func (m *groupState) forgetEnds(s *step) {
 	}
 }
 
-// noteIndex sets the metric and the revision. The caller holds mu, and has published the catalog.
-func (m *groupState) noteIndex(i log.Index) {
+// noteIndex sets the metric and the revisions. The caller holds mu, and has published the catalog.
+func (m *groupState) noteIndex(i log.Index, catalogChanges uint64) {
 	if m.id == 1 {
+		m.all.revisions.SetCatalogChanges(catalogChanges)
 		m.all.revisions.SetApplied(i)
 	}
 	if m.index == nil { // to find it by its label takes longer than to set it
@@ -144,7 +149,8 @@ func (m *groupState) load() error {
 	spans, err := tablespan.Load(m.backend)
 	unfinished, errLarge := large.Load(m.backend, m.id)
 	extents, errExtents := extent.Load(m.backend)
-	if err := errors.Join(err, errLarge, errExtents, m.releaseEarlier(), m.dedup.Open(m.backend)); err != nil {
+	changes, errChanges := m.catalogChanges(func(p log.Partition) (log.Offset, error) { return readEnd(m.backend, p) })
+	if err := errors.Join(err, errLarge, errExtents, errChanges, m.releaseEarlier(), m.dedup.Open(m.backend)); err != nil {
 		return err
 	}
 	m.setExtents(extents)
@@ -156,7 +162,7 @@ func (m *groupState) load() error {
 	m.ends = map[log.Partition]log.Offset{}
 	m.bounds.forgetAll()
 	m.all.replace(m, catalog)
-	m.noteIndex(cp.Index)
+	m.noteIndex(cp.Index, changes)
 	m.publishLargeLocked(unfinished)
 	return nil
 }

@@ -20,6 +20,9 @@ import (
 // no locks. ctx can cancel it until the decision. After any error except Timeout, nothing was written.
 // Applied and refusals count the mutations that the decision evaluates.
 func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out WriteReceipt, _ error) {
+	if err := verifyAssumption(ctx, &tx.Header); err != nil {
+		return out, err
+	}
 	outline := tx.Outline()
 	group, err := w.admitLarge(ctx, outline)
 	if err != nil {

@@ -175,8 +175,8 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 		}
 	}
 	// This follows the replay of idempotency keys, because a stale batch may repeat one that was applied.
-	if r := s.reader.Revision; r != 0 && r < s.m.all.revisions.Required(s.m.id) {
-		return outcome.Stale(), nil
+	if stale, err := s.isStale(); stale || err != nil {
+		return outcome.Stale(), err
 	}
 	refused, err := s.fold(meta)
 	if err != nil {
@@ -197,6 +197,18 @@ func (s *step) Apply(meta log.EntryMeta, payload []byte, out log.Appender) ([]by
 	s.m.metrics.applied.Inc()
 	s.m.metrics.changes.Add(float64(len(s.drafts)))
 	return outcome.Append(nil, outcome.KindApplied, meta.Group, meta.Index, s.outcomes), nil
+}
+
+// isStale reports whether the batch was prepared before a change that it must not follow.
+func (s *step) isStale() (bool, error) {
+	if r := s.reader.Revision; r != 0 && r < s.m.all.revisions.Required(s.m.id) {
+		return true, nil
+	}
+	if s.reader.CatalogChanges == 0 {
+		return false, nil
+	}
+	changes, err := s.m.catalogChanges(s.end)
+	return changes != s.reader.CatalogChanges, err
 }
 
 // fold works out the drafts of the batch. If it is refused, what it returns is the result and

@@ -124,6 +124,9 @@ func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, er
 		return WriteReceipt{}, err
 	}
 	group, err := w.admit(ctx, b)
+	if err == nil && !AssumptionOf(ctx).isCheckedBy(group, b) {
+		err = verifyAssumption(ctx, b)
+	}
 	if err != nil {
 		return WriteReceipt{}, err
 	}
@@ -157,7 +160,11 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 	var out WriteReceipt
 	err = w.withEvents(ctx, b.Mutations, func() error {
 		return w.authorized(ctx, group, b, func(at log.Index) (err error) {
-			out, err = decodeReceipt(w.propose(ctx, group, fenced, at))
+			if a := AssumptionOf(ctx); a.isCheckedBy(group, b) {
+				out, err = w.proposeAssuming(ctx, a, fenced, at)
+			} else if err = verifyAssumption(ctx, b); err == nil {
+				out, err = decodeReceipt(w.propose(ctx, group, fenced, at))
+			}
 			return err
 		})
 	})
@@ -210,6 +217,9 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 		return all
 	}
 	group, err := w.admit(ctx, batches...)
+	if err == nil {
+		err = verifyAssumption(ctx, batches[0])
+	}
 	if err == nil {
 		var pass lock.Pass
 		pass, err = w.awaitLocks(ctx, batches...)

@@ -18,7 +18,7 @@ func (e *Engine) runLocking(ctx context.Context, c *call.Call, s *write.Prepared
 	piece := s.Piece
 	q, err := s.Locking()
 	if err == nil {
-		err = e.policies.RefreshCatalog(ctx, &c.Caller)
+		err = e.policies.RefreshCatalogOf(ctx, &c.Caller, c.CatchUp)
 	}
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 // selectSequences runs a query with sequence functions, which is authorized like a write.
 func (e *Engine) selectSequences(ctx context.Context, c *call.Call, piece parse.Piece, terms write.Terms, out Sink) error {
-	err := e.policies.RefreshCatalog(ctx, &c.Caller)
+	err := e.policies.RefreshCatalogOf(ctx, &c.Caller, c.CatchUp)
 	if err == nil && c.Actor != nil {
 		err = e.CheckCaller(c.Actor)
 	}

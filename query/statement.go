@@ -40,7 +40,7 @@ func (e *Engine) execute(ctx context.Context, st call.Statement, p *read.Prepare
 		}
 	}
 	if privilege.Needs(p.Statement) != 0 {
-		if err := e.policies.RefreshCatalog(ctx, &st.Caller); err != nil {
+		if err := e.policies.RefreshCatalogOf(ctx, &st.Caller, st.CatchUp); err != nil {
 			return err
 		}
 	} else if err := e.CheckCaller(&st.Caller); err != nil {

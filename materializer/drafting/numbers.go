@@ -14,8 +14,8 @@ import (
 
 // Counters hands out the values of sequences. *sequence.Service implements it.
 type Counters interface {
-	// Take returns the first of n consecutive values, where 1 <= n <= most.
-	Take(ctx context.Context, q *catalog.Sequence, most int64) (first, n int64, err error)
+	// Take returns the first of n consecutive values, where 1 <= n <= most. See Numbers for caughtUp.
+	Take(ctx context.Context, q *catalog.Sequence, most int64, caughtUp bool) (first, n int64, err error)
 	Catalog() *catalog.Catalog
 }
 
@@ -72,6 +72,8 @@ type Numbers struct {
 	Catalog *catalog.Catalog // nil: the latest
 	Drawn   *Drawn           // may be nil
 	Awaited []string         // the IDs of the sequences for whose locks the statement has waited
+	// CaughtUp reports that the request has passed a barrier of the first Raft group, and so needs no lease.
+	CaughtUp bool
 
 	runs map[string]*numberRun // by sequence ID
 }
@@ -132,7 +134,7 @@ func (n *Numbers) refill(r *numberRun, id string) (err error) {
 	if err := n.Drawn.CheckUsable(q, counters.Catalog()); err != nil {
 		return err
 	}
-	r.next, r.left, err = counters.Take(context.Background(), q, max(1, r.used/runShare))
+	r.next, r.left, err = counters.Take(context.Background(), q, max(1, r.used/runShare), n.CaughtUp)
 	r.step, r.taken = q.Counter.Increment, clock.System{}.Now()
 	return err
 }

@@ -31,6 +31,10 @@ type Batch struct {
 	// needs feature.Conversions, and is set by the Writer.
 	KeepsDigits bool
 
+	// CatalogChanges, unless it is 0, is the number of changes that the catalog must have had when the batch
+	// is applied. It needs feature.Conversions, and is set by the Writer.
+	CatalogChanges uint64
+
 	Propose log.ProposeOptions // how a Writer proposes the batch; it is not stored
 
 	// Authorize checks the caller's privileges against the newest catalog. The Writer calls it once

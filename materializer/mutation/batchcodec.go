@@ -20,7 +20,8 @@ const (
 	batchFormat2 = 2 // has no budget
 	batchFormat3 = 3
 	batchFormat4 = 4 // a revision, followed by a batch in an earlier format
-	BatchFormat  = 5 // Batch.KeepsDigits, followed by a batch in an earlier format
+	batchFormat5 = 5 // Batch.KeepsDigits, followed by a batch in an earlier format
+	BatchFormat  = 6 // Batch.CatalogChanges, followed by a batch in an earlier format
 )
 
 // The bits of a mutation's first byte.
@@ -43,8 +44,11 @@ func AppendBatch(dst []byte, b *Batch) []byte {
 		size += 24 + len(b.Mutations[i].Key) + len(b.Mutations[i].Row) + len(b.Mutations[i].Records)
 	}
 	dst = slices.Grow(dst, size)
+	if b.CatalogChanges != 0 {
+		dst = binary.AppendUvarint(append(dst, BatchFormat), b.CatalogChanges)
+	}
 	if b.KeepsDigits {
-		dst = append(dst, BatchFormat)
+		dst = append(dst, batchFormat5)
 	}
 	if b.Revision != 0 {
 		dst = binary.AppendUvarint(append(dst, batchFormat4), uint64(b.Revision))
@@ -148,6 +152,7 @@ func DecodeBatch(raw []byte) (*Batch, error) {
 	}
 	b := &Batch{IdempotencyKey: string(r.IdempotencyKey), IdempotencyLimits: r.IdempotencyLimits, Fingerprint: r.Fingerprint, Caller: string(r.Caller)}
 	b.KeepsDigits, b.Revision, b.Budget, b.Mutations = r.KeepsDigits, r.Revision, r.Budget, make([]Mutation, 0, r.Remaining)
+	b.CatalogChanges = r.CatalogChanges
 	for {
 		m, err := r.Next()
 		if err != nil {
@@ -211,6 +216,7 @@ type BatchReader struct {
 	IdempotencyLimits IdempotencyLimits // zero without a key
 	Budget            meter.Allowance   // zero in the formats that have none
 	Revision          log.Index         // likewise
+	CatalogChanges    uint64            // likewise
 	KeepsDigits       bool
 	Fingerprint       uint64
 	Caller            []byte
@@ -223,7 +229,11 @@ func (r *BatchReader) Reset(raw []byte) error {
 	r.d = codec.Decoder{Src: raw}
 	r.m = Raw{Set: r.m.Set[:0]}
 	format := r.d.Byte()
-	if r.Revision, r.KeepsDigits = 0, format == BatchFormat; r.KeepsDigits {
+	r.CatalogChanges, r.Revision = 0, 0
+	if format == BatchFormat {
+		r.CatalogChanges, format = r.d.Uvarint(), r.d.Byte()
+	}
+	if r.KeepsDigits = format == batchFormat5; r.KeepsDigits {
 		format = r.d.Byte()
 	}
 	if format == batchFormat4 {

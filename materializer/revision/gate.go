@@ -19,6 +19,7 @@ import (
 // Gate has the revisions of a node. It is safe for concurrent use.
 type Gate struct {
 	applied  atomic.Uint64
+	changes  atomic.Uint64
 	required []atomic.Uint64     // by group, from the first
 	legacy   *semaphore.Weighted // one unit for each Hold
 }
@@ -33,6 +34,13 @@ func (g *Gate) Applied() log.Index { return log.Index(g.applied.Load()) }
 
 // SetApplied follows the publication of the catalog as of revision r.
 func (g *Gate) SetApplied(r log.Index) { g.applied.Store(uint64(r)) }
+
+// CatalogChanges returns a number of changes that the node's catalog includes. Call it before reading
+// the catalog.
+func (g *Gate) CatalogChanges() uint64 { return g.changes.Load() }
+
+// SetCatalogChanges follows the publication of a catalog that has had n changes.
+func (g *Gate) SetCatalogChanges(n uint64) { g.changes.Store(n) }
 
 // Required returns the oldest revision that a group accepts.
 func (g *Gate) Required(group log.GroupID) log.Index { return log.Index(g.required[group-1].Load()) }

@@ -67,9 +67,9 @@ func New(o Options) *Service {
 func (s *Service) Catalog() *catalog.Catalog { return s.o.Materializer.Catalog() }
 
 // Take implements drafting.Counters. On the leader it takes one value, which leaves no gap.
-func (s *Service) Take(ctx context.Context, q *catalog.Sequence, most int64) (first, n int64, err error) {
+func (s *Service) Take(ctx context.Context, q *catalog.Sequence, most int64, caughtUp bool) (first, n int64, err error) {
 	if leader, ok := s.leads(); ok {
-		if most = 1; s.o.Log.HasLease() {
+		if most = 1; caughtUp || s.o.Log.HasLease() {
 			if v, ok := s.counter(q.Counter.ID).takeReserved(leader, &q.Counter); ok {
 				return v, 1, nil
 			}

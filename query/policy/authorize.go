@@ -33,6 +33,15 @@ func (e *Engine) RefreshCatalog(ctx context.Context, caller *identity.Caller) er
 	return e.Confirm(caller)
 }
 
+// RefreshCatalogOf is RefreshCatalog for a statement that may have passed its barrier c, or has a
+// materializer.Assumption instead.
+func (e *Engine) RefreshCatalogOf(ctx context.Context, caller *identity.Caller, c *log.CatchUp) error {
+	if c != nil && (c.ReplacesLease() || materializer.AssumptionOf(ctx) != nil) {
+		return e.Confirm(caller)
+	}
+	return e.RefreshCatalog(ctx, caller)
+}
+
 // AwaitAccess precedes a check of privileges; see Materializer.AccessFence.
 func (e *Engine) AwaitAccess(ctx context.Context, caller *identity.Caller) error {
 	if _, ok := e.state.AccessFence(caller); !ok {

@@ -101,7 +101,7 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, r
 	if b.failed != nil {
 		return b.failed
 	}
-	c.Received, c.Now, c.CatchUp = c.Now, b.now, b.manager.Log.NewCatchUp() // each statement sees all earlier commits
+	c.Received, c.Now, c.CatchUp = c.Now, b.now, b.manager.Log.NextCatchUp(c.CatchUp)
 	c.Definitions = b.tx
 	c.Announce(b.manager.Materializer, piece)
 	if err := c.CatchUp.Wait(ctx); err != nil {
@@ -207,7 +207,7 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	if b.failed != nil {
 		return b.failed
 	}
-	if err := b.manager.Writes.Policies.RefreshCatalog(ctx, &c.Caller); err != nil {
+	if err := b.manager.Writes.Policies.RefreshCatalogOf(ctx, &c.Caller, c.CatchUp); err != nil {
 		return err
 	}
 	if err := b.fireDeferred(ctx, c, true); err != nil {

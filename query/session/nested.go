@@ -74,7 +74,7 @@ func (b *Block) Nest(ctx context.Context, c call.Call, snapshot *isolation.Trans
 	if parse.TransactionWord(piece) != "" {
 		return b.nestedControl(ctx, &c, piece)
 	}
-	c.CatchUp = b.manager.Log.NewCatchUp()
+	c.CatchUp = b.manager.Log.NextCatchUp(c.CatchUp)
 	c.Announce(b.manager.Materializer, piece)
 	err := c.CatchUp.Wait(ctx)
 	if err == nil && !classify.IsSessionCommand(piece) {

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -42,7 +43,18 @@ type processor struct {
 
 // run runs a statement, which is that of s unless that is nil.
 func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out result.Sink) error {
-	if err := cmp.Or(p.CatchUp.Wait(ctx), p.driver.Policies.Confirm(&p.Caller)); err != nil {
+	if ctx, a := p.assume(ctx, piece); a != nil {
+		return explainAssumed(ctx, a, p.runCaughtUp(ctx, piece, s, verifyingSink{out, func() error { return a.Verify(ctx) }}))
+	}
+	if err := p.CatchUp.Wait(ctx); err != nil {
+		return err
+	}
+	return p.runCaughtUp(ctx, piece, s, out)
+}
+
+// runCaughtUp is run after the barrier, or under an assumption that replaces it.
+func (p *processor) runCaughtUp(ctx context.Context, piece parse.Piece, s *Prepared, out result.Sink) error {
+	if err := p.driver.Policies.Confirm(&p.Caller); err != nil {
 		return err
 	}
 	if own := p.session(); own != nil {
@@ -104,6 +116,11 @@ func (p *processor) require(needs write.Needs) error {
 func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translation, out result.Sink) (err error) {
 	if err := p.require(st.needs); err != nil {
 		return err
+	}
+	if st.Calls { // these may have effects before a batch is proposed
+		if err := materializer.AssumptionOf(ctx).Verify(ctx); err != nil {
+			return err
+		}
 	}
 	if st.HasLike && !p.Describe {
 		return p.createLike(ctx, piece, out)

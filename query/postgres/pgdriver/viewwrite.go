@@ -14,7 +14,7 @@ import (
 // writeView runs a translation whose rows go to the triggers of a view. Only a step returns rows, which
 // are the inputs of RETURNING.
 func (p *processor) writeView(ctx context.Context, c *call.Call, st *translation, out result.Sink) error {
-	if err := p.driver.Policies.RefreshCatalog(ctx, &c.Caller); err != nil {
+	if err := p.driver.Policies.RefreshCatalogOf(ctx, &c.Caller, c.CatchUp); err != nil {
 		return err
 	}
 	w := instead.Write{
