@@ -26,7 +26,7 @@ func TestTwoLeadersShareNoSequenceValue(t *testing.T) {
 	leaders := []*sequence.Service{s.newLeader(fixedClock{}), s.newLeader(fixedClock{})}
 	seen := map[int64]bool{}
 	for i := range 1000 {
-		v, _, err := leaders[i%2].Take(t.Context(), q, 1)
+		v, _, err := leaders[i%2].Take(t.Context(), q, 1, false)
 		if err != nil || seen[v] {
 			t.Fatalf("value %d is %d, seen before: %t, error: %v", i, v, seen[v], err)
 		}
