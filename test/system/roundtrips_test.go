@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -122,4 +124,57 @@ func TestWriteAfterTheLeaderHasDied(t *testing.T) {
 			t.Errorf("%s returns %s, want 1", sql, got)
 		}
 	}
+}
+
+// Each change of the catalog rejects the writes in flight, and each failover loses some proposals.
+func TestWritesAreAppliedOnceWhileDefinitionsChange(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.sql(1, "CREATE SCHEMA app; CREATE TABLE app.m (id INT PRIMARY KEY, n INT); INSERT INTO app.m SELECT range, 0 FROM range(6)")
+	var acknowledged, failed [6]atomic.Int64
+	for round := range 2 {
+		leader, stop := c.leader(1), make(chan struct{})
+		var writers sync.WaitGroup
+		for id := range acknowledged {
+			conn := c.postgres((leader+id%2)%3 + 1)
+			writers.Go(func() {
+				for {
+					select {
+					case <-stop:
+						return
+					default:
+					}
+					if _, err := conn.Exec(fmt.Sprintf("UPDATE app.m SET n = n + 1 WHERE id = %d", id)); err != nil {
+						failed[id].Add(1)
+					} else {
+						acknowledged[id].Add(1)
+					}
+				}
+			})
+		}
+		func() {
+			defer writers.Wait()
+			defer close(stop)
+			for i := range 20 {
+				if i == 10 {
+					c.kill(leader)
+				}
+				c.sql(leader%3+1, fmt.Sprintf("CREATE TABLE IF NOT EXISTS t%d_%d (id INT PRIMARY KEY)", round, i))
+				before := acknowledged[i%6].Load()
+				c.eventually("a write succeeds", func() bool { return acknowledged[i%6].Load() > before })
+			}
+		}()
+		c.start(leader)
+	}
+	for id := range acknowledged {
+		var n int64
+		_, err := fmt.Sscanf(c.rows(1, fmt.Sprint("SELECT n FROM app.m WHERE id = ", id)), "[[%d]]", &n)
+		must(t, err)
+		if least := acknowledged[id].Load(); n < least || n > least+failed[id].Load() {
+			t.Errorf("counter %d is %d after %d acknowledged and %d failed writes", id, n, least, failed[id].Load())
+		}
+	}
+	c.verifyAll()
 }
