@@ -84,7 +84,8 @@ func TestDumpedCitextKeepsItsMeaning(t *testing.T) {
 	kalam, postgres := connect(t, startKalam(t)), connect(t, pgtest.Start(t).URL())
 	for _, c := range []*pgconn.PgConn{kalam, postgres} {
 		expect(t, c, `CREATE EXTENSION citext; CREATE TABLE t (id int PRIMARY KEY, e citext, f citext, s text);
-			INSERT INTO t VALUES (1, 'A', 'a', 'A'); CREATE TABLE u (g citext); INSERT INTO u VALUES ('a'), ('B'); SET search_path = ''`, "[]")
+			INSERT INTO t VALUES (1, 'A', 'a', 'A'); CREATE TABLE u (g citext); INSERT INTO u VALUES ('a'), ('B');
+			CREATE TABLE w (id bigint, e citext); INSERT INTO w VALUES (1, 'a'), (2, 'b'); SET search_path = ''`, "[]")
 	}
 	holds := func(definition, printed, query string) {
 		t.Helper()
@@ -114,4 +115,18 @@ func TestDumpedCitextKeepsItsMeaning(t *testing.T) {
 			holds("ALTER TABLE t ADD CONSTRAINT k CHECK ("+condition+")", "SELECT pg_get_expr(conbin, conrelid) FROM pg_constraint WHERE conname = 'k'", "SELECT $1 FROM public.t")
 		}
 	}
+	for _, query := range []string{
+		"SELECT e::text = 'A' AND e = 'a' FROM t JOIN w USING (e)", "SELECT e::text = 'a' FROM t RIGHT JOIN w USING (e) WHERE s = 'A'",
+		"SELECT string_agg(e::text, '' ORDER BY e) = 'Ab' FROM t FULL JOIN w USING (e)", "SELECT pg_typeof(id)::text = 'bigint' FROM t NATURAL JOIN w",
+		"SELECT to_jsonb(q)->>'e' = 'A' AND a = 1 FROM (SELECT * FROM t NATURAL JOIN w) q(a)",
+		"SELECT count(*) = 1 FROM t JOIN w USING (e, id) JOIN (SELECT g AS e FROM u) USING (e) JOIN (SELECT 1 AS id) n USING (id) GROUP BY e",
+		"SELECT j.e = 'a' FROM (t NATURAL JOIN w) j JOIN u k(e) USING (e)", "SELECT j.x = 'a' FROM (t JOIN u k(e) USING (e)) j(x)",
+		"SELECT both_sides.e::text = 'A' FROM t JOIN w USING (e) AS both_sides", "SELECT true AS e FROM t JOIN w USING (e) ORDER BY e",
+		"SELECT EXISTS (SELECT FROM u t WHERE g = e) FROM t JOIN w USING (e) NATURAL JOIN (SELECT 1 AS one) n",
+		"SELECT count(*) = 0 FROM t JOIN (SELECT 'a'::text AS e) n USING (e)",
+	} {
+		holds("CREATE VIEW v AS "+query, "SELECT pg_get_viewdef('public.v')", "$1")
+	}
+	holds("CREATE FUNCTION yes() RETURNS bool RETURN true; CREATE POLICY p ON u USING (yes() AND EXISTS (SELECT 1 FROM t JOIN w USING (e) WHERE e = g))",
+		"SELECT replace(qual, 'public.yes()', 'true') FROM pg_policies", "SELECT bool_or($1) FROM public.u")
 }

@@ -20,6 +20,7 @@ type bindings struct {
 	items     map[int32]*source    // the functions in FROM
 	fields    map[selection]uint32 // the OIDs of the rows
 	joined    map[string]bool      // the columns of USING and NATURAL
+	joins     joinBindings
 	inserted  []*column
 	literals  map[*string]literalAt // by their Constant
 	times     map[literalAt]string  // the texts that mean the same under all settings
@@ -48,6 +49,7 @@ func newBindings() *bindings {
 		columns: map[int32]*column{}, variables: map[int32][]string{}, stars: map[int32][]*column{},
 		rows: map[int32]*source{}, items: map[int32]*source{}, fields: map[selection]uint32{}, joined: map[string]bool{},
 		literals: map[*string]literalAt{}, times: map[literalAt]string{},
+		joins: joinBindings{pairs: map[int32][][2]*column{}, results: map[int32][]*column{}, merged: map[*column]merger{}, aliases: map[*column]*source{}},
 	}
 }
 
@@ -156,6 +158,15 @@ func (b *bindings) equal(other *bindings) bool {
 // expandStars replaces the stars of select lists and RETURNING with their columns, if selects reports true
 // for one of these. The columns of EXISTS do not matter.
 func (b *bindings) expandStars(tree *pg.Node, selects func(*column) bool) {
+	b.replaceStars(tree, selects, func(c *column) *pg.Node { return pg.MakeResTargetNodeWithVal(referenceTo(c.path()...), -1) })
+}
+
+func referenceTo(path ...string) *pg.Node {
+	return pg.MakeColumnRefNode(each(path, pg.MakeStrNode), -1)
+}
+
+// replaceStars is expandStars with the results of item for the columns.
+func (b *bindings) replaceStars(tree *pg.Node, selects func(*column) bool, item func(*column) *pg.Node) {
 	ignored := map[*pg.SelectStmt]bool{}
 	visit(tree, func(link *pg.SubLink) {
 		ignored[link.Subselect.GetSelectStmt()] = link.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK
@@ -166,9 +177,7 @@ func (b *bindings) expandStars(tree *pg.Node, selects func(*column) bool) {
 			if !isStar(ref.GetFields()) || !slices.ContainsFunc(b.stars[ref.Location], selects) {
 				return []*pg.Node{n}
 			}
-			return each(b.stars[ref.Location], func(c *column) *pg.Node {
-				return pg.MakeResTargetNodeWithVal(pg.MakeColumnRefNode(each(c.path(), pg.MakeStrNode), -1), -1)
-			})
+			return each(b.stars[ref.Location], item)
 		})...)
 	}
 	visit(tree, func(s *pg.SelectStmt) {

@@ -210,7 +210,9 @@ func (a fromTranslator) join(j *pg.JoinExpr, s *scope) from {
 		return out
 	}
 	columns := each(visible(out.columns), func(c *column) *column { return &column{Column: c.Column, node: c.node, system: c.system} })
-	return a.named(out.node, &source{name: j.Alias.Aliasname, columns: columns}, j.Alias)
+	aliased := &source{name: j.Alias.Aliasname, columns: columns}
+	a.bindings.noteJoinAlias(j, aliased, visible(out.columns))
+	return a.named(out.node, aliased, j.Alias)
 }
 
 // using returns the condition of USING or NATURAL, and merges those columns of out.
@@ -222,6 +224,7 @@ func (a fromTranslator) using(j *pg.JoinExpr, left, right from, out *from) *sqlt
 		}
 	}
 	var conditions []*sqltree.Node
+	var pairs [][2]*column
 	merged := each(names, func(name string) *column {
 		l, r := a.pick(left.columns, name, -1), a.pick(right.columns, name, -1)
 		if l == nil || r == nil {
@@ -229,6 +232,7 @@ func (a fromTranslator) using(j *pg.JoinExpr, left, right from, out *from) *sqlt
 		}
 		out.columns = slices.DeleteFunc(out.columns, func(c *column) bool { return c == l || c == r })
 		conditions = append(conditions, a.must(-1)(a.env.Operator("=", l.value(), r.value())).Node)
+		pairs = append(pairs, [2]*column{l, r})
 		if j.Jointype == pg.JoinType_JOIN_RIGHT {
 			l, r = r, l
 		}
@@ -240,6 +244,7 @@ func (a fromTranslator) using(j *pg.JoinExpr, left, right from, out *from) *sqlt
 		}
 		return &column{Column: pgvalue.Column{Name: name, Type: both[0].Type}, node: both[0].Node}
 	})
+	a.bindings.noteUsing(j, pairs, merged)
 	out.columns = a.bindings.noteJoin(left, merged, slices.Concat(merged, out.columns))
 	if j.JoinUsingAlias != nil {
 		out.sources = append(out.sources, &source{name: j.JoinUsingAlias.Aliasname, columns: merged})

@@ -57,8 +57,6 @@ type restater struct {
 	materialized bool           // see recordedQuery
 	sessionZone  *time.Location // Zone is that of the current guess
 
-	citextUses citextUses // of the last translateQuery
-
 	// printed counts the bytes of all terms so far.
 	printed int
 	// typesLiterals tells that print adds the types of literals, except in subqueries, so guesses need not.
@@ -151,8 +149,7 @@ func (r *restater) columnNames() []*pg.Node {
 
 func (r *restater) translateQuery(tree *pg.Node, names []*pg.Node) string {
 	a := newAnalyzer(r.a.text, r.Options)
-	r.citextUses = citextUses{}
-	a.materializes, a.citextUses = r.materialized, r.citextUses
+	a.materializes = r.materialized
 	return ddlTranslator{a}.viewQuery(ddlTranslator{a}.stored(proto.CloneOf(tree), names)).String()
 }
 

@@ -72,35 +72,46 @@ type citextEditor struct {
 	schema string
 }
 
-// withCitextSchema returns the query that was translated last with the schema of citext, if search_path lacks that.
-func (r *restater) withCitextSchema(sql string) string {
-	x := citextEditor{r.citextUses, r.Catalog.ExtensionQualifier(pgcatalog.CitextExtension)}
-	if x.schema == "" || len(x.uses) == 0 {
-		return sql
+// editCitext gives a tree the schema of citext if search_path lacks that. analyze must translate its argument with a.
+// IN and BETWEEN are spelled out within the parts of the type T.
+func editCitext[T proto.Message](tree *pg.Node, a *analyzer, analyze func(*pg.Node)) (changed bool) {
+	x := citextEditor{citextUses{}, a.Catalog.ExtensionQualifier(pgcatalog.CitextExtension)}
+	if x.schema == "" {
+		return false
 	}
-	tree := queryTree(sql)
+	joins, marked := joinEditor{a.Catalog, x.schema, newBindings()}, withMarkedJoins(tree)
+	aliases, outer := a.names, a.bindings
+	a.names, a.bindings, a.citextUses = nameSet{}, joins.bindings, x.uses
+	analyze(proto.CloneOf(marked))
+	a.names, a.bindings, a.citextUses = aliases, outer, nil
+	if changed = joins.comparesCitext(); changed {
+		tree.Node = marked.Node
+		keepingNames(tree, func() { joins.spellOut(tree) })
+	}
 	keepingNames(tree, func() {
 		visit(tree, x.edit)
-		visit(tree, x.spellOut)
+		visit(tree, func(part T) { visit(part, x.spellOut) })
 	})
+	return changed || len(x.uses) > 0
+}
+
+// withCitextSchema applies editCitext to a query.
+func (r *restater) withCitextSchema(sql string) string {
+	if r.Catalog.ExtensionQualifier(pgcatalog.CitextExtension) == "" {
+		return sql
+	}
+	tree, a := queryTree(sql), newAnalyzer(sql, r.Options)
+	a.materializes = r.materialized
+	if !editCitext[*pg.SelectStmt](tree, a, func(n *pg.Node) { ddlTranslator{a}.stored(n, nil) }) {
+		return sql
+	}
 	return deparsed(tree)
 }
 
-// addCitextSchema is like withCitextSchema for an expression. The printer spells out IN and BETWEEN itself, except
+// addCitextSchema applies editCitext to an expression. The printer spells out IN and BETWEEN itself, except
 // in subqueries.
 func (p printer) addCitextSchema(tree *pg.Node) {
-	x := citextEditor{citextUses{}, p.Catalog.ExtensionQualifier(pgcatalog.CitextExtension)}
-	if x.schema == "" {
-		return
-	}
-	aliases := p.a.names
-	p.a.names, p.a.citextUses = nameSet{}, x.uses
-	succeeds(func() { p.a.expr(proto.CloneOf(tree), p.scope) }) // see term
-	p.a.names, p.a.citextUses = aliases, nil
-	keepingNames(tree, func() {
-		visit(tree, x.edit)
-		visit(tree, func(link *pg.SubLink) { visit(link, x.spellOut) })
-	})
+	editCitext[*pg.SubLink](tree, p.a, func(n *pg.Node) { succeeds(func() { p.a.expr(n, p.scope) }) }) // see term
 }
 
 // name returns the name of the operator or function at a place.

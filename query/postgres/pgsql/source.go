@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 )
 
 // withSource returns a placeholder for node, the translation of n, that makes the engine store n too.
@@ -119,8 +120,10 @@ func (d *definer) dropIdleCasts(tree *pg.Node, s *scope) {
 }
 
 // castTo returns n with a cast to a type without its modifier.
-func (d *definer) castTo(n *pg.Node, t pgvalue.Type) *pg.Node {
-	cast := firstItem(queryTree("SELECT NULL::" + d.Catalog.CastType(t, -1)))
+func (d *definer) castTo(n *pg.Node, t pgvalue.Type) *pg.Node { return castIn(d.Catalog, n, t) }
+
+func castIn(v *pgcatalog.View, n *pg.Node, t pgvalue.Type) *pg.Node {
+	cast := firstItem(queryTree("SELECT NULL::" + v.CastType(t, -1)))
 	cast.GetTypeCast().Arg = &pg.Node{Node: n.Node}
 	return cast
 }
