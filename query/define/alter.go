@@ -133,6 +133,7 @@ func (a *alteration) applyRenaming(ctx context.Context, c *catalog.Catalog, t *c
 	if slices.Contains(t.Options.PartitionBy, rename.From) {
 		d.Add(nil, a.Writer.Require(ctx, feature.Conversions, "renaming a column of partition_by"))
 	}
+	a.rename = rename
 	b := a.binder()
 	err := b.Rename(ctx, d, rename, func() error { return d.Add(a.applyAll(ctx, d.Catalog, t, actions, p)).Apply() })
 	a.warnings = append(a.warnings, b.Warnings...)
@@ -273,7 +274,8 @@ type alteration struct {
 	unproven  []string // constraints whose existing rows are to be looked at
 	warnings  []string
 	generated *generator
-	fills     bool // see alterTable
+	fills     bool          // see alterTable
+	rename    rebind.Rename // zero unless the action renames a column
 
 	guards  []*catalog.Key     // that the statement has added for its keys
 	unbuilt []uint32           // the keys that it adds or validates

@@ -233,10 +233,16 @@ func (a *alteration) bindWholeRows(c *catalog.Catalog, t *catalog.Table) error {
 	if err := trial.ReplaceTable(next, a.Now).Apply(); err != nil {
 		return err
 	}
+	if err := a.binder().RenameInBodies(trial, c, a.rename); err != nil { // the functions of the parts may name the column
+		return err
+	}
 	for _, d := range parts {
 		bound, err := a.binder().BindParts(trial.Catalog, trial.Catalog, rebind.WholeRows, []rebind.Dependent{d}, next)
 		switch {
-		case problem.As(err) != nil, err == nil && bound == nil: // one of its functions may name the renamed column
+		case problem.As(err) != nil:
+			a.warnings = append(a.warnings, rebind.FormerRowsWarning(d.String(), t.QualifiedName()))
+			continue
+		case err == nil && bound == nil:
 			continue
 		case err == nil && d.Kind == rebind.Check:
 			_, err = a.putCheck(bound[0])

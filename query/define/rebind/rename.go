@@ -48,6 +48,14 @@ func (b *Binder) Rename(ctx context.Context, d *ddl.Editor, name Rename, apply f
 	return nil
 }
 
+// RenameInBodies is the part of Rename that edits the routines. d has the rename, which may be zero, and before lacks it.
+func (b *Binder) RenameInBodies(d *ddl.Editor, before *catalog.Catalog, name Rename) error {
+	if name.Old.Name == "" {
+		return nil
+	}
+	return (&renamer{Binder: b, Rename: name, edit: d, before: before}).routines()
+}
+
 // renamer holds the state of Binder.Rename.
 type renamer struct {
 	*Binder

@@ -88,5 +88,10 @@ func (b *Binder) warnOfRows(c *catalog.Catalog, d Dependent, relation catalog.Vi
 	if authorize.For(c, b.Caller).Sees(d.Table) {
 		name = d.String()
 	}
-	b.warnf("%s keeps the former columns in its whole rows of %s; replace it", name, relation)
+	b.warnf("%s", FormerRowsWarning(name, relation.String()))
+}
+
+// FormerRowsWarning returns the warning for a dependent that cannot follow a change of the columns of a relation.
+func FormerRowsWarning(dependent, relation string) string {
+	return dependent + " keeps the former columns in its whole rows of " + relation + "; replace it"
 }
