@@ -142,6 +142,10 @@ type Queue struct {
 	// These need feature.Pipelines.
 	FromNow  bool  `json:"from_now,omitempty"` // it was created with start = 'now'
 	Revision int64 `json:"revision,omitempty"` // counts the changes of Attempts
+
+	// Groups maps the texts in a column of OrderedBy to those that identify their groups, if these differ because
+	// labels were converted. Each map is a permutation. It needs feature.Conversions.
+	Groups map[int]map[string]string `json:"groups,omitempty"`
 }
 
 // KeyColumn is the hidden key of a materialized view whose own columns have no known key.

@@ -70,6 +70,24 @@ func RenamedLabels(earlier, e *datum.Enum) map[string]string {
 	return names
 }
 
+// Relabeled returns a label or an array of labels with their new names. It returns any other value as it is.
+func Relabeled(v datum.Value, names map[string]string) datum.Value {
+	switch {
+	case len(names) == 0:
+	case v.Kind() == datum.List:
+		items := slices.Clone(v.List())
+		for i := range items {
+			items[i] = Relabeled(items[i], names)
+		}
+		return datum.ListOf(items)
+	case v.Kind() == datum.Text:
+		if label, ok := names[v.Str()]; ok {
+			return datum.TextOf(label)
+		}
+	}
+	return v
+}
+
 // EnumCopies returns the copies of enums in the newest schema of t and in its plans.
 func (t *Table) EnumCopies() []*datum.Enum {
 	all := t.Enums()

@@ -63,7 +63,8 @@ func jobOf(t *catalog.Table, key, raw []byte) (job, error) {
 func GroupOf(t *catalog.Table, r datum.Row) []byte {
 	var group []byte
 	for _, place := range t.Derived.Queue.OrderedBy {
-		v := inOriginalType(r.Column(place), t.Schema().Columns[place].Type, t.Versions[0].Columns[place].Type)
+		v := catalog.Relabeled(r.Column(place), t.Derived.Queue.Groups[place])
+		v = inOriginalType(v, t.Schema().Columns[place].Type, t.Versions[0].Columns[place].Type)
 		group = datum.AppendValue(group, datum.Canonical(v))
 	}
 	if group == nil {

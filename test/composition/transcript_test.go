@@ -64,6 +64,9 @@ func (x *trial) printResults(out *strings.Builder, dialect, sql string) {
 	results, err := x.run(dialect, sql)
 	for _, r := range results {
 		for _, row := range r.Rows {
+			if strings.Contains(sql, "TAKE ") {
+				row = row[:2] // the further columns include the end of the lease
+			}
 			fmt.Fprintf(out, "%s\n", row)
 		}
 		for _, warning := range r.Warnings {

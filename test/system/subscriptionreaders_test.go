@@ -101,7 +101,7 @@ func TestSubscriptionRenamesLabelsUnderReaders(t *testing.T) {
 	r.sql(`CREATE USER ann PASSWORD 'x'; GRANT SELECT ON t TO ann; CREATE POLICY open ON t TO ann USING (e <> 'private' AND "at" IS NULL);
 		CREATE VIEW named AS SELECT id, e AS kind, "at" FROM t WHERE note = 'private'; CREATE VIEW above AS SELECT id FROM named WHERE kind IN ('private');
 		CREATE MATERIALIZED VIEW hidden AS SELECT count(*) AS n FROM t WHERE 'private' = e;
-		CREATE QUEUE q AS SELECT id, "at" FROM t WHERE e = 'private'`)
+		CREATE QUEUE q AS SELECT id, "at" FROM t WHERE e = 'private'; CREATE QUEUE ordered WITH (ordered_by = 'e') AS SELECT id, e FROM t`)
 	target := pgtest.ConnectTo(t, postgresURL(r.server))
 	target.MustExec(`CREATE VIEW translated AS SELECT id FROM t WHERE e = ANY ('{private}')`)
 	target.MustExec(`CREATE POLICY translated ON t AS RESTRICTIVE TO ann USING (e IS DISTINCT FROM 'private')`)
@@ -120,6 +120,9 @@ func TestSubscriptionRenamesLabelsUnderReaders(t *testing.T) {
 	r.awaitText(ids+`above`, `"2 4"`)
 	r.awaitText(ids+`translated`, `"2 3 4"`)
 	r.awaitText(ids+`q`, `"3 4"`)
+	r.awaitText(ids+`ordered WHERE e = 'closed'`, `"2 3 4"`)
+	r.sql(`TAKE 9 FROM ordered`)
+	r.awaitText(ids+`ordered WHERE _attempts > 0`, `"1 2"`)
 	r.awaitText(`SELECT n FROM hidden`, "3")
 	r.awaitText(`EXECUTE AS USER 'ann' (`+ids+`t)`, `"1 5"`)
 }

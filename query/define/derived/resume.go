@@ -31,6 +31,7 @@ func (b *rebinding) resume(ctx context.Context) error {
 	if err != nil {
 		return b.explain(err)
 	}
+	t = b.withGroups(t)
 	if old.Active == nil {
 		g.Start = old.Next.Start
 		return b.edit.ReplaceTable(ddl.WithNext(t, g), b.Now).Apply()
