@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ type Renaming struct {
 	Type func(datum.Type) datum.Type
 	// Text renames the type in SQL, whose unqualified names belong to home. It is nil if the name stays.
 	Text func(sql, home string) string
+	// Definition returns that of a routine or trigger with the new name, or nil if it stays. It may be nil.
+	Definition func(*catalog.Object) any
 
 	old, next *datum.Enum // if the type is an enum
 }
@@ -26,18 +29,45 @@ type Renaming struct {
 // RenameEnum gives an enum a new name, and sets r.Type. The materialized views and queues that use it must
 // get new generations before the commit.
 func (e *Editor) RenameEnum(old *datum.Enum, namespace, name string, r Renaming, now int64) error {
+	r = r.OfEnum(old, namespace, name)
+	e.check(e.PutEnum(r.next, now).CopyEnumOwner(old, r.next, now).Apply())
+	return e.replaceEnum(r, now)
+}
+
+// MergeEnum replaces old with an enum that has all of its labels. No materialized view or queue may use old.
+func (e *Editor) MergeEnum(old, into *datum.Enum, r Renaming, now int64) error {
+	if len(into.Labels) > len(old.Labels) {
+		old = new(*old)
+		old.Labels, old.Ranks = into.Labels, into.Ranks
+		e.check(e.PutEnum(old, now).Apply())
+	}
+	tables := e.Catalog.Types().TablesWith(old)
+	e.check(e.replaceEnum(r.OfEnum(old, into.Namespace, into.Name), now))
+	for _, t := range tables { // their copies must be equal to those in plans, also in RenamedFrom
+		t = e.Catalog.TableByID(t.ID)
+		next := withEnum(t, into, into)
+		e.putTable(mutation.Upsert, next, next.Versions[len(t.Versions):], now)
+	}
+	return e.Apply()
+}
+
+// OfEnum returns r with the Type for a new name of an enum.
+func (r Renaming) OfEnum(old *datum.Enum, namespace, name string) Renaming {
 	next := *old
 	next.Namespace, next.Name, next.RenamedFrom = namespace, name, old.String()
 	r.Type, r.old, r.next = replacing(old, &next), old, &next
-	e.check(e.PutEnum(&next, now).CopyEnumOwner(old, &next, now).Apply())
-	e.check(e.RenameType(r, now))
-	return e.ReplaceUse(catalog.EnumUse(old), catalog.EnumUse(&next)).DropEnum(old).Apply()
+	return r
 }
 
-// RenameType applies r to all tables, policies, views and types.
+func (e *Editor) replaceEnum(r Renaming, now int64) error {
+	e.check(e.RenameType(r, now))
+	return e.ReplaceUse(catalog.EnumUse(r.old), catalog.EnumUse(r.next)).DropEnum(r.old).Apply()
+}
+
+// RenameType applies r to all tables, policies, views, types, routines and triggers.
 func (e *Editor) RenameType(r Renaming, now int64) error {
 	for _, t := range e.Catalog.Tables() {
-		if next := r.table(t); differ(e, t, next) {
+		if next := r.Table(t); differ(e, t, next) {
 			next.Revision++
 			e.putTable(mutation.Upsert, next, next.Versions[len(t.Versions):], now)
 		}
@@ -49,7 +79,24 @@ func (e *Editor) RenameType(r Renaming, now int64) error {
 			}
 		}
 	}
+	for _, o := range e.Catalog.Objects().All() {
+		if next := r.object(o); next != o {
+			e.PutObject(*next, nil, now)
+		}
+	}
 	return retypeDefinitions(e, r, now).Apply()
+}
+
+// object returns o itself unless its definition changes.
+func (r Renaming) object(o *catalog.Object) *catalog.Object {
+	if r.Definition == nil {
+		return o
+	}
+	if definition := r.Definition(o); definition != nil {
+		o = new(*o)
+		o.Definition, _ = json.Marshal(definition) //nolint:errchkjson // it has been decoded from JSON
+	}
+	return o
 }
 
 func differ(e *Editor, a, b any) bool { return e.encode(a).Str() != e.encode(b).Str() }
@@ -105,7 +152,8 @@ func (r Renaming) expression(encoded []byte, fields []datum.Field) []byte {
 	return encoded
 }
 
-func (r Renaming) table(t *catalog.Table) *catalog.Table {
+// Table returns t after the renaming. That includes the triggers of a dropped table.
+func (r Renaming) Table(t *catalog.Table) *catalog.Table {
 	a, fields := Alter(t), t.Schema().Fields()
 	for i, c := range a.schema.Columns {
 		a.schema.Columns[i] = r.column(c, fields)
@@ -129,6 +177,13 @@ func (r Renaming) table(t *catalog.Table) *catalog.Table {
 	for _, ix := range a.ownIndexes() {
 		if ix.Declared != nil {
 			ix.Declared = r.key(*ix.Declared, fields)
+		}
+	}
+	if t.Dropped != nil {
+		a.table.Dropped = new(*t.Dropped)
+		a.table.Dropped.Objects = nil
+		for _, o := range t.Dropped.Objects {
+			a.table.Dropped.Objects = append(a.table.Dropped.Objects, r.object(o))
 		}
 	}
 	if t.Derived != nil && r.old != nil {

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/define/rebind"
+	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -103,7 +104,11 @@ func (s definer) moveEnum(d *ddl.Editor, e *datum.Enum, namespace, name string) 
 	if err := cmp.Or(s.MayCreateIn(d.Catalog, namespace), checkFree(d.Catalog, namespace, name, 0)); err != nil {
 		return err
 	}
-	return d.RenameEnum(e, namespace, name, s.renaming(pgvalue.TypeName{Namespace: e.Namespace, Name: e.Name}, namespace, name), s.Now)
+	r := rebind.TypeRenaming(s.View(), pgvalue.TypeName{Namespace: e.Namespace, Name: e.Name}, namespace, name)
+	if name == rebind.ReplacedEnum { // routines and triggers already have the labels of its replacement
+		r.Definition = nil
+	}
+	return d.RenameEnum(e, namespace, name, r, s.Now)
 }
 
 // renameLabel runs RENAME VALUE. The views and policies that use the enum are set aside until it is replaced.
@@ -149,18 +154,60 @@ func (s definer) replaceEnum(ctx context.Context, e, next *datum.Enum, st *pg.Al
 		return err
 	}
 	old := s.View().Catalog.Enum(next.Namespace, replaced)
-	for _, t := range s.View().Catalog.Types().TablesWith(old) {
-		if t.Derived != nil {
-			continue
-		}
-		if err := s.alterTable(ctx, t, conversions(t, old, next, st)); err != nil {
-			if p := problem.As(err); p != nil {
-				p.Message = strings.ReplaceAll(p.Message, replaced, next.Name)
+	err = s.withoutForeignKeys(ctx, old, func() error {
+		for _, t := range s.View().Catalog.Types().TablesWith(old) {
+			if t.Derived != nil {
+				continue
 			}
+			if err := s.alterTable(ctx, t, conversions(t, old, next, st)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		if p := problem.As(err); p != nil {
+			p.Message = strings.ReplaceAll(p.Message, replaced, next.Name)
+		}
+		return err
+	}
+	return s.Edit(ctx, func(d *ddl.Editor) error { return d.CopyEnumOwner(old, next, s.Now).Apply() })
+}
+
+// withoutForeignKeys calls convert while the foreign keys on the columns of an enum are dropped, because their two
+// sides are converted one after the other. That may replace the tables, so the keys are added again by name.
+func (s definer) withoutForeignKeys(ctx context.Context, e *datum.Enum, convert func() error) error {
+	c := s.Transaction().Catalog()
+	var keys []catalog.TableKey
+	for _, t := range c.Types().TablesWith(e) {
+		hasEnum := func(p catalog.KeyPart) bool { return e.Is(t.ColumnOf(p).Type.BaseEnum()) }
+		for _, k := range t.DeclaredKeys() {
+			if !k.IsUnique() && slices.ContainsFunc(k.Parts, hasEnum) {
+				keys = append(keys, catalog.TableKey{Table: t, Key: k})
+			}
+		}
+	}
+	if err := s.Edit(ctx, func(d *ddl.Editor) error { return d.DropForeignKeys(keys, true).Apply() }); err != nil {
+		return err
+	}
+	if err := convert(); err != nil {
+		return err
+	}
+	for _, by := range keys {
+		t, k := by.Table, by.Key
+		if err := s.alterTable(ctx, t, "ADD CONSTRAINT "+sqlquote.Ident(k.Name)+" "+dump.KeyDefinition(c, t, k)); err != nil {
+			return err
+		}
+		if err := s.Edit(ctx, func(d *ddl.Editor) error {
+			a := ddl.Alter(d.Catalog.TableNamed(t.Namespace, t.Name))
+			added := a.PutKey(*a.Table().KeyNamed(k.Name))
+			added.Comment, added.Created = k.Comment, k.Created
+			return d.ReplaceTable(a.Table(), s.Now).Apply()
+		}); err != nil {
 			return err
 		}
 	}
-	return s.Edit(ctx, func(d *ddl.Editor) error { return d.CopyEnumOwner(old, next, s.Now).Apply() })
+	return nil
 }
 
 func relabeled(c *catalog.Catalog, e *datum.Enum, st *pg.AlterEnumStmt) (*datum.Enum, error) {

@@ -217,7 +217,7 @@ func follow(_ context.Context, s *object.Statement, d *ddl.Editor, c object.Chan
 		return nil
 	}
 	old := &datum.Alias{Namespace: c.Old.Namespace, Name: c.Old.Name}
-	r := definer{s}.renaming(pgvalue.TypeName{Namespace: old.Namespace, Name: old.Name}, c.New.Namespace, c.New.Name)
+	r := rebind.TypeRenaming(s.View(), pgvalue.TypeName{Namespace: old.Namespace, Name: old.Name}, c.New.Namespace, c.New.Name)
 	r.Type = func(t datum.Type) datum.Type {
 		if old.Is(t.Alias) {
 			t.Alias.Namespace, t.Alias.Name = c.New.Namespace, c.New.Name
@@ -242,26 +242,6 @@ func checkNotInlined(c *catalog.Catalog, change object.Change) error {
 		return nil
 	}
 	return problem.New(problem.DependentObjects, "a domain uses %s", old).WithHint("drop its constraint or default first")
-}
-
-// renaming returns a Renaming that has only its Text.
-func (s definer) renaming(old pgvalue.TypeName, namespace, name string) ddl.Renaming {
-	rename := func(sql, home string) string {
-		for _, use := range slices.Backward(parse.TypeUses(sql)) {
-			if use.Name.Name != old.Name || s.View().Namespace(cmp.Or(use.Name.Namespace, home)) != old.Namespace {
-				continue
-			}
-			with := sqlquote.Qualified(namespace, name)
-			if home == "" { // the text is in PostgreSQL's dialect
-				with = s.View().Qualified(namespace, name)
-			}
-			sql = sql[:use.Start] + with + sql[use.End:]
-		}
-		return sql
-	}
-	return ddl.Renaming{Text: func(sql, home string) string {
-		return pgsql.EditSource(rename(sql, home), func(source string) string { return rename(source, "") })
-	}}
 }
 
 // ownedTables returns the tables with a column of a type, which the statement is about to alter.
