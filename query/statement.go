@@ -116,7 +116,7 @@ func (e *Engine) answer(ctx context.Context, st call.Statement, statement parse.
 	case parse.DropSeveral:
 		sum, err = e.definitions.DropSeveral(ctx, st, once, x)
 	case parse.UndropTables:
-		sum, err = e.definitions.Undoer(st, once).Tables(ctx, x)
+		sum, err = e.definitions.Undoer(st, once).Tables(ctx, x, e.runnerAfter(st.Call))
 	case parse.UndropColumn:
 		sum, err = e.definitions.Undoer(st, once).Column(ctx, x)
 	case parse.UndropRows:

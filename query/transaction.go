@@ -7,6 +7,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/restart"
+	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
 	"kalamlog.dev/kalam/query/session"
@@ -131,6 +133,19 @@ func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
 		}
 		return restart.None, err
 	})
+}
+
+// runnerAfter returns the runner for the statements that complete one of c, which is in no transaction.
+func (e *Engine) runnerAfter(c *call.Call) undo.Runner {
+	return func(ctx context.Context, sql string) error {
+		pieces, err := parse.SplitVerbatim(sql)
+		if err != nil {
+			return err
+		}
+		own := *c
+		own.Postgres, own.Translated, own.Params, own.ParamTypes = true, false, nil, nil
+		return session.Unnumbered(e.transactLocking(ctx, transaction{call: &own, pieces: pieces, run: e.run, out: new(result.Buffer)}))
+	}
 }
 
 // canRepeat reports whether x can run again after a conflict. A rollback neither undoes PREPARE nor returns

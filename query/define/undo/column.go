@@ -152,7 +152,7 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 		if err != nil {
 			return null, err
 		}
-		return drafting.AssignColumn(schema.Columns[place], relabeled(r.Column(from), names))
+		return drafting.AssignColumn(schema.Columns[place], catalog.Relabeled(r.Column(from), names))
 	}
 	var restored int64
 	_, err := s.Transaction().Stream(ctx, func(emit func(mutation.Mutation) error) (err error) {
@@ -189,47 +189,22 @@ func (s *Undoer) fill(ctx context.Context, v *materializer.View, t *catalog.Tabl
 	return restored, err
 }
 
-// renamedLabels returns the present labels by those that RENAME VALUE has changed since a drop. old may be nil.
+// renamedLabels is renamedSince with a warning. old may be nil.
 func (s *Undoer) renamedLabels(old *datum.Enum) map[string]string {
-	c := s.Transaction().Catalog()
-	if old == nil || c.Enum(old.Namespace, old.Name) == nil {
-		return nil
-	}
-	names, history := catalog.RenamedLabels(old, c.Enum(old.Namespace, old.Name)), c.Types().EnumHistory(old)
-	for i, label := range old.Labels {
-		if _, differs := names[label]; differs && !slices.Contains(history.Renamed, catalog.FormerLabel{Label: label, Rank: old.Ranks[i]}) {
-			s.warnf("the labels of %s have changed since the drop, and the values keep their earlier texts", old)
-			return nil // the type may have been created again
-		}
+	names, known := renamedSince(s.Transaction().Catalog(), old)
+	if !known {
+		s.warnf("the labels of %s have changed since the drop, and the values keep their earlier texts", old)
 	}
 	return names
 }
 
-// relabeled returns a label or an array of labels with their new names.
-func relabeled(v datum.Value, names map[string]string) datum.Value {
-	if len(names) == 0 || v.IsNull() {
-		return v
-	}
-	if v.Kind() == datum.List {
-		items := slices.Clone(v.List())
-		for i := range items {
-			items[i] = relabeled(items[i], names)
-		}
-		return datum.ListOf(items)
-	}
-	if label, ok := names[v.Str()]; ok {
-		return datum.TextOf(label)
-	}
-	return datum.TextOf(v.Str())
-}
-
-// relabeledDefault is like relabeled for a default that may be a constant.
+// relabeledDefault is like catalog.Relabeled for a default that may be a constant.
 func relabeledDefault(d *row.Default, names map[string]string) *row.Default {
 	v, _, err := datum.DecodeValue(d.Literal)
 	if err != nil || len(names) == 0 {
 		return d
 	}
-	return &row.Default{Literal: datum.AppendValue(nil, relabeled(v, names))}
+	return &row.Default{Literal: datum.AppendValue(nil, catalog.Relabeled(v, names))}
 }
 
 var errErased = problem.New(problem.Trimmed, "the values of the column have been deleted by a purge, or to free a full disk").

@@ -19,26 +19,31 @@ import (
 // with a trial in a catalog that is never proposed: it moves that relation aside, restores the table under its old
 // name, and renames it. The records then get the definitions from that catalog, and pass all checks as usual.
 
-// followNames gives the targets records for their new names. A dependent that cannot follow keeps its old
-// definition, which the restore rejects with a warning.
+// followNames gives the targets records for their new names and for stand-ins. A dependent that cannot follow
+// keeps its old definition, which the restore rejects with a warning.
 func (r *restore) followNames(ctx context.Context) error {
-	if !slices.ContainsFunc(r.targets, func(t target) bool {
+	standIns := r.neededStandIns()
+	if standIns == nil && !slices.ContainsFunc(r.targets, func(t target) bool {
 		return t.isRenamed() && (t.Dropped.Dependents != nil || t.Dropped.Policies != nil)
 	}) {
 		return nil
 	}
 	quiet := *r.Undoer
 	quiet.warnings = nil
-	trial := &restore{Undoer: &quiet, view: r.view, edit: ddl.Edit(r.before.Private()), before: r.before}
-	warnings, err := trial.restoreAndRename(ctx, r.targets)
+	trial := &restore{Undoer: &quiet, view: r.view, edit: ddl.Edit(r.before.Private()), before: r.before, standIns: standIns}
+	var warnings []string
+	err := trial.withFormerLabels(func() (err error) {
+		warnings, err = trial.restoreAndRename(ctx, r.targets)
+		return err
+	})
 	if problem.As(err) != nil {
 		return ctx.Err()
 	} else if err != nil {
 		return err
 	}
-	r.warnings, r.renamed = append(r.warnings, warnings...), map[log.TableID]*catalog.Table{}
+	r.warnings, r.standIns, r.renamed = append(r.warnings, warnings...), standIns, map[log.TableID]*catalog.Table{}
 	for i, t := range r.targets {
-		r.targets[i].Table = trial.withRenamedRecord(t.Table, r.renamed)
+		r.targets[i].Table = r.withStandIns(trial.withRenamedRecord(t.Table, r.renamed))
 	}
 	return nil
 }

@@ -35,6 +35,8 @@ type restore struct {
 	edit     *ddl.Editor
 	before   *catalog.Catalog
 	targets  []target
+	standIns []standIn
+	run      Runner
 	narrowed []log.TableID // whose policies now hide rows from further users
 	checks   []string      // the ALTER TABLE statements that follow, because they read rows
 
@@ -45,11 +47,14 @@ type restore struct {
 	renamed map[log.TableID]*catalog.Table // the dropped views and queues whose queries have the new names
 }
 
+// Runner runs a statement in PostgreSQL's dialect as the caller, in a transaction of its own.
+type Runner func(ctx context.Context, sql string) error
+
 // Tables runs UNDROP TABLE and UNDROP SCHEMA.
-func (s *Undoer) Tables(ctx context.Context, st parse.UndropTables) (result.Summary, error) {
+func (s *Undoer) Tables(ctx context.Context, st parse.UndropTables, run Runner) (result.Summary, error) {
 	var r restore
 	sum, err := s.Edit(ctx, func(d *ddl.Editor) (err error) {
-		r, s.warnings = restore{Undoer: s, edit: d, before: d.Catalog}, nil
+		r, s.warnings = restore{Undoer: s, edit: d, before: d.Catalog, run: run}, nil
 		if r.view, err = s.Materializer.View(); err != nil {
 			return err
 		}
@@ -70,7 +75,7 @@ func (s *Undoer) Tables(ctx context.Context, st parse.UndropTables) (result.Summ
 			return sum, err
 		}
 	}
-	sum.Position = sum.Position.Max(r.checkKeys(ctx))
+	sum.Position = sum.Position.Max(r.convertLabels(ctx)).Max(r.checkKeys(ctx))
 	if st.Schema != "" && !s.Writer.Has(feature.Conversions) {
 		s.warnf("any views, queues, topics and unused types of schema %q are not restored", st.Schema)
 	}
@@ -175,7 +180,8 @@ func (r *restore) enums(t target) error {
 	return nil
 }
 
-// checkLabels returns an error if a label of an enum of t has been renamed since the drop.
+// checkLabels returns an error if a label of an enum of t has been renamed since the drop, and t has
+// no stand-in for it.
 func checkLabels(c *catalog.Catalog, own *datum.Enum, t *catalog.Table) error {
 	e := c.Enum(own.Namespace, own.Name)
 	if e == nil {
