@@ -130,3 +130,30 @@ func TestDumpedCitextKeepsItsMeaning(t *testing.T) {
 	holds("CREATE FUNCTION yes() RETURNS bool RETURN true; CREATE POLICY p ON u USING (yes() AND EXISTS (SELECT 1 FROM t JOIN w USING (e) WHERE e = g))",
 		"SELECT replace(qual, 'public.yes()', 'true') FROM pg_policies", "SELECT bool_or($1) FROM public.u")
 }
+
+// TestDumpedBodiesCompareCitext creates printed routines on both servers, with the search_path of a dump.
+func TestDumpedBodiesCompareCitext(t *testing.T) {
+	kalam, postgres := connect(t, startKalam(t)), connect(t, pgtest.Start(t).URL())
+	for _, c := range []*pgconn.PgConn{kalam, postgres} {
+		expect(t, c, `CREATE EXTENSION citext; CREATE TABLE t (e citext, n int); INSERT INTO t VALUES ('A', 0);
+			CREATE TABLE u (e citext); INSERT INTO u VALUES ('a'); SET search_path = ''`, "[]")
+	}
+	for _, body := range []string{
+		"RETURN x = 'A' AND f.x IN ('A', 'B') AND strpos($1, 'A') = 1",
+		"RETURN (SELECT count(*) = 1 FROM t JOIN u USING (e) WHERE e = x)",
+		"BEGIN ATOMIC UPDATE t SET n = 7 WHERE e BETWEEN x AND x; SELECT n = 7 FROM t NATURAL JOIN u; END",
+		"BEGIN ATOMIC INSERT INTO u SELECT e FROM t WHERE e LIKE x; DELETE FROM u WHERE e = x AND e::text = 'A' RETURNING true; END",
+	} {
+		must(t, kalam.Exec(t.Context(), "BEGIN; SET LOCAL search_path = public; CREATE FUNCTION f(x citext) RETURNS bool "+body+"; SET LOCAL search_path = ''").Close())
+		results, err := kalam.Exec(t.Context(), "SELECT pg_get_functiondef(oid), pg_get_function_sqlbody(oid) FROM pg_proc WHERE proname = 'f'; ROLLBACK").ReadAll()
+		must(t, err)
+		printed := results[0].Rows[0]
+		for _, c := range []*pgconn.PgConn{kalam, postgres} {
+			for _, create := range []string{string(printed[0]), "CREATE FUNCTION public.f(x public.citext) RETURNS bool " + string(printed[1])} {
+				expect(t, c, "BEGIN; "+create, "[]")
+				expect(t, c, "SELECT public.f('a')", "[[t]]")
+				expect(t, c, "ROLLBACK", "[]")
+			}
+		}
+	}
+}

@@ -3,11 +3,9 @@ package rebind
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -67,7 +65,7 @@ func (b *Binder) bodyIn(c *catalog.Catalog, o *catalog.Object) (*body, error) {
 // newBody edits the view of o. A quoted body has no statements.
 func newBody(r *routinedef.Routine, o pgsql.Options) (x *body, err error) {
 	x = &body{Routine: r, options: o}
-	x.options.Embedding = &pgsql.Embedding{Variables: parameters{r}, Conflict: "use_column"}
+	x.options.Embedding = pgsql.EmbeddingOf(r)
 	view := x.options.Catalog // overloaded functions are not qualified
 	view.Path = append(slices.Clip(view.Path), view.Schema(r.Namespace))
 	for _, s := range r.Settings {
@@ -280,32 +278,3 @@ func mentions(sql string, names ...string) bool {
 	}
 	return false
 }
-
-// parameters implements pgsql.Variables for a body that is only analyzed.
-type parameters struct{ *routinedef.Routine }
-
-func (p parameters) Has(path []string) (bool, error) {
-	number, _ := p.Use(path)
-	return number > 0, nil
-}
-
-func (p parameters) Use(path []string) (number int, t pgvalue.Type) {
-	if len(path) > 1 && path[0] == p.Name {
-		path = path[1:]
-	}
-	for i, input := range p.Inputs() {
-		if input.Name != path[0] && path[0] != "$"+strconv.Itoa(i+1) {
-			continue
-		}
-		fields := input.Type.Fields
-		if len(path) == 1 {
-			return i + 1, input.Type.Type
-		}
-		if at := slices.IndexFunc(fields, func(f pgvalue.Column) bool { return f.Name == path[1] }); at >= 0 {
-			return i + 1, fields[at].Type
-		}
-	}
-	return 0, t
-}
-
-func (parameters) Value(int) datum.Value { return datum.Value{} }

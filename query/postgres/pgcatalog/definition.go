@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/rights"
 	"kalamlog.dev/kalam/query/describe/dump"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/routine/routinedef"
 )
 
 // DefinitionKind tells where a Definition is used.
@@ -41,6 +42,8 @@ type Definition struct {
 	Default bool // it is that of a column
 	// Source, if not nil, is printed instead of SQL, which may then be empty.
 	Source *expr.Source
+	// Routine, if not nil, replaces all other fields. It stands for its unquoted body.
+	Routine *routinedef.Routine
 }
 
 // printer prints an expression. It must use the snapshot that it gets, because it outlives a read.

@@ -52,7 +52,7 @@ func (s *snapshot) addRoutines(r *rows) {
 			"proleakproof", f.Leakproof, "proisstrict", f.Strict, "proretset", f.Set, "provolatile", f.Volatility[:1],
 			"proparallel", cmp.Or(f.Parallel, "u")[:1], "prorettype", f.Result.DeclaredOID(), "prosrc", when(!f.Atomic, f.Body),
 			"proconfig", each(f.Settings, func(x routinedef.Setting) string { return x.Name + "=" + x.Value }), "proacl", s.routineACL(f.Object),
-			"prosqlbody", when(f.Atomic, s.nodeTree(func(*snapshot, bool) string { return f.AtomicBody() }, "body", f.ID)))
+			"prosqlbody", when(f.Atomic, s.nodeTree(func(s *snapshot, _ bool) string { return s.withPrintedBody(f).AtomicBody() }, "body", f.ID)))
 		s.setParameters(r, f)
 	}
 }
@@ -129,6 +129,15 @@ func (s *snapshot) withPrintedDefaults(f *routinedef.Routine) *routinedef.Routin
 	return f
 }
 
+// withPrintedBody returns f with an unquoted body that does not need citext in search_path.
+func (s *snapshot) withPrintedBody(f *routinedef.Routine) *routinedef.Routine {
+	if f.Atomic && s.ExtensionQualifier(CitextExtension) != "" {
+		f = new(*f)
+		f.Body = s.Restate(Definition{Routine: f})
+	}
+	return f
+}
+
 func (l library) addRoutineFunctions() {
 	add := func(declaration string, eval func(s *snapshot, p routinedef.Printer) any) {
 		l.addTotal(declaration, func(s *snapshot, a arguments) any {
@@ -138,11 +147,15 @@ func (l library) addRoutineFunctions() {
 			return nil
 		})
 	}
-	add("pg_get_functiondef(oid) text", func(s *snapshot, p routinedef.Printer) any { return p.Create(s.Qualified(p.Namespace, p.Name)) + "\n" })
+	add("pg_get_functiondef(oid) text", func(s *snapshot, p routinedef.Printer) any {
+		return s.Printer(s.withPrintedBody(p.Routine)).Create(s.Qualified(p.Namespace, p.Name)) + "\n"
+	})
 	add("pg_get_function_arguments(oid) text", func(_ *snapshot, p routinedef.Printer) any { return p.Arguments(true) })
 	add("pg_get_function_identity_arguments(oid) text", func(_ *snapshot, p routinedef.Printer) any { return p.Arguments(false) })
 	add("pg_get_function_result(oid) text", func(_ *snapshot, p routinedef.Printer) any { return when[any](!p.Procedure, p.Returns()) })
-	add("pg_get_function_sqlbody(oid) text", func(_ *snapshot, p routinedef.Printer) any { return when[any](p.Atomic, p.AtomicBody()) })
+	add("pg_get_function_sqlbody(oid) text", func(s *snapshot, p routinedef.Printer) any {
+		return when[any](p.Atomic, s.withPrintedBody(p.Routine).AtomicBody())
+	})
 	l.addTotal("pg_function_is_visible(oid) bool", func(s *snapshot, a arguments) any {
 		if f := s.routine(a.oid(0)); f != nil {
 			found, _ := s.isOnPath(f)

@@ -21,6 +21,9 @@ import (
 // and accepts a guess only if its translation is the stored SQL. Otherwise it quotes that SQL in a call of
 // kalam_sql.
 func Restate(d pgcatalog.Definition, o Options) (sql string) {
+	if d.Routine != nil {
+		return restateBody(d.Routine, o)
+	}
 	if source, _ := InlinedSource(d.SQL); d.Kind == pgcatalog.Policy && source != "" {
 		d.Source = &expr.Source{SQL: source}
 	}

@@ -73,8 +73,8 @@ type citextEditor struct {
 }
 
 // editCitext gives a tree the schema of citext if search_path lacks that. analyze must translate its argument with a.
-// IN and BETWEEN are spelled out within the parts of the type T.
-func editCitext[T proto.Message](tree *pg.Node, a *analyzer, analyze func(*pg.Node)) (changed bool) {
+// It spells out IN and BETWEEN, unless the tree is for the printer, which does so itself outside subqueries.
+func editCitext(tree *pg.Node, a *analyzer, forPrinter bool, analyze func(*pg.Node)) (changed bool) {
 	x := citextEditor{citextUses{}, a.Catalog.ExtensionQualifier(pgcatalog.CitextExtension)}
 	if x.schema == "" {
 		return false
@@ -90,7 +90,11 @@ func editCitext[T proto.Message](tree *pg.Node, a *analyzer, analyze func(*pg.No
 	}
 	keepingNames(tree, func() {
 		visit(tree, x.edit)
-		visit(tree, func(part T) { visit(part, x.spellOut) })
+		if forPrinter {
+			visit(tree, func(link *pg.SubLink) { visit(link, x.spellOut) })
+		} else {
+			visit(tree, x.spellOut)
+		}
 	})
 	return changed || len(x.uses) > 0
 }
@@ -102,16 +106,15 @@ func (r *restater) withCitextSchema(sql string) string {
 	}
 	tree, a := queryTree(sql), newAnalyzer(sql, r.Options)
 	a.materializes = r.materialized
-	if !editCitext[*pg.SelectStmt](tree, a, func(n *pg.Node) { ddlTranslator{a}.stored(n, nil) }) {
+	if !editCitext(tree, a, false, func(n *pg.Node) { ddlTranslator{a}.stored(n, nil) }) {
 		return sql
 	}
 	return deparsed(tree)
 }
 
-// addCitextSchema applies editCitext to an expression. The printer spells out IN and BETWEEN itself, except
-// in subqueries.
+// addCitextSchema applies editCitext to an expression.
 func (p printer) addCitextSchema(tree *pg.Node) {
-	editCitext[*pg.SubLink](tree, p.a, func(n *pg.Node) { succeeds(func() { p.a.expr(n, p.scope) }) }) // see term
+	editCitext(tree, p.a, true, func(n *pg.Node) { succeeds(func() { p.a.expr(n, p.scope) }) }) // see term
 }
 
 // name returns the name of the operator or function at a place.

@@ -199,6 +199,13 @@ func Translate(text string, o Options) (*Statement, error) {
 	return translate(text, o, nameSet{})
 }
 
+func (a *analyzer) beginStatement(tree *pg.Node) {
+	a.declare()
+	embedder{a}.begin(tree)
+	queryTranslator{a}.narrowLocking(tree)
+	a.staging.begin(tree, a.Options)
+}
+
 // translate is Translate with names that must not become aliases.
 func translate(text string, o Options, reserved nameSet) (st *Statement, err error) {
 	tree, err := Parse(text)
@@ -219,10 +226,7 @@ func translate(text string, o Options, reserved nameSet) (st *Statement, err err
 			st, err = nil, f.err
 		}
 	}()
-	a.declare()
-	embedder{a}.begin(tree)
-	queryTranslator{a}.narrowLocking(tree)
-	a.staging.begin(tree, o)
+	a.beginStatement(tree)
 	a.out.SQL = a.statement(tree)
 	if !o.ordered && a.staging.needsOrder(&a.out) {
 		o.ordered = true
