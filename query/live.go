@@ -10,12 +10,16 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/postgres/pgdriver"
 	"kalamlog.dev/kalam/query/read"
 )
 
 // Evaluate runs a live query once, and reports what it has read. The privilege SUBSCRIBE takes the place
 // of SELECT. See read.Engine.Evaluate.
 func (e *Engine) Evaluate(ctx context.Context, q *read.LiveQuery, caller identity.Caller, at read.Moment, out Sink) (read.Evaluation, error) {
+	if q.Long != nil {
+		out = pgdriver.WithLongResults(out, q.Long)
+	}
 	return e.runLive(ctx, q, caller, func(ctx context.Context, st call.Statement, p *read.Plan) (read.Evaluation, error) {
 		return e.reads.Evaluate(ctx, st, p, at, q, out)
 	})

@@ -56,6 +56,7 @@ func (s *Subscription) openRerun(ctx context.Context, caller identity.Caller) er
 	}
 	p.Reader, err = r.reruns.Open(ctx, read.LiveQuery{
 		Piece: piece, Params: q.Params, Namespace: q.namespace(), Translated: q.Translated, ViewZone: q.ViewZone, Timeout: q.Timeout, Memory: q.Memory,
+		Long: parse.LongResultsOf(q.SQL),
 	}, sub)
 	if err = cmp.Or(err, q.checkRerun()); err != nil {
 		p.Close()

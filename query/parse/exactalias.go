@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"encoding/json"
 	"math/big"
 	"strings"
 )
@@ -42,4 +43,32 @@ func LongColumnsOf(alias string) LongColumns {
 	}
 	mask, _, _ := strings.Cut(rest, ":")
 	return LongColumns(mask)
+}
+
+// UnroundedViews begins the recorded source of a materialized view that reads plain views with PostgreSQL's
+// digits. Those of earlier releases read the stored form.
+const UnroundedViews = "-- reads views unrounded"
+
+// LongResults has the result columns of a live query that are long numbers, and the scales of the DECIMALs that
+// are announced for them. The text of the query records them, so that they are stored with it.
+type LongResults map[int]uint8
+
+const longResultsComment = " /* long results: "
+
+// Comment returns what follows the text of the query.
+func (l LongResults) Comment() string {
+	if len(l) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(l) //nolint:errchkjson // it has only integers
+	return longResultsComment + string(text) + " */"
+}
+
+// LongResultsOf is the inverse of LongResults.Comment for a whole query.
+func LongResultsOf(sql string) (l LongResults) {
+	at := strings.LastIndex(sql, longResultsComment)
+	if at < 0 || json.Unmarshal([]byte(strings.TrimSuffix(sql[at+len(longResultsComment):], " */")), &l) != nil {
+		return nil
+	}
+	return l
 }

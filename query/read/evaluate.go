@@ -34,6 +34,7 @@ type LiveQuery struct {
 	ViewZone   string        // likewise
 	Timeout    time.Duration // of each execution; 0: the engine's
 	Memory     size.Bytes    // of each execution; 0: the engine's
+	Long       parse.LongResults
 
 	Sharing   Sharing
 	Undivided bool     // the Evaluation has no Parts

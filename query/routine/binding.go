@@ -79,8 +79,10 @@ func (s *statement) bind(scope *syntax.Scope, vars plpgsql.Variables) ([]datum.V
 }
 
 // fitted adds to the type what belongs to the value in PostgreSQL: the dimensions of an array, and
-// the digits of a number.
+// the digits of a number. A number with more places than a quotient becomes a text, because its scale would
+// leave too little room for other operands.
 func fitted(v call.Typed) call.Typed {
+	const quotientScale = 20
 	switch {
 	case v.Type.IsArray() && !v.Type.FromZero:
 		v.Type = v.Type.Fitting(v.Value)
@@ -89,7 +91,9 @@ func fitted(v call.Typed) call.Typed {
 		}
 	case v.Type.OID == pgvalue.Numeric:
 		v.Type.Held = digitsOf(v)
-		if x, err := datum.CastKeepingDigits(v.Value, v.Type.Held.Plain()); err == nil {
+		if _, places := v.Value.Digits(); v.Type.Held.Width != 0 && places > quotientScale {
+			v.Type, v.Value = v.Type.WithOwnScale(), datum.TextOf(pgvalue.TrimScale(v.Value.String()))
+		} else if x, err := datum.CastKeepingDigits(v.Value, v.Type.Held.Plain()); err == nil {
 			v.Value = x
 		}
 	}
@@ -103,7 +107,7 @@ func withPlacesOf(array datum.Value, t datum.Type) datum.Type {
 		element := withPlacesOf(array, *t.Elem)
 		t.Elem = &element
 	} else if places := digits.Places(array, usual); places > usual || t.Scale > usual {
-		t.Precision, t.Scale = most, uint8(places)
+		t.Precision, t.Scale = most, uint8(min(places, most))
 	}
 	return t
 }

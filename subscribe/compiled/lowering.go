@@ -7,10 +7,12 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/plan"
 	"kalamlog.dev/kalam/query/plan/bind"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/subscribe/result"
 )
@@ -125,10 +127,24 @@ func (l *lowering) output(of plan.Output) (o output, err error) {
 	default:
 		o.program, err = l.program(c)
 	}
-	if err == nil {
-		o.typ = o.program.Type().Shown()
+	if err != nil {
+		return o, err
 	}
-	return o, err
+	o.typ, o.long = o.program.Type().Shown(), announced(l.expression(of.Column))
+	if o.long != nil {
+		o.typ = o.long.Held.Plain()
+	}
+	return o, nil
+}
+
+// announced returns the type of an output that is a long number of digits.Exact.Live, or else nil.
+func announced(n expr.Node) *pgvalue.Type {
+	if call, _ := n.(expr.Call); call.Name == "pg_long_of" && len(call.Args) == 2 {
+		if scale, _ := call.Args[1].(expr.Literal); scale.Value.Kind().IsInteger() {
+			return new(digits.Announced(uint8(scale.Value.Int())))
+		}
+	}
+	return nil
 }
 
 // maxResultRows is the maximum sum of LIMIT and OFFSET.

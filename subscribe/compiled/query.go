@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
 	"kalamlog.dev/kalam/internal/sql/operand"
+	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -60,6 +61,7 @@ type output struct {
 	member  []byte        // `"name":`, as it appears in a payload
 	column  int           // index of the table's column, if program is nil
 	program *expr.Program // computes the value
+	long    *pgvalue.Type // converts it if it is a long number
 }
 
 // Visibility returns the rows to which q is restricted.
@@ -250,6 +252,9 @@ func (q *Query) appendRow(dst []byte, row datum.Row) ([]byte, error) {
 			continue
 		}
 		v, err := o.program.Eval(row)
+		if err == nil && o.long != nil && !v.IsNull() {
+			v, err = o.long.Hold(v)
+		}
 		if err != nil {
 			return dst, err
 		}

@@ -143,9 +143,20 @@ func TestIndexOfAQuotientIsUsed(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, a numeric(10), b numeric(10)); CREATE INDEX by_ratio ON t ((a / b))", "[]")
 	expect(t, c, "INSERT INTO t SELECT i, 1, i FROM generate_series(1, 100) i", "[]")
-	plan, err := c.Exec(t.Context(), "EXPLAIN SELECT id, a / b FROM t WHERE a / b = 0.25").ReadAll()
-	must(t, err)
-	if got := fmt.Sprintf("%s", plan[0].Rows); !strings.Contains(got, "by_ratio") {
-		t.Errorf("the plan lacks the index: %s", got)
+	expect(t, c, "CREATE INDEX partial ON t (b) WHERE b / a > 2; CREATE TABLE p (v numeric, n int); CREATE INDEX by_value ON p (v)", "[]")
+	expectIndex(t, c, "SELECT id, a / b FROM t WHERE a / b = 0.25", "by_ratio")
+	expectIndex(t, c, "SELECT id FROM t WHERE a / b BETWEEN 0.25 AND 0.3", "by_ratio")
+	expectIndex(t, c, "SELECT id, a / b FROM t ORDER BY a / b LIMIT 3", "by_ratio")
+	expectIndex(t, c, "DELETE FROM t WHERE a / b = 0.25", "by_ratio")
+	expectIndex(t, c, "SELECT id FROM t WHERE a / b = $1", "by_ratio", "0.000014285714285714285714")
+	expectIndex(t, c, "SELECT id FROM t WHERE b = 7 AND b / a > 2", "partial")
+	expectIndex(t, c, "SELECT n FROM p WHERE v IN ($1, $2)", "by_value", "0.12345678901", "5")
+}
+
+func expectIndex(t *testing.T, c *pgconn.PgConn, sql, index string, params ...string) {
+	t.Helper()
+	plan, err := respond(t.Context(), c, "EXPLAIN "+sql, params)
+	if !strings.Contains(plan, index) {
+		t.Errorf("%s\nthe plan lacks the index: %s %v", sql, plan, err)
 	}
 }

@@ -1,11 +1,15 @@
 package pgdialect
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -255,11 +259,9 @@ func TestLongValueIsNotStoredRounded(t *testing.T) {
 	t.Parallel()
 	c := connect(t, startKalam(t))
 	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, v numeric, l numeric[]); CREATE TABLE u (LIKE t);
-		INSERT INTO t VALUES (1, 1e-25)`, "[]")
+		INSERT INTO t VALUES (1, 1e-25); SET enable_indexscan = off`, "[]")
 	for _, write := range []string{
-		"INSERT INTO u SELECT id, (ARRAY[v])[1] FROM t",
-		"INSERT INTO u SELECT 1, mode() WITHIN GROUP (ORDER BY v) FROM t",
-		"WITH RECURSIVE c (id, v) AS (SELECT id, v FROM t UNION ALL SELECT id + 1, v FROM c WHERE id < 3) INSERT INTO u SELECT * FROM c",
+		"INSERT INTO u SELECT id, l[1] FROM (SELECT id, array_agg(v) OVER () AS l FROM t) q",
 		"WITH x AS (UPDATE t SET l = '{" + tiny + "}' RETURNING *) INSERT INTO u SELECT * FROM x",
 	} {
 		expect(t, c, write, "22003")
@@ -268,7 +270,7 @@ func TestLongValueIsNotStoredRounded(t *testing.T) {
 }
 
 func TestDigitsInDuckDB(t *testing.T) {
-	for _, name := range []string{"owndigits", "viewdigits"} {
+	for _, name := range []string{"owndigits", "viewdigits", "passeddigits"} {
 		t.Run(name, func(t *testing.T) {
 			text, err := os.ReadFile("testdata/" + name + ".txt")
 			must(t, err)
@@ -285,7 +287,8 @@ func TestLongValueIsNotRoundedInAnArray(t *testing.T) {
 	c := connect(t, startKalam(t))
 	expect(t, c, "CREATE TABLE t (id int PRIMARY KEY, v numeric); INSERT INTO t VALUES (1, 1e-25), (2, 1.5); SET enable_indexscan = off", "[]")
 	for _, query := range []string{
-		"SELECT unnest(ARRAY[v]) FROM t WHERE id = %d",
+		"SELECT unnest(l) FROM (SELECT ARRAY[1.5 / (70000 - 69999 * (id - 1))] AS l FROM t WHERE id = %d) q",
+		"SELECT (array_append(ARRAY[1.0], 1.5 / (70000 - 69999 * (id - 1))))[2] FROM t WHERE id = %d",
 		"SELECT l[1] FROM (SELECT array_agg(v) AS l FROM t WHERE id = %d) q",
 		"SELECT (r).v FROM (SELECT t AS r FROM t WHERE id = %d) q",
 	} {
@@ -335,6 +338,8 @@ func TestEarlierDefinitionsKeepRounding(t *testing.T) {
 	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, a numeric, b numeric CHECK (a / b <> `+rounded+` OR id = 1));
 		INSERT INTO t VALUES (1, 1, 70000); CREATE VIEW plain AS SELECT a / b AS q FROM t`, "[]")
 	expect(t, c, "CREATE MATERIALIZED VIEW kept AS SELECT id, a / b AS q FROM t", "[]")
+	expect(t, c, "CREATE MATERIALIZED VIEW above AS SELECT q FROM plain", "[]")
+	expect(t, c, "CREATE INDEX by_ratio ON t ((a / b)); CREATE DOMAIN visible AS numeric CHECK (VALUE / 7e20 > 0)", "[]")
 	s.Kill()
 	options.Env = nil
 	s, err = process.Start(t.Context(), options)
@@ -348,7 +353,13 @@ func TestEarlierDefinitionsKeepRounding(t *testing.T) {
 	expect(t, c, "INSERT INTO t VALUES (2, 1, 70000)", "23514")
 	expect(t, c, "UPDATE t SET dividend = 2, b = 140000", "[]")
 	expect(t, c, "SELECT q FROM kept", "[["+rounded+"]]")
-	expect(t, c, "SELECT definition LIKE '%dividend / %' FROM pg_matviews", "[[t]]")
+	expect(t, c, "SELECT q FROM above", "[["+rounded+"]]")
+	expect(t, c, "SELECT 0.001::visible", "23514")
+	expect(t, c, "CREATE INDEX by_inverse ON t ((b / dividend))", "[]")
+	expect(t, c, "SELECT id FROM t WHERE dividend / b = "+rounded, "[[1]]")
+	expectIndex(t, c, "SELECT id FROM t WHERE dividend / b = 0.25", "by_ratio")
+	expectIndex(t, c, "SELECT id FROM t WHERE b / dividend = 4", "by_inverse")
+	expect(t, c, "SELECT definition LIKE '%dividend / %' FROM pg_matviews WHERE matviewname = 'kept'", "[[t]]")
 	expect(t, c, "SELECT q FROM plain", "[[0.000014285714285714285714]]")
 }
 
@@ -373,5 +384,51 @@ func TestLiveQueryMeetsItsFirstLongValue(t *testing.T) {
 	}
 	if strings.Count(events, "insert") != 2 || !strings.Contains(events, " 3 0.30000000000000004") {
 		t.Errorf("got %s", events)
+	}
+}
+
+// A live query has the rows of its SELECT, whether it is maintained, or executed again in Go or in DuckDB.
+func TestLiveQueriesHaveAllDigits(t *testing.T) {
+	t.Parallel()
+	s := startProcess(t)
+	c := connect(t, urlOf(s))
+	expect(t, c, `CREATE TABLE t (id int PRIMARY KEY, k int, a numeric, b numeric(12,2)); CREATE VIEW ratio AS SELECT id, a / b AS q FROM t;
+		INSERT INTO t VALUES (1, 1, 1, 70000), (2, 1, 2, 3), (3, 2, 0.0000000001, 7777777777.13), (4, 2, 1e19, 0.07), (5, 3, NULL, 1)`, "[]")
+	for _, query := range []string{
+		"SELECT id, a / b, a / b * 1.19 AS gross, sqrt(b / 7e20), round(1 / b, 2) FROM t WHERE a / b / b > 0",
+		"SELECT id, a / b FROM t ORDER BY a / b LIMIT 3",
+		"SELECT k, avg(a / b), max(a / b), sum(a / b) FROM t GROUP BY k",
+		"SELECT a / b AS q, a / b + 1 AS next, count(*) FROM t GROUP BY 1",
+		"SELECT id, q FROM ratio WHERE q < 1",
+		"SELECT x.id, x.a / y.b FROM t x JOIN t y ON y.id = x.k",
+		"SELECT id, a / b * 1.19 AS gross, percent_rank() OVER (ORDER BY id) FROM t",
+		"SELECT a / b FROM t UNION SELECT 1",
+	} {
+		selected := c.ExecParams(t.Context(), query, nil, nil, nil, nil).Read()
+		must(t, selected.Err)
+		var got, want []string
+		for _, row := range selected.Rows {
+			want = append(want, fmt.Sprintf("%s", row))
+		}
+		results, err := c.Exec(t.Context(), "BEGIN; DECLARE c CURSOR FOR SUBSCRIBE TO "+query+"; FETCH "+strconv.Itoa(len(want))+" c; COMMIT").ReadAll()
+		must(t, err)
+		for _, row := range results[2].Rows {
+			got = append(got, fmt.Sprintf("%s", row[2:]))
+		}
+		slices.Sort(got)
+		slices.Sort(want)
+		if !slices.Equal(got, want) {
+			t.Errorf("%s\n got %s\nwant %s", query, got, want)
+		}
+	}
+
+	for _, from := range []string{"t", "t JOIN ratio USING (id)"} { // other clients get a DECIMAL
+		var reply json.RawMessage
+		client := process.Client{URL: s.URL}
+		query := url.Values{"dialect": {"postgres"}, "sql": {"SELECT a / b AS q FROM " + from + " WHERE id = 1"}}
+		must(t, client.Call(t.Context(), "GET", "/v1/subscribe?poll=0&"+query.Encode(), "", nil, nil, &reply))
+		if !bytes.Contains(reply, []byte(`"DECIMAL(38,20)"`)) || !bytes.Contains(reply, []byte(`"q":"0.000014285714285714285714"`)) {
+			t.Errorf("%s: got %s", from, reply)
+		}
 	}
 }

@@ -120,7 +120,7 @@ func TestResultsOfFunctionsAreExactOrRefused(t *testing.T) {
 		CREATE FUNCTION listed(x numeric) RETURNS numeric[] LANGUAGE plpgsql AS 'BEGIN RETURN ARRAY[x]; END';
 		CREATE FUNCTION member(j jsonb) RETURNS numeric[] LANGUAGE sql AS 'SELECT ARRAY[j::numeric]'`, "[]")
 	expect(t, c, "SELECT listed(1 / 3.0), member('1.5')", "[[{0.33333333333333333333} {1.5}]]")
-	expect(t, c, "SELECT listed(1e-25)", "0A000")
+	expect(t, c, "SELECT listed(1e-25)", "22003")
 	expect(t, c, "SELECT member('1e-25')", "22003")
 	expect(t, c, "CREATE TABLE t AS SELECT same(1e-25)", "22003")
 	expect(t, c, "CREATE TABLE t AS SELECT same(1.5), round(same(1e-25), 1)", "[]")

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/resultcolumn"
 	"kalamlog.dev/kalam/query/parse"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/read"
 	"kalamlog.dev/kalam/query/view/viewplan"
 )
@@ -220,12 +221,20 @@ func (d *derivation) setColumns(shown []catalog.ViewColumn) error {
 func (d *derivation) planOptions(order []int) viewplan.Options {
 	o := viewplan.Options{
 		Catalog: d.catalog, Namespace: d.generation.Home, Order: order, Queue: d.Queue, Exact: d.Writer.Has(feature.Safeguards), Version: flowplan.FirstVersion,
-		ViewQuery: read.ViewQuery, Deep: d.Writer.Has(feature.Conversions),
+		ViewQuery: d.viewQuery, Deep: d.Writer.Has(feature.Conversions),
 	}
 	if d.Writer.Has(feature.Pipelines) {
 		o.Version = flowplan.Version
 	}
 	return o
+}
+
+// viewQuery returns the text of a plain view that the query reads.
+func (d *derivation) viewQuery(v *catalog.StoredView) string {
+	if strings.Contains(d.generation.Query, parse.UnroundedViews) && d.Writer.Has(feature.Conversions) {
+		return digits.UnroundedText(read.ViewQuery(v))
+	}
+	return read.ViewQuery(v)
 }
 
 func (d *derivation) storePlan() {

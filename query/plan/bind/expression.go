@@ -74,6 +74,10 @@ func (b *block) resolve(n expr.Node) expr.Node {
 			return document
 		}
 		return b.call(x)
+	case expr.Case:
+		if indexed := indexedForm(x); indexed != nil {
+			return b.resolve(indexed)
+		}
 	case expr.Binary:
 		if b.comparesAge(x) {
 			return expr.MapChildren(x, b.comparedAge)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/meter"
@@ -211,4 +212,29 @@ func listsValues(bound *plan.Bound) bool {
 // equalsOnlyItself reports whether no expression can tell equal values of a kind apart.
 func equalsOnlyItself(k datum.Kind) bool {
 	return row.CanBeKey(k) && k != datum.Real && k != datum.Double
+}
+
+// indexedForm returns the second branch of CASE WHEN TRUE THEN a ELSE b END if package digits has written the
+// same value in both: with long numbers for DuckDB, and as an index has it. Otherwise it returns nil.
+func indexedForm(c expr.Case) expr.Node {
+	if len(c.Whens) != 1 || c.Operand != nil || c.Else == nil {
+		return nil
+	}
+	always, _ := c.Whens[0].Cond.(expr.Literal)
+	if always.Value.Kind() != datum.Bool || !callsPrefix(c.Whens[0].Then, "pg_long_") || !callsPrefix(c.Else, builtin.UnroundedPrefix) {
+		return nil
+	}
+	if long, _ := c.Else.(expr.Call); long.Name == "pg_long_of" && len(long.Args) > 0 {
+		return long.Args[0]
+	}
+	return c.Else
+}
+
+func callsPrefix(n expr.Node, prefix string) (found bool) {
+	expr.Rewrite(n, func(n expr.Node) expr.Node {
+		call, _ := n.(expr.Call)
+		found = found || strings.HasPrefix(call.Name, prefix)
+		return n
+	})
+	return found
 }

@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 )
 
-// An array or a row value has DECIMALs. If it is only printed or returned, it gets its long numbers instead.
+// An array or a row value has DECIMALs. If it is only printed, returned or taken apart, it gets its long
+// numbers instead.
 
 // container rewrites an array or a row value that is built in place, and converts its long numbers with
 // spell. It returns nil if n has none, or if the query also compares it.
@@ -96,6 +98,85 @@ func collects(call *sqltree.Node) bool {
 	return call.Is(sqltree.Aggregate) && (call.Text == "array_agg" || call.Text == "list")
 }
 
+// elementsOf returns the expressions of the elements of an array that is built in place.
+func elementsOf(array *sqltree.Node) []*sqltree.Node {
+	array = ungrouped(array)
+	switch call := aggregateOf(array); {
+	case array.Is(sqltree.Array):
+		return array.Args
+	case collects(call):
+		return clause(call, sqltree.List).Args[:1]
+	}
+	return nil
+}
+
+// numberArray is container for an array of numbers, and returns nil for any other.
+func (r *rewriter) numberArray(n *sqltree.Node, spell conversion) *sqltree.Node {
+	if !slices.ContainsFunc(elementsOf(n), r.hasOwnScale) {
+		return nil
+	}
+	return r.container(n, spell)
+}
+
+// field returns the expression of a field, if a row value is built in place and has a long number. Otherwise it
+// returns nil.
+func (r *rewriter) field(row *sqltree.Node, name string) *sqltree.Node {
+	row = ungrouped(row)
+	if row.Is(sqltree.Case) && len(row.Args) == 1 { // the row of an outer join
+		x := r.field(row.Args[0].Args[1], name)
+		return when(x != nil, sqltree.Group.Of(sqltree.Case.Of(sqltree.When.Of(row.Args[0].Args[0], x))))
+	}
+	if !row.IsCall(parse.RecordFunction) || r.record(row) == nil || r.isUnrepeatable(row) {
+		return nil
+	}
+	for _, f := range row.Args {
+		if f.Text == name {
+			return f.Args[0]
+		}
+	}
+	return nil
+}
+
+// takenApart rewrites a call that returns a field, or the elements or the length of a numberArray. Percentiles are
+// computed in this way. It returns the zero form for any other call.
+func (r *rewriter) takenApart(n *sqltree.Node) form {
+	if n.IsCall("struct_extract") {
+		if x := r.field(n.Args[0], n.Args[1].Text); x != nil {
+			return r.natural(x)
+		}
+	}
+	spell := func(number *sqltree.Node) *sqltree.Node { return number }
+	if n.IsCall("list_aggregate") && n.Args[1].Text == "mode" { // it would tell scales apart
+		spell = func(number *sqltree.Node) *sqltree.Node { return long("column", trimmedText(number), sqltree.Int(0)) }
+	} else if !n.IsCall("list_extract", "unnest", "len") {
+		return form{}
+	}
+	array := r.numberArray(n.Args[0], spell)
+	if array == nil {
+		return form{}
+	}
+	f := form{node: r.withFirst(n, array)}
+	if n.Text != "len" {
+		f.parts = r.partsOf(elementsOf(n.Args[0])...)
+	}
+	return f
+}
+
+// withFirst replaces the first argument of a call, and rewrites the others.
+func (r *rewriter) withFirst(call, first *sqltree.Node) *sqltree.Node {
+	return mapIndexed(call, func(i int, arg *sqltree.Node) *sqltree.Node {
+		if i == 0 {
+			return first
+		}
+		return r.fixed(arg)
+	})
+}
+
+// buildsArray reports whether a call may take the elements of an array.
+func buildsArray(call *sqltree.Node) bool {
+	return strings.HasPrefix(call.Text, "list_") || strings.HasPrefix(call.Text, "array_") || strings.HasPrefix(call.Text, "pg_array_")
+}
+
 // printed rewrites a call that prints a container. It returns nil for any other.
 func (r *rewriter) printed(n *sqltree.Node) *sqltree.Node {
 	spell := trimmedText
@@ -111,12 +192,7 @@ func (r *rewriter) printed(n *sqltree.Node) *sqltree.Node {
 	if x == nil {
 		return nil
 	}
-	return mapIndexed(n, func(i int, arg *sqltree.Node) *sqltree.Node {
-		if i == 0 {
-			return x
-		}
-		return r.fixed(arg)
-	})
+	return r.withFirst(n, x)
 }
 
 // returned is fixed for a column of a client's result. An array gets long numbers, which the driver converts.
@@ -127,27 +203,17 @@ func (r *rewriter) returned(n *sqltree.Node) *sqltree.Node {
 	return r.fixed(n)
 }
 
-// contained is fixed for a value in a container that keeps its DECIMALs. The digits of a stored value then
-// remain in Go, and cause an error in DuckDB.
+// contained is fixed for a value in a container that keeps its DECIMALs. Further digits then remain in Go, and
+// cause an error in DuckDB.
 func (r *rewriter) contained(n *sqltree.Node) *sqltree.Node {
-	if !r.hasOwnScale(n) || r.IsStored(n) || r.isComputed(n) {
+	if !r.hasOwnScale(n) {
 		return r.fixed(n)
 	}
 	t, _ := r.typeOf(n)
-	return sqltree.Cast.With(t.String(), long("guard", trimmedText(r.asLong(n)), sqltree.Int(int(t.Scale)), sqltree.True))
+	return keepingDigits(r.asLong(n), t)
 }
 
-// isComputed reports whether n reads the result of a call that IsInexact.
-func (r *rewriter) isComputed(n *sqltree.Node) bool {
-	is, known := r.computed[n]
-	if known || !r.hasQuotient {
-		return is
-	}
-	is = isInexactCast(n) || slices.ContainsFunc(n.Args, r.isComputed)
-	if n.Is(sqltree.Path) {
-		from, i := r.column(n)
-		is = from != nil && (from.view != nil && from.view.HasQuotient || from.view == nil && slices.ContainsFunc(itemsAt(from.query, i), r.isComputed))
-	}
-	r.computed[n] = is
-	return is
+// keepingDigits converts a number to a DECIMAL, which carries further digits in Go. DuckDB fails if it has any.
+func keepingDigits(number *sqltree.Node, t datum.Type) *sqltree.Node {
+	return sqltree.Cast.With(t.String(), long("guard", trimmedText(number), sqltree.Int(int(t.Scale)), sqltree.True))
 }

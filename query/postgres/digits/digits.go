@@ -22,8 +22,7 @@ import (
 // Stored returns the exact text of a numeric expression, or nil if there is no cast to bypass.
 func Stored(n *sqltree.Node) *sqltree.Node { return checked(speller{products: true}.text(n)) }
 
-// Passed is Stored for a variable or an argument. Long products stay rounded, or a loop would exhaust
-// the 38 digits.
+// Passed is Stored for a variable or an argument. It leaves long products to Exact.
 func Passed(n *sqltree.Node) *sqltree.Node { return speller{}.text(n) }
 
 // Returned is Passed if n is nothing but the result of a user's function, or of Held.
@@ -43,13 +42,23 @@ func Held(text, like *sqltree.Node) *sqltree.Node {
 	return sqltree.ImpliedCast(like.Text, checked(text))
 }
 
+// ForRoutine converts a result of pgvalue.Type.Hold for a numeric to a decimal, which is long if necessary. It
+// rounds to datum.MaxPlaces, or a loop that multiplies by a quotient would soon fail.
+func ForRoutine(v datum.Value) (datum.Value, error) {
+	if v.Kind() != datum.Text {
+		return v, nil
+	}
+	x, _ := datum.ParseExact(v.Str()) // Hold has checked it
+	return x.Rounded(datum.MaxPlaces, true).In(pgvalue.Builtin(pgvalue.Numeric).Held.AsColumn().Plain())
+}
+
 // Places returns the least scale, from least on, that holds a number or all numbers of an array.
 func Places(v datum.Value, least int) int {
 	if v.Kind() == datum.List {
 		for _, x := range v.List() {
 			least = Places(x, least)
 		}
-	} else if v.Kind() == datum.Decimal && int(v.Scale()) > least {
+	} else if v.IsLong() || v.Kind() == datum.Decimal && int(v.Scale()) > least {
 		_, fraction, _ := strings.Cut(v.String(), ".")
 		least = max(least, len(strings.TrimRight(fraction, "0")))
 	}
@@ -100,6 +109,8 @@ func (s speller) text(n *sqltree.Node) *sqltree.Node {
 
 func (s speller) uncast(n *sqltree.Node) *sqltree.Node {
 	switch x := n.Arg(0); {
+	case isLongVariable(n): // Exact has room for more digits
+		return nil
 	case x.Target() != "":
 		return sqltree.Cast.With("TEXT", x)
 	case x.IsCall("pg_numeric_fit"):
@@ -146,4 +157,9 @@ func (s speller) branches(clauses []*sqltree.Node) *sqltree.Node {
 
 func arithmetic(op string, texts []*sqltree.Node) *sqltree.Node {
 	return sqltree.Call.With("pg_numeric_exact", texts[0], sqltree.String.With(op), texts[1])
+}
+
+// Announced returns the type of a long result of a live query. Its method Hold converts the values.
+func Announced(scale uint8) pgvalue.Type {
+	return pgvalue.Type{OID: pgvalue.Numeric, Held: datum.Type{Kind: datum.Decimal, Precision: maxDigits, Scale: min(scale, maxDigits), Width: 1}}
 }

@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgeval"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
+	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
 	"kalamlog.dev/kalam/query/routine/callback"
 )
@@ -23,15 +24,15 @@ func AllColumns(_, parts int) bool { return parts > 0 }
 //
 // The translation rounds a quotient, a root or a long product to the scale of a DECIMAL. Exact computes it
 // as a long number instead, which has its own scale (see pgeval), and so all that is derived from it. It
-// rounds only where the number reaches a construct that it does not know, such as the argument of a
-// routine. A statement without such operations is not changed.
+// rounds only where the number reaches a construct that it does not know, such as the bound of a
+// series. A statement without such operations is not changed.
 //
 // An expression is always rewritten in the same way, so it still matches its key in GROUP BY.
 type Exact struct {
 	// IsVolatile reports whether evaluating an expression again may give another value.
 	IsVolatile func(*sqltree.Node) bool
-	// IsIndexed reports whether an index of a table has an expression that IsInexact.
-	IsIndexed func(namespace, table string) bool
+	// IndexForm returns that of a table.
+	IndexForm func(namespace, table string) IndexForm
 	// Writes tells that all replicas can evaluate long numbers. Otherwise only queries are rewritten.
 	Writes bool
 	// IsStored reports whether the digits of an expression can reach a column that must not round them.
@@ -46,8 +47,9 @@ type Exact struct {
 	numbers     []number
 	types       map[string]pgvalue.Type // of the numbers, by their text; filled by Apply
 	widened     map[*sqltree.Node]bool
-	long        map[*sqltree.Node]int // see NoteLong; the form.parts of each column
-	views       map[string]*relation  // by alias
+	long        map[*sqltree.Node]int  // see NoteLong; the form.parts of each column
+	views       map[string]*relation   // by alias
+	plain       map[*sqltree.Node]bool // see NotePlain
 }
 
 type number struct {
@@ -68,18 +70,33 @@ func isInexactCast(n *sqltree.Node) bool {
 	return n.Is(sqltree.Cast) && n.Args[0].Is(sqltree.Call) && IsInexact(n.Args[0].Text)
 }
 
-// isLongText reports whether n converts a constant that no DECIMAL holds, or a value of a step.
+// isOwnText reports whether n converts a number that brings its own scale.
+func isOwnText(n *sqltree.Node) bool { return isLongText(n) || isResult(n) }
+
+// isResult reports whether n converts the result of a user's function, or is that of Held.
+func isResult(n *sqltree.Node) bool {
+	x := n.Arg(0)
+	return n.Implied && (x.Target() != "" || x.IsCall("pg_input") && (x.Arg(0).Is(sqltree.Path) || x.Arg(0).IsCall("unnest")))
+}
+
+// isLongVariable reports whether n converts a variable of a routine that is passed as text.
+func isLongVariable(n *sqltree.Node) bool {
+	text := n.Arg(0).Arg(0)
+	return n.Implied && n.Arg(0).IsCall("pg_numeric_fit") && text.Is(sqltree.Cast) && text.Arg(0).Is(sqltree.Param)
+}
+
+// isLongText reports whether n converts a constant that no DECIMAL holds, a variable, or a value of a step.
 func isLongText(n *sqltree.Node) bool {
 	text := n.Arg(0).Arg(0)
 	kind, _ := callback.Split(text.Arg(0).Target())
-	return n.Implied && n.Arg(0).IsCall("pg_numeric_fit") && (text.Is(sqltree.String) || text.Is(sqltree.Cast) && kind == callback.Field)
+	return n.Implied && n.Arg(0).IsCall("pg_numeric_fit") && (text.Is(sqltree.String) || text.Is(sqltree.Cast) && kind == callback.Field) || isLongVariable(n)
 }
 
 // Note records the type of an expression.
 func (e *Exact) Note(n *sqltree.Node, t pgvalue.Type) {
-	e.needed = e.needed || isEquality(ungrouped(n))
+	e.needed = e.needed || isEquality(ungrouped(n)) || isMembership(ungrouped(n))
 	if t.OID == pgvalue.Numeric {
-		e.numbers, e.needed = append(e.numbers, number{n, t}), e.needed || isInexactCast(n) || isLongText(n)
+		e.numbers, e.needed = append(e.numbers, number{n, t}), e.needed || isInexactCast(n) || isOwnText(n)
 		e.hasQuotient = e.hasQuotient || isInexactCast(n)
 	}
 }
@@ -166,6 +183,24 @@ func (e *Exact) Deliver(query *sqltree.Node, isLong Delivery) (*sqltree.Node, Re
 	return withoutUnusedTwins(r.delivered(query, columns, otherwise)), result
 }
 
+// Live is Apply for a live query, whose results have some types. It also returns the columns that are long
+// numbers. Each of them is a call of pg_long_of with the scale that is announced for it.
+func (e *Exact) Live(query *sqltree.Node, columns []pgvalue.Column) (*sqltree.Node, parse.LongResults) {
+	if !e.needed {
+		return query, nil
+	}
+	r, all := e.rewriter(query), parse.LongResults{}
+	for i, c := range columns {
+		if t := c.Type.Held; r.columns(query)[i] > 0 && t.Width != 0 && t.MayHaveDigits() {
+			all[i] = t.Scale
+			for _, x := range itemsAt(query, i) {
+				r.announced[x] = int(t.Scale)
+			}
+		}
+	}
+	return withoutUnusedTwins(r.delivered(query, nil, r.fixed)), all
+}
+
 func (e *Exact) rewriter(tree *sqltree.Node) *rewriter {
 	if e.types == nil {
 		e.types = map[string]pgvalue.Type{}
@@ -176,10 +211,12 @@ func (e *Exact) rewriter(tree *sqltree.Node) *rewriter {
 	e.numbers = nil
 	r := &rewriter{
 		Exact: e, forms: map[*sqltree.Node]form{}, estimates: map[*sqltree.Node][]int{},
-		relations: map[string]*relation{}, grouped: map[string]bool{}, keys: map[string]bool{}, computed: map[*sqltree.Node]bool{},
+		relations: map[string]*relation{}, grouped: map[string]bool{}, keys: map[string]bool{},
+		recursive: map[*sqltree.Node][]int{}, announced: map[*sqltree.Node]int{},
 	}
 	maps.Copy(r.relations, e.views)
 	r.declare(tree)
+	r.settleRecursion()
 	return r
 }
 
@@ -191,8 +228,9 @@ type rewriter struct {
 	relations map[string]*relation    // by alias
 	grouped   map[string]bool         // the aliases of the columns in GROUP BY
 	keys      map[string]bool         // the texts of the keys in GROUP BY, and of the items to which keys refer by number
-	computed  map[*sqltree.Node]bool  // the results of isComputed
-	indexed   bool                    // a table of the statement IsIndexed
+	recursive map[*sqltree.Node][]int // like estimates, for the recursive queries
+	announced map[*sqltree.Node]int   // the scales of the long results of a live query
+	indexed   IndexForm
 }
 
 // typeOf returns the DECIMAL in which the translation holds a number, and whether that is known. The other
@@ -223,6 +261,9 @@ func (r *rewriter) scaleOf(n *sqltree.Node) (scale int) {
 	case n.Is(sqltree.Path):
 		if from, i := r.column(n); from != nil && from.view == nil {
 			inputs = itemsAt(from.query, i)
+			if r.recursive[from.query] != nil { // the other terms lead back here
+				inputs = inputs[:1]
+			}
 		}
 	case n.Is(sqltree.Query):
 		inputs = itemsAt(n, 0)

@@ -58,7 +58,7 @@ func withoutUnusedTwins(tree *sqltree.Node) *sqltree.Node {
 // to another relation takes over its alias.
 func (r *rewriter) declare(n *sqltree.Node) {
 	if n.Is(sqltree.Path) && len(n.Args) == 2 {
-		r.indexed = r.indexed || r.IsIndexed(n.Args[0].Text, n.Args[1].Text)
+		r.indexed = max(r.indexed, r.IndexForm(n.Args[0].Text, n.Args[1].Text))
 	}
 	clause(n, sqltree.GroupBy).Contains(func(key *sqltree.Node) bool {
 		if x := ungrouped(cmp.Or(numbered(key, selectList(n)), key)); x.Is(sqltree.Path) {
@@ -68,11 +68,14 @@ func (r *rewriter) declare(n *sqltree.Node) {
 	})
 	r.declareKeys(n)
 	for _, arg := range n.Args {
-		r.declare(arg)
 		alias, query := definition(arg)
-		isCTE := n.Is(sqltree.With) || n.Is(sqltree.WithRecursive)
+		if (n.Is(sqltree.With) || n.Is(sqltree.WithRecursive)) && alias != nil && isRecursive(arg) {
+			r.relations[alias.Text] = &relation{query: query, labels: labelsOf(selectList(query))}
+			r.recursive[query] = make([]int, len(rowsOf(query)[0]))
+		}
+		r.declare(arg)
 		switch {
-		case n.Is(sqltree.List), alias == nil, r.relations[alias.Text] != nil, isCTE && isRecursive(arg):
+		case n.Is(sqltree.List), alias == nil, r.relations[alias.Text] != nil:
 		case query.Is(sqltree.Name):
 			r.relations[alias.Text] = r.relations[query.Text]
 		case n.Is(sqltree.Columns):
@@ -114,6 +117,23 @@ func definition(n *sqltree.Node) (alias, query *sqltree.Node) {
 
 func isRecursive(cte *sqltree.Node) bool {
 	return cte.Args[1].Contains(func(n *sqltree.Node) bool { return n.Is(sqltree.As) && n.Args[0].Equal(cte.Args[0]) })
+}
+
+// settleRecursion finds the long columns of the recursive queries. One such column can make others long, and
+// nothing bounds their places.
+func (r *rewriter) settleRecursion() {
+	for grown := len(r.recursive) > 0; grown; {
+		grown = false
+		for query, parts := range r.recursive {
+			for i := range parts {
+				if parts[i] == 0 && r.partsOf(itemsAt(query, i)...) > 0 {
+					parts[i], grown = maxParts+1, true
+				}
+			}
+		}
+		clear(r.forms)
+		clear(r.estimates)
+	}
 }
 
 // selectList returns the list that names the columns of a query or a write, or nil.
@@ -207,6 +227,9 @@ func itemsAt(query *sqltree.Node, i int) (all []*sqltree.Node) {
 
 // columns returns form.parts for each column of a query.
 func (r *rewriter) columns(query *sqltree.Node) []int {
+	if parts, ok := r.recursive[query]; ok {
+		return parts
+	}
 	parts, ok := r.estimates[query]
 	if ok {
 		return parts
@@ -226,6 +249,9 @@ type conversion func(*sqltree.Node) *sqltree.Node
 
 // item rewrites the expression of column i, to a long number if columns has an estimate for it.
 func (r *rewriter) item(n *sqltree.Node, columns []int, i int, otherwise conversion) *sqltree.Node {
+	if scale, ok := r.announced[n]; ok {
+		return long("of", r.asLong(n), sqltree.Int(scale))
+	}
 	if i < len(columns) && columns[i] > 0 {
 		return r.asLong(n)
 	}
@@ -267,7 +293,7 @@ func (r *rewriter) delivered(query *sqltree.Node, columns []int, otherwise conve
 			})
 		case n.Is(sqltree.GroupBy):
 			return r.groupedBy(n, list, items)
-		case n.Is(sqltree.OrderBy) && r.indexed && isPlainScan(query):
+		case n.Is(sqltree.OrderBy) && r.indexed != NotIndexed && isPlainScan(query):
 			return n.MapArgs(func(key *sqltree.Node) *sqltree.Node { return r.indexKey(key, list) })
 		}
 		return r.fixed(n)
@@ -332,7 +358,7 @@ func (r *rewriter) structure(n *sqltree.Node) *sqltree.Node {
 			return r.withFixedOrder(n)
 		}
 	case sqltree.Where:
-		if r.indexed {
+		if r.indexed != NotIndexed {
 			return n.MapArgs(r.indexCondition)
 		}
 	case sqltree.Assignments:
@@ -386,42 +412,4 @@ func (r *rewriter) named(n *sqltree.Node) *sqltree.Node {
 		}
 		return part
 	})
-}
-
-// An index has the rounded values of its expression. The conditions and sort keys that it may serve therefore
-// stay as they are.
-
-// suitsIndex reports whether an expression reads only the current rows of tables.
-func (r *rewriter) suitsIndex(n *sqltree.Node) bool {
-	return !n.Contains(func(n *sqltree.Node) bool {
-		return n.Is(sqltree.Query) || n.Is(sqltree.Aggregate) || n.Is(sqltree.Path) && r.natural(n).isLong()
-	})
-}
-
-func (r *rewriter) indexCondition(n *sqltree.Node) *sqltree.Node {
-	switch {
-	case r.suitsIndex(n):
-		return n
-	case n.Is(sqltree.Group), n.Is(sqltree.Infix) && n.Text == "AND":
-		return n.MapArgs(r.indexCondition)
-	}
-	return r.fixed(n)
-}
-
-func isPlainScan(query *sqltree.Node) bool {
-	head := clause(query, sqltree.Select)
-	return head != nil && len(head.Args) == 1 && clause(query, sqltree.GroupBy) == nil
-}
-
-func (r *rewriter) indexKey(key, list *sqltree.Node) *sqltree.Node {
-	if key.Is(sqltree.Desc) || key.Is(sqltree.NullsFirst) {
-		return key.MapArgs(func(n *sqltree.Node) *sqltree.Node { return r.indexKey(n, list) })
-	}
-	if x := numbered(key, list); x != nil && !r.natural(x).node.Equal(x) && r.suitsIndex(x) && !r.isUnrepeatable(x) {
-		return x
-	}
-	if r.suitsIndex(key) {
-		return key
-	}
-	return r.key(key)
 }

@@ -202,6 +202,10 @@ func (r *rewriter) cast(n *sqltree.Node) form {
 	switch {
 	case isInexactCast(n):
 		return r.inexact(x)
+	case isResult(n) && x.Target() != "":
+		return form{long("column", asText(r.fixed(x)), sqltree.Int(0)), maxParts + 1}
+	case isResult(n), isLongVariable(n):
+		return form{long("column", x.Args[0], sqltree.Int(0)), maxParts + 1}
 	case isLongText(n) && x.Args[0].Is(sqltree.Cast):
 		return form{long("column", r.fixed(x.Args[0]), sqltree.Int(0)), maxParts}
 	case isLongText(n):
@@ -213,6 +217,12 @@ func (r *rewriter) cast(n *sqltree.Node) form {
 	case x.IsCall("pg_numeric_fit") && r.natural(x.Args[0]).isLong():
 		f := r.natural(x.Args[0])
 		return form{long("round", f.node, r.fixed(x.Args[1]), x.Args[2]), f.parts}
+	}
+	if name, isArray := strings.CutSuffix(n.Text, "[]"); isArray && !n.Implied {
+		t, _ := datum.ParseType(name) // another type is left to the caller
+		if t.Kind == datum.Decimal && !t.MayHaveDigits() {
+			return form{node: replaced(n, r.numberArray(x, func(number *sqltree.Node) *sqltree.Node { return fit(number, t, "round") }))}
+		}
 	}
 	f := r.natural(x)
 	if !f.isLong() || n.Implied {
@@ -256,9 +266,15 @@ func (r *rewriter) call(n *sqltree.Node) form {
 	if n.Text == "GROUPING" {
 		return form{node: n.MapArgs(r.key)}
 	}
+	if f := r.takenApart(n); f.node != nil {
+		return f
+	}
 	parts := r.partsOf(n.Args...)
 	if parts == 0 {
 		return form{node: r.printed(n)}
+	}
+	if n.Target() != "" || buildsArray(n) {
+		return form{node: n.MapArgs(r.contained)}
 	}
 	x := r.natural(n.Args[0])
 	switch n.Text {
@@ -270,6 +286,10 @@ func (r *rewriter) call(n *sqltree.Node) form {
 		return form{long("round", x.node, sqltree.Int(0), sqltree.String.With(n.Text)), 1}
 	case "pg_numeric_quotient", "pg_numeric_bucket":
 		return r.operation(strings.TrimPrefix(n.Text, "pg_numeric_"), n.Args[:len(n.Args)-2]...)
+	case "pg_long_of": // see WithZeros
+		return form{long("of", x.node, r.fixed(n.Args[1])), parts}
+	case "pg_long_text":
+		return form{node: long("text", x.node, n.Args[1])}
 	case "pg_output":
 		return form{node: long("text", x.node, n.Args[2])}
 	case "pg_to_json":
@@ -343,6 +363,8 @@ func (r *rewriter) aggregate(n *sqltree.Node) form {
 	case passesArgument(call.Text) && len(args) == 3 && r.partsOf(list.Args[0], list.Args[2]) > 0: // with a default
 		args[0], args[2] = r.asLong(list.Args[0]), r.asLong(list.Args[2])
 		return form{r.called(n, call.Text, args...), r.partsOf(list.Args[0], list.Args[2])}
+	case !x.isLong() && call.Text == "count":
+		args[0] = cmp.Or(r.container(list.Args[0], trimmedText), args[0])
 	case !x.isLong():
 	case passesArgument(call.Text):
 		args[0] = x.node
@@ -415,6 +437,8 @@ func (r *rewriter) infix(n *sqltree.Node) form {
 		return form{node: sqltree.Infix.With(n.Text, r.row(left, columns), r.delivered(right, columns, r.fixed))}
 	case isIn && right.Is(sqltree.Group) && r.partsOf(left)+r.partsOf(right.Args...) > 0:
 		return form{node: sqltree.Infix.With(n.Text, r.asLong(left), right.MapArgs(r.asLong))}
+	case isMembership(n) && !r.isUnrepeatable(n):
+		return form{node: r.membership(n)}
 	}
 	return form{}
 }

@@ -52,3 +52,35 @@ func Rounded(sql string) string {
 	}
 	return out.String() + sql[copied:]
 }
+
+// UnroundedText is Unrounded for the text of a tree.
+func UnroundedText(sql string) string {
+	var out strings.Builder
+	var last parse.Token
+	copied := 0
+	for t := range parse.Tokens(sql) {
+		if t.IsSymbol("(") && last.Kind == parse.TokenWord && IsInexact(last.Text) && !isCastTwice(sql[t.Start:]) {
+			out.WriteString(sql[copied:last.Start] + builtin.UnroundedPrefix)
+			copied = last.Start + len(roundedPrefix)
+		}
+		last = t
+	}
+	return out.String() + sql[copied:]
+}
+
+// isCastTwice is onlyPads for a text that begins with the arguments of a call.
+func isCastTwice(sql string) bool {
+	depth := 0
+	for t := range parse.Tokens(sql) {
+		if t.IsSymbol("(") {
+			depth++
+		} else if t.IsSymbol(")") {
+			depth--
+		}
+		if depth == 0 {
+			cast, rest, _ := strings.Cut(sql[t.End:], "))")
+			return strings.HasPrefix(rest, cast+"))")
+		}
+	}
+	return false
+}

@@ -6,6 +6,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/postgres/digits"
 )
 
 // postgresSink gives a result the names and types that its translation has announced.
@@ -44,7 +45,11 @@ func (s *postgresSink) Row(values []datum.Value) (err error) {
 		if t := &s.columns[i].Postgres.Type; values[i].Kind() != t.Held.Kind && !values[i].IsNull() || t.IsLongArray(values[i]) {
 			s.row = append(s.row[:0], values...)
 			values = s.row
-			if values[i], err = t.Hold(values[i]); err != nil {
+			values[i], err = t.Hold(values[i])
+			if err == nil && t.OID == pgvalue.Numeric && s.statement.ForRoutine {
+				values[i], err = digits.ForRoutine(values[i])
+			}
+			if err != nil {
 				return err
 			}
 		} else if (t.OID == pgvalue.BPChar || t.OID == charArray) && !values[i].IsNull() { // columns store it without padding

@@ -18,6 +18,11 @@ func Variable(name *sqltree.Node, t *pgvalue.Type) Expr {
 	return x
 }
 
+// LongVariable converts the text of a variable that has more decimal places than a quotient.
+func LongVariable(text *sqltree.Node) Expr {
+	return Unrounded(text, numericOf(maxDigits, computedScale, true))
+}
+
 // WithBase records in the type of an array whether its subscripts begin at 0.
 func (x Expr) WithBase() Expr {
 	x.Type.FromZero = x.fromVector

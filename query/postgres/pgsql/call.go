@@ -25,7 +25,7 @@ func (a exprTranslator) callValue(f *pg.FuncCall, s *scope) typed {
 	}
 	s.unnests = true
 	fields := each(r.Set, func(c pgfunc.SetColumn) target {
-		return target{typed: typed{Node: sqltree.Call.With("unnest", c.List), Type: c.Type}, name: c.Name}
+		return target{typed: numerics(a).unnested(c), name: c.Name}
 	})
 	if len(fields) == 1 {
 		return fields[0].typed

@@ -35,7 +35,7 @@ func (a stager) perOuterRow(q *query, outer *scope) *query {
 		return q
 	}
 	s := a.newStep()
-	s.Query, s.inputs = tree, inputs
+	s.Query, s.inputs, s.asText = tree, inputs, numerics(a).isExact()
 	args := each(h.moved.targets, func(t target) *sqltree.Node { return t.Node })
 	return a.rows(callback.Returned, caller(a).callback(callback.Rows.Of(s.Name), pgvalue.Builtin(pgvalue.Int8).Array(), args...).Node, held.columns())
 }

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/sqltree"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/routine/routinedef"
 )
@@ -40,7 +41,7 @@ func (a *analyzer) constrain(x typed, name pgvalue.TypeName) typed {
 			add(sqltree.Fill("$1 IS NOT NULL", x.Node), "")
 		}
 		for _, k := range u.Checks {
-			add(a.domainCondition(k.SQL, x), k.Name)
+			add(a.domainCondition(k, x), k.Name)
 		}
 	}
 	if tests == nil {
@@ -49,8 +50,12 @@ func (a *analyzer) constrain(x typed, name pgvalue.TypeName) typed {
 	return a.env.Once(typed{Node: onlyIf(sqltree.Chain("AND", tests...), x.Node), Type: x.Type})
 }
 
-func (a *analyzer) domainCondition(sql string, x typed) *sqltree.Node {
-	inner := newAnalyzer("SELECT "+sql, a.Options)
+func (a *analyzer) domainCondition(k catalog.DomainExpression, x typed) *sqltree.Node {
+	inner := newAnalyzer("SELECT "+k.SQL, a.Options)
+	if formOf(k.Expr) == digits.UnroundedIndex && (numerics{a}).isExact() { // it has the digits of a column's check
+		inner.staging.exact, inner.staging.definesExactly = a.staging.exact, true
+		defer func() { a.staging.exact = inner.staging.exact }()
+	}
 	inner.defines, inner.env.Constrain, inner.Embedding = true, nil, nil
 	return inner.boolean(firstItem(queryTree(inner.text)), valueScope(x), "CHECK")
 }
@@ -82,7 +87,7 @@ func (t TypeDefinition) Expression(n *pg.Node, base datum.Type, isCheck bool) (x
 		var node *sqltree.Node
 		if isCheck {
 			n = d.inOwnZone(n, func(n *pg.Node) *pg.Node {
-				d.withOffsets(!d.env.IsUTC(), func() { node = d.condition(n, d.scope, "CHECK") })
+				d.withOffsets(!d.env.IsUTC(), func() { node = numerics{d.analyzer}.unrounded(d.condition(n, d.scope, "CHECK")) })
 				return n
 			})
 		} else {

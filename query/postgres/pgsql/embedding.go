@@ -34,7 +34,7 @@ type Embedding struct {
 type Variables interface {
 	// Has reports whether a name is a variable. It fails for a missing field of a record.
 	Has(path []string) (bool, error)
-	// Use returns the parameter that stands for a variable.
+	// Use returns the parameter that stands for a variable. It is a text if t.HasOwnScale.
 	Use(path []string) (number int, t pgvalue.Type)
 	// Value is Options.Value for these parameters.
 	Value(number int) datum.Value
@@ -183,8 +183,13 @@ func (a embedder) variable(path []string) typed {
 	if t.OID == pgvalue.Record { // its fields are unknown
 		t = pgvalue.Builtin(pgvalue.Text)
 	}
-	t.Domain, a.params[number-1] = nil, &t
-	return pgfunc.Variable(sqltree.Param.With(strconv.Itoa(number)), &t)
+	name := sqltree.Param.With(strconv.Itoa(number))
+	if t.Domain = nil; t.HasOwnScale() {
+		a.params[number-1] = new(pgvalue.Builtin(pgvalue.Text))
+		return numerics(a).longVariable(name, t)
+	}
+	a.params[number-1] = &t
+	return pgfunc.Variable(name, &t)
 }
 
 // positional translates a parameter such as $1.

@@ -7,6 +7,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v6"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
@@ -26,33 +27,53 @@ func newExact(o Options, guard *digits.Guard) digits.Exact {
 		IsStored:   guard.IsStored,
 		Writes:     !o.BeforeConversions,
 		IsVolatile: func(n *sqltree.Node) bool { return pgfunc.IsVolatile(typed{Node: n}) },
-		IsIndexed: func(namespace, name string) bool {
-			t := o.Catalog.Catalog.TableNamed(namespace, name)
-			return t != nil && (slices.ContainsFunc(t.Keys, isInexactKey) ||
-				slices.ContainsFunc(t.Indexes, func(ix *catalog.Index) bool { return isInexactKey(t.Declaration(ix)) }))
+		IndexForm: func(namespace, name string) digits.IndexForm {
+			return indexForm(o.Catalog.Catalog.TableNamed(namespace, name))
 		},
 	}
 }
 
-func isInexactKey(k *catalog.Key) bool {
-	return isInexact(k.Where) || slices.ContainsFunc(k.Parts, func(p catalog.KeyPart) bool { return isInexact(p.Expr) })
+// indexForm returns that of a table, which may be nil.
+func indexForm(t *catalog.Table) (form digits.IndexForm) {
+	if t == nil {
+		return digits.NotIndexed
+	}
+	for _, k := range slices.Concat(t.Keys, each(t.Indexes, t.Declaration)) {
+		form = max(form, formOf(k.Where))
+		for _, p := range k.Parts {
+			form = max(form, formOf(p.Expr))
+		}
+	}
+	return form
 }
 
-// isInexact reports whether an optional stored expression may round a number.
-func isInexact(encoded []byte) (found bool) {
+// formOf returns the form of an optional stored expression.
+func formOf(encoded []byte) (form digits.IndexForm) {
 	if root, err := expr.Decode(encoded); err == nil {
 		expr.Rewrite(root, func(n expr.Node) expr.Node {
 			call, _ := n.(expr.Call)
-			found = found || digits.IsInexact(call.Name)
+			form = max(form, when(strings.HasPrefix(call.Name, builtin.UnroundedPrefix), digits.UnroundedIndex))
+			if form == digits.NotIndexed && digits.IsInexact(call.Name) {
+				form = digits.RoundedIndex
+			}
 			return n
 		})
 	}
-	return found
+	return form
 }
 
-// isExact reports whether digits.Exact applies to queries. Stored and live queries have columns of fixed types.
+// indexed returns an expression of an index on a table in the form of its other indexes, so that a condition can
+// match them all.
+func (a numerics) indexed(n *sqltree.Node, table catalog.ViewUse) *sqltree.Node {
+	if n == nil || indexForm(a.Catalog.Catalog.TableNamed(table.Namespace, table.Name)) == digits.RoundedIndex {
+		return n
+	}
+	return a.unrounded(n)
+}
+
+// isExact reports whether digits.Exact applies to queries. Stored queries have columns of fixed types.
 func (a numerics) isExact() bool {
-	return a.staging.definesExactly || !a.defines && !a.stores && !a.Standing
+	return a.staging.definesExactly || !a.defines && !a.stores && (!a.Standing || !a.BeforeConversions)
 }
 
 // note is digits.Exact.Note for a value of any type.
@@ -80,6 +101,9 @@ func (a numerics) widenColumns(src *source) {
 	for i, c := range src.columns {
 		if t != nil && i < len(t.Schema().Columns) {
 			e = extents[t.Schema().Columns[i].ID]
+			if hasOwnScale(c.Type) && c.Type.Held.KeepsDigits() {
+				a.staging.exact.NotePlain(c.node)
+			}
 		}
 		if src.digits != nil && i < len(src.digits.Parts) && src.digits.Parts[i] > 0 {
 			if e.IsLong() {
@@ -125,6 +149,22 @@ func (a numerics) shown(q *query) []pgvalue.Column {
 		}
 	}
 	return columns
+}
+
+// withZeros gives the items of a client's query the trailing zeros of the columns that they read. DuckDB computes
+// the items before it sorts, so it would be slower for all the rows that a limit discards. A text is slow anyway.
+func (a numerics) withZeros(q *query) *query {
+	if a.Embedding != nil || a.BeforeConversions || q.set != nil || q.distinct || len(q.group) > 0 {
+		return q
+	}
+	return a.convert(q, func(_ int, x typed) typed {
+		if !hasOwnScale(x.Type) {
+			x.Node = a.staging.exact.PrintedWithZeros(x.Node)
+		} else if len(q.order) == 0 || q.tail.limit == nil {
+			x.Node, x.Type = a.staging.exact.WithZeros(x.Node, x.Type)
+		}
+		return x
+	}, true)
 }
 
 // link is digits.Guard.Link for a value of any type.
@@ -197,6 +237,7 @@ func (a numerics) result(q *query) *query {
 	if isInner {
 		spell = digits.Passed
 	}
+	a.out.ForRoutine = isInner
 	q = a.convert(q, func(_ int, x typed) typed {
 		if text := spelled(x, q, spell); text != nil && !a.stores {
 			return typed{Node: text, Type: x.Type.WithOwnScale()}
@@ -207,11 +248,30 @@ func (a numerics) result(q *query) *query {
 		return x
 	}, true)
 	a.widen(q.operation, 0)
-	if !isInner || q.set != nil { // the common type of a set operation may not hold its columns
+	if !isInner || !a.BeforeConversions || q.set != nil { // the common type of a set operation may not hold its columns
 		a.staging.exact.Returns = digits.AllColumns
 	}
 	a.staging.exact.ReturnsArrays = !isInner && q.set == nil && !q.distinct
 	return q
+}
+
+// live is staging.final for the query of a subscription. Its conditions keep their order, because it has no
+// callbacks, and they select the changes that it is sent.
+func (a numerics) live(q *query) string {
+	g := a.staging
+	tree, long := g.exact.Live(g.guard.Apply(q.node()), q.columns())
+	a.out.Query = g.padding.Apply(tree)
+	return a.out.Query.String() + long.Comment()
+}
+
+// longVariable translates a variable of type t whose number is passed as text.
+func (a numerics) longVariable(name *sqltree.Node, t pgvalue.Type) typed {
+	text := sqltree.Cast.With("TEXT", name)
+	if a.BeforeConversions { // a write cannot have long numbers
+		t.Held.Width = 1
+		return typed{Node: sqltree.Cast.With(t.Held.Plain().String(), text), Type: t}
+	}
+	return pgfunc.LongVariable(text)
 }
 
 // argument returns the value that a callback passes to a routine. A number has the scale with which it
@@ -243,6 +303,17 @@ func (a numerics) derived(name string, q *query, alias *pg.Alias) from {
 		}
 	}
 	return f
+}
+
+// unnested returns the values of a set-returning function in a select list. Those of a user's function pass as
+// texts if they have their own scales.
+func (a numerics) unnested(c pgfunc.SetColumn) typed {
+	call := c.List.Arg(0)
+	if !c.List.Is(sqltree.Cast) || call.Target() == "" || !hasOwnScale(c.Type) || !a.isExact() {
+		return typed{Node: sqltree.Call.With("unnest", c.List), Type: c.Type}
+	}
+	text := sqltree.Call.With("unnest", sqltree.Cast.With("TEXT[]", call))
+	return typed{Node: digits.Held(text, sqltree.ImpliedCast(c.Type.Held.Plain().String(), call)), Type: c.Type}
 }
 
 // heldTexts returns the texts that the columns of numerics.derived convert.

@@ -38,7 +38,7 @@ func (a caller) procedure(f *pg.FuncCall) string {
 	}
 	q := &query{targets: each(r.Args, func(x typed) target { return target{typed: embedder(a).held(x), name: "argument"} })}
 	q = numerics(a).result(q)
-	a.out.Query, a.out.Columns = q.node(), q.columns()
+	a.out.Query, a.out.Columns = a.staging.final(q.node()), q.columns()
 	return a.out.Query.String()
 }
 

@@ -107,18 +107,14 @@ func (d *definer) retypeColumns(next *catalog.Table) {
 func (d *definer) forPurpose(n *pg.Node, e Expression) *pg.Node {
 	switch e.Purpose {
 	case ForCondition:
-		condition := d.condition(n, d.scope, "CHECK")
-		if stored := expr.SQL(e.Node); digits.Rounded(stored) != stored { // that of an index never is
-			condition = numerics{d.analyzer}.unrounded(condition)
-		}
-		return d.withSource(condition, n)
+		return d.withSource(numerics{d.analyzer}.unrounded(d.condition(n, d.scope, "CHECK")), n)
 	case ForDefault:
 		return d.columnDefault(n, e.Column)
 	case ForGeneration:
 		return d.generation(n, e.Column)
 	case ForIndex:
 	}
-	return d.withSource(d.expr(n, d.scope).Node, n)
+	return d.withSource(numerics{d.analyzer}.unrounded(d.expr(n, d.scope).Node), n)
 }
 
 // sourceOf returns the text of e in PostgreSQL's dialect, or "".
@@ -271,7 +267,7 @@ func (r Rebinding) View(v *catalog.StoredView, standalone func() (string, error)
 	}
 	r.After = r.After.in(form.Zone)
 	r.After.narrowColumns = form.narrowColumns || form.release04 // its readers depend on its types
-	r.After.roundsQuotients = form.roundsQuotients
+	r.After.roundsQuotients, r.After.roundsViews = form.roundsQuotients, form.roundsViews
 	return translateView(v, source, r.After)
 }
 
@@ -283,6 +279,7 @@ func recordedSource(v *catalog.StoredView, o Options) (source string, form Optio
 	if err != nil {
 		return "", o, false
 	}
+	o.roundsViews = !strings.HasPrefix(source, parse.UnroundedViews)
 	forms := storedForms(stored, o)
 	i := slices.IndexFunc(forms, func(form Options) bool {
 		query, _, err := translateView(v, source, form)

@@ -50,6 +50,7 @@ func editedView(v, next *catalog.StoredView, before, after Options, edit func(st
 	if source, err := edit(source); err == nil {
 		after = after.in(form.Zone)
 		after.narrowColumns, after.release04, after.roundsQuotients = form.narrowColumns, form.release04, form.roundsQuotients
+		after.roundsViews = form.roundsViews
 		query, _, _ = translateView(next, source, after) // it is empty after an error
 	}
 	return query

@@ -39,11 +39,12 @@ func (a ddlTranslator) viewBody(n *pg.Node, names []*pg.Node) (columns, sql stri
 		return "", numerics(a).exactView(q, a.viewQuery(q)).String()
 	}
 	sql = a.viewQuery(q).String()
+	marker := when(a.materializes && a.staging.readsView && !a.BeforeConversions && !a.roundsViews, parse.UnroundedViews+"\n")
 	succeeds(func() {
 		require(!readsHistory(n))
 		nameColumns(n.GetSelectStmt(), q, words(names))
 		a.qualifyNames(n)
-		sql = strings.Replace(sql, " ", a.sourceComment(deparsed(n), functions)+" ", 1)
+		sql = strings.Replace(sql, " ", a.sourceComment(marker+deparsed(n), functions)+" ", 1)
 	})
 	return "", sql
 }

@@ -81,6 +81,8 @@ type Options struct {
 	longColumns parse.LongColumns
 	// roundsQuotients reproduces a definition that was translated without digits.Unrounded.
 	roundsQuotients bool
+	// roundsViews reproduces a materialized view without parse.UnroundedViews.
+	roundsViews bool
 	// release04 reproduces the stored views of release 0.4.
 	release04 bool
 	// narrowColumns reproduces a view that has replaced one of that release; see replacesNarrowColumn.
@@ -116,6 +118,8 @@ type Statement struct {
 	NamesUser bool
 	// PlanAsJSON is set for EXPLAIN (FORMAT JSON), whose SQL returns the plan as rows.
 	PlanAsJSON bool
+	// ForRoutine reports that a routine takes the result.
+	ForRoutine bool
 	// Procedure is set for CALL.
 	Procedure *Procedure
 	// Analyzed is false if the statement is one of Kalam's own, whose parameters are unknown too.
@@ -282,7 +286,11 @@ func (a *analyzer) statement(n *pg.Node) string {
 			s.SelectStmt.IntoClause = nil
 			return ddlTranslator{a}.tableAs(&pg.CreateTableAsStmt{Query: n, Into: into})
 		}
-		a.out.Query = a.staging.final(a.result(a.query(s.SelectStmt, &scope{outermost: true})).node())
+		q := a.query(s.SelectStmt, &scope{outermost: true})
+		if a.Standing {
+			return numerics{a}.live(a.result(q))
+		}
+		a.out.Query = a.staging.final(a.result(numerics{a}.withZeros(q)).node())
 		return a.out.Query.String()
 	case *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_MergeStmt:
 		a.out.Write = dmlTranslator{a}.write(n)
@@ -293,12 +301,15 @@ func (a *analyzer) statement(n *pg.Node) string {
 	default:
 		return ddlTranslator{a}.definition(n)
 	}
-	a.out.Write = a.staging.final(a.out.Write)
-	if a.staging.returned != nil {
+	switch {
+	case a.staging.returned != nil:
 		step, q := stager{a}.returningStep(a.out.Write)
 		step.When, a.out.Write, a.out.Query = Before, nil, a.staging.final(a.result(q).node())
-	} else if a.out.View = a.staging.view; a.out.View != nil {
-		a.out.Write, a.out.Query = nil, a.out.Write
+	case a.staging.view != nil:
+		a.staging.exact.Returns = digits.AllColumns
+		a.out.View, a.out.Write, a.out.Query = a.staging.view, nil, a.staging.final(a.out.Write)
+	default:
+		a.out.Write = a.staging.final(a.out.Write)
 	}
 	return cmp.Or(a.out.Write, a.out.Query).String()
 }

@@ -52,7 +52,6 @@ type Relation struct {
 // staging is what an analyzer and its nested ones record about calls and steps.
 type staging struct {
 	allowed   bool           // the statement can have steps
-	standing  bool           // see Options.Standing
 	top       *pg.WithClause // the only clause that can have writes
 	ctes      []*cte         // of all levels
 	steps     []*Step
@@ -100,7 +99,6 @@ func (g *staging) begin(n *pg.Node, o Options) {
 		}
 		return false
 	})
-	g.standing = o.Standing
 }
 
 func (g *staging) noteHome(f *pg.FuncCall, r *pgfunc.RoutineCall) {
@@ -126,7 +124,7 @@ func (g *staging) finish(st *Statement) {
 		if s.Query == nil {
 			tree = &s.Write
 		}
-		if s.asText && s.View == nil {
+		if s.asText {
 			g.exact.Returns = digits.AllColumns
 		}
 		*tree = g.final(*tree)
@@ -138,12 +136,9 @@ func (g *staging) finish(st *Statement) {
 	st.Transacts = g.transacts || st.Query == nil || slices.ContainsFunc(g.steps, func(s *Step) bool { return s.Write != nil || locks(s.Query) })
 }
 
-// final applies the rules that need a whole query or write, which may be nil. A live query keeps its form,
-// because it has no callbacks, and its conditions select the changes that it is sent.
+// final applies the rules that need a whole query or write, which may be nil.
 func (g *staging) final(tree *sqltree.Node) *sqltree.Node {
-	if tree = g.guard.Apply(tree); g.standing {
-		return g.padding.Apply(tree)
-	}
+	tree = g.guard.Apply(tree)
 	queries := evalorder.Steps{}
 	for _, s := range g.steps {
 		if s.Query != nil && s.View == nil {

@@ -21,15 +21,19 @@ func (d *definer) translateExpressions(n *pg.Node) bool {
 		d.alterTable(s.AlterTableStmt)
 	case *pg.Node_IndexStmt:
 		d.useColumnsOf(s.IndexStmt.Relation)
+		table := d.table(s.IndexStmt.Relation).sources[0].relation
+		indexed := func(x *sqltree.Node, n *pg.Node) *pg.Node {
+			return d.withSource(numerics{d.analyzer}.indexed(x, table), n)
+		}
 		for _, n := range s.IndexStmt.IndexParams {
 			e := n.GetIndexElem()
 			d.checkCollation(e.Collation, -1)
 			if e.Collation = nil; e.Expr != nil {
-				e.Expr = d.inOwnZone(e.Expr, func(n *pg.Node) *pg.Node { return d.withSource(d.expr(n, d.scope).Node, n) })
+				e.Expr = d.inOwnZone(e.Expr, func(n *pg.Node) *pg.Node { return indexed(d.expr(n, d.scope).Node, n) })
 			}
 		}
 		s.IndexStmt.WhereClause = d.inOwnZone(s.IndexStmt.WhereClause, func(n *pg.Node) *pg.Node {
-			return d.withSource(d.condition(n, d.scope, "WHERE"), n)
+			return indexed(d.condition(n, d.scope, "WHERE"), n)
 		})
 	case *pg.Node_CreatePolicyStmt:
 		d.scope = &scope{from: d.table(s.CreatePolicyStmt.Table)}

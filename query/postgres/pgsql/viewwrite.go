@@ -58,7 +58,11 @@ func (w viewWriter) passed(x typed, c *column, q *query, at int32) typed {
 	if !pgfunc.Assignable(x.Type, c.Type) {
 		w.must(at)(w.env.Assign(x, c.Column)) // it has the error
 	}
-	if x = w.coerce(x, c.Type, pgfunc.Assignment, at); c.Type.OID != pgvalue.Numeric {
+	to := c.Type
+	if hasOwnScale(to) && to.Domain == nil { // its scale is no limit
+		to = pgvalue.Builtin(pgvalue.Numeric)
+	}
+	if x = w.coerce(x, to, pgfunc.Assignment, at); c.Type.OID != pgvalue.Numeric {
 		return x
 	}
 	if text := spelled(x, q, digits.Passed); text != nil {

@@ -208,9 +208,12 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 		key = sqltree.OnConstraint.Of(sqltree.Name.With(name))
 	} else if c.Infer != nil {
 		s := &scope{from: requalified(w.table, w.table.sources[0].name, nil)}
+		indexed := func(n *sqltree.Node) *sqltree.Node {
+			return numerics{w.analyzer}.indexed(n, w.table.sources[0].relation)
+		}
 		key = sqltree.Group.Of(each(c.Infer.IndexElems, func(n *pg.Node) *sqltree.Node {
 			if e := n.GetIndexElem().Expr; e != nil {
-				return sqltree.Group.Of(w.expr(e, s).Node)
+				return sqltree.Group.Of(indexed(w.expr(e, s).Node))
 			}
 			name := n.GetIndexElem().Name
 			if c := w.pick(s.columns, name, -1); c != nil {
@@ -218,7 +221,7 @@ func (w writer) onConflict(c *pg.OnConflictClause) *sqltree.Node {
 			}
 			return sqltree.Name.With(name)
 		})...)
-		where = w.where(c.Infer.WhereClause, s)
+		where = indexed(w.where(c.Infer.WhereClause, s))
 	}
 	if c.Action == pg.OnConflictAction_ONCONFLICT_NOTHING {
 		return sqltree.OnConflict.Of(key, where, sqltree.DoNothing.With(""))

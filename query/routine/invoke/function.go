@@ -148,7 +148,7 @@ func (f *function) checkDigits(row []datum.Value) error {
 	for i := range min(len(row), len(f.columns)) {
 		if t := &f.columns[i].Type; row[i].Kind() == datum.List && t.Held.Base().Kind == datum.Decimal {
 			if scale := int(t.Held.Base().Scale); digits.Places(row[i], scale) > scale {
-				return problem.New(problem.Unsupported, "an array that function %s returns can have at most %d decimal places", f.Name, scale).
+				return problem.New(problem.OutOfRange, "an array that function %s returns can have at most %d decimal places", f.Name, scale).
 					WithHint("round its elements")
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/postgres/digits"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgsql"
 	"kalamlog.dev/kalam/query/write/scratch"
@@ -162,6 +163,12 @@ func held(v datum.Value, t pgvalue.Type) (datum.Value, error) {
 			return exact, err
 		}
 		return t.Hold(exact)
+	case t.OID == pgvalue.Numeric && v.Kind() == datum.JSONB:
+		long, err := t.Hold(v)
+		if err != nil {
+			return long, err
+		}
+		return digits.ForRoutine(long)
 	case t.IsArray() && t.Held.Base().Kind != datum.Decimal:
 		return datum.Convert(v, t.Fitting(v).Held.Plain())
 	case v.Kind() != t.Held.Kind:
