@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kalamlog.dev/kalam/internal/sql/builtin"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/query/plan"
@@ -154,6 +155,10 @@ func (b *binder) nullTest(x expr.Unary) expr.Node {
 }
 
 func (b *binder) cast(x expr.Cast) expr.Node {
+	if call, _ := x.X.(expr.Call); call.Name == "pg_long_guard" || strings.HasPrefix(call.Name, builtin.UnroundedPrefix) {
+		x.X = expr.MapChildren(call, b.slots) // the cast keeps the digits only of the call itself
+		return b.hoist(x)
+	}
 	p, isParam := x.X.(expr.Param)
 	if isParam && !b.isLiteral(p) && b.valueOf(p).Kind() == datum.Text && !x.Try && !expr.IsFractionText(b.valueOf(p)) {
 		x.X = b.slot(p)

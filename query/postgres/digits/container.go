@@ -210,10 +210,11 @@ func (r *rewriter) contained(n *sqltree.Node) *sqltree.Node {
 		return r.fixed(n)
 	}
 	t, _ := r.typeOf(n)
-	return keepingDigits(r.asLong(n), t)
+	return keepingDigits(r.asLong(n), t, true)
 }
 
-// keepingDigits converts a number to a DECIMAL, which carries further digits in Go. DuckDB fails if it has any.
-func keepingDigits(number *sqltree.Node, t datum.Type) *sqltree.Node {
-	return sqltree.Cast.With(t.String(), long("guard", trimmedText(number), sqltree.Int(int(t.Scale)), sqltree.True))
+// keepingDigits converts a number to a DECIMAL, which carries further digits in Go. If it has any, DuckDB fails
+// with strict, and otherwise rounds it to an odd last digit.
+func keepingDigits(number *sqltree.Node, t datum.Type, strict bool) *sqltree.Node {
+	return sqltree.Cast.With(t.String(), long("guard", trimmedText(number), sqltree.Int(int(t.Scale)), sqltree.Bool(strict)))
 }

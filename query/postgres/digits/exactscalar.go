@@ -116,6 +116,9 @@ func (r *rewriter) rounded(n *sqltree.Node, mode string) *sqltree.Node {
 		return sqltree.Path.Of(n.Args[0], twinOf(n.Args[1]))
 	}
 	t, _ := r.typeOf(n)
+	if mode == "round" && isLongVariable(n) {
+		return keepingDigits(f.node, t, true)
+	}
 	return fit(f.node, t, mode)
 }
 
@@ -427,9 +430,9 @@ func (r *rewriter) infix(n *sqltree.Node) form {
 		}
 		return form{node: r.comparison(n.Text, left, right)}
 	}
-	isIn := n.Text == "IN" || n.Text == "NOT IN"
+	isIn, isQuantified := n.Text == "IN" || n.Text == "NOT IN", strings.HasSuffix(n.Text, " ANY") || strings.HasSuffix(n.Text, " ALL")
 	switch {
-	case right.Is(sqltree.Group) && right.Arg(0).Is(sqltree.Query) && (isIn || strings.HasSuffix(n.Text, " ANY") || strings.HasSuffix(n.Text, " ALL")):
+	case right.Is(sqltree.Group) && right.Arg(0).Is(sqltree.Query) && (isIn || isQuantified):
 		columns := slices.Clone(r.columns(right))
 		for i, x := range fields(left)[:min(len(fields(left)), len(columns))] {
 			columns[i] = max(columns[i], r.partsOf(x))
@@ -437,6 +440,9 @@ func (r *rewriter) infix(n *sqltree.Node) form {
 		return form{node: sqltree.Infix.With(n.Text, r.row(left, columns), r.delivered(right, columns, r.fixed))}
 	case isIn && right.Is(sqltree.Group) && r.partsOf(left)+r.partsOf(right.Args...) > 0:
 		return form{node: sqltree.Infix.With(n.Text, r.asLong(left), right.MapArgs(r.asLong))}
+	case isQuantified && r.long[left] == 0 && r.hasOwnScale(left):
+		t, _ := r.typeOf(left)
+		return form{node: sqltree.Infix.With(n.Text, keepingDigits(r.asLong(left), t, false), r.fixed(right))}
 	case isMembership(n) && !r.isUnrepeatable(n):
 		return form{node: r.membership(n)}
 	}

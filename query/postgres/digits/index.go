@@ -35,7 +35,7 @@ func (r *rewriter) forIndex(n *sqltree.Node) *sqltree.Node {
 			return nil
 		}
 		t, _ := r.typeOf(n)
-		return keepingDigits(n.Args[0].Args[0], t)
+		return keepingDigits(n.Args[0].Args[0], t, true)
 	}))
 	if exact.isLong() {
 		indexed = long("of", indexed, sqltree.Int(0))

@@ -48,18 +48,18 @@ func indexForm(t *catalog.Table) (form digits.IndexForm) {
 }
 
 // formOf returns the form of an optional stored expression.
-func formOf(encoded []byte) (form digits.IndexForm) {
-	if root, err := expr.Decode(encoded); err == nil {
-		expr.Rewrite(root, func(n expr.Node) expr.Node {
-			call, _ := n.(expr.Call)
-			form = max(form, when(strings.HasPrefix(call.Name, builtin.UnroundedPrefix), digits.UnroundedIndex))
-			if form == digits.NotIndexed && digits.IsInexact(call.Name) {
-				form = digits.RoundedIndex
-			}
-			return n
-		})
+func formOf(encoded []byte) digits.IndexForm {
+	root, err := expr.Decode(encoded)
+	if err != nil {
+		return digits.NotIndexed
 	}
-	return form
+	var rounded, unrounded bool
+	expr.Rewrite(root, func(n expr.Node) expr.Node {
+		call, _ := n.(expr.Call)
+		rounded, unrounded = rounded || digits.IsInexact(call.Name), unrounded || strings.HasPrefix(call.Name, builtin.UnroundedPrefix)
+		return n
+	})
+	return cmp.Or(when(unrounded, digits.UnroundedIndex), when(rounded, digits.RoundedIndex))
 }
 
 // indexed returns an expression of an index on a table in the form of its other indexes, so that a condition can
