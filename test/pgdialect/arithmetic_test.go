@@ -151,6 +151,8 @@ func TestIndexOfAQuotientIsUsed(t *testing.T) {
 	expectIndex(t, c, "SELECT id FROM t WHERE a / b = $1", "by_ratio", "0.000014285714285714285714")
 	expectIndex(t, c, "SELECT id FROM t WHERE b = 7 AND b / a > 2", "partial")
 	expectIndex(t, c, "SELECT n FROM p WHERE v IN ($1, $2)", "by_value", "0.12345678901", "5")
+	expect(t, c, "CREATE TYPE pair AS (i int, v numeric); CREATE TABLE f (p pair); CREATE INDEX by_field ON f (((p).v))", "[]")
+	expectIndex(t, c, "SELECT p FROM f WHERE (p).v = 1.5", "by_field")
 }
 
 func expectIndex(t *testing.T, c *pgconn.PgConn, sql, index string, params ...string) {

@@ -295,6 +295,7 @@ func TestLongValueIsNotRoundedInAnArray(t *testing.T) {
 		expect(t, c, fmt.Sprintf(query, 1), "22003")
 		expect(t, c, fmt.Sprintf(query, 2), "[[1.5]]")
 	}
+	expect(t, c, "SELECT percentile_disc(ARRAY[0.1]) WITHIN GROUP (ORDER BY id / 70000.0) FROM t", "22003")
 	expect(t, c, "RESET enable_indexscan; SELECT id / 70000.0 = ANY (l), l[1] FROM (SELECT id, ARRAY[id / 70000.0] AS l FROM t WHERE id = 1) q",
 		"[[t 0.000014285714285714285714]]")
 }

@@ -203,6 +203,14 @@ func (r *rewriter) returned(n *sqltree.Node) *sqltree.Node {
 	return r.fixed(n)
 }
 
+// packed is fixed for a field of a named composite type, whose values are texts.
+func (r *rewriter) packed(n *sqltree.Node) *sqltree.Node {
+	if r.hasOwnScale(n) {
+		return trimmedText(r.asLong(n))
+	}
+	return r.fixed(n)
+}
+
 // contained is fixed for a value in a container that keeps its DECIMALs. Further digits then remain in Go, and
 // cause an error in DuckDB.
 func (r *rewriter) contained(n *sqltree.Node) *sqltree.Node {

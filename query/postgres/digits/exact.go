@@ -71,7 +71,12 @@ func isInexactCast(n *sqltree.Node) bool {
 }
 
 // isOwnText reports whether n converts a number that brings its own scale.
-func isOwnText(n *sqltree.Node) bool { return isLongText(n) || isResult(n) }
+func isOwnText(n *sqltree.Node) bool { return isLongText(n) || isResult(n) || isRowField(n) }
+
+// isRowField reports whether n converts a field of a named composite type.
+func isRowField(n *sqltree.Node) bool {
+	return n.Implied && !strings.HasSuffix(n.Text, "[]") && n.Arg(0).IsCall("pg_numeric_fit") && n.Arg(0).Arg(0).IsCall("pg_row_field")
+}
 
 // isResult reports whether n converts the result of a user's function, or is that of Held.
 func isResult(n *sqltree.Node) bool {

@@ -347,7 +347,7 @@ func (r *rewriter) structure(n *sqltree.Node) *sqltree.Node {
 		return r.named(n)
 	case sqltree.OrderBy, sqltree.PartitionBy, sqltree.DistinctOn:
 		return n.MapArgs(r.key)
-	case sqltree.Array, sqltree.Field:
+	case sqltree.Array, sqltree.Field, sqltree.Lambda:
 		return n.MapArgs(r.contained)
 	case sqltree.ArrayQuery:
 		return replaced(n, r.delivered(n.Args[0], nil, r.contained))

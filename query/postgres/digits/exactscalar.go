@@ -207,8 +207,8 @@ func (r *rewriter) cast(n *sqltree.Node) form {
 		return r.inexact(x)
 	case isResult(n) && x.Target() != "":
 		return form{long("column", asText(r.fixed(x)), sqltree.Int(0)), maxParts + 1}
-	case isResult(n), isLongVariable(n):
-		return form{long("column", x.Args[0], sqltree.Int(0)), maxParts + 1}
+	case isResult(n), isLongVariable(n), isRowField(n):
+		return form{long("column", r.fixed(x.Args[0]), sqltree.Int(0)), maxParts + 1}
 	case isLongText(n) && x.Args[0].Is(sqltree.Cast):
 		return form{long("column", r.fixed(x.Args[0]), sqltree.Int(0)), maxParts}
 	case isLongText(n):
@@ -275,6 +275,9 @@ func (r *rewriter) call(n *sqltree.Node) form {
 	parts := r.partsOf(n.Args...)
 	if parts == 0 {
 		return form{node: r.printed(n)}
+	}
+	if n.Text == "pg_row" {
+		return form{node: n.MapArgs(r.packed)}
 	}
 	if n.Target() != "" || buildsArray(n) {
 		return form{node: n.MapArgs(r.contained)}

@@ -23,7 +23,7 @@ func (r *rewriter) suitsIndex(n *sqltree.Node) bool {
 // forIndex rewrites an expression that suitsIndex. DuckDB would round the form of an UnroundedIndex, so it gets
 // long numbers. The other form is in a branch that is never taken, and which package bind prefers.
 func (r *rewriter) forIndex(n *sqltree.Node) *sqltree.Node {
-	if r.indexed == RoundedIndex {
+	if r.indexed == RoundedIndex || n.Contains(isRowField) {
 		return n
 	}
 	exact := r.natural(n)

@@ -59,7 +59,8 @@ func formOf(encoded []byte) digits.IndexForm {
 		rounded, unrounded = rounded || digits.IsInexact(call.Name), unrounded || strings.HasPrefix(call.Name, builtin.UnroundedPrefix)
 		return n
 	})
-	return cmp.Or(when(unrounded, digits.UnroundedIndex), when(rounded, digits.RoundedIndex))
+	readsField := expr.CallsNamed(root, "pg_row_field") // a query would take it as a long number
+	return cmp.Or(when(unrounded || readsField && !rounded, digits.UnroundedIndex), when(rounded, digits.RoundedIndex))
 }
 
 // indexed returns an expression of an index on a table in the form of its other indexes, so that a condition can
