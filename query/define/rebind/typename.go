@@ -53,7 +53,8 @@ func editedDefinition(o *catalog.Object, edit func(string) string) (definition a
 				apply(&next.When[i].Text, &next)
 			}
 		}
-	} else if o.Kind == catalog.RoutineObject {
+	}
+	if o.Kind == catalog.RoutineObject {
 		if r, err := routinedef.Decode(o); err == nil {
 			for i := range r.Params {
 				apply(&r.Params[i].Default, &r.Definition)

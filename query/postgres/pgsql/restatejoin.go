@@ -32,7 +32,9 @@ func (b *bindings) noteUsing(j *pg.JoinExpr, pairs [][2]*column, merged []*colum
 	for i, c := range merged {
 		switch pair := pairs[i][:]; {
 		case slices.Contains(pair, c):
-			b.joins.merged[c] = b.joins.merged[c] // an inner join may have merged it
+			if _, known := b.joins.merged[c]; !known { // an inner join may have merged it
+				b.joins.merged[c] = nil
+			}
 		case j.Jointype == pg.JoinType_JOIN_FULL:
 			b.joins.merged[c] = pair
 		case j.Jointype == pg.JoinType_JOIN_RIGHT:
