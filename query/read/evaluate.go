@@ -34,7 +34,9 @@ type LiveQuery struct {
 	ViewZone   string        // likewise
 	Timeout    time.Duration // of each execution; 0: the engine's
 	Memory     size.Bytes    // of each execution; 0: the engine's
-	Long       parse.LongResults
+
+	// Long has the result columns that are computed as long numbers, and converted before they are sent.
+	Long parse.LongResults
 
 	Sharing   Sharing
 	Undivided bool     // the Evaluation has no Parts
