@@ -84,7 +84,7 @@ func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	}
 	r, err := replica.Open(replica.Options{
 		Group: id, FS: o.FS, Dir: g.dir, RaftDir: filepath.Join(o.Dir, layout.RaftDir), Fold: fold, Offline: o.Offline,
-		SegmentBytes: o.SegmentBytes, Files: l.fileLimits(), Spools: spool.LimitsOf(o.SegmentBytes),
+		SegmentBytes: o.SegmentBytes, Files: fileLimits(l), Spools: spool.LimitsOf(o.SegmentBytes),
 		Failure: l.failure, Metrics: l.metrics, Clock: o.Clock, Wrote: l.space.Wrote,
 	})
 	if err != nil {

@@ -1,6 +1,12 @@
 package log
 
-import "slices"
+import (
+	"fmt"
+	"iter"
+	"math/bits"
+	"slices"
+	"strings"
+)
 
 // GroupSet is a set of Raft groups. It has a bit for each of datadir.MaxGroups.
 type GroupSet uint64
@@ -16,6 +22,27 @@ func (s GroupSet) With(g GroupID) GroupSet { return s | 1<<(g-firstGroup) }
 
 // Has reports whether g is in s.
 func (s GroupSet) Has(g GroupID) bool { return s == s.With(g) }
+
+// All yields the groups in ascending order.
+func (s GroupSet) All() iter.Seq[GroupID] {
+	return func(yield func(GroupID) bool) {
+		for rest := uint64(s); rest != 0 && yield(firstGroup+GroupID(bits.TrailingZeros64(rest))); {
+			rest &= rest - 1
+		}
+	}
+}
+
+// String returns a phrase for messages, such as "Raft groups 2 and 5".
+func (s GroupSet) String() string {
+	var numbers []string
+	for g := range s.All() {
+		numbers = append(numbers, fmt.Sprint(g))
+	}
+	if last := len(numbers) - 1; last > 0 {
+		return "Raft groups " + strings.Join(numbers[:last], ", ") + " and " + numbers[last]
+	}
+	return "Raft group " + strings.Join(numbers, "")
+}
 
 // Of returns the parts of p that belong to the groups in s.
 func (s GroupSet) Of(p Position) Position {

@@ -190,6 +190,7 @@ type Log struct {
 
 	inbox      inbox
 	membership Membership
+	placement  Placement
 }
 
 // Receipt answers a proposal.
@@ -309,7 +310,7 @@ func (l *Log) Failed() <-chan struct{} { return l.failure.Done() }
 func (l *Log) Err() error { return l.failure.Err() }
 
 // fileLimits divides the descriptors that segments may take among the groups.
-func (l *Log) fileLimits() segment.FileLimits {
+func fileLimits(l *Log) segment.FileLimits {
 	most := max(descriptors.OfProcess().Segments()/l.growth.identity().GroupCount(), 4)
 	return segment.FileLimits{Idle: min(l.options.OpenFiles, most/2), Max: most}
 }

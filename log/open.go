@@ -35,6 +35,7 @@ func Open(ctx context.Context, o Options) (*Log, error) {
 func newLog(o Options) *Log {
 	l := &Log{options: o}
 	l.growth.log, l.membership.log, l.membership.leaving = l, l, make(chan struct{})
+	l.placement.log = l
 	return l
 }
 

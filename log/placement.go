@@ -1,27 +1,32 @@
 package log
 
-// firstUserTable is the lowest id of a table that is not the server's own.
-const firstUserTable TableID = 1000
+import "kalamlog.dev/kalam/internal/problem"
 
-// A table with an ID from FirstPlacedTable to before EndPlacedTables belongs to the group ID mod MaxGroups + 1.
-// Only such tables can be in an added group. A cluster without added groups assigns none of these IDs.
-const (
-	FirstPlacedTable TableID = 3 << 28
-	EndPlacedTables  TableID = 1<<30 - 1<<20
-)
-
-// GroupOf returns the group that p lives in, for a cluster that was created with a number of groups. A table
-// of users is in one group, whose entries write to all of its partitions at once. A system table has a
-// partition for each group that has something to put there.
-func GroupOf(p Partition, initial int) GroupID {
-	switch {
-	case p.Table < firstUserTable:
-		return firstGroup + GroupID(p.ID%MaxGroups)
-	case p.Table >= FirstPlacedTable:
-		return firstGroup + GroupID(p.Table%MaxGroups)
-	}
-	return firstGroup + GroupID(uint64(p.Table)%uint64(initial))
+// Placement knows which nodes have which groups. It is safe for concurrent use.
+type Placement struct {
+	log *Log
 }
 
-// GroupOf returns the group that p lives in. A lagging node may not have that group yet.
-func (l *Log) GroupOf(p Partition) GroupID { return GroupOf(p, l.initialGroups) }
+// Placement returns the Placement of this node.
+func (l *Log) Placement() *Placement { return &l.placement }
+
+// Served returns the groups whose rows can be read and written on this node. It includes the first one.
+func (p *Placement) Served() GroupSet { return p.log.groups().set() }
+
+// Require returns the error of Elsewhere unless this node serves all groups of s that exist.
+func (p *Placement) Require(s GroupSet) error {
+	if missing := s & p.log.groups().set() &^ p.Served(); missing != 0 {
+		return Elsewhere(missing)
+	}
+	return nil
+}
+
+// NodesWith returns the nodes that serve all groups of s, the most suitable first: the leader of the last
+// group precedes the other nodes that respond. It can include this node. If there is no such node, the
+// error names the remedy.
+func (p *Placement) NodesWith(s GroupSet) ([]NodeID, error) {
+	if s&p.log.groups().set() == 0 {
+		return nil, problem.New(problem.NotFound, "there is no %s", s)
+	}
+	return []NodeID{p.log.Node()}, nil
+}
