@@ -30,9 +30,7 @@ func (c *Cluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 	leader := c.o.Log.Leader()
 	status.Leader, status.Term = uint64(leader.Node()), leader.Term
 	leaders := c.o.Log.Leaders()
-	for i, l := range leaders {
-		status.Groups = append(status.Groups, wire.RaftGroup{Group: uint64(i + 1), Leader: uint64(l.Node()), Term: l.Term})
-	}
+	status.Groups = c.Groups().describe(leaders)
 	nodes, err := c.Nodes()
 	if err != nil {
 		return status, err
@@ -159,6 +157,14 @@ func (c *Cluster) Add(ctx context.Context, q wire.ClusterChange) error {
 	}
 	ctx, cancel := finishing(ctx)
 	defer cancel()
+	if !q.ReadReplica && c.o.Replicas > 0 {
+		if err := c.Groups().manager().BeforeAdding(ctx); err != nil {
+			c.o.Logger.Warn(`the new node gets all Raft groups that are on every node, until "kalam cluster rebalance"`, "node", node, "reason", err)
+		}
+		if members, err = c.o.Log.Members(ctx); err != nil {
+			return leaderless(err)
+		}
+	}
 	replica, err := c.invite(ctx, members, Node{ID: node, Raft: q.Address, ReadReplica: q.ReadReplica})
 	if err != nil {
 		return leaderless(err)
@@ -202,6 +208,9 @@ func (c *Cluster) Remove(ctx context.Context, q wire.ClusterChange) error {
 		return err
 	} else if _, ok := members.Of(node); !ok && !known {
 		return unknownNode(node)
+	}
+	if err := c.Groups().manager().CheckRemovable(node); err != nil {
+		return err
 	}
 	if node == c.o.Identity.Node { // it would end before it has changed all groups and removed its row
 		if other, ok := c.otherVoter(members, node, c.answering(ctx, members)); ok {

@@ -164,6 +164,9 @@ func CheckStored(ctx context.Context, t Tables, check func(context.Context, log.
 	defer progress.Stop()
 	for i, table := range tables {
 		for _, p := range table.LogPartitions() {
+			if c := t.Catalog(); !c.Served().Has(c.GroupOf(p)) {
+				continue
+			}
 			select {
 			case <-progress.C:
 				logger.Info("checking the segments", "table", table.QualifiedName(), "tables_done", i, "tables", len(tables))

@@ -66,6 +66,7 @@ type Log interface {
 	DiskFull() bool
 	IsShort() bool
 	Position() log.Position
+	Placement() *log.Placement
 	End(p log.Partition) log.Offset
 	WaitEnd(ctx context.Context, p log.Partition, end log.Offset) error
 }
@@ -102,6 +103,9 @@ type Options struct {
 	Logger    *slog.Logger   // default discards
 	Version   string         // of the program
 	Rack      string         // cluster.rack
+	Replicas  int            // cluster.replicas
+
+	Needs func() map[log.GroupID]log.GroupSet // see placement.Options; may be nil
 	// FullPeers is kept true while no majority can be reached without a node whose disk is nearly
 	// full: log.Options.PeersFull. Required with Net.
 	FullPeers *atomic.Bool
@@ -135,6 +139,7 @@ type Cluster struct {
 	// closed when the others say that this replica is no member any more
 	removed chan struct{}
 
+	founded  bool       // at the start, the cluster had no ID yet
 	rebuilt  bool       // at the start, the data directory had a replica that had diverged
 	renewing sync.Mutex // held while another node's diverged replica is replaced
 }
@@ -145,7 +150,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	c := &Cluster{o: o, removed: make(chan struct{}), rebuilt: describeCopies(o.Dir) != ""}
+	c := &Cluster{o: o, removed: make(chan struct{}), founded: o.Identity.Cluster == "", rebuilt: describeCopies(o.Dir) != ""}
 	c.files = newFiles(c, o.Store)
 	c.learning.Store(o.Net != nil && !o.Identity.Voter)
 	if err := c.identify(ctx); err != nil {
@@ -185,6 +190,10 @@ func (c *Cluster) start(ctx, life context.Context) error {
 		c.owned.Go(func() { c.files.repair(life) })
 		c.owned.Go(func() { c.watch(life) })
 		c.owned.Go(func() { c.reportForeign(life) })
+		c.owned.Go(func() { c.Groups().manager().Run(life) })
+		if id := c.o.Identity; c.founded && c.o.Replicas > 0 && len(id.Members) > c.o.Replicas && id.InitialGroups() > 1 {
+			c.owned.Go(func() { c.Groups().placeInitial(life) })
+		}
 		c.o.Net.Handle(c.handler())
 		if !c.o.Identity.Voter {
 			c.startPromotion(ctx, life)

@@ -25,7 +25,7 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Files makes every node hold every local data file. The node that flushes spreads new ones before
+// Files makes every node hold the local data files of its Raft groups. The node that flushes spreads new ones before
 // it commits them, so that a majority has what a manifest names; a node that was away fetches what it
 // lacks. Safe for concurrent use.
 type Files struct {
@@ -77,7 +77,7 @@ func filesOf(named []manifest.File) []file {
 // spreadTimeout bounds how long another node may take to fetch the files of one flush.
 const spreadTimeout = 10 * time.Minute
 
-// Spread returns when a majority of the voters, this node among them, has the files durably. Nodes
+// Spread returns when a majority of the voters of their table's group has the files durably. Nodes
 // that do not answer get them later.
 func (f *Files) Spread(ctx context.Context, named []manifest.File) error {
 	c := f.cluster
@@ -91,7 +91,7 @@ func (f *Files) Spread(ctx context.Context, named []manifest.File) error {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	q := spreading{From: c.o.Identity.Target, Files: filesOf(named)}
-	voters := slices.DeleteFunc(members.List, func(m log.Member) bool { return !m.Voter })
+	voters := slices.DeleteFunc(members.In(groupOfFile(c.o.State.Catalog(), named[0].Path)), func(m log.Member) bool { return !m.Voter })
 	answers := make(chan error, len(voters))
 	have := 0
 	for _, m := range voters {
@@ -329,6 +329,12 @@ func (f *Files) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer o.Close()
 	http.ServeContent(w, r, "", time.Time{}, io.NewSectionReader(o, 0, o.Size()))
+}
+
+// groupOfFile returns the Raft group of a data file's table.
+func groupOfFile(c *catalog.Catalog, path string) log.GroupID {
+	id, _ := manifest.ParsePath(path)
+	return c.GroupOf(log.Partition{Table: id})
 }
 
 // localFiles omits the files in storages, which all nodes share.

@@ -239,6 +239,12 @@ func (s FindOptions) join(ctx context.Context) (id log.Identity, why string, err
 	}
 	id = datadir.JoiningIdentity(place.Replica, place.Cluster)
 	id.Voter, id.Groups, id.Added = place.Voter, place.Groups, make([]datadir.AddedGroup, place.AddedGroups)
+	for g := range place.Placed.All() {
+		if id.Placed == nil {
+			id.Placed = map[log.GroupID]datadir.PlacedGroup{}
+		}
+		id.Placed[g] = datadir.PlacedGroup{}
+	}
 	id.Compared = place.FeatureVersion >= feature.Conversions
 	s.noteGroups(id.InitialGroups(), id.GroupCount())
 	return id, "", nil

@@ -4,6 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cluster/placement"
+	"kalamlog.dev/kalam/internal/system/clock"
+
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -13,8 +17,8 @@ import (
 )
 
 // AddGroups adds Raft groups until the cluster has a group with the number last, or one group if last is 0.
-// It returns when they accept writes and have all members.
-func (c *Cluster) AddGroups(ctx context.Context, last uint64) error {
+// It returns when they accept writes and have all members. nodes, if there are any, have the new groups.
+func (c *Cluster) AddGroups(ctx context.Context, last uint64, nodes ...uint64) error {
 	if err := c.Require(ctx, feature.Growth, "adding a Raft group"); err != nil {
 		return leaderless(err)
 	}
@@ -32,17 +36,46 @@ func (c *Cluster) AddGroups(ctx context.Context, last uint64) error {
 	defer cancel()
 	var err error
 	if last > have {
-		if err = c.proposeGroups(ctx, log.GroupID(have+1), log.GroupID(last)); err != nil && !problem.Is(err, problem.Timeout) {
+		if err = c.Groups().add(ctx, log.GroupID(have+1), log.GroupID(last), nodes); err != nil && !problem.Is(err, problem.Timeout) {
 			return err
 		}
 	}
 	if err == nil {
-		err = c.addReadReplicas(ctx)
+		err = c.Groups().addReadReplicas(ctx)
+	}
+	if err == nil {
+		err = c.Groups().awaitLeaders(ctx, log.GroupID(have+1), log.GroupID(last))
 	}
 	if err != nil {
 		p := problem.As(leaderless(err))
 		return problem.New(p.Code, "Raft group %d may have been added: %s", last, p.BareMessage()).
 			WithHint(`run "kalam cluster add-group %d" to complete it`, last).Because(err)
+	}
+	return nil
+}
+
+// add adds the groups from first to last, on some nodes or on all.
+func (g Groups) add(ctx context.Context, first, last log.GroupID, nodes []uint64) error {
+	places, err := g.manager().Places(nodes)
+	switch {
+	case err != nil:
+		return err
+	case places:
+		return g.command(ctx, func(ctx context.Context, m *placement.Manager) error { return m.AddGroups(ctx, last, nodes) })
+	}
+	return g.cluster.proposeGroups(ctx, first, last)
+}
+
+// awaitLeaders returns when this node knows the leaders of the placed groups from first to last, and all
+// their nodes serve them.
+func (g Groups) awaitLeaders(ctx context.Context, first, last log.GroupID) error {
+	idle := func(r wire.GroupReplica) bool { return r.State == string(log.Active) && !r.Serves }
+	for id := first; id <= last; id++ {
+		for g.cluster.o.Log.LeaderOf(id).Replica == 0 || slices.ContainsFunc(g.manager().Describe(id), idle) {
+			if !clock.Sleep(ctx, leaderPoll) || g.refresh(ctx) != nil && ctx.Err() != nil {
+				return problem.New(problem.Timeout, "not all of its nodes have started it")
+			}
+		}
 	}
 	return nil
 }
@@ -104,7 +137,8 @@ func isReadReplica(nodes []Node, m log.Member) bool {
 }
 
 // addReadReplicas makes the read replicas members of the added groups, which begin with voters only.
-func (c *Cluster) addReadReplicas(ctx context.Context) error {
+func (g Groups) addReadReplicas(ctx context.Context) error {
+	c := g.cluster
 	for {
 		members, err := c.o.Log.Members(ctx)
 		if err != nil {
@@ -121,16 +155,17 @@ func (c *Cluster) addReadReplicas(ctx context.Context) error {
 	}
 }
 
-// completeGroups does on the leader what an interrupted AddGroups has left. completed and the result are the
+// complete does on the leader what an interrupted AddGroups has left. completed and the result are the
 // number of groups that are known to have all members.
-func (c *Cluster) completeGroups(ctx context.Context, completed int) int {
+func (g Groups) complete(ctx context.Context, completed int) int {
+	c := g.cluster
 	groups := c.o.State.Catalog().Groups()
 	if groups == completed || !c.o.Log.Leads() {
 		return completed
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*watchEvery)
 	defer cancel()
-	if c.addReadReplicas(ctx) != nil {
+	if g.addReadReplicas(ctx) != nil {
 		return completed
 	}
 	return groups

@@ -140,7 +140,7 @@ func (j *Jobs) onLeader(ctx context.Context, here func() error, path string, q j
 	defer cancel()
 	for {
 		leader := c.o.Log.LeaderOf(j.groupOf(q))
-		if c.o.Net == nil || leader.Replica == c.o.Identity.Replica {
+		if c.o.Net == nil || leader.Node() == c.o.Identity.Node {
 			return here()
 		}
 		err := errNotLeader()
@@ -178,7 +178,7 @@ func (c *Cluster) jobsFor(ctx context.Context, q jobRequest) (*Jobs, error) {
 	if _, err := c.o.Log.BarrierOf(ctx, groups); err != nil {
 		return nil, err
 	}
-	if c.o.Log.LeaderOf(j.groupOf(q)).Replica != c.o.Identity.Replica {
+	if c.o.Log.LeaderOf(j.groupOf(q)).Node() != c.o.Identity.Node {
 		return nil, errNotLeader()
 	}
 	return j, nil

@@ -74,6 +74,9 @@ func (b *balancer) look(ctx context.Context, fit []log.NodeID, drained bool) {
 	takers := slices.DeleteFunc(slices.Clone(fit), b.backoff.holds)
 	for range movesPerLook {
 		group, to := choose(b.leaders, takers, b.self)
+		if b.log.Placement().Placed() != 0 {
+			group, to = placedSurplus(b.leaders, takers, b.self, b.votes, drained)
+		}
 		if to == 0 {
 			return
 		}
@@ -132,6 +135,32 @@ func surplus(leaders, live []log.NodeID, self log.NodeID) (group log.GroupID, to
 	for i, node := range slices.Backward(leaders) {
 		if node == self {
 			return log.GroupID(i + 1), least
+		}
+	}
+	return 0, 0
+}
+
+// votes reports whether a node that votes in the first group does so in another one.
+func (b *balancer) votes(group log.GroupID, node log.NodeID) bool {
+	a, placed := b.log.Placement().Assignment(group)
+	report, _ := b.log.Placement().ReportOf(node, group)
+	r := a.On(node)
+	return !placed || r != nil && r.Votes() && report.Served && !slices.ContainsFunc(a.Replicas, func(r log.Assigned) bool { return r.Replaces == node })
+}
+
+// placedSurplus is surplus, or anyGroup for a drained node, if not every node can lead every group. The node
+// that leads most groups may then be unable to give any away, so each node compares only itself with the
+// voters of its groups.
+func placedSurplus(leaders, takers []log.NodeID, self log.NodeID, votes func(log.GroupID, log.NodeID) bool, drained bool) (log.GroupID, log.NodeID) {
+	leads := countLeads(leaders)
+	for i, leader := range slices.Backward(leaders) {
+		group := log.GroupID(i + 1)
+		able := slices.DeleteFunc(slices.Clone(takers), func(node log.NodeID) bool { return node == self || !votes(group, node) })
+		if leader != self || len(able) == 0 {
+			continue
+		}
+		if to := slices.MinFunc(able, func(a, b log.NodeID) int { return leads[a] - leads[b] }); drained || leads[self]-leads[to] >= 2 {
+			return group, to
 		}
 	}
 	return 0, 0

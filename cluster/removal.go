@@ -24,9 +24,14 @@ const doubtAfter = 3 * watchEvery
 // nothing left to do.
 func (c *Cluster) Removed() <-chan struct{} { return c.removed }
 
-// led reports whether every group has a leader.
+// led reports whether every group that is on all nodes has a leader.
 func (c *Cluster) led() bool {
-	return !slices.ContainsFunc(c.o.Log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 })
+	for i, l := range c.o.Log.Leaders() {
+		if l.Replica == 0 && !c.o.Log.Placement().Placed().Has(log.GroupID(i+1)) {
+			return false
+		}
+	}
+	return true
 }
 
 // wasRemoved asks the other nodes whether all or only some groups have removed the replica of self.
@@ -149,7 +154,7 @@ func (c *Cluster) relieve(ctx context.Context, members log.Members, m log.Member
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for group, l := range c.o.Log.Leaders() {
-		if l.Node() != node {
+		if l.Node() != node || c.o.Log.Placement().Placed().Has(log.GroupID(group+1)) { // it transfers that one itself
 			continue
 		}
 		if err := c.transferLeader(ctx, members, log.GroupID(group+1), successor); err != nil {

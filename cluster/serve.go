@@ -107,7 +107,7 @@ func (c *Cluster) state() State {
 		Position: c.o.Log.Position().String(), Version: c.o.Version,
 		DiskFull: c.o.Log.DiskFull(), Short: c.o.Log.IsShort(), Learner: c.learning.Load(),
 		Waiting: c.o.NotReady.String(), MaxFeatureVersion: uint32(c.o.Features.Range().Max),
-		Diverged: diverged,
+		Diverged: diverged, Placed: c.o.Log.Placement().Reports(),
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *Cluster) place(ctx context.Context, asker State) (Place, error) {
 		return Place{}, err
 	}
 	p := Place{Cluster: c.ID(), Groups: c.o.Identity.Groups, AddedGroups: len(c.o.State.Catalog().AddedGroups()), Addresses: c.o.Book.All()}
-	p.FeatureVersion = c.o.Features.Active()
+	p.FeatureVersion, p.Placed = c.o.Features.Active(), c.o.Log.Placement().Placed()
 	m, ok := members.Of(asker.Node)
 	if !ok {
 		return p, nil

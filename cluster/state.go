@@ -37,6 +37,8 @@ type State struct {
 
 	BackingUp bool `json:"backing_up,omitempty"` // no file may be deleted from a storage
 
+	Placed []log.Report `json:"placed,omitempty"` // its replicas of placed groups
+
 	MaxFeatureVersion uint32 `json:"max_feature_version,omitempty"`
 }
 
@@ -79,6 +81,8 @@ type Place struct {
 	Addresses map[string]string `json:"addresses,omitempty"` // of all nodes, by target
 
 	FeatureVersion feature.Version `json:"feature_version,omitempty"` // of the cluster
+
+	Placed log.GroupSet `json:"placed,omitempty"` // a new node has no replica of these groups
 
 	AddedGroups int  `json:"added_groups,omitempty"`
 	ReadReplica bool `json:"read_replica,omitempty"`

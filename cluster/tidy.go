@@ -51,7 +51,7 @@ func (f *Files) sweep() error {
 // running node has must not take all of them out of service.
 func (f *Files) tidy(ctx context.Context) {
 	for first := true; ; first = false {
-		ends := f.commits()
+		changed, ends := f.cluster.o.Log.Placement().Changed(), f.commits()
 		err := f.tidyOnce(ctx, first)
 		f.cluster.o.NotReady.Clear(filesReason)
 		if err != nil && ctx.Err() == nil {
@@ -61,35 +61,39 @@ func (f *Files) tidy(ctx context.Context) {
 			}
 			continue
 		}
-		if f.awaitCommit(ctx, ends) != nil {
+		if f.awaitCommit(ctx, ends, changed) != nil {
 			return
 		}
 	}
 }
 
 // commits returns where the log of system.flushed ends, in which every commit of a flush writes:
-// for each of its partitions, one in each Raft group.
+// for each of its partitions, one in each Raft group that this node serves.
 func (f *Files) commits() map[log.Partition]log.Offset {
 	ends := map[log.Partition]log.Offset{}
-	for i := range f.cluster.table(catalog.SystemFlushed).Partitions {
-		p := log.Partition{Table: catalog.SystemFlushed, ID: log.PartitionID(i)}
+	for g := range f.cluster.o.Log.Placement().Served().All() {
+		p := log.Partition{Table: catalog.SystemFlushed, ID: log.PartitionID(g - 1)}
 		ends[p] = f.cluster.o.Log.End(p)
 	}
 	return ends
 }
 
-// awaitCommit returns when one of ends has moved.
-func (f *Files) awaitCommit(ctx context.Context, ends map[log.Partition]log.Offset) error {
+// awaitCommit returns when one of ends has moved, or changed is closed.
+func (f *Files) awaitCommit(ctx context.Context, ends map[log.Partition]log.Offset, changed <-chan struct{}) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
+	var waits sync.WaitGroup
+	defer waits.Wait()
 	defer cancel()
 	first := make(chan error, len(ends))
 	for p, end := range ends {
-		go func() { first <- f.cluster.o.Log.WaitEnd(ctx, p, end) }()
+		waits.Go(func() { first <- f.cluster.o.Log.WaitEnd(ctx, p, end) })
 	}
-	err := <-first
-	cancel()
-	for range len(ends) - 1 {
-		<-first //nolint:errcheck // they were called off
+	select {
+	case err = <-first:
+	case <-changed:
+	}
+	if _, elsewhere := log.GroupsElsewhere(err); elsewhere {
+		return nil
 	}
 	return err
 }
@@ -113,7 +117,11 @@ func (f *Files) tidyOnce(ctx context.Context, first bool) error {
 			due = append(due, path)
 		}
 	}
-	if err := f.remove(ctx, due); err != nil {
+	foreign, err := f.foreign()
+	if err != nil {
+		return err
+	}
+	if err := f.remove(ctx, append(due, foreign...)); err != nil {
 		return err
 	}
 	lost, err := f.fetchAll(ctx, slices.DeleteFunc(filesOf(named), f.has), func([]file) {})
@@ -122,6 +130,17 @@ func (f *Files) tidyOnce(ctx context.Context, first bool) error {
 		err = fmt.Errorf("no other node has %s", describeFiles(f.cluster.o.State, lost))
 	}
 	return err
+}
+
+// foreign returns the local files of the placed groups of which this node has no replica.
+func (f *Files) foreign() ([]string, error) {
+	c, p := f.cluster.o.State.Catalog(), f.cluster.o.Log.Placement()
+	if c.Placed()&^p.Held() == 0 {
+		return nil, nil
+	}
+	paths, err := f.store.List(manifest.DataFolder)
+	absent := c.Placed() &^ p.Held() // again: it may have got a replica, and fetched some of paths
+	return slices.DeleteFunc(paths, func(path string) bool { return !manifest.IsDataFile(path) || !absent.Has(groupOfFile(c, path)) }), err
 }
 
 // remove deletes data files that the state no longer names, once that state is durable.
@@ -153,7 +172,7 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	tables, err := manifest.Tables(v)
+	tables, err := manifest.ServedTables(v)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -177,7 +196,7 @@ func (f *Files) compare() (named []manifest.File, stale []string, err error) {
 	for _, path := range paths {
 		id, flush := manifest.ParsePath(path)
 		gone := v.Catalog().WasDropped(id) && last[id] == 0
-		if !known[path] && manifest.IsDataFile(path) && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
+		if !known[path] && v.Serves(id) && manifest.IsDataFile(path) && !strings.HasSuffix(path, ".tmp") && (gone || flush <= last[id]) {
 			stale = append(stale, path)
 		}
 	}
@@ -234,6 +253,9 @@ func (f *Files) noteLate(files []file) error {
 	}
 	defer v.Close()
 	id, number := manifest.ParsePath(files[0].Path)
+	if !v.Serves(id) {
+		return nil
+	}
 	if last, err := manifest.Version(v, id); err != nil || number > last {
 		return err
 	}
@@ -271,5 +293,5 @@ func (f *Files) pinned() (map[string]struct{}, error) {
 		return nil, err
 	}
 	defer v.Close()
-	return manifest.Pinned(v)
+	return manifest.ServedPinned(v)
 }

@@ -20,6 +20,9 @@ func (c *Cluster) watch(ctx context.Context) {
 	balance := balancer{self: c.o.Identity.Node, log: c.o.Log, logger: c.o.Logger}
 	completed := c.o.Identity.InitialGroups()
 	applied := c.o.Log.Position() // at the previous look
+	if nodes, err := c.Nodes(); err == nil && c.o.Log.Placement().Placed() != 0 {
+		c.states(ctx, nodes) // learns the leaders of the groups that are elsewhere
+	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -47,11 +50,11 @@ func (c *Cluster) watch(ctx context.Context) {
 				c.o.Log.MarkLeaving()
 			}
 		}
-		fit := fitNodes(states, applied, c.isDrained)
+		fit := fitNodes(states, (^c.o.Log.Placement().Placed()).Of(applied), c.isDrained)
 		c.fit.Store(&fit)
 		applied = now
 		balance.look(ctx, fit, c.isDrained(c.o.Identity.Node))
-		completed = c.completeGroups(ctx, completed)
+		completed = c.Groups().complete(ctx, completed)
 	}
 }
 
@@ -109,6 +112,11 @@ func (c *Cluster) states(ctx context.Context, nodes []Node) map[log.NodeID]State
 		}
 	}
 	states := c.o.Contacts.poll(ctx, c.state(), nodes)
+	reports := map[log.NodeID][]log.Report{}
+	for id, st := range states {
+		reports[id] = st.Placed
+	}
+	c.o.Log.Placement().Observe(reports)
 	maps.DeleteFunc(states, func(_ log.NodeID, st State) bool { return !st.Ready || st.Leaving })
 	states[c.o.Identity.Node] = c.state()
 	return states

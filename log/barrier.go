@@ -14,9 +14,10 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 )
 
-// Position returns how far this node has applied: everything up to it is readable here.
+// Position returns how far this node has applied: everything up to it is readable here. It has no
+// parts for the groups that are not served here.
 func (l *Log) Position() Position {
-	groups := l.groups()
+	groups := l.groups().in(l.placement.Served())
 	parts := make([]Part, len(groups))
 	for i, g := range groups {
 		parts[i] = g.part()
@@ -43,7 +44,11 @@ func (l *Log) Wait(ctx context.Context, p Position) error {
 		return err
 	}
 	for part := range p.All() {
-		if err := l.groups()[part.Group-1].store.Wait(ctx, part.Index); err != nil {
+		g := l.groups()[part.Group-1]
+		if l.placement.ignores(g.id) {
+			continue
+		}
+		if err := g.store.Wait(ctx, part.Index); err != nil && !g.retired.Load() {
 			return err
 		}
 	}
@@ -124,16 +129,29 @@ func (l *Log) barrierOf(ctx context.Context, s GroupSet, read func(*group, conte
 	return at, err
 }
 
+// unlessIgnored calls read unless barriers ignore g. Its rows cannot be read then, until a later barrier
+// has passed.
+func (g *group) unlessIgnored(ctx context.Context, read func(*group, context.Context) (Position, error)) (Position, error) {
+	if g.log.placement.ignores(g.id) || g.self == 0 {
+		return Position{}, nil
+	}
+	at, err := read(g, ctx)
+	if _, elsewhere := GroupsElsewhere(err); elsewhere {
+		return Position{}, nil
+	}
+	return at, err
+}
+
 // barrier calls read for the groups concurrently, and combines their positions.
 func barrier(ctx context.Context, groups []*group, read func(*group, context.Context) (Position, error)) (Position, error) {
 	if len(groups) == 1 {
-		return read(groups[0], ctx)
+		return groups[0].unlessIgnored(ctx, read)
 	}
 	parts := make([]Part, len(groups))
 	asking, ctx := errgroup.WithContext(ctx)
 	for i, g := range groups {
 		asking.Go(func() error {
-			p, err := read(g, ctx)
+			p, err := g.unlessIgnored(ctx, read)
 			parts[i] = p.Part(g.id)
 			return err
 		})
@@ -193,6 +211,8 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 			return v, context.Cause(ctx)
 		case g.stopped(err) != nil:
 			return v, g.stopped(err)
+		case g.log.placement.ignores(g.id) && !g.hasLeader():
+			return v, Elsewhere(GroupSet(0).With(g.id))
 		case lost:
 			continue
 		case errors.Is(err, dragonboat.ErrInvalidDeadline): // it has passed, and ctx is about to end
@@ -209,6 +229,10 @@ func repeat[T any](ctx context.Context, g *group, limit time.Duration, ask func(
 // node any more, and nil otherwise. Raft closes a removed replica before it reports the removal.
 func (g *group) stopped(err error) error {
 	if g.removed.Load() || isReplicaClosed(err) && g.store.Err() == nil {
+		if g.log.placement.Placed().Has(g.id) {
+			g.log.placement.withdraw(g)
+			return Elsewhere(GroupSet(0).With(g.id))
+		}
 		return problem.New(problem.ShuttingDown, "this node is being removed from its cluster").WithHint("use another node")
 	}
 	return g.store.Err()

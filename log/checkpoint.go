@@ -59,6 +59,9 @@ func (g *group) exclusively(ctx context.Context, f func() error) error {
 	case <-ctx.Done():
 		return fmt.Errorf("wait for a checkpoint: %w", context.Cause(ctx))
 	}
+	if g.retired.Load() {
+		return nil
+	}
 	return f()
 }
 
@@ -83,7 +86,7 @@ func (g *group) compactRaftLog() error {
 
 // requestSnapshot asks dragonboat to take a snapshot and then compact the Raft log up to compactTo.
 func (g *group) requestSnapshot(compactTo Index) error {
-	if g.removed.Load() || !g.isStarted() {
+	if g.removed.Load() || g.retired.Load() || !g.isStarted() {
 		g.replica.Logged.Clear()
 		return nil
 	}
@@ -185,6 +188,7 @@ func (m *maintenance) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		m.log.space.Refresh()
+		m.log.placement.tending.replacing.RLock()
 		m.removeFiles()
 		for i, g := range m.log.groups() {
 			m.handOverIfUnable(ctx, g)
@@ -193,6 +197,7 @@ func (m *maintenance) run(ctx context.Context) {
 			g.incoming.Sweep(g.replica.Durable())
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}
+		m.log.placement.tending.replacing.RUnlock()
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/internal/problem"
+
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/fileio"
@@ -17,7 +19,13 @@ import (
 // deletion: after an error, the caller tries again later.
 func (l *Log) EraseSegments(ctx context.Context, before map[Partition]Offset) error {
 	var erasures []func() error
+	if waiting := l.placement.Held() &^ l.placement.Served(); waiting != 0 {
+		return problem.New(problem.Overloaded, "its replica of %s is being copied or removed, or has no leader", waiting)
+	}
 	for p, offset := range before {
+		if !l.placement.serves(l.GroupOf(p)) {
+			continue
+		}
 		part, err := l.groups().partition(p)
 		if err == nil {
 			err = part.SealBefore(offset)
@@ -75,7 +83,7 @@ func (l *Log) EraseRaftLog(ctx context.Context, filler []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := l.groups().each(func(g *group) error { return g.compactPast(ctx, old, filler) }); err != nil {
+	if err := l.groups().held().each(func(g *group) error { return g.compactPast(ctx, old, filler) }); err != nil {
 		return err
 	}
 	return old.Erase()

@@ -93,7 +93,7 @@ func (s *savedLog) hasRoom(m *raftpb.Message, applied Index) bool {
 // admits reports whether a message may go on to dragonboat, as far as the saved log and the
 // disk are concerned.
 func (g *group) admits(m *raftpb.Message) bool {
-	if ReplicaID(m.To) != g.log.options.Identity.Replica {
+	if ReplicaID(m.To) != g.self {
 		return true // dragonboat ignores it
 	}
 	if err := g.saved.rolledBack(m); err != nil {

@@ -76,7 +76,7 @@ func (g *group) serveRequest(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (g *group) leads() bool { return g.leader.now().Replica == g.log.options.Identity.Replica }
+func (g *group) leads() bool { return g.self != 0 && g.leader.now().Replica == g.self }
 
 // compactIfRequested compacts the Raft log if a follower has requested a replica.
 func (m *maintenance) compactIfRequested(ctx context.Context, g *group) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,8 @@ import (
 // group is a node's share of one Raft group: the replica, and what writes to it.
 type group struct {
 	id       GroupID
+	self     ReplicaID // 0: this node has no replica, and the storage is empty
+	fold     Fold
 	log      *Log // has what the groups of a node share
 	dir      string
 	store    *segment.Store // of replica
@@ -34,6 +37,7 @@ type group struct {
 	leader   leadership
 	started  chan struct{} // closed when Raft runs the replica
 	removed  atomic.Bool   // the group has removed this replica
+	retired  atomic.Bool   // the Log has replaced this object, or is about to
 
 	followers      followers          // progress of the followers while this node is the leader
 	installLimiter installLimiter     // limits incoming entries while a replica is installed
@@ -69,17 +73,21 @@ func (l *Log) Groups() int { return len(l.groups()) }
 func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	o := &l.options
 	g := &group{id: id, log: l, dir: datadir.GroupDir(o.FS, o.Dir, id), checkpointing: make(chan struct{}, 1), failedSends: make(chan failedSend, 1), sinceHandOver: handOverPause}
-	g.started = make(chan struct{})
+	identity := l.growth.identity()
+	place, placed := identity.In(id)
+	g.self, g.fold, g.started = place.Replica, fold, make(chan struct{})
+	identity.Replica = place.Replica
 	g.leader.init()
 	g.followers.clock, g.diskAdmission.Space = o.Clock, l.space
 	g.installLimiter.limit = o.inMemory() / 2
-	if !l.growth.identity().RaftReplica().In(uint64(id)).Voter {
+	if !place.Voter {
 		g.saved.limit = o.inMemory() / 2
 	}
-	if _, err := o.FS.Stat(g.dir); oserror.IsNotExist(err) && id != firstGroup && !l.growth.opened && l.groups()[0].replica.MinIndex() > 0 {
-		o.Logger.Warn("the directory of a Raft group is missing; it is rebuilt if the Raft log is complete", "path", g.dir)
+	if placed {
+		served := o.Offline && g.self != 0
+		l.placement.setUse(g, served, served)
 	}
-	if err := datadir.MakeGroupDir(o.FS, o.Dir, id); err != nil {
+	if err := g.makeDir(); err != nil {
 		return nil, fmt.Errorf("make folder of group %d: %w", id, err)
 	}
 	r, err := replica.Open(replica.Options{
@@ -92,11 +100,11 @@ func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	}
 	t := &transfer.Options{
 		Group: id, Replica: r, Leader: g.leader.now, Space: l.space, Status: l.transfers,
-		Identity: o.Identity, FS: o.FS, Dir: o.Dir, Logger: o.Logger, Network: o.Network,
+		Identity: identity, FS: o.FS, Dir: o.Dir, Logger: o.Logger, Network: o.Network,
 		SegmentBytes: o.SegmentBytes, StoredBytes: o.StoredBytes, DataFiles: o.DataFiles, Compacted: o.Compacted,
 		Installing: g.installLimiter.installing.Load, OnRelease: g.followers.sent, OnUnreadable: g.cannotSend,
 		OnNoRoom: func(err error) {
-			if !l.opened.Load() { // Open would otherwise wait forever
+			if !l.opened.Load() && !placed { // Open would otherwise wait forever
 				l.failure.Fail(err)
 			}
 		},
@@ -105,8 +113,37 @@ func (l *Log) openGroup(id GroupID, fold Fold) (*group, error) {
 	if !o.Offline {
 		g.window, g.proposer = admission.NewWindow(o.Admission, fmt.Sprint("group ", id)), g.newProposer()
 	}
+	if g.self == 0 && !o.Offline && r.Checkpoint().Index > 0 { // the node stopped while it removed its replica
+		return g.reopenEmpty()
+	}
 	return g, nil
 }
+
+// makeDir prepares the directory of g. That of a group without a replica may have files of a former one.
+func (g *group) makeDir() error {
+	l, o := g.log, &g.log.options
+	_, err := o.FS.Stat(g.dir)
+	if oserror.IsNotExist(err) && g.id != firstGroup && g.self != 0 && !l.growth.opened && l.groups()[0].replica.MinIndex() > 0 {
+		o.Logger.Warn("the directory of a Raft group is missing; it is rebuilt if the Raft log is complete", "path", g.dir)
+	}
+	if g.self == 0 && !o.Offline {
+		if err := replica.RemoveFiles(o.FS, g.dir); err != nil {
+			return err
+		}
+	}
+	return datadir.MakeGroupDir(o.FS, o.Dir, g.id)
+}
+
+// replicaOf returns the replica in g of the node that has the replica r in the first group.
+func (g *group) replicaOf(r ReplicaID) ReplicaID {
+	if a, _ := g.log.placement.Assignment(g.id); a.ByID(r) == nil && a.OwnedBy(r) != nil {
+		return a.OwnedBy(r).ID
+	}
+	return r
+}
+
+// require returns the error of Elsewhere unless this node serves g.
+func (g *group) require() error { return g.log.placement.Require(GroupSet(0).With(g.id)) }
 
 // close closes the files, after Raft.
 func (g *group) close() error {
@@ -138,11 +175,20 @@ func (gs groups) ofTable(id TableID, partitions int) (*group, error) {
 				WithHint("read the table with SELECT")
 		}
 	}
-	return g, nil
+	return g, g.require()
 }
 
 func (gs groups) partition(p Partition) (*segment.Partition, error) {
-	return gs.of(p).store.Partition(p)
+	g := gs.of(p)
+	if err := g.require(); err != nil {
+		return nil, err
+	}
+	return g.store.Partition(p)
+}
+
+// held returns the groups of which this node has a replica.
+func (gs groups) held() groups {
+	return slices.DeleteFunc(slices.Clone(gs), func(g *group) bool { return g.self == 0 })
 }
 
 // each goes over the groups, all of them whatever one fails with.
@@ -162,11 +208,12 @@ func (gs groups) known(p Position) error {
 	return nil
 }
 
-// behind returns the groups of which this node has not applied everything that p covers.
+// behind returns the groups of which this node has not applied everything that p covers. It omits those
+// that barriers ignore.
 func (gs groups) behind(p Position) []*group {
 	var behind []*group
 	for part := range p.All() {
-		if g := gs.get(part.Group); g != nil && g.part().Index < part.Index {
+		if g := gs.get(part.Group); g != nil && g.part().Index < part.Index && !g.log.placement.ignores(g.id) {
 			behind = append(behind, g)
 		}
 	}
@@ -203,6 +250,8 @@ func (l *Log) registerGauges() {
 
 func (g *group) registerGauges() {
 	f := g.log.metrics.Labeled("group", fmt.Sprint(g.id))
-	f.Flag("has_leader", "1 while this node is in contact with a leader of the Raft group.", g.hasLeader)
-	f.Flag("is_leader", "1 while this node leads the Raft group.", g.leads)
+	now := func() *group { return cmp.Or(g.log.groups().get(g.id), g) }
+	f.Flag("has_leader", "1 while this node is in contact with a leader of the Raft group.", func() bool { return now().hasLeader() })
+	f.Flag("is_leader", "1 while this node leads the Raft group.", func() bool { return now().leads() })
+	f.Flag("is_served", "1 while this node has a replica of the Raft group that serves requests.", func() bool { return g.log.placement.serves(g.id) })
 }

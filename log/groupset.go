@@ -32,6 +32,18 @@ func (s GroupSet) All() iter.Seq[GroupID] {
 	}
 }
 
+// Len returns the number of groups in s.
+func (s GroupSet) Len() int { return bits.OnesCount64(uint64(s)) }
+
+// copyCommands returns the commands that give a node a read replica of each group.
+func (s GroupSet) copyCommands(node NodeID) string {
+	var commands []string
+	for g := range s.All() {
+		commands = append(commands, fmt.Sprintf(`"kalam cluster move-group %d --to %d --read-replica"`, g, node))
+	}
+	return strings.Join(commands, ", ")
+}
+
 // String returns a phrase for messages, such as "Raft groups 2 and 5".
 func (s GroupSet) String() string {
 	var numbers []string

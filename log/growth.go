@@ -20,10 +20,12 @@ type growth struct {
 	opened  bool
 	pending []NewGroup
 
-	mu       sync.Mutex // guards Options.Identity.Added and closing, and is held while starting is added to
+	mu       sync.Mutex // guards Added and Placed of Options.Identity and closing, and is held while starting is added to
 	closing  bool
 	starting sync.WaitGroup
 	turn     sync.Mutex // held while replicas are started
+
+	publishing sync.Mutex // held while list is replaced
 }
 
 // groupList is immutable.
@@ -39,7 +41,16 @@ func (l *Log) groups() groups {
 	return nil
 }
 
+// publish adds g to the list, or replaces the group with its ID.
 func (w *growth) publish(g *group) {
+	w.publishing.Lock()
+	defer w.publishing.Unlock()
+	if w.log.groups().get(g.id) != nil {
+		next := &groupList{groups: slices.Clone(w.log.groups()), replaced: w.list.Load().replaced}
+		next.groups[g.id-1] = g
+		w.list.Store(next)
+		return
+	}
 	g.registerGauges()
 	next := &groupList{groups: append(slices.Clip(w.log.groups()), g), replaced: make(chan struct{})}
 	if last := w.list.Swap(next); last != nil {
@@ -103,7 +114,7 @@ func (w *growth) add(n NewGroup) error {
 	}
 	n.Opened()
 	if w.log.raftStore != nil {
-		w.log.raftStore.AddGroup(g.raftGroup(), w.identity().RaftReplica())
+		w.log.raftStore.SetGroup(uint64(n.ID), g.raftGroup(), w.identity().RaftReplica())
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -111,7 +122,7 @@ func (w *growth) add(n NewGroup) error {
 	if w.closing {
 		g.store.Stop(errShuttingDown())
 		g.proposer.close()
-	} else if w.log.raftStore != nil {
+	} else if w.log.raftStore != nil && g.self != 0 {
 		w.starting.Go(func() { w.start(g) })
 	}
 	return nil
@@ -126,10 +137,13 @@ func (w *growth) record(n NewGroup) error {
 		added.Members = n.Voters
 	}
 	id.Added = append(slices.Clip(id.Added), added)
+	if _, placed := w.log.placement.Assignment(n.ID); placed { // Placement.follow gives it a replica
+		id.Placed = withPlace(id.Placed, n.ID, datadir.PlacedGroup{})
+	}
 	if w.log.options.Offline {
 		return nil
 	}
-	return datadir.UpdateIdentity(w.log.options.FS, w.log.options.Dir, *id, func(stored *Identity) { stored.Added = id.Added })
+	return datadir.UpdateIdentity(w.log.options.FS, w.log.options.Dir, *id, func(stored *Identity) { stored.Added, stored.Placed = id.Added, id.Placed })
 }
 
 func (w *growth) start(g *group) {

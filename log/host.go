@@ -20,6 +20,7 @@ type Host interface {
 		members map[uint64]string, join bool, create statemachine.CreateOnDiskStateMachineFunc, c config.Config,
 	) error
 	StopReplica(group, replica uint64) error
+	SyncRemoveData(ctx context.Context, group, replica uint64) error
 	Close()
 
 	// Submit proposes a command. It does not retain command.
@@ -49,7 +50,8 @@ type Pending interface {
 // documents the methods.
 type RaftStore interface {
 	NewHost(config.NodeHostConfig) (Host, error)
-	AddGroup(raftstore.Group, raftstore.Replica)
+	SetGroup(group uint64, g raftstore.Group, r raftstore.Replica)
+	RemoveLog(group, replica uint64) error
 	StartsNonVoting(group uint64) (bool, error)
 	PanicError(recovered any) error
 	FinishStartup() map[uint64]raftstore.LogSize
@@ -71,7 +73,7 @@ func openDragonboatStore(o raftstore.Options, logger *slog.Logger) (RaftStore, e
 	if err := raftstore.Prepare(o.Dir, o.Replica.Target, logger); err != nil {
 		return nil, err
 	}
-	return dragonboatStore{raftstore.New(o)}, nil
+	return dragonboatStore{raftstore.New(o)}, raftstore.RemoveFormer(o.Dir, o.Replica)
 }
 
 // NewHost implements RaftStore.

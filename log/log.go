@@ -208,14 +208,23 @@ func (l *Log) Propose(ctx context.Context, batch []byte) (Receipt, error) {
 // survives the loss of any minority of nodes. Many callers share an entry and a sync. ProposeTo
 // does not retain batch.
 //
+// If this node does not serve the group, another one proposes the batch and applies it.
+//
 // A client's batch first waits until the group's admission.Window admits it. From then on, the
 // deadline of ctx ends the wait only if the group has stopped applying entries.
 //
 // A *problem.Error Timeout means that the outcome is unknown. BodyTooLarge, DiskFull, Overloaded,
 // Cancelled and ShuttingDown mean that nothing was written.
 func (l *Log) ProposeTo(ctx context.Context, id GroupID, batch []byte, o ProposeOptions) (Receipt, error) {
+	if !l.placement.serves(id) {
+		return l.placement.proposeElsewhere(ctx, id, batch, o)
+	}
+	return proposeHere(ctx, l.groups()[id-1], batch, o)
+}
+
+func proposeHere(ctx context.Context, g *group, batch []byte, o ProposeOptions) (Receipt, error) {
+	l := g.log
 	l.metrics.Proposals.Inc()
-	g := l.groups()[id-1]
 	ticket, err := l.admit(ctx, g, len(batch), o)
 	if err != nil {
 		l.metrics.Refused.Inc()
@@ -226,6 +235,9 @@ func (l *Log) ProposeTo(ctx context.Context, id GroupID, batch []byte, o Propose
 	ticket.Done(err == nil)
 	if err != nil {
 		l.metrics.Refused.Inc()
+	}
+	if problem.Is(err, problem.ShuttingDown) && g.retired.Load() {
+		err = g.store.Err()
 	}
 	return r, err
 }
@@ -261,6 +273,9 @@ func (l *Log) ProposeAll(ctx context.Context, id GroupID, batches [][]byte, o Pr
 func (l *Log) admit(ctx context.Context, g *group, size int, o ProposeOptions) (ticket admission.Ticket, err error) {
 	if l.options.Offline {
 		return ticket, problem.New(problem.Unsupported, "the log is open for reading alone")
+	}
+	if err := l.placement.Require(GroupSet(0).With(g.id)); err != nil {
+		return ticket, err
 	}
 	if !o.UsesReserved { // otherwise it continues a commit, which cannot be refused any more
 		if ticket, err = g.window.Enter(ctx, size+o.Work); err != nil {

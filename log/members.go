@@ -43,6 +43,7 @@ type membership struct {
 	group   *group
 	voters  map[ReplicaID]bool // false: a learner
 	version uint64             // what a change must name
+	placed  bool               // voters then has the owners of its replicas, and changes omit the group
 }
 
 // Of returns the newest replica of node, or false.
@@ -55,8 +56,8 @@ func (m Members) Of(node NodeID) (Member, bool) {
 	return Member{}, false
 }
 
-// Voters returns the replicas that vote in each group. The groups differ only after a change was
-// cut off.
+// Voters returns the replicas that vote in each group. The groups differ only if they are
+// placed, or after a change was cut off.
 func (m Members) Voters() [][]ReplicaID {
 	all := make([][]ReplicaID, len(m.groups))
 	for i, g := range m.groups {
@@ -64,6 +65,20 @@ func (m Members) Voters() [][]ReplicaID {
 			if g.voters[one.Replica] {
 				all[i] = append(all[i], one.Replica)
 			}
+		}
+	}
+	return all
+}
+
+// In returns the members that have an active replica of a group. Voter tells whether it votes there.
+func (m Members) In(id GroupID) (all []Member) {
+	if int(id) > len(m.groups) || !m.groups[id-1].placed {
+		return slices.Clone(m.List)
+	}
+	for _, one := range m.List {
+		if votes, in := m.groups[id-1].voters[one.Replica]; in {
+			one.Voter = votes
+			all = append(all, one)
 		}
 	}
 	return all
@@ -99,6 +114,10 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 	members := make(map[ReplicaID]*Member)
 	for i := 0; i < l.Groups(); i++ { // reading the first group may reveal others
 		g := l.groups()[i]
+		if a, placed := l.placement.Assignment(g.id); placed {
+			m.groups = append(m.groups, assignedMembership(g, a))
+			continue
+		}
 		s, err := readAgain(ctx, g, g.readMembers)
 		if err != nil {
 			return Members{}, fmt.Errorf("read members of group %d: %w", g.id, membersError(err))
@@ -108,8 +127,8 @@ func (l *Log) Members(ctx context.Context) (Members, error) {
 	for _, one := range members {
 		for _, g := range m.groups {
 			voter, in := g.voters[one.Replica]
-			one.Voter = one.Voter && voter
-			one.Partly = one.Partly || !in
+			one.Voter = one.Voter && (voter || g.placed)
+			one.Partly = one.Partly || !in && !g.placed
 		}
 		one.Leaving = slices.Contains(m.removed, one.Replica)
 		m.List = append(m.List, *one)
@@ -146,6 +165,16 @@ func membershipOf(g *group, s *dragonboat.Membership) membership {
 	return m
 }
 
+func assignedMembership(g *group, a Assignment) membership {
+	m := membership{group: g, voters: make(map[ReplicaID]bool), placed: true}
+	for _, r := range a.Replicas {
+		if r.State == Active {
+			m.voters[r.Owner] = r.Votes()
+		}
+	}
+	return m
+}
+
 // membersError explains what dragonboat says of a group that does not answer.
 func membersError(err error) error {
 	switch {
@@ -162,7 +191,7 @@ func change(ctx context.Context, of Members, needs func(membership) bool, f func
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	for _, m := range of.groups {
-		if !needs(m) {
+		if m.placed || !needs(m) {
 			continue
 		}
 		if err := changeGroup(ctx, m, needs, f); err != nil {
@@ -231,6 +260,7 @@ func (s *Membership) Promote(ctx context.Context, of Members, r ReplicaID) error
 // repeated, because it can be lost, and because the leader ignores it during another transfer.
 func (s *Membership) TransferLeader(ctx context.Context, id GroupID, r ReplicaID) error {
 	g := s.log.groups()[id-1]
+	r = g.replicaOf(r)
 	for {
 		elected := g.leader.another() // before looking, or an election in between is missed
 		if g.leader.now().Replica == r {
@@ -293,10 +323,14 @@ func (g *group) markRemoved() {
 	l := g.log
 	g.removed.Store(true)
 	g.leader.set(Leader{})
-	if slices.ContainsFunc(l.groups(), func(g *group) bool { return !g.removed.Load() }) {
-		l.membership.MarkLeaving()
-	} else {
+	unplaced := l.groups().in(^l.placement.Placed())
+	switch {
+	case l.placement.Placed().Has(g.id):
+		l.placement.withdraw(g)
+	case !slices.ContainsFunc(unplaced, func(g *group) bool { return !g.removed.Load() }):
 		l.failure.Fail(ErrRemoved)
+	default:
+		l.membership.MarkLeaving()
 	}
 }
 

@@ -96,7 +96,7 @@ func (m *monitor) startReason() string {
 		return "" // MarkLeaving has reported it
 	}
 	applied, committed := uint64(0), uint64(0)
-	for _, g := range m.log.groups() {
+	for _, g := range m.log.groups().held() {
 		if g.leader.now().Replica == 0 {
 			return "waiting for a leader: a majority of the nodes must be up"
 		}
@@ -123,7 +123,7 @@ func (m *monitor) endStart() {
 // checkIsolation is called once per maintenanceTick.
 func (m *monitor) checkIsolation() {
 	began := false
-	for _, g := range m.log.groups() {
+	for _, g := range m.log.groups().held() {
 		if g.leads() || !m.log.opened.Load() { // a leader without a majority steps down
 			g.silentTicks.Store(0)
 			g.neglectedTicks.Store(0)
@@ -131,7 +131,7 @@ func (m *monitor) checkIsolation() {
 		}
 		g.neglectedTicks.Add(1)
 		ticks := g.silentTicks.Add(1)
-		began = began || ticks == isolationTicks
+		began = began || ticks == isolationTicks && !m.log.placement.Placed().Has(g.id)
 		if ticks%probeTicks == 0 {
 			// While a leader has reads pending, it sends heartbeats only to voters.
 			_, _ = m.log.host.ReadIndex(uint64(g.id), time.Second) // only the response message matters
@@ -177,10 +177,10 @@ type isolationHooks struct {
 }
 
 // Isolated returns the error for clients that should move to another node, or nil. A node is
-// isolated while one of its groups has had no contact with a leader for several seconds. The code
+// isolated while a group that is not placed has had no contact with a leader for several seconds. The code
 // is ShuttingDown, because clients of all releases reconnect and resume after it.
 func (l *Log) Isolated() *problem.Error {
-	for _, g := range l.groups() {
+	for _, g := range l.groups().in(^l.placement.Placed()) {
 		if g.silentTicks.Load() >= isolationTicks {
 			return problem.New(problem.ShuttingDown, "this node has had no leader of Raft group %d for more than %s", g.id, isolationTime).
 				WithHint("connect to another node, and resume live queries after their last positions")
@@ -213,7 +213,7 @@ func (g *group) observeLeader(m *raftpb.Message) {
 // reads, which keeps it from starting an election.
 func (l *Log) Neglected() time.Duration {
 	var ticks int64
-	for _, g := range l.groups() {
+	for _, g := range l.groups().in(^l.placement.Placed()) {
 		ticks = max(ticks, g.neglectedTicks.Load())
 	}
 	return time.Duration(ticks) * maintenanceTick

@@ -35,7 +35,7 @@ func Open(ctx context.Context, o Options) (*Log, error) {
 func newLog(o Options) *Log {
 	l := &Log{options: o}
 	l.growth.log, l.membership.log, l.membership.leaving = l, l, make(chan struct{})
-	l.placement.log = l
+	l.placement.init(l)
 	return l
 }
 
@@ -49,7 +49,7 @@ func (l *Log) open(ctx context.Context) error {
 	if l.options.Offline {
 		return l.groups().each(checkComplete)
 	}
-	groups := l.groups() // without those that the replay adds
+	groups := l.groups().held() // without those that the replay adds
 	if err := l.startRaft(); err != nil {
 		return err
 	}
@@ -71,6 +71,7 @@ func (l *Log) open(ctx context.Context) error {
 	if l.hasDiverged() {
 		return l.voteUntilRemoved(ctx)
 	}
+	l.placement.startTending()
 	for _, g := range l.groups() {
 		if err := g.awaitLeader(ctx); err != nil {
 			return err
@@ -80,7 +81,10 @@ func (l *Log) open(ctx context.Context) error {
 	if _, err := l.Barrier(ctx); err != nil {
 		return cmp.Or(l.failure.Err(), err)
 	}
-	if err := errors.Join(l.failure.Err(), l.groups().each(checkComplete)); err != nil {
+	if err := l.placement.awaitService(ctx); err != nil {
+		return err
+	}
+	if err := l.groups().in(l.placement.Served()).each(checkComplete); err != nil {
 		return err
 	}
 	for id, size := range l.raftStore.FinishStartup() {
@@ -89,7 +93,9 @@ func (l *Log) open(ctx context.Context) error {
 		logged.Add(size.Entries, 0, size.Bytes)
 	}
 	for _, g := range groups {
-		g.replica.Spooler.Replayed(g.store.Applied())
+		if l.placement.serves(g.id) && !g.retired.Load() {
+			g.replica.Spooler.Replayed(g.store.Applied())
+		}
 	}
 	l.maintenance = startMaintenance(l)
 	return nil
@@ -116,11 +122,17 @@ func (g *group) newProposer() *proposer {
 // leaderWaitLogInterval is the interval at which awaitLeader logs that it is still waiting.
 const leaderWaitLogInterval = 10 * time.Second
 
+// awaitLeader does not wait for a placed group, whose other nodes may be down while the cluster works.
 func (g *group) awaitLeader(ctx context.Context) error {
 	tell := time.NewTicker(leaderWaitLogInterval)
 	defer tell.Stop()
 	for elected := g.leader.another(); g.leader.now().Replica == 0; {
+		changed := g.log.placement.Changed()
+		if g.log.placement.Placed().Has(g.id) {
+			return nil
+		}
 		select {
+		case <-changed:
 		case <-elected:
 			return nil
 		case <-tell.C:
@@ -157,6 +169,7 @@ func (l *Log) openStorage() (err error) {
 		return err
 	}
 	l.transfers = &transfer.Status{Groups: len(o.Others) + 1, Clock: o.Clock, Logger: o.Logger, NotReady: o.NotReady, Metrics: l.metrics}
+	l.transfers.Optional = func(id GroupID) bool { return l.placement.Placed().Has(id) }
 	l.failure = replica.NewFailure(l.fail)
 	l.initialGroups = o.Identity.InitialGroups()
 	l.registerGauges()
@@ -185,6 +198,7 @@ func (l *Log) shut() error {
 	if l.unwatch != nil {
 		l.unwatch()
 	}
+	l.placement.stopTending()
 	if l.maintenance != nil {
 		l.maintenance.stop()
 	}
@@ -202,6 +216,9 @@ func (l *Log) shut() error {
 			g.proposer.done.Wait()
 		}
 		errs = append(errs, g.close())
+	}
+	if client := l.placement.calls.client; client != nil {
+		client.CloseIdleConnections()
 	}
 	if l.lock != nil {
 		errs = append(errs, l.lock.Close())

@@ -73,7 +73,7 @@ func startGroups(host Host, o raftOptions, groups groups) (err error) {
 			err = o.store.PanicError(r)
 		}
 	}()
-	for _, g := range groups {
+	for _, g := range groups.held() {
 		if err := startReplica(host, o.identity.RaftReplica().In(uint64(g.id)).InitialMembers, o, g.id); err != nil {
 			return fmt.Errorf("start raft group %d in %s: %w", g.id, o.dir, err)
 		}
@@ -97,7 +97,7 @@ func startReplica(host Host, members map[uint64]string, o raftOptions, id GroupI
 		case <-o.failed:
 		}
 		// Retry, because dragonboat may not have registered the replica yet.
-		for host.StopReplica(uint64(id), uint64(o.identity.Replica)) != nil {
+		for host.StopReplica(uint64(id), c.ReplicaID) != nil {
 			select {
 			case <-started:
 				return
@@ -141,7 +141,7 @@ func groupConfig(o raftOptions, id GroupID) config.Config {
 		ticks, heartbeat = soloTicks, 1
 	}
 	return config.Config{
-		ReplicaID:           uint64(o.identity.Replica),
+		ReplicaID:           o.identity.RaftReplica().In(uint64(id)).ID,
 		ShardID:             uint64(id),
 		CheckQuorum:         true,
 		PreVote:             true,
@@ -169,7 +169,7 @@ func (l *Log) startRaft() (err error) {
 		described[i] = g.raftGroup()
 	}
 	l.raftStore, err = o.OpenRaft(raftstore.Options{
-		Dir: filepath.Join(o.Dir, layout.RaftDir), Replica: o.Identity.RaftReplica(),
+		Dir: filepath.Join(o.Dir, layout.RaftDir), Replica: l.growth.identity().RaftReplica(),
 		Peers: o.Network != nil, Groups: described, Space: l.space,
 	}, o.Logger)
 	if err != nil {
@@ -177,6 +177,7 @@ func (l *Log) startRaft() (err error) {
 	}
 	if o.Network != nil {
 		l.routeReplicas(o.Network)
+		l.placement.routeCalls(o.Network)
 	}
 	l.growth.turn.Lock()
 	defer l.growth.turn.Unlock()
@@ -244,7 +245,7 @@ type groupEvents struct {
 // LeaderUpdated implements raftio.IRaftEventListener.
 func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	now := Leader{Replica: ReplicaID(info.LeaderID), Term: info.Term}
-	if g := e.log.groups()[info.ShardID-1]; !g.removed.Load() && g.leader.set(now) {
+	if g := e.log.groups()[info.ShardID-1]; ReplicaID(info.ReplicaID) == g.self && !g.removed.Load() && g.leader.set(now) {
 		g.silentTicks.Store(0)
 		e.log.options.Logger.Info("a leader is elected", "group", info.ShardID, "node", now.Node(), "term", now.Term)
 	}
@@ -253,8 +254,8 @@ func (e groupEvents) LeaderUpdated(info raftio.LeaderInfo) {
 // NodeUnloaded implements raftio.ISystemEventListener. dragonboat unloads a replica that its group
 // has removed, or when it is closed itself.
 func (e groupEvents) NodeUnloaded(info raftio.NodeInfo) {
-	if e.log.groups()[0].store.Err() == nil {
-		e.log.groups()[info.ShardID-1].markRemoved()
+	if g := e.log.groups()[info.ShardID-1]; ReplicaID(info.ReplicaID) == g.self && g.store.Err() == nil {
+		g.markRemoved()
 	}
 }
 

@@ -13,20 +13,28 @@ import (
 func (l *Log) Start(p Partition) Offset {
 	part, err := l.groups().partition(p)
 	if err != nil {
-		l.failure.Fail(err)
+		failUnlessElsewhere(l, err)
 		return 0
 	}
 	return part.Start().Offset
 }
 
-// End returns the offset behind the last readable change of p: 0 for a partition never written.
+// End returns the offset behind the last readable change of p: 0 for a partition never written, or
+// not served here.
 func (l *Log) End(p Partition) Offset {
 	part, err := l.groups().partition(p)
 	if err != nil {
-		l.failure.Fail(err)
+		failUnlessElsewhere(l, err)
 		return 0
 	}
 	return part.End()
+}
+
+// failUnlessElsewhere stops the log, unless err only says that a group is not served.
+func failUnlessElsewhere(l *Log, err error) {
+	if _, elsewhere := GroupsElsewhere(err); !elsewhere {
+		l.failure.Fail(err)
+	}
 }
 
 // Read returns records of p from offset from on, up to about maxBytes but at least one, in order
@@ -210,7 +218,7 @@ func (l *Log) WrittenTo(t TableID) uint64 {
 // beside it one finds what a drop left behind whose marker was lost with the power.
 func (l *Log) Tables() ([]TableID, error) {
 	var tables []TableID
-	for _, g := range l.groups() {
+	for _, g := range l.groups().in(l.placement.Served()) {
 		some, err := g.replica.Cleaner.Tables()
 		if err != nil {
 			return nil, err

@@ -112,10 +112,11 @@ type savedFirstLink struct {
 func (l savedFirstLink) SendMessageBatch(b raftpb.MessageBatch) error {
 	for i := range b.Requests {
 		m := &b.Requests[i]
-		if m.Type != raftpb.Replicate {
+		g := l.groups()[m.ShardID-1]
+		if m.Type != raftpb.Replicate || ReplicaID(m.From) != g.self {
 			continue
 		}
-		if err := l.groups()[m.ShardID-1].saved.end.await(l.ctx, m); err != nil {
+		if err := g.saved.end.await(l.ctx, m); err != nil {
 			return err
 		}
 	}

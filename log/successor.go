@@ -32,6 +32,7 @@ const probePauseTicks = electionTicks / 5
 // Otherwise it returns an error without interrupting any write. It makes only one attempt.
 func (s *Membership) HandOver(ctx context.Context, id GroupID, r ReplicaID, probes int) error {
 	g := s.log.groups()[id-1]
+	r = g.replicaOf(r)
 	for i := range probes {
 		if i > 0 {
 			clock.Sleep(ctx, probePauseTicks*s.log.options.RTT)
@@ -61,7 +62,7 @@ func (g *group) successors(ctx context.Context, except ReplicaID) ([]ReplicaID, 
 	if err != nil {
 		return nil, membersError(err)
 	}
-	voters := membershipOf(g, members).votersExcept(g.log.options.Identity.Replica)
+	voters := membershipOf(g, members).votersExcept(g.self)
 	voters = g.followers.rank(slices.DeleteFunc(voters, func(r ReplicaID) bool { return r == except }))
 	if len(voters) < 2 {
 		return voters, nil
@@ -79,8 +80,8 @@ func (g *group) successors(ctx context.Context, except ReplicaID) ([]ReplicaID, 
 	return voters, nil
 }
 
-// membersFirst orders the replicas in set before the others.
-func membersFirst(set []ReplicaID, a, b ReplicaID) int {
+// membersFirst orders the members of set before the others.
+func membersFirst[T comparable](set []T, a, b T) int {
 	switch hasA, hasB := slices.Contains(set, a), slices.Contains(set, b); {
 	case hasA == hasB:
 		return 0
@@ -98,7 +99,7 @@ func (g *group) probe(ctx context.Context, asked, awaited []ReplicaID) []Replica
 	o := &g.log.options
 	ctx, cancel := context.WithTimeout(ctx, promptTicks*o.RTT)
 	defer cancel()
-	self, index := uint64(o.Identity.Replica), g.saved.end.next()
+	self, index := uint64(g.self), g.saved.end.next()
 	g.log.inbox.deliver(raftpb.Message{
 		Type: raftpb.Propose, ShardID: uint64(g.id), From: self, To: self,
 		Entries: []raftpb.Entry{{Type: raftpb.ApplicationEntry}},

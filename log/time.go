@@ -35,7 +35,7 @@ func (l *Log) Corrected(stored int64) int64 {
 
 // ResetTime takes the time of every group that is ahead of the clock back to the clock.
 func (l *Log) ResetTime(ctx context.Context) error {
-	for _, g := range l.groups() {
+	for _, g := range l.groups().in(l.placement.Served()) {
 		_, err := askAgain(ctx, g, func(ctx context.Context) (any, error) {
 			pending, err := l.host.Submit(g.id, entry.Reset(clock.Micros(l.options.Clock)))
 			if err != nil {

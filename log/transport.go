@@ -64,6 +64,9 @@ func (t filteringTransport) filter(m *raftpb.Message) (admit bool, before *raftp
 		return false, nil
 	}
 	g := t.groups()[m.ShardID-1]
+	if g.log.placement.Placed().Has(g.id) && ReplicaID(m.To) != g.self { // a former or a future replica
+		return false, nil
+	}
 	g.observeLeader(m)
 	if !g.admits(m) {
 		return false, nil

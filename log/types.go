@@ -41,6 +41,23 @@ type (
 	TimeResets  = types.TimeResets
 )
 
+// The replicas of placed groups. Package types documents them.
+type (
+	Assignment    = types.Assignment
+	Assigned      = types.Assigned
+	ReplicaState  = types.State
+	AssigningFold = types.AssigningFold
+	MovableFold   = types.MovableFold
+)
+
+// The states of an Assigned replica.
+const (
+	Planned = types.Planned
+	Copying = types.Copying
+	Active  = types.Active
+	Leaving = types.Leaving
+)
+
 // Types of the other parts of the log that appear in its interface.
 type (
 	Record          = segment.Record

@@ -45,6 +45,9 @@ func (m *Materializer) ExpectCapture(group log.GroupID, id string) (*Capture, er
 		return nil, err
 	}
 	g := m.groups()[group-1]
+	if err := g.require(); err != nil {
+		return nil, err
+	}
 	c := &Capture{state: g, key: string(marker.Key), taken: make(chan struct{})}
 	g.captures.mu.Lock()
 	defer g.captures.mu.Unlock()

@@ -136,7 +136,7 @@ func (m *groupState) load() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(m.loadFeatureVersion(), m.loadFences()); err != nil {
+	if err := errors.Join(m.loadFeatureVersion(), m.loadFences(), m.loadAssignments()); err != nil {
 		return err
 	}
 	catalog, err := m.loadCatalog(cp.catalog)

@@ -50,7 +50,7 @@ func (m *Materializer) VisibleEnd(p log.Partition) (log.Offset, error) {
 		if end, ok := endBeforeSpan(spans, p); ok {
 			return end, nil
 		}
-		if end, err := g.End(p); spans == g.spans.Load() {
+		if end, err := g.servedEnd(p); spans == g.spans.Load() {
 			return end, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/materializer/row"
 )
 
 // The catalog lives in the first Raft group. What another group applies must follow from its own
@@ -90,6 +91,9 @@ func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, e
 	if err != nil || group.id == 1 {
 		return 1, err
 	}
+	if group.unserved.Load() && (len(b.Mutations) == 0 || slices.ContainsFunc(b.Mutations, isOfUserTable)) {
+		return 0, group.require()
+	}
 	last := log.TableID(0)
 	for i := range b.Mutations {
 		p := b.Mutations[i].Partition
@@ -105,6 +109,8 @@ func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, e
 	}
 	return group.id, nil
 }
+
+func isOfUserTable(m mutation.Mutation) bool { return m.Partition.Table >= catalog.FirstUserTable }
 
 // ErrOutsideCatalogGroup refuses a transaction whose definitions and rows are in different groups.
 var ErrOutsideCatalogGroup = problem.New(problem.NotAtomic, "only in the Raft group of the catalog can rows be written or validated together with a change of definitions").NothingWritten().
@@ -134,7 +140,50 @@ func (w *Writer) copyDefinitions(ctx context.Context, b *mutation.Batch) {
 	}) {
 		return
 	}
-	_ = w.copyToAll(context.WithValue(ctx, impatientKey{}, nil), b.Propose.FreesSpace) // PastFences would not repeat it
+	ctx = context.WithValue(ctx, impatientKey{}, nil) // PastFences would not repeat it
+	_ = w.copyToAll(ctx, b.Propose.FreesSpace)
+	for id := range (groupsDefinedBy(w.catalog(), b) &^ w.catalog().Served()).All() {
+		if w.placement != nil {
+			_, _ = w.placement.Call(ctx, id, callCopy, []byte(log.CatalogGroup.Of(w.locking.Position()).String()))
+		}
+	}
+}
+
+// groupsDefinedBy returns the groups of the tables that an applied batch has created, altered or dropped.
+// If the batch names no ID, it returns all placed groups.
+func groupsDefinedBy(c *catalog.Catalog, b *mutation.Batch) (groups log.GroupSet) {
+	for i := range b.Mutations {
+		m := &b.Mutations[i]
+		if id := m.Partition.Table; id == catalog.SystemDroppedTables || id == catalog.SystemSchemaHistory {
+			if key, err := row.DecodeKey(c.TableByID(id).Schema(), m.Key); err == nil {
+				groups = groups.With(c.GroupOf(log.Partition{Table: log.TableID(key[0].Int())}))
+			}
+		}
+	}
+	for _, t := range catalogstore.DefinedBy(c, b.Mutations) {
+		groups = groups.With(c.GroupOf(log.Partition{Table: t.ID}))
+	}
+	if groups == 0 {
+		return c.Placed()
+	}
+	return groups
+}
+
+// callCopy asks a node that serves a group to write its copies, once it has reached a position.
+const callCopy = "copy definitions"
+
+// ServeCopies lets other nodes have w write the copies of the groups that they do not serve.
+func (w *Writer) ServeCopies() {
+	w.placement.Handle(callCopy, func(ctx context.Context, id log.GroupID, request []byte) ([]byte, error) {
+		at, err := log.ParsePosition(string(request))
+		if err == nil {
+			err = w.progress.Wait(ctx, at)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return nil, w.copyTo(ctx, id, true)
+	})
 }
 
 // CopyDefinitions brings the copies that the groups have of the catalog up to date.

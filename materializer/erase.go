@@ -35,7 +35,9 @@ func (m *Materializer) EraseStore(ctx context.Context) error {
 }
 
 func (m *groupState) eraser() (storage.Eraser, error) {
-	backend, _, err := m.now()
+	m.mu.RLock() // the state of a group that is not served may still have old rows in its files
+	backend, err := m.backend, m.readableLocked()
+	m.mu.RUnlock()
 	e, ok := backend.(storage.Eraser)
 	if err == nil && !ok {
 		err = problem.New(problem.Unsupported, "the storage backend cannot erase deleted rows from its files").

@@ -121,8 +121,8 @@ func awaitFence(ctx context.Context, l Progress, position func() log.Position) e
 // UnmetFences returns the fences that need a position beyond that of the view.
 func (v *View) UnmetFences() (all []catalog.Fence, _ error) {
 	at := v.Position()
-	for i := range v.groups {
-		for r, err := range v.Scan(v.catalog.TableByID(catalog.SystemCluster), log.PartitionID(i), storage.Range{}) {
+	for g := range v.Served().All() {
+		for r, err := range v.Scan(v.catalog.TableByID(catalog.SystemCluster), log.PartitionID(g-1), storage.Range{}) {
 			if err != nil {
 				return nil, fmt.Errorf("read fences: %w", err)
 			}

@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -36,6 +37,10 @@ type groupState struct {
 	histories readable.Histories
 
 	captures captures
+
+	assign           func(log.GroupID, log.Assignment) // see OnAssignment; may be nil
+	placed, unserved atomic.Bool                       // see SetPlaced; written with Materializer.joining held
+	beforeDurable    atomic.Pointer[func() error]      // of the last Open
 
 	// of the first group: the catalog; of others: copies of the definitions of their tables
 	catalog atomic.Pointer[catalog.Catalog]
@@ -100,7 +105,12 @@ func (m *groupState) Catalog() *catalog.Catalog { return m.catalog.Load() }
 
 // Open implements log.Fold.
 func (m *groupState) Open(beforeDurable func() error) (log.Checkpoint, error) {
-	backend, err := m.open(beforeDurable)
+	m.beforeDurable.Store(&beforeDurable)
+	if m.backend != nil { // after Clear
+		defer m.setRestoring(false)
+		return log.Checkpoint{}, m.load()
+	}
+	backend, err := m.open(func() error { return (*m.beforeDurable.Load())() })
 	if err != nil {
 		return log.Checkpoint{}, fmt.Errorf("open state: %w", err)
 	}
@@ -145,6 +155,12 @@ func (m *groupState) End(p log.Partition) (log.Offset, error) {
 		m.ends[p] = end
 	}
 	return end, nil
+}
+
+// servedEnd is End for readers.
+func (m *groupState) servedEnd(p log.Partition) (log.Offset, error) {
+	end, err := m.End(p)
+	return end, cmp.Or(m.require(), err) // afterwards, because the state is emptied only when it is not served
 }
 
 func readEnd(r storage.Reader, p log.Partition) (log.Offset, error) {

@@ -23,7 +23,14 @@ func (m *Materializer) publish(g *groupState, c *catalog.Catalog, changed []log.
 func (m *Materializer) replace(g *groupState, c *catalog.Catalog) {
 	m.joining.Lock()
 	defer m.joining.Unlock()
+	if old := g.Catalog().Version(); g.id > 1 && c.Version() < old { // its state was emptied
+		m.versions += old - c.Version() + 1
+	}
 	g.catalog.Store(c)
+	m.rejoinLocked()
+}
+
+func (m *Materializer) rejoinLocked() {
 	known := m.joined.Load().StoredTables()
 	for _, other := range m.states() {
 		known = append(known, other.Catalog().StoredTables()...)
@@ -37,11 +44,17 @@ func (m *Materializer) joinLocked(changed []log.TableID) {
 		m.joined.Store(first)
 		return
 	}
-	copies := make([]*catalog.Catalog, 0, len(states)-1)
+	o := catalog.Others{Copies: make([]*catalog.Catalog, 0, len(states)-1), Versions: m.versions}
 	for _, other := range states[1:] {
-		copies = append(copies, other.Catalog())
+		o.Copies = append(o.Copies, other.Catalog())
+		if other.placed.Load() {
+			o.Placed = o.Placed.With(other.id)
+		}
+		if other.unserved.Load() {
+			o.Unserved = o.Unserved.With(other.id)
+		}
 	}
-	all := first.Join(copies, m.joined.Load(), changed)
+	all := first.Join(o, m.joined.Load(), changed)
 	for _, id := range changed {
 		m.noteCopy(id)
 	}
@@ -61,7 +74,7 @@ func idsOf(tables []*catalog.Table) (ids []log.TableID) {
 // caller holds joining.
 func (m *Materializer) noteCopy(id log.TableID) {
 	g, first := m.groupOf(log.Partition{Table: id}), m.groupState.Catalog()
-	if t := first.StoredTable(id); id >= catalog.FirstUserTable && g.id > 1 && (t != nil && !g.Catalog().HasCopy(t) || isStaleCopy(first, id, g.Catalog())) {
+	if t := first.StoredTable(id); id >= catalog.FirstUserTable && g.id > 1 && !g.unserved.Load() && (t != nil && !g.Catalog().HasCopy(t) || isStaleCopy(first, id, g.Catalog())) {
 		m.outdated[id] = true
 	} else {
 		delete(m.outdated, id)

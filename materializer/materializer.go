@@ -91,8 +91,9 @@ type Materializer struct {
 	budgetFrom map[log.GroupID]log.Index
 	leases     leases
 
-	joined  atomic.Pointer[catalog.Catalog]
-	joining sync.Mutex // guards what joined is made of, and outdated
+	joined   atomic.Pointer[catalog.Catalog]
+	joining  sync.Mutex // guards what joined is made of, and outdated
+	versions uint64     // catalog.Others.Versions
 
 	allExtents atomic.Pointer[extent.Set] // of all groups
 
@@ -169,19 +170,21 @@ func (m *Materializer) Others() []log.Fold {
 // Catalog returns the newest catalog that is applied here.
 func (m *Materializer) Catalog() *catalog.Catalog { return m.joined.Load() }
 
-// Position returns the position of the newest state.
+// Position returns the position of the newest state, in the groups that this node serves.
 func (m *Materializer) Position() log.Position {
 	states := m.states()
 	parts := make([]log.Part, len(states))
 	for i, g := range states {
-		at, _ := g.visible()
-		parts[i] = at.part()
+		if !g.unserved.Load() {
+			at, _ := g.visible()
+			parts[i] = at.part()
+		}
 	}
 	return log.PositionOf(parts...)
 }
 
 // End returns the end offset of p in the stored state. See also VisibleEnd.
-func (m *Materializer) End(p log.Partition) (log.Offset, error) { return m.groupOf(p).End(p) }
+func (m *Materializer) End(p log.Partition) (log.Offset, error) { return m.groupOf(p).servedEnd(p) }
 
 // Exists reports whether the table's Raft group knows it. A group learns of a new or a dropped
 // table a little after the catalog.

@@ -33,6 +33,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		{Feature: &captureFeature{step: s}, Op: mutation.Check},
 		{Feature: &versionFeature{state: s.m.all.features}, Watches: isClusterTable},
 		{Feature: &fenceFeature{state: s.m.all}, Watches: isClusterTable},
+		{Feature: &assignmentFeature{state: s.m}, Watches: isClusterTable},
 		{Feature: &redefineFeature{step: s}, Op: mutation.Redefine},
 		reencode.New(s),
 		{Feature: &catalogFeature{step: s}, Watches: changesCatalog},

@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -62,7 +63,7 @@ func (m *Materializer) ViewResult(t *catalog.Table, at matview.Moment) (matview.
 	g := m.groupOf(log.Partition{Table: t.ID})
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	if err := g.readableLocked(); err != nil {
+	if err := cmp.Or(g.require(), g.readableLocked()); err != nil {
 		return matview.Result{}, err
 	}
 	return g.histories.Result(g.backend, g.checkpoint.Index, t, at)

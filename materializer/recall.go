@@ -137,8 +137,11 @@ func (m *Materializer) groupOfKey(key string, home *groupState) *groupState {
 	return home
 }
 
-// recall looks up an idempotency key outside of apply.
+// recall looks up an idempotency key outside of apply. A group that is not served has none.
 func (m *groupState) recall(key []byte) (r idempotency.Reply, found bool, err error) {
+	if m.unserved.Load() {
+		return r, false, nil
+	}
 	s := m.enter()
 	defer m.leave(s)
 	if s != nil {

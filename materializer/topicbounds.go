@@ -1,6 +1,7 @@
 package materializer
 
 import (
+	"cmp"
 	"sync"
 
 	"kalamlog.dev/kalam/log"
@@ -32,7 +33,7 @@ func (b *topicBounds) forgetAll() {
 func (m *groupState) bound(which kafkastate.Bound, read func(log.Partition) (log.Offset, error)) (log.Offset, error) {
 	m.mu.RLock()
 	known, _ := m.bounds.known.Load(which)
-	changes, err := m.bounds.changes, m.readableLocked()
+	changes, err := m.bounds.changes, cmp.Or(m.require(), m.readableLocked())
 	m.mu.RUnlock()
 	if offset, ok := known.(log.Offset); ok || err != nil {
 		return offset, err

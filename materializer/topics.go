@@ -1,6 +1,8 @@
 package materializer
 
 import (
+	"cmp"
+
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkastate"
@@ -9,7 +11,10 @@ import (
 )
 
 // RowsStart returns where a partition begins in the log.
-func (m *Materializer) RowsStart(p log.Partition) (log.Start, error) { return m.groupOf(p).Start(p) }
+func (m *Materializer) RowsStart(p log.Partition) (log.Start, error) {
+	start, err := m.groupOf(p).Start(p)
+	return start, cmp.Or(m.groupOf(p).require(), err)
+}
 
 // Needed returns the first batch of a partition that rows refer to which are kept, if those are that
 // became readable with or behind the batch at an offset: a transaction's do with its marker.

@@ -37,6 +37,7 @@ type groupView struct {
 	spans    *tablespan.Set
 	earlier  tablespan.Earlier
 	physical bool // see View.Physical
+	unserved bool // see groupState.unservedView
 	large    large.Records
 	standIn  *standIn // that owns snapshot and earlier, or nil
 }
@@ -65,6 +66,10 @@ func (m *Materializer) tryView() (*View, error) {
 	groups := m.groups()
 	v := &View{groups: make([]*groupView, 0, len(groups))}
 	for _, g := range groups { // in order; a writer holds only one of them
+		if absent := g.unservedView(); absent != nil {
+			v.groups = append(v.groups, absent)
+			continue
+		}
 		if s := g.enter(); s != nil {
 			v.groups = append(v.groups, s.view)
 			continue
@@ -77,7 +82,7 @@ func (m *Materializer) tryView() (*View, error) {
 		one.earlier = g.earlier.Share()
 		v.groups = append(v.groups, one)
 	}
-	if v.catalog = m.Catalog(); v.catalog.Groups() != len(groups) {
+	if v.catalog = m.Catalog(); v.catalog.Groups() != len(groups) || v.catalog.Placed() != 0 && (v.Served()^v.catalog.Served())<<(log.MaxGroups-len(groups)) != 0 {
 		return nil, cmp.Or(v.Close(), errOvertaken)
 	}
 	for _, g := range v.groups {
@@ -160,6 +165,9 @@ func (m *Materializer) Row(t *catalog.Table, p log.PartitionID, key []byte) (Key
 	const attempts = 3
 	g := m.groupOf(log.Partition{Table: t.ID, ID: p})
 	for range attempts {
+		if err := g.require(); err != nil {
+			return KeyedRow{}, log.Position{}, err
+		}
 		if s := g.enter(); s != nil {
 			return s.row(t, p, key)
 		}
@@ -190,14 +198,14 @@ func (m *groupState) isStillAt(at checkpoint) bool {
 		return false
 	}
 	defer m.mu.RUnlock()
-	return m.checkpoint == at && m.readableLocked() == nil
+	return m.checkpoint == at && m.readableLocked() == nil && !m.unserved.Load()
 }
 
 // now returns the backend and its checkpoint. It waits while a step is being committed.
 func (m *groupState) now() (storage.Backend, checkpoint, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.backend, m.checkpoint, m.readableLocked()
+	return m.backend, m.checkpoint, cmp.Or(m.require(), m.readableLocked())
 }
 
 // rowIn reads a row from r, the state of a group that knows the tables of c.

@@ -89,11 +89,14 @@ func (v *View) ViewReport(t *catalog.Table, g *catalog.Generation) (ViewReport, 
 	return r, err
 }
 
-// ViewReports returns the reports on all generations of all derived tables.
+// ViewReports returns the reports on all generations of the derived tables that v can read.
 func (v *View) ViewReports() (all []ViewReport, _ error) {
 	for _, t := range v.catalog.DerivedTables() {
 		for _, g := range t.Derived.Generations() {
 			r, err := v.ViewReport(t, g)
+			if _, elsewhere := log.GroupsElsewhere(err); elsewhere {
+				continue
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -51,8 +51,9 @@ type Writer struct {
 	throttle          *admission.Throttle[log.TableID] // nil: background work slows no writer
 	monitor           *admission.Monitor               // may be nil
 	revisions         *revision.Gate
-	progress          Progress   // nil during a restore, whose batches have no revisions
-	host              large.Host // likewise
+	progress          Progress       // nil during a restore, whose batches have no revisions
+	host              large.Host     // likewise
+	placement         *log.Placement // likewise
 	features          *feature.State
 	keeping           chan struct{}             // one token, held in keepTopic
 	isEmpty           func(*catalog.Table) bool // set with catalog
@@ -80,6 +81,9 @@ func (m *Materializer) Writer(p GroupProposer) *Writer {
 	w.keeping, w.isEmpty, w.revisions = make(chan struct{}, 1), m.isEmpty, m.revisions
 	w.progress, _ = p.(Progress)
 	w.host, _ = p.(large.Host)
+	if l, ok := p.(interface{ Placement() *log.Placement }); ok {
+		w.placement = l.Placement()
+	}
 	return w
 }
 

@@ -6,6 +6,8 @@ import (
 	"net"
 	"strings"
 
+	"kalamlog.dev/kalam/query/policy"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/cluster"
@@ -28,6 +30,8 @@ func (s *Server) openCluster(ctx context.Context) (err error) {
 		Net:        s.peers.net,
 		Contacts:   s.peers.contacts,
 		Rack:       s.config.Cluster.Rack,
+		Replicas:   s.config.Cluster.Replicas,
+		Needs:      policy.GroupNeeds(s.core.materializer.Catalog),
 		Book:       s.peers.book,
 		Store:      s.local,
 		BackingUp:  s.local.Held,

@@ -110,6 +110,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 	if o.Offline {
 		return c, nil
 	}
+	writer.ServeCopies()
 	if err := c.followDrops(logger); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
@@ -212,7 +213,10 @@ func (d dataFiles) Named(group log.GroupID) (map[string]int64, error) {
 		return nil, err
 	}
 	defer v.Close()
-	tables, err := manifest.Tables(v)
+	if !v.Served().Has(group) {
+		return nil, log.Elsewhere(log.GroupSet(0).With(group))
+	}
+	tables, err := manifest.ServedTables(v)
 	if err != nil {
 		return nil, err
 	}

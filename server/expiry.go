@@ -30,3 +30,13 @@ func (c httpCluster) Status(ctx context.Context) (wire.ClusterStatus, error) {
 	}
 	return status, err
 }
+
+// MoveGroup implements admin.Cluster.
+func (c httpCluster) MoveGroup(ctx context.Context, q wire.ClusterChange) error {
+	return c.Groups().Move(ctx, q)
+}
+
+// Rebalance implements admin.Cluster.
+func (c httpCluster) Rebalance(ctx context.Context, q wire.ClusterChange) error {
+	return c.Groups().Rebalance(ctx, q)
+}

@@ -18,17 +18,19 @@ import (
 // obedient is a stub cluster on which every operation succeeds without effect.
 type obedient struct{}
 
-func (obedient) Status(context.Context) (wire.ClusterStatus, error) { return wire.ClusterStatus{}, nil }
-func (obedient) AddGroups(context.Context, uint64) error            { return nil }
-func (obedient) PauseExpiry(context.Context) error                  { return nil }
-func (obedient) ResumeExpiry(context.Context) error                 { return nil }
-func (obedient) Add(context.Context, wire.ClusterChange) error      { return nil }
-func (obedient) Remove(context.Context, wire.ClusterChange) error   { return nil }
-func (obedient) Replace(context.Context, wire.ClusterChange) error  { return nil }
-func (obedient) Promote(context.Context, log.NodeID) error          { return nil }
-func (obedient) Drain(context.Context, log.NodeID) error            { return nil }
-func (obedient) Undrain(context.Context, log.NodeID) error          { return nil }
-func (obedient) Transfer(context.Context, log.NodeID) error         { return nil }
+func (obedient) Status(context.Context) (wire.ClusterStatus, error)  { return wire.ClusterStatus{}, nil }
+func (obedient) MoveGroup(context.Context, wire.ClusterChange) error { return nil }
+func (obedient) Rebalance(context.Context, wire.ClusterChange) error { return nil }
+func (obedient) AddGroups(context.Context, uint64, ...uint64) error  { return nil }
+func (obedient) PauseExpiry(context.Context) error                   { return nil }
+func (obedient) ResumeExpiry(context.Context) error                  { return nil }
+func (obedient) Add(context.Context, wire.ClusterChange) error       { return nil }
+func (obedient) Remove(context.Context, wire.ClusterChange) error    { return nil }
+func (obedient) Replace(context.Context, wire.ClusterChange) error   { return nil }
+func (obedient) Promote(context.Context, log.NodeID) error           { return nil }
+func (obedient) Drain(context.Context, log.NodeID) error             { return nil }
+func (obedient) Undrain(context.Context, log.NodeID) error           { return nil }
+func (obedient) Transfer(context.Context, log.NodeID) error          { return nil }
 
 // TestAuditLog changes the cluster and sends many invalid tokens, which must be aggregated into a
 // few entries.

@@ -44,7 +44,7 @@ func TestFilledTableWaitsForItsGroup(t *testing.T) {
 	c := s.options.Materializer.Catalog()
 	table, err := c.Table("app", "t")
 	must(t, err)
-	lagging := c.Join([]*catalog.Catalog{catalog.NewCopies(3, 2), catalog.NewCopies(3, 3)}, nil, []log.TableID{table.ID})
+	lagging := c.Join(catalog.Others{Copies: []*catalog.Catalog{catalog.NewCopies(3, 2), catalog.NewCopies(3, 3)}}, nil, []log.TableID{table.ID})
 	if _, err := lagging.Table("app", "t"); !problem.Is(err, problem.UnknownTable) {
 		t.Errorf("got %v, want the error that makes a reader catch up", err)
 	}

@@ -171,6 +171,19 @@ type RaftGroup struct {
 	Group  uint64 `json:"group"`
 	Leader uint64 `json:"leader"` // node, 0: none
 	Term   uint64 `json:"term"`
+
+	Replicas []GroupReplica `json:"replicas,omitempty"` // none if the group is on all nodes
+}
+
+// GroupReplica describes the replica of a Raft group on one node.
+type GroupReplica struct {
+	Node        uint64 `json:"node"`
+	State       string `json:"state"`                  // planned, copying, active or leaving
+	Serves      bool   `json:"serves"`                 // the node answers requests for the group
+	ReadReplica bool   `json:"read_replica,omitempty"` // it does not vote
+	Implied     bool   `json:"implied,omitempty"`      // a view or a policy in another group of the node needs it
+	Replaces    uint64 `json:"replaces,omitempty"`     // the node whose replica leaves when this one is active
+	Progress    string `json:"progress,omitempty"`     // what it does or waits for
 }
 
 // ClusterNode describes a node.
@@ -194,13 +207,19 @@ type ClusterNode struct {
 }
 
 // ClusterChange is the body of POST /v1/cluster/add, remove, replace, promote, transfer, drain,
-// undrain and add-group.
+// undrain, add-group, move-group and rebalance.
 type ClusterChange struct {
 	Node    uint64 `json:"node"`
 	Address string `json:"address,omitempty"` // of add: where the node listens for peers
-	Group   uint64 `json:"group,omitempty"`   // of add-group: the last Raft group to add, by default the next one
+	Group   uint64 `json:"group,omitempty"`   // of add-group: the last Raft group to add, by default the next one; of move-group
 
-	ReadReplica    bool `json:"read_replica,omitempty"`     // of add: the node does not vote until it is promoted
+	Nodes    []uint64 `json:"nodes,omitempty"`    // of add-group: the nodes of the new groups
+	From     uint64   `json:"from,omitempty"`     // of move-group: the node that loses its replica
+	To       uint64   `json:"to,omitempty"`       // of move-group: the node that gets a replica
+	Replicas int      `json:"replicas,omitempty"` // of rebalance: the voters of each group, by default cluster.replicas
+	Without  []uint64 `json:"without,omitempty"`  // of rebalance: the nodes that lose their voters
+
+	ReadReplica    bool `json:"read_replica,omitempty"`     // of add and move-group: the node or the replica does not vote
 	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // of remove and replace: give up data that only this node has
 }
 

@@ -49,7 +49,7 @@ func clusterCommand() *cobra.Command {
 		clusterVerb("add-group [GROUP]", "Add the next Raft group, or all groups up to a number; a group cannot be removed", 1, namedGroup),
 		clusterVerb("pause-expiry", "Delete no data because of its age until resume-expiry", 0, noArgument),
 		clusterVerb("resume-expiry", "Let ttl, retention and history delete data again, also after a restore", 0, noArgument),
-		clusterInitCommand(), clusterRecoverCommand(),
+		moveGroupCommand(), rebalanceCommand(), clusterInitCommand(), clusterRecoverCommand(),
 	)
 	return cmd
 }
@@ -59,32 +59,37 @@ func clusterVerb(use, short string, args int, change func(string) (wire.ClusterC
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(args)}
 	verb := cmd.Name()
 	var readReplica, acceptLoss bool
+	var nodes []uint
 	switch verb {
 	case "add":
 		cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node does not vote until it is promoted")
 	case "add-group":
 		cmd.Args = cobra.MaximumNArgs(args)
+		cmd.Flags().UintSliceVar(&nodes, "nodes", nil, "the nodes of the group, such as 3,4,5; by default cluster.replicas of them, or all")
 	case "remove", "replace":
 		cmd.Flags().BoolVar(&acceptLoss, acceptLossFlag, false, "skip the check of the other copies, and give up the data that only this node has")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if change == nil {
-			return askCluster(cmd, http.MethodGet, "", nil)
+			reply, err := sendCluster(cmd, http.MethodGet, "", nil)
+			if err != nil {
+				return err
+			}
+			return reply.print(cmd)
 		}
 		q, err := change(strings.Join(args, ""))
 		if err != nil {
 			return err
 		}
-		q.ReadReplica, q.AcceptDataLoss = readReplica, acceptLoss
-		body, err := json.Marshal(q)
-		if err != nil {
-			return fmt.Errorf("encode request: %w", err)
-		}
+		q.ReadReplica, q.AcceptDataLoss, q.Nodes = readReplica, acceptLoss, nodeNumbers(nodes)
 		removes := verb == "remove" || verb == "replace"
 		if removes && !acceptLoss {
 			defer announce(cmd, slowRemoval)()
 		}
-		err = askCluster(cmd, http.MethodPost, "/"+verb, body)
+		reply, err := changeCluster(cmd, "/"+verb, q)
+		if err == nil {
+			err = reply.print(cmd)
+		}
 		if err == nil && removes {
 			fmt.Fprintf(cmd.ErrOrStderr(), keepDirectory, q.Node)
 		}
@@ -137,11 +142,24 @@ func addedNode(arg string) (wire.ClusterChange, error) {
 	return q, nil
 }
 
-// askCluster sends a request and prints the status that answers it.
-func askCluster(cmd *cobra.Command, method, path string, body []byte) error {
+// clusterReply is the answer to a request about the cluster: its status, or an error.
+type clusterReply struct {
+	code int
+	body []byte
+}
+
+func changeCluster(cmd *cobra.Command, path string, q wire.ClusterChange) (clusterReply, error) {
+	body, err := json.Marshal(q)
+	if err != nil {
+		return clusterReply{}, fmt.Errorf("encode request: %w", err)
+	}
+	return sendCluster(cmd, http.MethodPost, path, body)
+}
+
+func sendCluster(cmd *cobra.Command, method, path string, body []byte) (none clusterReply, _ error) {
 	server, err := connect(cmd)
 	if err != nil {
-		return err
+		return none, err
 	}
 	var changing atomic.Bool // the request for a change has been sent
 	ctx := httptrace.WithClientTrace(cmd.Context(), &httptrace.ClientTrace{WroteHeaders: func() { changing.Store(body != nil) }})
@@ -153,26 +171,30 @@ func askCluster(cmd *cobra.Command, method, path string, body []byte) error {
 	}
 	req, err := http.NewRequestWithContext(ctx, method, server.URL+"/v1/cluster"+path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("make request: %w", err)
+		return none, fmt.Errorf("make request: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	reply, err := server.HTTP.Do(req)
 	if err != nil {
-		return unanswered(fmt.Errorf("send request: %w", err))
+		return none, unanswered(fmt.Errorf("send request: %w", err))
 	}
 	defer reply.Body.Close()
 	raw, err := io.ReadAll(reply.Body)
 	if err != nil {
-		return unanswered(fmt.Errorf("read reply: %w", err))
+		return none, unanswered(fmt.Errorf("read reply: %w", err))
 	}
+	return clusterReply{reply.StatusCode, raw}, nil
+}
+
+func (r clusterReply) print(cmd *cobra.Command) error {
 	if boolFlag(cmd, "json") {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s\n", bytes.TrimSpace(raw))
-		if reply.StatusCode != http.StatusOK {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s\n", bytes.TrimSpace(r.body))
+		if r.code != http.StatusOK {
 			return errSilent
 		}
 		return nil
 	}
-	return printCluster(cmd.OutOrStdout(), reply.StatusCode, raw)
+	return printCluster(cmd.OutOrStdout(), r.code, r.body)
 }
 
 func printCluster(w io.Writer, status int, raw []byte) error {
@@ -204,6 +226,7 @@ func printCluster(w io.Writer, status int, raw []byte) error {
 		}
 		fmt.Fprintf(w, "leaders of the %d Raft groups: %s\n", len(s.Groups), strings.Join(leaders, ", "))
 	}
+	printPlacement(w, s.Groups)
 	if s.ExpiryPause != nil {
 		fmt.Fprintln(w, describePause(*s.ExpiryPause))
 	}

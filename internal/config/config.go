@@ -92,11 +92,13 @@ type Cluster struct {
 	Join   bool     `koanf:"join" doc:"Whether a node that is not yet a member adds itself to the cluster. Otherwise it waits for \"kalam cluster add\"."`
 	Groups int      `koanf:"groups" doc:"Number of Raft groups of a new cluster. Tables are distributed across the groups, and each group has its own leader. The command kalam cluster add-group adds groups later."`
 
+	Replicas int `koanf:"replicas" doc:"Number of nodes on which each Raft group but the first is placed when it is created or rebalanced. 0: all nodes. Use the same value on every node."`
+
 	SpreadTables bool `koanf:"spread_tables" doc:"Whether new tables are spread over all Raft groups. Otherwise the tables of a schema share a group, which transactions and foreign keys require."`
 
 	AutoInit    bool   `koanf:"auto_init" doc:"Whether empty nodes bootstrap a cluster automatically if they detect no existing cluster. Otherwise they wait for \"kalam cluster init\"."`
 	ReadReplica bool   `koanf:"read_replica" doc:"Whether an empty node joins as a read replica, which does not vote."`
-	Rack        string `koanf:"rack" doc:"Rack name of this node. Kafka consumers with a matching client.rack fetch from this node instead of the leader."`
+	Rack        string `koanf:"rack" doc:"Rack or zone of this node. The replicas of a Raft group are placed in different ones. Kafka consumers with a matching client.rack fetch from this node instead of the leader."`
 
 	MaxFeatureVersion int `koanf:"max_feature_version" doc:"Highest feature version that this node announces. The cluster's version does not rise above it, so nodes can be downgraded to an earlier release. 0: the highest version that this release supports."`
 }

@@ -133,6 +133,7 @@ func (c Config) ranges() []error {
 		within("sessions.address_signins", c.Sessions.AddressSignins, 0, 1e9),
 		within("cluster.node_id", c.Cluster.NodeID, 1, maxNodeID),
 		within("cluster.groups", c.Cluster.Groups, 1, maxGroups),
+		within("cluster.replicas", c.Cluster.Replicas, 0, maxNodeID),
 		within("cluster.max_feature_version", c.Cluster.MaxFeatureVersion, 0, math.MaxInt32),
 		within("session_cache.max_registrations_per_session", c.SessionCache.MaxRegistrationsPerSession, 1, 1e6),
 		within("session_cache.ttl_seconds", c.SessionCache.TTLSeconds, 1, 1e9),

@@ -52,6 +52,8 @@ type Identity struct {
 	Groups int `json:"groups,omitempty"`
 	// the groups after those, in order; they need feature.Growth
 	Added []AddedGroup `json:"added,omitempty"`
+	// the groups that live on some of the nodes; they need feature.Conversions
+	Placed map[types.GroupID]PlacedGroup `json:"placed,omitempty"`
 
 	// Compared is set for a replica that joined a cluster of feature.Conversions or later, or whose
 	// data have been found equal to the voters' since.
@@ -67,6 +69,28 @@ type Identity struct {
 type AddedGroup struct {
 	// targets of its first members; none if this replica joined it later
 	Members map[types.ReplicaID]string `json:"members,omitempty"`
+}
+
+// PlacedGroup is the place of a node in one Raft group.
+type PlacedGroup struct {
+	Version uint64          `json:"version,omitempty"` // of the assignment that the node has followed last
+	Replica types.ReplicaID `json:"replica,omitempty"` // 0: it has none
+	Voter   bool            `json:"voter,omitempty"`
+	// targets of the group's first members; none if the replica joined it later
+	Members map[types.ReplicaID]string `json:"members,omitempty"`
+}
+
+// In returns the place of the node in a group, and whether that group is placed.
+func (id Identity) In(group types.GroupID) (_ PlacedGroup, placed bool) {
+	p, placed := id.Placed[group]
+	if !placed {
+		p = PlacedGroup{Replica: id.Replica, Voter: id.Voter, Members: id.Members}
+		if i := int(group) - id.InitialGroups() - 1; i >= 0 && i < len(id.Added) {
+			p.Members = id.Added[i].Members
+		}
+	}
+	p.Voter = p.Voter || len(p.Members) > 0 && group != types.FirstGroup
+	return p, placed
 }
 
 // FirstIdentity is that of a node of a new cluster of nodes, which includes itself.
@@ -98,7 +122,7 @@ func (id Identity) InitialGroups() int { return max(id.Groups, 1) }
 // AloneIn returns id as the only initial member of a number of groups, which includes the initial ones.
 func (id Identity) AloneIn(groups int) Identity {
 	id.Members, id.Voter = map[types.ReplicaID]string{id.Replica: id.Target}, true
-	id.Diverged = ""
+	id.Diverged, id.Placed = "", nil
 	id.Added = append([]AddedGroup(nil), slices.Repeat([]AddedGroup{{Members: id.Members}}, groups-id.InitialGroups())...)
 	return id
 }
@@ -245,8 +269,14 @@ func (id Identity) RaftReplica() raftstore.Replica {
 	for i, g := range id.Added {
 		added[uint64(id.InitialGroups()+i+1)] = raftMembers(g.Members)
 	}
+	placed := make(map[uint64]raftstore.PlacedReplica, len(id.Placed))
+	for group := range id.Placed {
+		p, _ := id.In(group)
+		placed[uint64(group)] = raftstore.PlacedReplica{ID: uint64(p.Replica), Voter: p.Voter, InitialMembers: raftMembers(p.Members)}
+	}
 	return raftstore.Replica{
 		ID: uint64(id.Replica), Node: uint64(id.Node), Target: id.Target, Voter: id.Voter, InitialMembers: raftMembers(id.Members), Added: added,
+		Placed: placed,
 	}
 }
 

@@ -38,9 +38,9 @@ func (s *Store) readCommitted(group, low, high uint64) (entries []raftpb.Entry, 
 	if entries, _, cached := s.wrapped.recentOf(group).read(nil, 0, low, high, maxReadBytes); cached {
 		return entries, nil
 	}
-	defer s.fs.ahead.begin(group, s.options.Replica.ID)()
+	defer s.fs.ahead.begin(group, s.replicaIn(group))()
 	for range 3 { // tan also reads the following record, which may be partly written
-		if entries, _, err = s.db.IterateEntries(nil, 0, group, s.options.Replica.ID, low, high, maxReadBytes); err == nil {
+		if entries, _, err = s.db.IterateEntries(nil, 0, group, s.replicaIn(group), low, high, maxReadBytes); err == nil {
 			break
 		}
 	}

@@ -18,7 +18,7 @@ type Options struct {
 	Space Space
 }
 
-// Replica identifies this node's replica, which is the same in all groups.
+// Replica identifies this node's replica, which is the same in all groups that are not placed.
 type Replica struct {
 	ID     uint64 // dragonboat's replica ID
 	Node   uint64 // the node number, which appears in error messages
@@ -30,12 +30,25 @@ type Replica struct {
 	InitialMembers map[uint64]string
 	// Added has the InitialMembers of the groups that were added to the cluster, by group.
 	Added map[uint64]map[uint64]string
+
+	// Placed replaces the fields above for the groups that live on some of the nodes.
+	Placed map[uint64]PlacedReplica
+}
+
+// PlacedReplica is a node's replica of one group.
+type PlacedReplica struct {
+	ID             uint64 // 0: the node has none
+	Voter          bool
+	InitialMembers map[uint64]string
 }
 
 // In returns r as it is in one group. An initial member of an added group is a voter.
 func (r Replica) In(group uint64) Replica {
 	if members, ok := r.Added[group]; ok {
 		r.InitialMembers, r.Voter = members, r.Voter || len(members) > 0
+	}
+	if p, ok := r.Placed[group]; ok {
+		r.ID, r.Voter, r.InitialMembers = p.ID, p.Voter, p.InitialMembers
 	}
 	return r
 }

@@ -35,7 +35,10 @@ func (s *Store) Rotate() (*Rotation, error) {
 	}
 	l.reopenLocked()
 	for i := range uint64(len(s.members.Load().groups)) {
-		if r.last[i+1], err = lastIndex(l.db, i+1, s.options.Replica.ID); err != nil {
+		if s.replicaIn(i+1) == 0 {
+			continue
+		}
+		if r.last[i+1], err = lastIndex(l.db, i+1, s.replicaIn(i+1)); err != nil {
 			return nil, fmt.Errorf("reopen the raft log of group %d: %w", i+1, err)
 		}
 	}

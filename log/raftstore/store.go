@@ -3,6 +3,7 @@ package raftstore
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,7 +23,7 @@ const entryBuffer = 256 << 10
 // would be indistinguishable from the original.
 type Store struct {
 	options Options
-	members atomic.Pointer[membership] // replaces options.Groups and options.Replica.Added
+	members atomic.Pointer[membership] // replaces options.Groups and options.Replica
 	fs      *raftFS
 	db      *reopenableLog // tan, once it is open
 	wrapped *logDB         // around db
@@ -42,7 +43,9 @@ func New(o Options) *Store {
 	s.fs.space = o.Space
 	s.members.Store(&membership{o.Groups, o.Replica})
 	for i, g := range o.Groups {
-		s.unchecked[uint64(i)+1] = g.MinIndex
+		if p, placed := o.Replica.Placed[uint64(i)+1]; !placed || p.ID != 0 {
+			s.unchecked[uint64(i)+1] = g.MinIndex
+		}
 	}
 	return s
 }
@@ -53,10 +56,22 @@ type membership struct {
 	replica Replica
 }
 
-// AddGroup adds the next group, whose log must be empty, before its replica starts. r includes the group.
-func (s *Store) AddGroup(g Group, r Replica) {
-	s.members.Store(&membership{append(slices.Clip(s.members.Load().groups), g), r})
+// SetGroup adds the next group or replaces one, before its replica starts. Its log must be empty. Only the
+// part of r that concerns the group is used.
+func (s *Store) SetGroup(group uint64, g Group, r Replica) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.members.Load()
+	next.groups = slices.Concat(next.groups[:group-1], []Group{g}, next.groups[min(int(group), len(next.groups)):])
+	placed, own := map[uint64]PlacedReplica{}, r.In(group)
+	maps.Copy(placed, next.replica.Placed)
+	placed[group] = PlacedReplica{ID: own.ID, Voter: own.Voter, InitialMembers: own.InitialMembers}
+	next.replica.Placed = placed
+	s.members.Store(&next)
 }
+
+// replicaIn returns the ID of this node's replica in a group, or 0 if it has none.
+func (s *Store) replicaIn(group uint64) uint64 { return s.members.Load().replica.In(group).ID }
 
 // Prepare readies dir for a Store whose replica has the given Raft address. It creates dir if
 // necessary, adopts logs written under another host name, and truncates torn records. It also sends

@@ -23,7 +23,11 @@ func IsSoleVoter(dir string, r Replica, groups int, logger *slog.Logger) (sole b
 	}
 	defer func() { err = errors.Join(err, logs.Close()) }()
 	for group := uint64(1); group <= uint64(groups); group++ {
-		v, err := readVoters(logs.db, group, r.In(group))
+		r := r.In(group)
+		if r.ID == 0 {
+			return false, nil
+		}
+		v, err := readVoters(logs.db, group, r)
 		if err != nil {
 			return false, fmt.Errorf("read the members of group %d in %s: %w", group, dir, err)
 		}

@@ -92,6 +92,9 @@ func (h host) StopReplica(group, _ uint64) error {
 	})
 }
 
+// SyncRemoveData implements log.Host.
+func (host) SyncRemoveData(context.Context, uint64, uint64) error { return nil }
+
 // Close implements log.Host.
 func (h host) Close() {
 	h.Kill()

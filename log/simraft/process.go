@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/lni/dragonboat/v4/config"
@@ -68,12 +69,15 @@ func (s store) NewHost(c config.NodeHostConfig) (log.Host, error) {
 	return host(s), nil
 }
 
-// AddGroup implements log.RaftStore.
-func (s store) AddGroup(g raftstore.Group, _ raftstore.Replica) {
+// SetGroup implements log.RaftStore.
+func (s store) SetGroup(group uint64, g raftstore.Group, _ raftstore.Replica) {
 	s.cluster.mu.Lock()
 	defer s.cluster.mu.Unlock()
-	s.groups = append(s.groups, g)
+	s.groups = slices.Concat(s.groups[:group-1], []raftstore.Group{g}, s.groups[min(int(group), len(s.groups)):])
 }
+
+// RemoveLog implements log.RaftStore. The sequencer has the only log.
+func (store) RemoveLog(_, _ uint64) error { return nil }
 
 // StartsNonVoting implements log.RaftStore. The sequencer knows who votes.
 func (store) StartsNonVoting(uint64) (bool, error) { return false, nil }

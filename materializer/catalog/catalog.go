@@ -27,8 +27,11 @@ type Catalog struct {
 	rights     *rights.Rights
 	storages   []*Storage
 
-	initial int                           // number of Raft groups with which the cluster was created
-	added   []AddedGroup                  // the groups after those
+	initial int          // number of Raft groups with which the cluster was created
+	added   []AddedGroup // the groups after those
+
+	placed, unserved log.GroupSet // see Join
+
 	copies  bool                          // it holds the definition copies of a group other than the first
 	dropped cow.IntMap[log.TableID, bool] // if copies: the tables that the group has dropped
 

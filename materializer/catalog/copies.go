@@ -38,23 +38,31 @@ func NewCopies(initial int, group log.GroupID) *Catalog {
 	return c
 }
 
+// Others describes the Raft groups after the first one on a node.
+type Others struct {
+	Copies           []*Catalog
+	Placed, Unserved log.GroupSet
+	Versions         uint64 // counts the changes that the versions of Copies do not
+}
+
 // Join returns the catalog that readers see: c, which is the catalog of the first Raft group, with
 // any newer definitions from the copies of the other groups. previous is the last result, or nil.
 // changed lists the tables whose definitions may differ from those in previous.
-func (c *Catalog) Join(copies []*Catalog, previous *Catalog, changed []log.TableID) *Catalog {
+func (c *Catalog) Join(o Others, previous *Catalog, changed []log.TableID) *Catalog {
 	all := c.clone()
+	all.placed, all.unserved, all.version = o.Placed, o.Unserved, all.version+o.Versions
 	if previous != nil {
 		all.tables = previous.tables.clone()
 		if previous.Groups() != c.Groups() {
 			all.putGroupTables()
 		}
 	}
-	for _, other := range copies {
+	for _, other := range o.Copies {
 		all.version += other.version // so that it increases with every change
 	}
 	for _, id := range changed {
 		all.tables.forget(id)
-		if t := c.newest(copies, id); t != nil {
+		if t := c.newest(o, id); t != nil {
 			all.tables.put(t)
 		}
 	}
@@ -63,9 +71,12 @@ func (c *Catalog) Join(copies []*Catalog, previous *Catalog, changed []log.Table
 
 // newest returns the newest definition of a table of c that any group has, or nil if the table was
 // dropped.
-func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
+func (c *Catalog) newest(o Others, id log.TableID) *Table {
 	t := c.StoredTable(id)
-	for _, other := range copies {
+	if o.Unserved.Has(c.GroupOf(log.Partition{Table: id})) {
+		return t
+	}
+	for _, other := range o.Copies {
 		if other.HasDropped(id) {
 			return nil
 		}
@@ -74,7 +85,7 @@ func (c *Catalog) newest(copies []*Catalog, id log.TableID) *Table {
 		}
 	}
 	if group := c.GroupOf(log.Partition{Table: id}); t != nil && group > 1 {
-		return markLagging(t, copies[group-2].StoredTable(id))
+		return markLagging(t, o.Copies[group-2].StoredTable(id))
 	}
 	return t
 }

@@ -3,6 +3,8 @@ package catalog
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
@@ -25,6 +27,29 @@ func (c *Catalog) InitialGroups() int { return c.initial }
 
 // AddedGroups returns the groups after the initial ones. The caller must not modify them.
 func (c *Catalog) AddedGroups() []AddedGroup { return c.added }
+
+// Served returns the Raft groups whose rows this node can read. Only a result of Join knows of others.
+func (c *Catalog) Served() log.GroupSet { return ^c.unserved }
+
+// Serves reports whether this node can read the rows of a table.
+func (c *Catalog) Serves(id log.TableID) bool {
+	return !c.unserved.Has(c.GroupOf(log.Partition{Table: id}))
+}
+
+// Placed returns the Raft groups that live on some of the nodes. Only a result of Join knows them.
+func (c *Catalog) Placed() log.GroupSet { return c.placed }
+
+// AssignmentProperty returns the name of the row of system.cluster that has the log.Assignment of a group.
+func AssignmentProperty(g log.GroupID) string { return assignmentPrefix + strconv.Itoa(int(g)) }
+
+const assignmentPrefix = "replicas/"
+
+// AssignedGroup is the inverse of AssignmentProperty.
+func AssignedGroup(property string) (log.GroupID, bool) {
+	number, ok := strings.CutPrefix(property, assignmentPrefix)
+	g, err := strconv.ParseUint(number, 10, 8)
+	return log.GroupID(g), ok && err == nil
+}
 
 // GroupOf returns the Raft group that holds p.
 func (c *Catalog) GroupOf(p log.Partition) log.GroupID { return log.GroupOf(p, c.initial) }

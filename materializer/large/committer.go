@@ -26,7 +26,7 @@ const (
 // Host describes the node of a Committer. *log.Log implements it.
 type Host interface {
 	Node() log.NodeID
-	Leads() bool
+	LeadsGroup(log.GroupID) bool
 	HasRoom(bytes int64) bool
 }
 

@@ -50,7 +50,7 @@ func (c *Committer) Watch(ctx context.Context, logger *slog.Logger) {
 func (c *Committer) takesOver(r *Record, idleTicks int) bool {
 	overdue := idleTicks > undecidedTicks || r.Decided != 0 && idleTicks > decidedTicks
 	stalled := r.Decided != 0 && idleTicks > stalledTicks
-	if r.Node != c.Host.Node() && !stalled && (!overdue || !c.Host.Leads()) {
+	if r.Node != c.Host.Node() && !stalled && (!overdue || !c.Host.LeadsGroup(r.Group)) {
 		return false
 	}
 	_, driven := c.Board.driven.LoadOrStore(r.ID, nil)

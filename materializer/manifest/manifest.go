@@ -164,13 +164,28 @@ func scan(v *materializer.View, system, t log.TableID, each func(materializer.Ke
 	if err != nil {
 		return fmt.Errorf("encode key of %s: %w", table.QualifiedName(), err)
 	}
+	if !v.Serves(t) {
+		return log.Elsewhere(log.GroupSet(0).With(v.Catalog().GroupOf(log.Partition{Table: t})))
+	}
 	return scanRange(v, system, storage.Range{Start: prefix, End: end}, each)
 }
 
+// requireAll returns the error of log.Elsewhere unless v serves all Raft groups.
+func requireAll(v *materializer.View) error {
+	if missing := ^v.Catalog().Served(); missing != 0 {
+		return log.Elsewhere(missing)
+	}
+	return nil
+}
+
+// scanRange omits the Raft groups that v does not serve.
 func scanRange(v *materializer.View, system log.TableID, keys storage.Range, each func(materializer.KeyedRow) error) error {
 	table := v.Catalog().TableByID(system)
 	// one for each Raft group: what is said of a table lies in its group
 	for p := range table.Partitions {
+		if !v.Catalog().Served().Has(log.GroupID(p + 1)) {
+			continue
+		}
 		for r, err := range v.Scan(table, log.PartitionID(p), keys) {
 			if err == nil {
 				err = each(r)
@@ -218,6 +233,9 @@ func integer(i int64) datum.Value { return datum.IntOf(datum.Integer, i) }
 
 // AllPaths returns the paths of all data files that any manifest names.
 func AllPaths(v *materializer.View) (map[string]struct{}, error) {
+	if err := requireAll(v); err != nil {
+		return nil, err
+	}
 	paths := map[string]struct{}{}
 	err := scanRange(v, catalog.SystemDataFiles, storage.Range{}, func(r materializer.KeyedRow) error {
 		paths[own(r.Row, filePath)] = struct{}{}
@@ -232,8 +250,21 @@ func Tables(v *materializer.View) ([]log.TableID, error) {
 	return slices.Sorted(maps.Keys(numbers)), err
 }
 
+// ServedTables is Tables for the Raft groups that v serves.
+func ServedTables(v *materializer.View) ([]log.TableID, error) {
+	numbers, err := servedVersions(v)
+	return slices.Sorted(maps.Keys(numbers)), err
+}
+
 // Versions returns the Version of each of the Tables.
 func Versions(v *materializer.View) (map[log.TableID]int64, error) {
+	if err := requireAll(v); err != nil {
+		return nil, err
+	}
+	return servedVersions(v)
+}
+
+func servedVersions(v *materializer.View) (map[log.TableID]int64, error) {
 	numbers := map[log.TableID]int64{}
 	err := scanRange(v, catalog.SystemFlushed, storage.Range{}, func(r materializer.KeyedRow) error {
 		numbers[log.TableID(r.Row.Column(0).Int())] = r.Row.Column(flushedFlush).Int()

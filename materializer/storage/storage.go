@@ -137,6 +137,20 @@ func (Empty) Scan(PartitionName, Range) iter.Seq2[Entry, error] {
 // Close implements Snapshot.
 func (Empty) Close() error { return nil }
 
+// Failing is a Snapshot whose reads fail with Err.
+type Failing struct{ Err error }
+
+// Value implements Reader.
+func (f Failing) Value(PartitionName, []byte) ([]byte, error) { return nil, f.Err }
+
+// Scan implements Reader.
+func (f Failing) Scan(PartitionName, Range) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) { yield(Entry{}, f.Err) }
+}
+
+// Close implements Snapshot.
+func (Failing) Close() error { return nil }
+
 // CursorSource is implemented by snapshots that serve many small reads faster through a cursor.
 // A backend can implement it too, for use while nothing is written.
 type CursorSource interface {

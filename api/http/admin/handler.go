@@ -5,6 +5,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -47,7 +48,9 @@ type Cluster interface {
 	Transfer(ctx context.Context, node log.NodeID) error
 	Drain(ctx context.Context, node log.NodeID) error
 	Undrain(ctx context.Context, node log.NodeID) error
-	AddGroups(ctx context.Context, last uint64) error
+	AddGroups(ctx context.Context, last uint64, nodes ...uint64) error
+	MoveGroup(ctx context.Context, q wire.ClusterChange) error
+	Rebalance(ctx context.Context, q wire.ClusterChange) error
 	PauseExpiry(ctx context.Context) error
 	ResumeExpiry(ctx context.Context) error
 }
@@ -73,25 +76,45 @@ func (s *Handler) ChangeCluster(c echo.Context) error {
 	if err := s.change(c.Request().Context(), c.Param("change"), q); err != nil {
 		return err
 	}
-	object := "node " + strconv.FormatUint(q.Node, 10)
-	if c.Param("change") == "add-group" {
-		object = "the next Raft group"
-		if q.Group > 0 {
-			object = "Raft groups up to " + strconv.FormatUint(q.Group, 10)
-		}
-	}
-	if strings.HasSuffix(c.Param("change"), "-expiry") {
-		object = "all data"
-	}
-	if q.AcceptDataLoss {
-		object += ", accepting data loss"
-	}
-	s.auditChange(c.Request().Context(), "CLUSTER "+strings.ToUpper(c.Param("change")), object)
+	s.auditChange(c.Request().Context(), "CLUSTER "+strings.ToUpper(c.Param("change")), objectOf(c.Param("change"), q))
 	if err := s.ClusterStatus(c); err != nil {
 		return problem.New(problem.Internal, "the change is complete, but the status of the cluster cannot be read").
 			WithHint("ask another node for the status").Because(err)
 	}
 	return nil
+}
+
+// objectOf describes a change of the cluster for the audit log.
+func objectOf(change string, q wire.ClusterChange) string {
+	object := "node " + strconv.FormatUint(q.Node, 10)
+	switch change {
+	case "add-group":
+		object = "the next Raft group"
+		if q.Group > 0 {
+			object = "Raft groups up to " + strconv.FormatUint(q.Group, 10)
+		}
+	case "move-group":
+		object = "Raft group " + strconv.FormatUint(q.Group, 10)
+	case "rebalance":
+		object = "all Raft groups"
+	case "pause-expiry", "resume-expiry":
+		object = "all data"
+	}
+	for _, detail := range []struct {
+		applies bool
+		text    string
+	}{
+		{len(q.Nodes) > 0, fmt.Sprintf(" on nodes %v", q.Nodes)},
+		{q.From != 0, fmt.Sprintf(" from node %d", q.From)},
+		{q.To != 0, fmt.Sprintf(" to node %d", q.To)},
+		{len(q.Without) > 0, fmt.Sprintf(" without nodes %v", q.Without)},
+		{q.AcceptDataLoss, ", accepting data loss"},
+	} {
+		if detail.applies {
+			object += detail.text
+		}
+	}
+	return object
 }
 
 func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChange) error {
@@ -112,13 +135,17 @@ func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChang
 	case "undrain":
 		return s.Cluster.Undrain(ctx, node)
 	case "add-group":
-		return s.Cluster.AddGroups(ctx, q.Group)
+		return s.Cluster.AddGroups(ctx, q.Group, q.Nodes...)
+	case "move-group":
+		return s.Cluster.MoveGroup(ctx, q)
+	case "rebalance":
+		return s.Cluster.Rebalance(ctx, q)
 	case "pause-expiry":
 		return s.Cluster.PauseExpiry(ctx)
 	case "resume-expiry":
 		return s.Cluster.ResumeExpiry(ctx)
 	}
-	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer, drain, undrain, add-group, pause-expiry and resume-expiry")
+	return problem.New(problem.NotFound, "there is no change %q of a cluster", change).WithHint("the changes are add, remove, replace, promote, transfer, drain, undrain, add-group, move-group, rebalance, pause-expiry and resume-expiry")
 }
 
 // Comparer compares the replicas of the cluster and checks their files.

@@ -97,6 +97,9 @@ func (s *Store) Exchange(fresh string) error {
 	return s.fs.RemoveAll(old)
 }
 
+// Exclude keeps readers away from the files for good.
+func (s *Store) Exclude() { s.replacing.close() }
+
 // Reopen reads the bounds of the new segments and lets readers in.
 func (s *Store) Reopen() error { return s.replacing.openAfter(s.reopenAll) }
 

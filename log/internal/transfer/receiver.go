@@ -99,10 +99,13 @@ func (in *Receiver) exclusively(ctx context.Context, f func(context.Context) err
 // Close returns when no request uses a file, and refuses all later ones.
 func (in *Receiver) Close() {
 	in.mu.Lock()
+	first := !in.closed
 	in.closed = true
 	in.interrupt()
 	in.mu.Unlock()
-	in.turn <- struct{}{}
+	if first {
+		in.turn <- struct{}{}
+	}
 }
 
 func (in *Receiver) serveOffer(ctx context.Context, w http.ResponseWriter, r *http.Request) error {
@@ -288,7 +291,7 @@ func (in *Receiver) Sweep(durable types.Index) {
 	}
 	if !left {
 		in.offer = nil
-		in.Status.end(in.Group)
+		in.Status.End(in.Group)
 	}
 	in.untidy.Store(left || needed)
 }

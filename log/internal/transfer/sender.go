@@ -69,7 +69,11 @@ func (s *Sender) Add(v *replica.View, snapshot io.Writer) error {
 
 // Close releases the views that were never sent. Raft must have stopped.
 func (s *Sender) Close() {
-	for _, v := range s.waiting {
+	s.mu.Lock()
+	waiting := s.waiting
+	s.waiting = nil
+	s.mu.Unlock()
+	for _, v := range waiting {
 		s.releaseView(v)
 	}
 }

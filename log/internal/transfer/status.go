@@ -28,6 +28,8 @@ type Status struct {
 	Logger   *slog.Logger
 	NotReady *readiness.Reasons
 	Metrics  *metrics.Metrics
+	// Optional reports whether the node is ready without a group. It may be nil.
+	Optional func(types.GroupID) bool
 
 	mu               sync.Mutex
 	groups           map[types.GroupID]*transferState
@@ -75,6 +77,16 @@ func (t *Status) Active() bool {
 	return len(t.groups) > 0
 }
 
+// Of describes the transfer of a group, or returns "" if there is none.
+func (t *Status) Of(id types.GroupID) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.groups[id]; s != nil {
+		return s.String()
+	}
+	return ""
+}
+
 // need returns how much disk space all transfers still take.
 func (t *Status) need() (sum int64) {
 	t.mu.Lock()
@@ -98,7 +110,8 @@ func (t *Status) received(id types.GroupID) {
 	t.change(id, true, func(s *transferState) { s.missing, s.complete, t.logged = 0, true, time.Time{} })
 }
 
-func (t *Status) end(id types.GroupID) {
+// End forgets the transfer of a group.
+func (t *Status) End(id types.GroupID) {
 	t.change(id, true, func(*transferState) { delete(t.groups, id) })
 }
 
@@ -116,13 +129,13 @@ func (t *Status) change(id types.GroupID, urgent bool, f func(*transferState)) {
 		return
 	}
 	t.reported = now
-	status := t.statusLocked()
-	if status == "" {
+	status, needed := t.statusLocked()
+	if needed {
+		t.NotReady.Set("transfer", "%s", status)
+	} else {
 		t.NotReady.Clear("transfer")
-		return
 	}
-	t.NotReady.Set("transfer", "%s", status)
-	if now.Sub(t.logged).Abs() < logEvery {
+	if status == "" || now.Sub(t.logged).Abs() < logEvery {
 		return
 	}
 	t.logged = now
@@ -133,8 +146,8 @@ func (t *Status) change(id types.GroupID, urgent bool, f func(*transferState)) {
 	}
 }
 
-// statusLocked describes all transfers, and updates the metric.
-func (t *Status) statusLocked() string {
+// statusLocked describes all transfers, and updates the metric. needed is false if all are optional.
+func (t *Status) statusLocked() (_ string, needed bool) {
 	var parts []string
 	missing := int64(0)
 	for _, id := range slices.Sorted(maps.Keys(t.groups)) {
@@ -144,7 +157,8 @@ func (t *Status) statusLocked() string {
 		}
 		parts = append(parts, text)
 		missing += t.groups[id].missing
+		needed = needed || t.Optional == nil || !t.Optional(id)
 	}
 	t.Metrics.MissingBytes.Set(float64(missing))
-	return strings.Join(parts, "; ")
+	return strings.Join(parts, "; "), needed
 }

@@ -1,0 +1,41 @@
+package policy
+
+import (
+	"sync"
+
+	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+)
+
+// GroupNeeds returns a function that lists, for some Raft groups, the others that the policies of their
+// tables read, or that feed their materialized views and queues. The caller must not modify the result.
+func GroupNeeds(current func() *catalog.Catalog) func() map[log.GroupID]log.GroupSet {
+	var mu sync.Mutex
+	var version uint64
+	var needs map[log.GroupID]log.GroupSet
+	return func() map[log.GroupID]log.GroupSet {
+		mu.Lock()
+		defer mu.Unlock()
+		if c := current(); needs == nil || c.GeneralVersion() != version {
+			version, needs = c.GeneralVersion(), groupNeeds(c)
+		}
+		return needs
+	}
+}
+
+func groupNeeds(c *catalog.Catalog) map[log.GroupID]log.GroupSet {
+	needs := map[log.GroupID]log.GroupSet{}
+	add := func(reader, source log.TableID) {
+		g := c.GroupOf(log.Partition{Table: reader})
+		needs[g] = needs[g].With(c.GroupOf(log.Partition{Table: source}))
+	}
+	for _, u := range allUses(c) {
+		add(u.policy.Table, u.table)
+	}
+	for _, t := range c.DerivedTables() {
+		for _, s := range t.Sources() {
+			add(t.ID, s.Table)
+		}
+	}
+	return needs
+}
