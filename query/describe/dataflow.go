@@ -15,8 +15,8 @@ func (s *System) flowTables() []*duck.Computed {
 	return []*duck.Computed{
 		{Namespace: "system", Name: "dependencies", Rows: dependencies, Shows: showsQuery, Columns: fields(
 			"namespace", text, "name", text, "type", text, "source_namespace", text, "source_name", text)},
-		{Namespace: "system", Name: "table_activity", Live: true, Rows: s.activity, Shows: showsActivity, Columns: fields(
-			"namespace", text, "name", text, "type", text, "changes", datum.BigInt)},
+		s.gathered(&duck.Computed{Namespace: "system", Name: "table_activity", Live: true, Shows: showsActivity, Columns: fields(
+			"namespace", text, "name", text, "type", text, "changes", datum.BigInt)}, s.activity),
 	}
 }
 
@@ -43,11 +43,11 @@ func showsQuery(c *catalog.Catalog, caller identity.Caller, row []datum.Value) b
 	return ofTableOwner(c, caller, row)
 }
 
-func (s *System) activity(c *catalog.Catalog) (rows [][]datum.Value) {
+func (s *System) activity(c *catalog.Catalog, groups log.GroupSet) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		kind := string(t.Kind)
 		switch {
-		case t.Namespace == catalog.SystemNamespace, t.Topic != nil && t.Topic.Staging:
+		case t.Namespace == catalog.SystemNamespace, t.Topic != nil && t.Topic.Staging, !isIn(c, t.ID, groups):
 			continue
 		case t.Topic != nil:
 			kind = "topic"

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
+	"kalamlog.dev/kalam/log"
+
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -18,12 +20,12 @@ import (
 func (s *System) derivedTables() []*duck.Computed {
 	text, number := datum.Text, datum.BigInt
 	return []*duck.Computed{
-		{Namespace: "system", Name: "materialized_views", Live: true, Private: true, Rows: s.reportRows(s.statusRows), Shows: ofTableOwner, Columns: fields(
+		s.gathered(&duck.Computed{Namespace: "system", Name: "materialized_views", Live: true, Private: true, Shows: ofTableOwner, Columns: fields(
 			"namespace", text, "name", text, "type", text, "state", text, "position", text, "lag_seconds", datum.Double, "pending", number,
 			"backfilled", number, "rows", number, "state_entries", number, "errors", number, "message", text, "query", text,
-			"watermark", datum.TimestampTZ, "late_events", number)},
-		{Namespace: "system", Name: "view_errors", Live: true, Private: true, Rows: s.reportRows(errorRows), Shows: ofTableOwner, Columns: fields(
-			"namespace", text, "name", text, "source", text, "source_row", text, "input", text, "error", text, "since", datum.TimestampTZ)},
+			"watermark", datum.TimestampTZ, "late_events", number)}, s.reportRows(s.statusRows)),
+		s.gathered(&duck.Computed{Namespace: "system", Name: "view_errors", Live: true, Private: true, Shows: ofTableOwner, Columns: fields(
+			"namespace", text, "name", text, "source", text, "source_row", text, "input", text, "error", text, "since", datum.TimestampTZ)}, s.reportRows(errorRows)),
 	}
 }
 
@@ -38,14 +40,15 @@ func ofTableOwner(c *catalog.Catalog, caller identity.Caller, row []datum.Value)
 		!slices.ContainsFunc(t.Derived.Generations(), func(g *catalog.Generation) bool { return g.Refresh > 0 })
 }
 
-func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport) ([][]datum.Value, error)) func(*catalog.Catalog) [][]datum.Value {
-	return func(*catalog.Catalog) (all [][]datum.Value) {
+func (s *System) reportRows(of func(*materializer.View, *materializer.ViewReport) ([][]datum.Value, error)) groupRows {
+	return func(c *catalog.Catalog, groups log.GroupSet) (all [][]datum.Value) {
 		var reports []materializer.ViewReport
 		v, err := s.Materializer.View()
 		if err == nil {
 			defer v.Close()
 			reports, err = v.ViewReports()
 		}
+		reports = slices.DeleteFunc(reports, func(r materializer.ViewReport) bool { return !isIn(c, r.Table.ID, groups) })
 		for i := 0; err == nil && i < len(reports); i++ {
 			var rows [][]datum.Value
 			rows, err = of(v, &reports[i])

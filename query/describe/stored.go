@@ -21,35 +21,46 @@ type shows = func(c *catalog.Catalog, caller identity.Caller, row []datum.Value)
 // concern them. They read none of the others.
 func (s *System) storedTables() (all []*duck.Computed) {
 	for id, see := range map[log.TableID]shows{
-		catalog.SystemNamespaces:    aboutSchema(0),
-		catalog.SystemTables:        aboutTable(0, 1),
-		catalog.SystemViews:         ofOwner(0, 1),
-		catalog.SystemTypes:         aboutSchema(0),
-		catalog.SystemJobs:          ofFlusher,
-		catalog.SystemLiveQueries:   ofUser(3),
-		catalog.SystemRoles:         aboutRole(0),
-		catalog.SystemRoleMembers:   aboutRole(1),
-		catalog.SystemGrants:        aboutRole(0),
-		catalog.SystemTokens:        aboutUser(1),
-		catalog.SystemACLs:          aboutRole(3),
-		catalog.SystemHistoryStarts: ofReader(0),
+		catalog.SystemNamespaces:  aboutSchema(0),
+		catalog.SystemTables:      aboutTable(0, 1),
+		catalog.SystemViews:       ofOwner(0, 1),
+		catalog.SystemTypes:       aboutSchema(0),
+		catalog.SystemJobs:        ofFlusher,
+		catalog.SystemLiveQueries: ofUser(3),
+		catalog.SystemRoles:       aboutRole(0),
+		catalog.SystemRoleMembers: aboutRole(1),
+		catalog.SystemGrants:      aboutRole(0),
+		catalog.SystemTokens:      aboutUser(1),
+		catalog.SystemACLs:        aboutRole(3),
 	} {
 		t := s.Materializer.Catalog().TableByID(id)
 		all = append(all, &duck.Computed{
-			Namespace: t.Namespace, Name: t.Name, Stored: true, Live: true, Columns: t.Schema().Fields(), Shows: see, Rows: s.rowsOf(t),
+			Namespace: t.Namespace, Name: t.Name, Stored: true, Live: true, Columns: t.Schema().Fields(), Shows: see,
+			Rows: func(c *catalog.Catalog) [][]datum.Value { return s.rowsOf(id)(c, log.CatalogGroup) },
 		})
 		if id == catalog.SystemJobs {
 			all[len(all)-1].Mask = maskJobError
 		}
+	}
+	for id, see := range map[log.TableID]shows{ // these have a partition in each Raft group
+		catalog.SystemHistoryStarts: ofReader(0),
+		catalog.SystemCluster:       nil, catalog.SystemDataFiles: nil, catalog.SystemFlushed: nil, catalog.SystemSuperseded: nil,
+		catalog.SystemRemoved: nil, catalog.SystemLogStarts: nil, catalog.SystemLogPositions: nil, catalog.SystemLakeSnapshots: nil,
+	} {
+		t := s.Materializer.Catalog().TableByID(id)
+		all = append(all, s.gathered(&duck.Computed{
+			Namespace: t.Namespace, Name: t.Name, Stored: true, Gathered: true, Live: true, Columns: t.Schema().Fields(), Shows: see,
+		}, s.rowsOf(id)))
 	}
 	return all
 }
 
 // rowsOf returns the function that reads the rows of a table of the server. One that cannot be read
 // is empty, and the log of the server says why.
-func (s *System) rowsOf(t *catalog.Table) func(*catalog.Catalog) [][]datum.Value {
-	return func(*catalog.Catalog) [][]datum.Value {
-		rows, err := s.read(t)
+func (s *System) rowsOf(id log.TableID) groupRows {
+	return func(_ *catalog.Catalog, groups log.GroupSet) [][]datum.Value {
+		t := s.Materializer.Catalog().TableByID(id)
+		rows, err := s.read(t, groups)
 		if err != nil {
 			s.Logger.Error("a table of the server cannot be read", "table", t.QualifiedName(), "error", err)
 		}
@@ -57,13 +68,16 @@ func (s *System) rowsOf(t *catalog.Table) func(*catalog.Catalog) [][]datum.Value
 	}
 }
 
-func (s *System) read(t *catalog.Table) (rows [][]datum.Value, err error) {
+func (s *System) read(t *catalog.Table, groups log.GroupSet) (rows [][]datum.Value, err error) {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
 	for p := range log.PartitionID(t.Partitions) {
+		if !groups.Has(v.Catalog().GroupOf(log.Partition{Table: t.ID, ID: p})) {
+			continue
+		}
 		if rows, err = appendStoredRows(rows, v, t, p); err != nil {
 			return nil, err
 		}

@@ -38,6 +38,8 @@ func (s *System) Tables() []*duck.Computed {
 			"batches", truth)},
 		&duck.Computed{Namespace: "system", Name: "raft_groups", Live: true, Rows: s.raftGroups, Columns: fields(
 			"group_id", integers, "leader", number, "term", number, "applied_index", number)},
+		&duck.Computed{Namespace: "system", Name: "raft_replicas", Live: true, Rows: s.raftReplicas, Columns: fields(
+			"group_id", integers, "node", number, "state", text, "read_replica", truth, "serves", truth)},
 		&duck.Computed{Namespace: "system", Name: "table_groups", Rows: tableGroups, Shows: aboutTable(0, 1), Columns: fields(
 			"namespace", text, "table", text, "group_id", integers)},
 		&duck.Computed{Namespace: "system", Name: "caches", Live: true, Rows: s.caches, Columns: cacheFields()},
@@ -89,6 +91,9 @@ func systemIndexes(c *catalog.Catalog) (rows [][]datum.Value) {
 func (s *System) segments(c *catalog.Catalog) (rows [][]datum.Value) {
 	for _, t := range c.Tables() {
 		for _, at := range t.LogPartitions() {
+			if !c.Served().Has(c.GroupOf(at)) {
+				continue
+			}
 			p := int(at.ID % log.FirstBatches)
 			infos, err := s.Log.Segments(at)
 			if err != nil {
@@ -116,7 +121,7 @@ func tableGroups(c *catalog.Catalog) (rows [][]datum.Value) {
 }
 
 // raftGroups lists the Raft groups as this node knows them: the node that leads each, NULL while
-// there is none, and how far it is applied here.
+// there is none, and how far it is applied here, NULL if it is not served here.
 func (s *System) raftGroups(*catalog.Catalog) (rows [][]datum.Value) {
 	at := s.Log.Position()
 	for i, l := range s.Log.Leaders() {
@@ -124,7 +129,11 @@ func (s *System) raftGroups(*catalog.Catalog) (rows [][]datum.Value) {
 		if l.Node() != 0 {
 			leader = bigint(int64(l.Node()))
 		}
-		rows = append(rows, []datum.Value{integer(i + 1), leader, bigint(int64(l.Term)), bigint(int64(at.Part(log.GroupID(i + 1)).Index))})
+		applied := datum.Value{}
+		if g := log.GroupID(i + 1); s.Log.Placement().Served().Has(g) {
+			applied = bigint(int64(at.Part(g).Index))
+		}
+		rows = append(rows, []datum.Value{integer(i + 1), leader, bigint(int64(l.Term)), applied})
 	}
 	return rows
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 
+	"kalamlog.dev/kalam/materializer/authorize"
+
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
@@ -30,6 +32,9 @@ type Computed struct {
 	// Stored says that there is a table of that name, which those who watch over the server read
 	// instead.
 	Stored bool
+	// Gathered says that the Stored table has a partition in each Raft group. If groups are placed, no node may
+	// have all of them, so everybody reads Rows.
+	Gathered bool
 	// Private means that the rows may quote user data, so Shows also applies to monitoring roles.
 	Private bool
 	// RowsFor replaces Rows and Shows in a Private table whose values depend on the caller.
@@ -59,6 +64,14 @@ func (t *Computed) refresh(ctx context.Context, db *DB, c *catalog.Catalog) erro
 	}
 	t.mu.filled, t.mu.catalog = true, c.Version()
 	return nil
+}
+
+// Applies reports whether a caller reads t, and not the stored table of the same name.
+func (t *Computed) Applies(c *catalog.Catalog, caller identity.Caller) bool {
+	if t.Stored && authorize.Watches(caller) {
+		return t.Gathered && c.Placed() != 0
+	}
+	return !t.Stored || t.Shows != nil
 }
 
 // ColumnNames returns the names of all columns.

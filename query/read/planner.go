@@ -238,7 +238,7 @@ func (p *planner) resolve(ctx context.Context, r *references.Table, at *moment, 
 // computedTable returns the computed table of a name, nil if there is none for the caller.
 func (p *planner) computedTable(namespace, name string) *duck.Computed {
 	c := p.computed[namespace+"."+name]
-	if c != nil && c.Stored && authorize.Watches(p.caller) {
+	if c != nil && !c.Applies(p.catalog, p.caller) {
 		return nil
 	}
 	return c

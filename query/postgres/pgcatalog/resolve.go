@@ -63,7 +63,7 @@ func dotted(schema, name string) string { return strings.TrimPrefix(schema+"."+n
 
 // columns returns nil if the caller knows no such relation.
 func (v *View) columns(namespace, name string) (all []Column) {
-	if c := v.Computed(namespace, name); c != nil && !isBuiltin(namespace) && (!c.Stored || !authorize.Watches(v.Caller)) {
+	if c := v.Computed(namespace, name); c != nil && !isBuiltin(namespace) && c.Applies(v.Catalog, v.Caller) {
 		for _, f := range c.Columns {
 			all = append(all, Column{Column: pgvalue.Column{Name: f.Name, Type: pgvalue.Of(f.Type)}})
 		}
