@@ -122,13 +122,14 @@ bench: build data s3 sysbench $(JUDGES) ## run the benchmarks in docs/internals/
 
 # SHORT=1 runs fewer faults, in about five minutes. ONLY=kill-leader,... selects faults. SEED=
 # reproduces the random choices of a run. NODES=1 runs one server. GROUPS=3 distributes the tables
-# over Raft groups. LIST=1 only prints the selected faults. REPLICAS=1 runs one voter with a read
-# replica; without NODES and ONLY, such a run follows the other one.
+# over Raft groups. PLACED=1 also places the groups on three of four nodes, and moves them. LIST=1 only
+# prints the selected faults. REPLICAS=1 runs one voter with a read replica; without NODES and ONLY,
+# such a run follows the other one.
 REPLICAS ?= 0
-NODES    ?= $(if $(filter 0,$(REPLICAS)),3,1)
-GROUPS   ?= 1
+NODES    ?= $(if $(PLACED),4,$(if $(filter 0,$(REPLICAS)),3,1))
+GROUPS   ?= $(if $(PLACED),3,1)
 SEED     ?= 0
-CHAOS     = bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list)
+CHAOS     = bin/kalam-chaos -binary $(BIN) -previous $(PREVIOUS) -groups $(GROUPS) -seed $(SEED) $(if $(SHORT),-short) $(if $(LIST),-list) $(if $(PLACED),-placed)
 
 .PHONY: chaos
 chaos: build kcat $(if $(SHORT)$(LIST),,$(PREVIOUS) s3) ## inject server, network and disk faults under load and check responses; needs root

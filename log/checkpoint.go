@@ -188,7 +188,7 @@ func (m *maintenance) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		m.log.space.Refresh()
-		m.log.placement.tending.replacing.RLock()
+		m.log.placement.tending.replacing.Lock()
 		m.removeFiles()
 		for i, g := range m.log.groups() {
 			m.handOverIfUnable(ctx, g)
@@ -197,7 +197,7 @@ func (m *maintenance) run(ctx context.Context) {
 			g.incoming.Sweep(g.replica.Durable())
 			waited[i] = m.checkpointIfDue(ctx, g, waited[i]+maintenanceTick)
 		}
-		m.log.placement.tending.replacing.RUnlock()
+		m.log.placement.tending.replacing.Unlock()
 	}
 }
 

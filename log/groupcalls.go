@@ -145,9 +145,12 @@ func (p *Placement) callNode(ctx context.Context, node NodeID, id GroupID, name 
 		return nil, err
 	}
 	defer reply.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(reply.Body, maxGroupCall))
+	body, err := io.ReadAll(io.LimitReader(reply.Body, maxGroupCall+1))
 	var refused callError
 	switch {
+	case len(body) > maxGroupCall:
+		return nil, problem.New(problem.TooLarge, "the answer of node %d about Raft group %d exceeds %d MiB", node, id, maxGroupCall>>20).
+			WithHint("send the request to a node that has the group")
 	case err != nil || reply.StatusCode == http.StatusOK:
 		return body, err
 	case reply.StatusCode == http.StatusConflict && json.Unmarshal(body, &refused) == nil:

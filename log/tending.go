@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/internal/concurrent/longlock"
+
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/types"
@@ -18,9 +20,8 @@ type tending struct {
 	cancel context.CancelFunc // nil before start
 	owned  sync.WaitGroup
 
-	// replacing is held for writing while a group is replaced, and for reading by the maintenance.
-	replacing sync.RWMutex
-	using     sync.Mutex // held in setUse
+	replacing longlock.Mutex // held while a group is replaced, and by the maintenance
+	using     sync.Mutex     // held in setUse
 }
 
 // startTending begins a goroutine for each group that is or becomes placed.

@@ -33,26 +33,26 @@ func (h host) StartOnDiskReplica(
 	}
 	in.applying <- struct{}{}
 	defer func() { <-in.applying }()
-	if err := h.add(in, c.ShardID, members); err != nil {
+	if err := h.add(in, c.ShardID, c.ReplicaID, members); err != nil {
 		return err
 	}
 	if err := in.install(); err != nil {
 		return err
 	}
-	h.owned.Go(func() { in.apply(h.cluster.random(c.ReplicaID<<8 | c.ShardID)) })
+	in.run(func() { in.apply(h.cluster.random(c.ReplicaID<<8 | c.ShardID)) })
 	return nil
 }
 
 // add connects an instance to its group. It checks the state against the Raft log, as dragonboat
 // and raftstore do.
-func (h host) add(in *instance, id uint64, members map[uint64]string) error {
+func (h host) add(in *instance, id, replica uint64, members map[uint64]string) error {
 	h.cluster.mu.Lock()
 	defer h.cluster.mu.Unlock()
 	if h.killed {
 		return dragonboat.ErrClosed
 	}
 	g := h.cluster.group(id)
-	r := g.replica(h.replica)
+	r := g.replica(replica)
 	if len(g.members.Nodes) == 0 && len(members) > 0 {
 		// The state of a restored node begins at a later index.
 		g.members.Nodes, g.base = maps.Clone(members), in.updated
@@ -92,8 +92,16 @@ func (h host) StopReplica(group, _ uint64) error {
 	})
 }
 
-// SyncRemoveData implements log.Host.
-func (host) SyncRemoveData(context.Context, uint64, uint64) error { return nil }
+// SyncRemoveData implements log.Host. It returns when the stopped replica has left its state machine.
+func (h host) SyncRemoveData(_ context.Context, group, replica uint64) error {
+	h.cluster.mu.Lock()
+	in := h.instances[group]
+	h.cluster.mu.Unlock()
+	if in != nil && in.id == replica {
+		in.owned.Wait()
+	}
+	return nil
+}
 
 // Close implements log.Host.
 func (h host) Close() {

@@ -25,7 +25,6 @@ type Process struct {
 	owned     sync.WaitGroup
 
 	// Cluster.mu guards the rest.
-	replica   uint64
 	groups    []raftstore.Group
 	instances map[uint64]*instance
 	killed    bool
@@ -38,7 +37,7 @@ func (c *Cluster) NewProcess() *Process {
 
 // Open is log.Options.OpenRaft.
 func (p *Process) Open(o raftstore.Options, _ *slog.Logger) (log.RaftStore, error) {
-	p.replica, p.groups = o.Replica.ID, o.Groups
+	p.groups = o.Groups
 	return store{p}, nil
 }
 
@@ -77,7 +76,14 @@ func (s store) SetGroup(group uint64, g raftstore.Group, _ raftstore.Replica) {
 }
 
 // RemoveLog implements log.RaftStore. The sequencer has the only log.
-func (store) RemoveLog(_, _ uint64) error { return nil }
+func (s store) RemoveLog(group, replica uint64) error {
+	s.cluster.mu.Lock()
+	defer s.cluster.mu.Unlock()
+	if in := s.instances[group]; in != nil && in.id == replica {
+		delete(s.instances, group)
+	}
+	return nil
+}
 
 // StartsNonVoting implements log.RaftStore. The sequencer knows who votes.
 func (store) StartsNonVoting(uint64) (bool, error) { return false, nil }

@@ -3,6 +3,7 @@ package simraft
 import (
 	"context"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
@@ -34,6 +35,7 @@ type instance struct {
 	machine statemachine.IOnDiskStateMachine
 	life    context.Context
 	cancel  context.CancelFunc
+	owned   sync.WaitGroup
 
 	// applying holds a token while the machine changes. It is not a mutex, because time stands still
 	// in a bubble while a goroutine waits for a mutex.
@@ -46,6 +48,15 @@ type instance struct {
 	heard   time.Time         // from a leader with a majority
 	outbox  []*request        // on their way to the leader
 	waiting map[*request]bool // not answered yet
+}
+
+// run calls f in a goroutine that both the instance and its process own.
+func (in *instance) run(f func()) {
+	in.owned.Add(1)
+	in.process.owned.Go(func() {
+		defer in.owned.Done()
+		f()
+	})
 }
 
 // stop ends the instance at once. Its goroutines no longer change anything but its state machine.
@@ -131,7 +142,7 @@ func (in *instance) replicate() {
 		g.notify()
 	case in.saved < leader.compacted && !in.receiving && leader.applied >= leader.compacted:
 		in.receiving = true
-		leader.process.owned.Go(func() { leader.send(in.replica) })
+		leader.run(func() { leader.send(in.replica) })
 	}
 }
 

@@ -53,7 +53,7 @@ func (c *Catalog) Join(o Others, previous *Catalog, changed []log.TableID) *Cata
 	all.placed, all.unserved, all.version = o.Placed, o.Unserved, all.version+o.Versions
 	if previous != nil {
 		all.tables = previous.tables.clone()
-		if previous.Groups() != c.Groups() {
+		if previous.Groups() != c.Groups() || previous.placed != o.Placed { // which invalidates their plans
 			all.putGroupTables()
 		}
 	}

@@ -37,6 +37,7 @@ func run() (code int, err error) {
 	flag.IntVar(&o.Nodes, "nodes", 3, "servers that vote")
 	flag.IntVar(&o.Replicas, "replicas", 0, "read replicas, in addition to one voter")
 	flag.IntVar(&o.Groups, "groups", 1, "Raft groups over which the tables are spread")
+	flag.BoolVar(&o.Placed, "placed", false, "place each group but the first on three nodes, and move them during the faults")
 	flag.Uint64Var(&o.Seed, "seed", 0, "of what is drawn at random; 0: a new one")
 	flag.BoolVar(&o.Short, "short", false, "fewer faults, for less time")
 	flag.IntVar(&o.Rate, "rate", 300, "operations a second, of all clients together")

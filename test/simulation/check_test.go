@@ -17,6 +17,7 @@ import (
 func (r *round) check(subscribers []*subscriber) {
 	r.logger.Info("CHECK")
 	r.awaitNodes()
+	r.awaitMoves()
 	r.insist("finish the jobs", r.checkJobs)
 	for _, n := range r.allNodes() {
 		for _, s := range r.selections() {
@@ -75,6 +76,9 @@ func verifyState(ctx context.Context, p *process) error {
 	}
 	defer v.Close()
 	for _, t := range v.Catalog().StoredTables() {
+		if !v.Catalog().Serves(t.ID) {
+			continue
+		}
 		files, err := manifest.Objects(v, t.ID)
 		if err := cmp.Or(err, p.cluster.Files().Ensure(ctx, files), p.log.Wait(ctx, v.Position())); err != nil {
 			return err
@@ -113,6 +117,9 @@ func (r *round) compareSegments(ctx context.Context) error {
 		err := n.ask(ctx, func(_ context.Context, p *process) error {
 			for _, t := range p.state.Catalog().StoredTables() {
 				for _, partition := range t.LogPartitions() {
+					if c := p.state.Catalog(); !c.Served().Has(c.GroupOf(partition)) {
+						continue
+					}
 					if err := comparePartition(p.log, partition, seen); err != nil {
 						return fmt.Errorf("node %d, table %s: %w", n.id, t.QualifiedName(), err)
 					}

@@ -12,6 +12,7 @@ type layout struct {
 	readReplicas int
 	groups       int
 	solo         bool // the only node has no network
+	placed       bool // the groups after the first are on some of the nodes, and move
 
 	tables        []tableKind
 	partitions    int
@@ -57,11 +58,12 @@ func drawLayout(rng *rand.Rand) layout {
 			l.tables = append(l.tables, kind)
 		}
 	}
+	l.placed = l.voters > 1 && l.groups > 1 && rng.IntN(3) > 0
 	return l
 }
 
 func (l layout) String() string {
-	return fmt.Sprintf("voters %d, read replicas %d, groups %d, tables %v", l.voters, l.readReplicas, l.groups, l.tables)
+	return fmt.Sprintf("voters %d, read replicas %d, groups %d, placed %v, tables %v", l.voters, l.readReplicas, l.groups, l.placed, l.tables)
 }
 
 func oneOf[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }

@@ -26,6 +26,9 @@ func (r *round) createTables() {
 			return refusal(p.cluster.Require(ctx, feature.Latest, "the simulation"))
 		})
 	})
+	if r.layout.placed {
+		r.placeGroups()
+	}
 	var statements []string
 	for _, t := range r.tables {
 		statements = append(statements, t.definition())
@@ -88,6 +91,9 @@ func (r *round) operate(ctx context.Context) {
 	}
 	if r.layout.restore {
 		chosen = append(chosen, operation{"backup", saveBackup}, operation{"backup", saveBackup})
+	}
+	if r.layout.placed {
+		chosen = append(append(chosen, placementOperations...), placementOperations[0])
 	}
 	for clock.Sleep(ctx, upTo(rng, 2*time.Second)) {
 		o, n, own := oneOf(rng, chosen...), r.anyNode(rng), r.random(rng.Uint64())

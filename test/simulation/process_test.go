@@ -196,6 +196,7 @@ func (p *process) openLog() (err error) {
 	if p.net != nil {
 		p.writer = p.writer.WithFences(policy.FenceOptions(p.state, p.log))
 	}
+	p.writer.ServeCopies()
 	ctx, cancel := context.WithTimeout(p.life, 2*time.Second)
 	defer cancel()
 	_ = p.writer.CopyDefinitions(ctx) // a server only warns
@@ -222,7 +223,7 @@ func (p *process) openCluster() (err error) {
 	o := cluster.Options{
 		Dir: p.dir, FS: p.disk, Identity: p.identity, Log: cluster.LogOf(p.log), State: p.state, Writer: p.writer, Features: p.features,
 		Net: p.net, Contacts: p.contacts, Book: p.book, Store: p.local, BackingUp: p.local.Held, Logger: p.logger,
-		FullPeers: new(atomic.Bool), ShortPeers: new(atomic.Bool),
+		FullPeers: new(atomic.Bool), ShortPeers: new(atomic.Bool), Needs: policy.GroupNeeds(p.state.Catalog),
 	}
 	if p.net != nil {
 		o.Raft = addressOf(p.node.id)

@@ -31,7 +31,8 @@ type Cluster struct {
 	Network *network.Network
 	options Options
 	nodes   []*Node
-	lastID  int // highest node ID assigned so far
+	lastID  int  // highest node ID assigned so far
+	placed  bool // Rebalance has been called
 }
 
 // answerTime is how long a node may take to start or to respond to a request. It includes the time
@@ -129,15 +130,23 @@ func (c *Cluster) placeOf(id int) int {
 	return 0
 }
 
-// leader asks the node for the ID of the current leader.
-func (n *Node) leader(ctx context.Context) (int, error) {
+// Status asks the node for the status of the cluster.
+func (n *Node) Status(ctx context.Context) (status wire.ClusterStatus, _ error) {
 	out, err := n.tool(ctx, "cluster", "status", "--url", n.Client.URL, "--json")
 	if err != nil {
-		return 0, err
+		return status, err
 	}
-	var status wire.ClusterStatus
 	if err := json.Unmarshal(out, &status); err != nil {
-		return 0, fmt.Errorf("read cluster status %q: %w", out, err)
+		return status, fmt.Errorf("read cluster status %q: %w", out, err)
+	}
+	return status, nil
+}
+
+// leader asks the node for the ID of the current leader.
+func (n *Node) leader(ctx context.Context) (int, error) {
+	status, err := n.Status(ctx)
+	if err != nil {
+		return 0, err
 	}
 	if status.Leader == 0 {
 		return 0, errors.New("there is no leader")

@@ -23,10 +23,21 @@ func (c *Cluster) Replace(ctx context.Context, n *Node) error {
 
 // Remove permanently removes a node from the cluster and waits for its process to exit.
 func (c *Cluster) Remove(ctx context.Context, n *Node) error {
+	if c.placed {
+		if err := c.Rebalance(ctx, "--without", strconv.Itoa(n.ID)); err != nil {
+			return err
+		}
+	}
 	if err := c.command(ctx, n, "remove", strconv.Itoa(n.ID)); err != nil {
 		return err
 	}
 	return n.AwaitExit(ctx, removeTime)
+}
+
+// Rebalance runs kalam cluster rebalance, which returns when the groups have moved.
+func (c *Cluster) Rebalance(ctx context.Context, flags ...string) error {
+	c.placed = true
+	return c.command(ctx, nil, append([]string{"rebalance"}, flags...)...)
 }
 
 // removeTime is how long a node may take to detect its removal and exit.

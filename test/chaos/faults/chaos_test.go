@@ -45,6 +45,7 @@ func TestFaultsAreChosen(t *testing.T) {
 		{Nodes: 1, Only: []string{"isolate-leader"}},
 		{Nodes: 1, Only: []string{"power-loss-voter"}},
 		{Nodes: 3, Replicas: 1},
+		{Nodes: 3, Groups: 3, Placed: true},
 	} {
 		if _, err := wrong.choose(); err == nil {
 			t.Errorf("%v is accepted", wrong.Only)

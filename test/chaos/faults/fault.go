@@ -22,6 +22,9 @@ type fault struct {
 	selfTest bool          // violates guarantees to test the checkers; runs only if named
 	setup    cluster.Setup // setup that the nodes must have from their first start
 	inject   func(context.Context, *scene) (heal func(context.Context) error, err error)
+
+	// everywhere gives all nodes a replica of each placed group, and prevents moves.
+	everywhere bool
 }
 
 // keepsMajority reports whether writes must continue during the fault.

@@ -11,11 +11,11 @@ import (
 func memberFaults() []*fault {
 	return []*fault{
 		{name: "wiped-node", nodes: 3, majority: true, short: true, inject: wipe},
-		{name: "late-follower", nodes: 3, majority: true, inject: lag((*flood).stayInRetention)},
-		{name: "lagging-follower", nodes: 3, majority: true, inject: lag((*flood).exceedRetention)},
-		{name: "damaged-source", nodes: 3, majority: true, inject: damageSource},
-		{name: "connect-during-snapshot", nodes: 3, majority: true, inject: connectDuringSnapshot},
-		{name: "members-change", nodes: 3, majority: true, inject: changeMembers},
+		{name: "late-follower", nodes: 3, majority: true, everywhere: true, inject: lag((*flood).stayInRetention)},
+		{name: "lagging-follower", nodes: 3, majority: true, everywhere: true, inject: lag((*flood).exceedRetention)},
+		{name: "damaged-source", nodes: 3, majority: true, everywhere: true, inject: damageSource},
+		{name: "connect-during-snapshot", nodes: 3, majority: true, everywhere: true, inject: connectDuringSnapshot},
+		{name: "members-change", nodes: 3, majority: true, everywhere: true, inject: changeMembers},
 		{name: "transfer", nodes: 3, majority: true, inject: transfer},
 	}
 }

@@ -53,6 +53,9 @@ func (x *round) play(ctx context.Context) (err error) {
 	x.run.say("== %s", x.fault.name)
 	defer func() { err = errors.Join(err, x.recorder.Close()) }()
 	defer x.load.Abandon()
+	if err := x.place(ctx); err != nil {
+		return err
+	}
 	if err := x.load.Prepare(ctx); err != nil {
 		return err
 	}
@@ -113,6 +116,7 @@ func (x *round) slowestChange() (slowest time.Duration) {
 
 // injectAndHeal injects the fault, waits, and then heals it.
 func (x *round) injectAndHeal(ctx context.Context, hold time.Duration) error {
+	defer x.startMoves(ctx)()
 	x.window.Began = x.recorder.Now()
 	began := time.Now()
 	heal, err := x.fault.inject(ctx, x.scene)

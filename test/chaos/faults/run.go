@@ -22,9 +22,10 @@ type Options struct {
 	Binary   string    // path of the kalam binary
 	Previous string    // path of the previous release, for the faults that run it
 	Dir      string    // empty directory for all files; kept if there are violations
-	Nodes    int       // voters: 1 or 3
+	Nodes    int       // voters: 1, 3 or more
 	Replicas int       // read replicas, in addition to one voter
 	Groups   int       // number of Raft groups
+	Placed   bool      // each group but the first is on three of the nodes, and moves during the faults
 	Seed     uint64    // seed for all random choices
 	Only     []string  // names of the faults to run; empty: all that apply
 	Short    bool      // run fewer faults, each for a shorter time
@@ -46,6 +47,9 @@ func Names() []string {
 func (o *Options) choose() ([]*fault, error) {
 	if o.Replicas > 0 && o.Nodes != 1 {
 		return nil, errors.New("read replicas are tested with one voter")
+	}
+	if o.Placed && (o.Nodes <= placedReplicas || o.Groups < 2) {
+		return nil, fmt.Errorf("placed groups need more than %d nodes and several groups", placedReplicas)
 	}
 	var chosen []*fault
 	for _, name := range o.Only {
