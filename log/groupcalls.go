@@ -149,7 +149,7 @@ func (p *Placement) callNode(ctx context.Context, node NodeID, id GroupID, name 
 	var refused callError
 	switch {
 	case len(body) > maxGroupCall:
-		return nil, problem.New(problem.TooLarge, "the answer of node %d about Raft group %d exceeds %d MiB", node, id, maxGroupCall>>20).
+		return nil, problem.New(problem.BodyTooLarge, "the answer of node %d about Raft group %d exceeds %d MiB", node, id, maxGroupCall>>20).
 			WithHint("send the request to a node that has the group")
 	case err != nil || reply.StatusCode == http.StatusOK:
 		return body, err

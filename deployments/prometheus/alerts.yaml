@@ -37,7 +37,9 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} failed to sync: the node ends, and its disk needs a look"
       - alert: KalamNodeBehind
-        expr: max by (job, group) (kalam_materializer_applied_index) - on (job, group) group_right () kalam_materializer_applied_index > 10000
+        expr: >-
+          max by (job, group) (kalam_materializer_applied_index) - on (job, group) group_right () kalam_materializer_applied_index > 10000
+          unless on (job, instance, group) kalam_log_is_served == 0
         for: 5m
         labels: {severity: warning}
         annotations:

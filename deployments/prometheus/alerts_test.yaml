@@ -70,6 +70,9 @@ tests:
       - {series: 'up{job="other", instance="down"}', values: "0x300"}
       - {series: 'kalam_materializer_applied_index{job="kalam", instance="a", group="1"}', values: "0+5000x300"}
       - {series: 'kalam_materializer_applied_index{job="kalam", instance="behind", group="1"}', values: "0x300"}
+      - {series: 'kalam_log_is_served{job="kalam", instance="behind", group="1"}', values: "1x300"}
+      - {series: 'kalam_materializer_applied_index{job="kalam", instance="without", group="1"}', values: "0x300"}
+      - {series: 'kalam_log_is_served{job="kalam", instance="without", group="1"}', values: "0x300"}
     alert_rule_test:
       - alertname: KalamDown
         eval_time: 2m

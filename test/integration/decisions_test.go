@@ -25,7 +25,7 @@ func shownBy() map[string]string {
 		"0023": "TestNamedLiveQueryThroughKills", "0025": "TestJavaScript", "0029": "TestMatrix", "0030": "TestKillWithSpools",
 		"0031": "TestRollingUpgrade",
 		"0032": "TestViewsAcrossAFailover", "0033": "TestRandomJoins", "0034": "TestWriteIsNotAppliedAfterARevocation",
-		"0035": "TestUpgradeFromRecovery", "0036": "TestWorkFollowsTheLeaderOfEachGroup",
+		"0035": "TestUpgradeFromRecovery", "0036": "TestPlacedGroupMovesUnderWrites",
 	}
 }
 

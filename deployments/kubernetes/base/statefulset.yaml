@@ -56,6 +56,11 @@ spec:
             # A pod with an empty volume never founds a cluster: "kalam cluster init" does that, once.
             - name: KALAM_CLUSTER_AUTO_INIT
               value: "false"
+            # Empty unless Kubernetes copies this label from the machine, as it does from 1.35.
+            - name: KALAM_CLUSTER_RACK
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: KALAM_TLS_PEER_CA
               value: /etc/kalam/certs/ca.pem
             - name: KALAM_TLS_PEER_CERT

@@ -48,7 +48,8 @@ func rows() []row {
 			{"Up", "short", [][2]string{{"{{instance}}", `up{` + chosen + `}`}}},
 			{"Entries behind the first node", "short", [][2]string{{
 				"{{instance}} {{group}}",
-				`max by (job, group) (kalam_materializer_applied_index{job="$job"}) - on (job, group) group_right () ` + gauge("kalam_materializer_applied_index"),
+				`max by (job, group) (kalam_materializer_applied_index{job="$job"}) - on (job, group) group_right () ` + gauge("kalam_materializer_applied_index") +
+					` unless on (job, instance, group) kalam_log_is_served == 0`,
 			}}},
 			{"Free disk space", "bytes", [][2]string{{"{{instance}}", gauge("kalam_log_disk_free_bytes")}}},
 			{"Memory", "bytes", [][2]string{{"{{instance}}", gauge("process_resident_memory_bytes")}}},
