@@ -165,6 +165,7 @@ func (b *bench) measurements() []measurement {
 		{"views", "cost of materialized views: write latency, memory, backfill and a large join", b.views},
 		{"lateness", "state and disk of views with a lateness bound under a steady stream", b.lateness},
 		{"cluster", "writes, reads and bulk load with three nodes", b.cluster},
+		{"distance", "latencies of statements with 1 ms between three nodes", b.distance},
 		{"paired", "rates of this build over those of -before, on one node and three", b.paired},
 		{"failover", "pause of writes when the leader fails", b.failover},
 		{"peers", "the same work on Kalam, PostgreSQL, NATS, PocketBase, DuckDB and Kafka, as a table", b.peers},

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"kalamlog.dev/kalam/internal/testkit/distant"
+
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/api/wire"
@@ -36,28 +38,27 @@ type nodes struct {
 	env     []string                // of each server
 	pprof   map[int]string          // addresses by node
 	servers map[int]*process.Server // by node, from 1
+	raft    map[int]string          // where the nodes listen for peers
+	links   []*distant.Link
 }
 
 // three starts a cluster in a new directory, with further environment variables KEY=value. The
 // caller stops it.
 func (b *bench) three(ctx context.Context, env ...string) (*nodes, error) {
+	return b.threeApart(ctx, 0, env...)
+}
+
+// threeApart is three with a round trip of rtt between the nodes.
+func (b *bench) threeApart(ctx context.Context, rtt time.Duration, env ...string) (*nodes, error) {
 	dir, err := os.MkdirTemp(b.dir, "three-")
 	if err != nil {
 		return nil, err
 	}
-	n := &nodes{binary: b.binary, dir: dir, env: append(env, whenTold...), pprof: map[int]string{}, servers: map[int]*process.Server{}}
-	var peers []string
-	for i := range 3 {
-		address, err := freeAddress()
-		if err != nil {
-			return nil, err
-		}
-		peers = append(peers, fmt.Sprintf("%d=%s", i+1, address))
-		if n.pprof[i+1], err = freeAddress(); err != nil {
-			return nil, err
-		}
+	n := &nodes{binary: b.binary, dir: dir, env: append(env, whenTold...), servers: map[int]*process.Server{}}
+	if err := n.chooseAddresses(ctx, rtt); err != nil {
+		n.stop()
+		return nil, err
 	}
-	n.peers = strings.Join(peers, ",")
 	var g errgroup.Group
 	var started [3]*process.Server
 	for i := range started {
@@ -82,6 +83,30 @@ func (b *bench) three(ctx context.Context, env ...string) (*nodes, error) {
 	return n, nil
 }
 
+func (n *nodes) chooseAddresses(ctx context.Context, rtt time.Duration) (err error) {
+	n.pprof, n.raft = map[int]string{}, map[int]string{}
+	var peers []string
+	for node := 1; node <= 3; node++ {
+		if n.pprof[node], err = freeAddress(); err != nil {
+			return err
+		}
+		if n.raft[node], err = freeAddress(); err != nil {
+			return err
+		}
+		address := n.raft[node]
+		if rtt > 0 {
+			link, err := distant.Open(ctx, address, rtt)
+			if err != nil {
+				return err
+			}
+			n.links, address = append(n.links, link), link.Address
+		}
+		peers = append(peers, fmt.Sprintf("%d=%s", node, address))
+	}
+	n.peers = strings.Join(peers, ",")
+	return nil
+}
+
 // freeAddress returns a free loopback address. It stays reserved until the benchmark ends.
 func freeAddress() (string, error) {
 	address, _, err := port.Reserve()
@@ -95,6 +120,7 @@ func (n *nodes) launch(ctx context.Context, node int) (*process.Server, error) {
 		Binary: n.binary, Data: filepath.Join(n.dir, strconv.Itoa(node)),
 		Env: append([]string{
 			fmt.Sprintf("KALAM_CLUSTER_NODE_ID=%d", node), "KALAM_CLUSTER_PEERS=" + n.peers, "KALAM_SERVER_PPROF=" + n.pprof[node],
+			"KALAM_CLUSTER_RAFT=" + n.raft[node],
 		}, n.env...),
 	})
 }
@@ -112,6 +138,9 @@ func (n *nodes) restart(ctx context.Context, node int) error {
 func (n *nodes) stop() {
 	for _, s := range n.servers {
 		s.Kill()
+	}
+	for _, link := range n.links {
+		link.Close()
 	}
 	_ = os.RemoveAll(n.dir)
 }
