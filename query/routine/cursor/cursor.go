@@ -2,6 +2,8 @@
 package cursor
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -65,14 +67,16 @@ func (c *Cursor) Row() ([]datum.Value, error) {
 
 // Set has the open cursors of a session. The zero value is empty.
 type Set struct {
-	byName          map[string]*Cursor
-	serial, unnamed int
+	byName map[string]*Cursor
+	serial int
+
+	Unnamed int // the number of names from NewName
 }
 
 // NewName returns the name for a cursor that has none.
 func (s *Set) NewName() string {
-	s.unnamed++
-	return "<unnamed portal " + strconv.Itoa(s.unnamed) + ">"
+	s.Unnamed++
+	return "<unnamed portal " + strconv.Itoa(s.Unnamed) + ">"
 }
 
 // Add takes over a cursor. It closes the cursor if it fails.
@@ -94,6 +98,9 @@ func (s *Set) Add(name string, c *Cursor) error {
 
 // Find returns an open cursor, or nil.
 func (s *Set) Find(name string) *Cursor { return s.byName[name] }
+
+// Names returns the names of the open cursors in no particular order.
+func (s *Set) Names() []string { return slices.Collect(maps.Keys(s.byName)) }
 
 // Close closes an open cursor.
 func (s *Set) Close(name string) {
