@@ -6,6 +6,8 @@
 //
 // Raft groups have no common order. A row therefore has the end offsets that its node had reached in all
 // groups, and a Listener delivers everything before them first.
+//
+// The rows of a group that this node does not serve come from another node; see Bus.Relay.
 package notify
 
 import (
@@ -46,6 +48,7 @@ type Bus struct {
 
 	index  index
 	recent recentReads
+	relay  relay
 
 	listeners                prometheus.Gauge
 	sent, delivered, overrun prometheus.Counter
@@ -55,7 +58,7 @@ type Bus struct {
 func NewBus(l *log.Log, m *materializer.Materializer, r prometheus.Registerer) *Bus {
 	f := metric.New(r, "kalam_notify_")
 	return &Bus{
-		log: l, state: m,
+		log: l, state: m, relay: relay{first: map[int]log.Offset{}, last: map[int]log.Offset{}},
 		listeners: f.Gauge("listeners", "Connections that listen on at least one channel."),
 		sent:      f.Counter("sent_total", "Notifications that transactions of this node have committed."),
 		delivered: f.Counter("delivered_total", "Notifications that were sent to the listeners of this node."),
@@ -71,9 +74,14 @@ func partition(i int) log.Partition {
 }
 
 func (b *Bus) ends() []log.Offset {
-	ends := make([]log.Offset, b.log.Groups())
+	ends, missing := make([]log.Offset, b.log.Groups()), b.relay.missing()|^b.log.Placement().Served()
 	for i := range ends {
-		ends[i] = b.log.End(partition(i))
+		if ends[i] = unknownEnd; !missing.Has(log.GroupID(i + 1)) {
+			ends[i] = b.log.End(partition(i))
+		}
+		if i > 0 {
+			_, ends[i] = b.relay.note(i, ends[i])
+		}
 	}
 	return ends
 }

@@ -6,6 +6,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -25,27 +26,49 @@ type recentReads struct {
 
 // read returns some records, beginning with id. The caller must not change them.
 func (b *Bus) read(id recordID) ([]envelope, error) {
+	if b.relay.missing().Has(log.GroupID(id.group + 1)) {
+		return b.readElsewhere(id)
+	}
 	x, p := &b.recent, partition(id.group)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if known := x.from[id].Value(); known != nil && id.offset >= b.log.Start(p) { // a purge moves the start
 		return *known, nil
 	}
-	records, err := b.log.Read(p, id.offset, readBytes)
-	if err != nil || len(records) == 0 {
-		return nil, err
+	all, err := b.readHere(id)
+	if _, elsewhere := log.GroupsElsewhere(err); elsewhere { // the group has just left
+		return nil, nil
 	}
-	all := make([]envelope, len(records))
-	for i, r := range records {
-		if all[i], err = b.decode(r); err != nil {
-			return nil, err
-		}
+	if err != nil || len(all) == 0 {
+		return nil, err
 	}
 	if x.from == nil || len(x.from) > maxIndexed {
 		x.from = map[recordID]weak.Pointer[[]envelope]{}
 	}
 	x.from[id] = weak.Make(&all)
 	return all, nil
+}
+
+func (b *Bus) readHere(id recordID) ([]envelope, error) {
+	records, err := b.log.Read(partition(id.group), id.offset, readBytes)
+	all := make([]envelope, len(records))
+	for i := 0; i < len(all) && err == nil; i++ {
+		all[i], err = b.decode(records[i])
+	}
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// hides returns the large transaction that has written r and is not visible yet, or 0.
+func (b *Bus) hides(r log.Record) large.ID {
+	for _, open := range b.state.UnfinishedLarge() {
+		if open.Decided == r.Index && open.Group == b.log.GroupOf(r.Partition) && r.Index != 0 {
+			return open.ID
+		}
+	}
+	return 0
 }
 
 func (b *Bus) decode(r log.Record) (envelope, error) {

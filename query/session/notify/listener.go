@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ type Listener struct {
 	// The last Receive has read up to seen, or has stopped at the large transaction awaited.
 	seen    []log.Offset
 	awaited large.ID
+	relayed <-chan struct{} // is closed when seen may be outdated for a missing group
 }
 
 // NewListener returns a Listener without channels. Call UnlistenAll when its connection ends.
@@ -57,6 +59,7 @@ func (l *Listener) change(channel string, listens bool, from []log.Offset) {
 		l.wanted.add(channel)
 	}
 	switch has := len(l.channels) > 0; {
+	case l.bus == nil: // see NewDetached
 	case has && !had:
 		l.next = from
 		l.bus.listeners.Inc()
@@ -69,6 +72,7 @@ func (l *Listener) change(channel string, listens bool, from []log.Offset) {
 // Receive calls send for the notifications that are due, without waiting for others. l must have a
 // channel. After an error, notifications may have been lost.
 func (l *Listener) Receive(send func(Notification) error) error {
+	l.relayed = l.bus.relay.next()
 	l.seen, l.awaited = l.bus.ends(), 0
 	l.next = append(l.next, make([]log.Offset, len(l.seen)-len(l.next))...) // for added groups
 	for progress := true; progress; {
@@ -85,6 +89,12 @@ func (l *Listener) Receive(send func(Notification) error) error {
 
 // read delivers some rows of a Raft group, up to the first that must wait.
 func (l *Listener) read(i int, send func(Notification) error) error {
+	if l.seen[i] == unknownEnd {
+		return nil
+	}
+	if l.next[i] == unknownEnd {
+		l.next[i], _ = l.bus.relay.note(i, unknownEnd)
+	}
 	for l.next[i] < l.seen[i] && !l.bus.mayConcern(recordID{i, l.next[i]}, &l.wanted) {
 		l.next[i]++
 	}
@@ -130,13 +140,9 @@ func (l *Listener) isDue(r log.Record, follows []datum.Value) bool {
 			return false
 		}
 	}
-	for _, open := range l.bus.state.UnfinishedLarge() {
-		if open.Decided == r.Index && open.Group == l.bus.log.GroupOf(r.Partition) {
-			l.awaited = open.ID
-			return false
-		}
-	}
-	return true
+	id := l.bus.hides(r)
+	l.awaited = cmp.Or(id, l.awaited)
+	return id == 0
 }
 
 // Wait follows Receive. It returns when more notifications may be due, or ctx ends.
@@ -147,15 +153,22 @@ func (l *Listener) Wait(ctx context.Context) error {
 	}
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
+	missing := l.bus.relay.missing()
 	for i, end := range l.seen {
+		if missing.Has(log.GroupID(i + 1)) {
+			continue
+		}
 		stop, err := l.bus.log.AfterEnd(partition(i), end, wake)
-		if err != nil {
+		if _, elsewhere := log.GroupsElsewhere(err); elsewhere {
+			continue
+		} else if err != nil {
 			return err
 		}
 		defer stop()
 	}
 	select {
 	case <-ctx.Done():
+	case <-l.relayed:
 	case <-l.bus.log.Exceeds(len(l.seen)):
 	}
 	return nil
