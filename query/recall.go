@@ -29,7 +29,7 @@ type recaller struct {
 
 // mayBeRepeated reports whether a failure may be that of a request that was applied before.
 func mayBeRepeated(once write.Once, failed error) bool {
-	return failed != nil && once.Key != "" && !once.Progress.Wrote && !problem.Is(failed, problem.IdempotencyMismatch)
+	return failed != nil && once.MayBeRepeated() && !once.Progress.Wrote && !problem.Is(failed, problem.IdempotencyMismatch)
 }
 
 // answerAgain sends the first answer of a write that is refused now, if that answer is a row count.
@@ -213,7 +213,7 @@ func (e recaller) answerCallAgain(ctx context.Context, c *call.Call, once write.
 
 // refuseRepeated fails if an earlier request has committed x.
 func (e recaller) refuseRepeated(ctx context.Context, x transaction) error {
-	if x.once.Key == "" {
+	if !x.once.MayBeRepeated() {
 		return nil
 	}
 	if err := x.call.CatchUp.Wait(ctx); err != nil {

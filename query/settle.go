@@ -35,15 +35,16 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 			r.OnApplied()
 		}
 	}()
+	var writable log.GroupSet
+	if caller.May(identity.Write | identity.Create | identity.Own) {
+		writable = log.AllGroups
+	}
 	for i, p := range slices.Backward(pieces) {
 		if parse.TransactionWord(p) != parse.CommitWord {
 			continue
 		}
 		commit := once.Statement(i + 1)
-		receipt, err := e.earlier.outcome(ctx, c, commit)
-		if slices.ContainsFunc(receipt.Applied, changesCatalog) { // the first request may have ended before its fence
-			err = e.Writer.Revoke(ctx, e.Log.AwaitLeases)
-		}
+		receipt, err := e.earlier.settle(ctx, c, commit, writable)
 		if err != nil {
 			return problem.New(problem.Timeout, "the outcome of the COMMIT is still unknown").WithReason(problem.OutcomeUnknown).WithHint("repeat the request, on any node").Because(err)
 		}
@@ -58,21 +59,33 @@ func (e *Engine) Settle(ctx context.Context, r Request, out Sink, refusal error)
 	return e.earlier.recall(ctx, c, r.SQL, pieces, once, refusal)
 }
 
+// settle is outcome, and also completes a commit that may have ended before its fence.
+func (e recaller) settle(ctx context.Context, c *call.Call, once write.Once, groups log.GroupSet) (materializer.WriteReceipt, error) {
+	receipt, err := e.outcome(ctx, c, once, groups)
+	if slices.ContainsFunc(receipt.Applied, changesCatalog) {
+		err = e.Writer.Revoke(ctx, e.Log.AwaitLeases)
+	}
+	return receipt, err
+}
+
 func changesCatalog(a mutation.Applied) bool {
 	return a.Done && a.Partition.Table < catalog.FirstUserTable && a.Partition.Table != catalog.SystemCluster
 }
 
 // outcome returns the receipt of a commit, or the zero value if it was not applied. The commit may
-// still be in flight, so outcome stores its key with another fingerprint in every Raft group.
-func (e recaller) outcome(ctx context.Context, c *call.Call, once write.Once) (none materializer.WriteReceipt, err error) {
+// still be in flight, so outcome stores its key with another fingerprint in some Raft groups.
+func (e recaller) outcome(ctx context.Context, c *call.Call, once write.Once, groups log.GroupSet) (none materializer.WriteReceipt, err error) {
 	if err := cmp.Or(c.CatchUp.Wait(ctx), e.Writer.Require(ctx, feature.Transactions, "a transaction with locks")); err != nil {
 		return none, err
 	}
 	if r, found, err := e.writes.Recall(once, c.Now); found || err != nil {
 		return r.WriteReceipt, err
 	}
-	for g := 1; g <= e.Materializer.Catalog().Groups() && c.Caller.May(identity.Write|identity.Create|identity.Own); g++ {
-		nothing, err := catalog.LockEpoch(e.Materializer.Catalog(), mutation.Check, log.GroupID(g), "")
+	for g := range groups.All() {
+		if int(g) > e.Materializer.Catalog().Groups() {
+			break
+		}
+		nothing, err := catalog.LockEpoch(e.Materializer.Catalog(), mutation.Check, g, "")
 		if err != nil {
 			return none, err
 		}

@@ -60,7 +60,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	p, err := changes.Preview()
 	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
 	// A repetition of a write that has found no rows may find some, so its key must be remembered.
-	remembers := once.Key != "" && (x.tx.target != 0 || x.tx.writesView || ctx.Value(followedKey{}) != nil)
+	remembers := once.MayBeRepeated() && (x.tx.target != 0 || x.tx.writesView || ctx.Value(followedKey{}) != nil)
 	if err != nil || unchanged && !remembers && x.notifications.Size() == 0 && x.attached == nil {
 		return receipt, err
 	}

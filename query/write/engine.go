@@ -88,18 +88,24 @@ type Once struct {
 	Fingerprint uint64 // hash of what the client has sent
 	OnReplay    func() // is called if an earlier request has made the changes; may be nil
 
+	// Unused tells that no earlier request has had Key, so the statement need not look for one.
+	Unused bool
+
 	// Result, if not nil, is stored with the commit of an Interactive.
 	Result *keptresult.Recorder
 
 	Progress *Progress // of the request; nil if it has no key
 }
 
+// MayBeRepeated reports whether an earlier request may have run the statement.
+func (o Once) MayBeRepeated() bool { return o.Key != "" && !o.Unused }
+
 // Note records a receipt, and calls OnReplay if it is that of an earlier request.
 func (o Once) Note(r materializer.WriteReceipt) {
 	if p := o.Progress; p != nil && !r.Position.IsZero() {
-		p.noted, p.Wrote = o.Place, p.Wrote || !r.Replayed
+		p.noted, p.Wrote, p.Position = o.Place, p.Wrote || !r.Replayed, p.Position.Max(r.Position)
 	}
-	if r.Replayed && o.OnReplay != nil {
+	if r.Replayed && o.OnReplay != nil && !o.Unused {
 		o.OnReplay()
 	}
 }

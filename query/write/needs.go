@@ -48,7 +48,7 @@ func (t Terms) Check(n Needs) error {
 		return nil
 	case !n.Triggers:
 		return ErrNeedsTransaction.Because(errForeseen)
-	case t.Transaction == nil && t.Once.Key != "": // the write first looks for the answer to an earlier request
+	case t.Transaction == nil && t.Once.MayBeRepeated(): // the write first looks for the answer to an earlier request
 		return nil
 	}
 	return ErrNeedsTransaction.Because(errTriggers)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call"
@@ -20,6 +21,8 @@ type Progress struct {
 	Wrote    bool   // it has applied a batch itself, so no earlier request came further
 	Answered string // Place of the last statement that needs no lookup of its key
 	noted    string // Place of the last statement that has got a receipt
+
+	Position log.Position // covers all receipts
 }
 
 // Pass records that the statement has succeeded.

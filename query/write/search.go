@@ -111,7 +111,7 @@ func (s *searcher) prepare() error {
 			kept.finding.Store(new(s.finding))
 		}
 	}
-	if len(s.others) > 0 && s.Once.Key != "" {
+	if len(s.others) > 0 && s.Once.MayBeRepeated() {
 		return problem.New(problem.Unsupported, "with an idempotency key RETURNING gives columns of %s alone", s.table.QualifiedName()).
 			WithHint("a repeated request answers with what was changed the first time")
 	}

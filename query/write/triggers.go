@@ -97,7 +97,7 @@ func (f *firing) hasBegun() bool { return f != nil && f.run != nil && f.run.HasB
 func (s *statement) conclude(ctx context.Context, items []parse.SelectItem, err error) error {
 	switch f := s.fires; {
 	case f == nil || err == nil:
-	case s.Transaction == nil && s.Once.Key != "":
+	case s.Transaction == nil && s.Once.MayBeRepeated():
 		return f.replay(ctx, items, err)
 	case f.hasBegun() && (errors.Is(err, restart.ErrCatalogChanged) || materializer.MayBeBehind(err)):
 		f.before.locks = s.Interactive().Locks.Mark()
