@@ -35,6 +35,9 @@ type Local struct {
 	// Feeds marks the transaction of a connector, which may write the tables that follow it.
 	Feeds bool
 
+	// Front is nil unless another node has forwarded the statements.
+	Front Front
+
 	scopes groupscope.Cache
 
 	// Without a session, these fields are zero.

@@ -11,10 +11,10 @@ import (
 
 // confirmAdvisory is Session.confirmAdvisory for a block that may have no session.
 func (b *Block) confirmAdvisory(ctx context.Context) (epoch string, err error) {
-	if s := Of(b.local); s != nil {
+	if s := Of(b.local); s != nil && b.local.Front == nil {
 		return s.confirmAdvisory(ctx)
 	}
-	if epoch, err = b.local.Advisory.Confirm(ctx); err != nil {
+	if epoch, err = b.local.Locks().Confirm(ctx); err != nil {
 		return "", call.AsProblem(ctx, err)
 	}
 	return epoch, nil

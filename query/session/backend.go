@@ -147,6 +147,9 @@ func isSuperuser(all *rights.Rights, name string) bool {
 
 // Signal interrupts a connection or a running request of this node, and reports whether it exists.
 func (m *Manager) Signal(c *call.Call, all *rights.Rights, pid int64, fatal error) (bool, error) {
+	if c.Local.Front != nil {
+		return c.Local.Front.Signal(&c.Caller, pid, fatal)
+	}
 	found, _ := m.backends.Load(uint32(pid))
 	s, _ := found.(*Session)
 	var interrupt func(error)
@@ -172,6 +175,9 @@ func (m *Manager) Signal(c *call.Call, all *rights.Rights, pid int64, fatal erro
 // ActivityRows returns the rows of pg_stat_activity: the connections, and the running statements of the
 // other interfaces.
 func (m *Manager) ActivityRows(c *call.Call) []map[string]string {
+	if c.Local.Front != nil {
+		return c.Local.Front.Rows(&c.Caller, "pg_stat_activity")
+	}
 	rows := map[uint32]map[string]string{}
 	for _, found := range m.backends.Range {
 		s, _ := found.(*Session)

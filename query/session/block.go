@@ -31,7 +31,8 @@ type Block struct {
 	tx       *write.Interactive // nil outside a transaction, and after abort
 	implicit *implicit          // nil unless BeginImplicit was called
 	uncount  func()
-	failed   error // the answer to further statements, or nil
+	remote   Remote // nil unless the transaction has moved
+	failed   error  // the answer to further statements, or nil
 
 	user       string
 	now        int64
@@ -238,7 +239,7 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 
 // prepareCommit does the work that was deferred until the end of the transaction.
 func (b *Block) prepareCommit(ctx context.Context, c *call.Call) error {
-	if a := b.local.Advisory; a.Active() {
+	if a := b.local.Locks(); a.Active() {
 		ctx = lock.WithPartner(ctx, a.ID())
 	}
 	err := b.tx.Isolation.Explain(ctx, b.tx.SetConstraints(ctx, c, nil, false)) // waits for the locks of deferred checks
@@ -269,7 +270,7 @@ const (
 func (b *Block) save(name string) error {
 	l := b.local
 	l.Settings.FixIsolation()
-	s := savepoint{Savepoint: b.tx.Savepoint(), name: strings.Clone(name), settings: l.Settings, advisory: l.Advisory.Mark(), dropAtCommit: len(l.DropAtCommit)}
+	s := savepoint{Savepoint: b.tx.Savepoint(), name: strings.Clone(name), settings: l.Settings, advisory: l.Locks().Mark(), dropAtCommit: len(l.DropAtCommit)}
 	s.cursors = l.Cursors.Mark()
 	if n := len(b.savepoints); n > 0 {
 		s.bytes = b.savepoints[n-1].bytes + l.Settings.SizeSince(&b.savepoints[n-1].settings)
@@ -311,7 +312,7 @@ func (b *Block) adjust(ctx context.Context, x parse.Transaction) error {
 func (b *Block) undo(ctx context.Context) error {
 	s := &b.savepoints[len(b.savepoints)-1]
 	b.local.Settings.RollbackTo(s.settings)
-	b.local.Advisory.ReleaseFrom(ctx, s.advisory)
+	b.local.Locks().ReleaseFrom(ctx, s.advisory)
 	b.local.Cursors.CloseFrom(s.cursors)
 	b.local.DropAtCommit = b.local.DropAtCommit[:s.dropAtCommit]
 	err := b.tx.RollbackTo(ctx, s.Savepoint)
@@ -325,6 +326,8 @@ func (b *Block) undo(ctx context.Context) error {
 func (b *Block) fail(ctx context.Context) {
 	switch {
 	case b.Status() != InTransaction:
+	case b.remote != nil:
+		b.remote.Fail(ctx)
 	case len(b.savepoints) == 0:
 		b.abort(ctx, errFailed)
 	case b.undo(ctx) == nil:
@@ -334,11 +337,15 @@ func (b *Block) fail(ctx context.Context) {
 
 // abort frees the transaction. Statements fail with cause until the client ends it.
 func (b *Block) abort(ctx context.Context, cause error) {
+	if r := b.remote; r != nil {
+		b.remote = nil
+		r.Rollback(ctx)
+	}
 	if b.tx != nil {
 		b.tx.Rollback(ctx)
 		b.uncount()
 		b.local.Settings.End(false)
-		b.local.Advisory.ReleaseFrom(ctx, 0)
+		b.local.Locks().ReleaseFrom(ctx, 0)
 		b.local.Cursors.CloseFrom(0)
 		b.tx.Isolation.Close()
 		b.local.DropAtCommit = nil

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
@@ -35,9 +36,9 @@ func (b *Block) IsImplicit() bool { return b.implicit != nil }
 // ErrPartlyCommitted is the cause of a conflict that follows a commit of its procedure.
 var ErrPartlyCommitted = errors.New("session: the procedure has committed a part of its work")
 
-// Final returns the error of b's statement. A conflict after a commit must not make it run again.
+// Final returns the error of b's statement. After a commit, no error may make it run again.
 func (b *Block) Final(err error) error {
-	if b.hasCommitted() && isolation.IsConflict(err) {
+	if _, elsewhere := log.GroupsElsewhere(err); b.hasCommitted() && (elsewhere || isolation.IsConflict(err)) {
 		return problem.As(err).Because(ErrPartlyCommitted).WithHint("the earlier transactions of the procedure remain committed")
 	}
 	return err
@@ -158,6 +159,11 @@ func (b *Block) hasCommitted() bool { return b.implicit != nil && b.implicit.com
 func (s *Session) TakeCursor(name string, take func(*cursor.Cursor) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if r := s.block.remote; r != nil {
+		if err := r.FetchCursor(context.Background(), name); err != nil {
+			return err
+		}
+	}
 	all := &s.block.local.Cursors
 	if all.Find(name) == nil {
 		return nil

@@ -68,10 +68,10 @@ func (s *Session) Rows(relation string) []map[string]string {
 // Publish makes the status and settings visible to other goroutines. The caller holds mu, as a
 // request does. s may be nil.
 func (s *Session) Publish() {
-	if s == nil {
+	if s == nil || s.block.local.Front != nil {
 		return
 	}
-	s.locking.Store(s.block.tx != nil && s.block.tx.Locks.Mark() > 0 || s.block.local.Advisory.Lasting())
+	s.locking.Store(s.block.remote != nil || s.block.tx != nil && s.block.tx.Locks.Mark() > 0 || s.block.local.Advisory.Lasting())
 	if s.status.Store(int32(s.block.Status())); s.visible.Load().Values != s.block.local.Settings.Values {
 		s.copySettings()
 	}

@@ -23,7 +23,7 @@ func WithSettings(ctx context.Context, c *call.Call) (context.Context, *call.Cal
 	if s.LockTimeout > 0 {
 		ctx = lock.WithTimeout(ctx, s.LockTimeout)
 	}
-	if a := c.Local.Advisory; a.Active() {
+	if a := c.Local.Locks(); a.Active() {
 		ctx = lock.WithPartner(ctx, a.ID())
 	}
 	if s.StatementTimeout == 0 {

@@ -25,7 +25,7 @@ func (p *processor) runWithCalls(ctx context.Context, c *call.Call, st *translat
 		s.Begin(s.Modes()) // its effects form a transaction
 		defer func() {
 			s.End(err == nil)
-			p.Local.Advisory.ReleaseFrom(ctx, 0)
+			p.Local.Locks().ReleaseFrom(ctx, 0)
 			p.session().Publish()
 		}()
 	}

@@ -176,7 +176,7 @@ func (p *processor) runEffect(ctx context.Context, name string, args []datum.Val
 	case "pg_stat_statements_reset":
 		return void, admin.ClearStatistics(p.driver.Activity, p.Caller, args...)
 	case "pg_advisory_unlock_all":
-		p.Local.Advisory.UnlockAll(ctx)
+		p.Local.Locks().UnlockAll(ctx)
 		return void, nil
 	}
 	return p.advisory(ctx, name, args)

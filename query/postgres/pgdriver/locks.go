@@ -27,13 +27,13 @@ func (p *processor) advisory(ctx context.Context, name string, args []datum.Valu
 	}
 	claim := advisoryClaim(args, strings.HasSuffix(name, "_shared"))
 	if strings.Contains(name, "_unlock") {
-		held := p.Local.Advisory.Unlock(ctx, claim)
+		held := p.Local.Locks().Unlock(ctx, claim)
 		if !held {
 			p.warnings = []string{"you don't own a lock of type " + pgcatalog.LockMode(claim)}
 		}
 		return datum.BoolOf(held), nil
 	}
-	if p.Local.Advisory == nil {
+	if p.Local.Advisory == nil && p.Local.Front == nil {
 		if err := p.driver.Writer.Require(ctx, feature.Transactions, "an advisory lock"); err != nil {
 			return none, err
 		}
@@ -43,7 +43,7 @@ func (p *processor) advisory(ctx context.Context, name string, args []datum.Valu
 		ctx = x.Locks.Blocked(ctx)
 	}
 	o := lock.AdvisoryOptions{Try: strings.Contains(name, "_try_"), Transaction: strings.Contains(name, "_xact_")}
-	granted, err := p.Local.Advisory.Lock(ctx, claim, o)
+	granted, err := p.Local.Locks().Lock(ctx, claim, o)
 	if o.Try {
 		return datum.BoolOf(granted), err
 	}

@@ -202,7 +202,7 @@ func (p *processor) discard(ctx context.Context, what pg.DiscardMode) error {
 	}
 	if all {
 		p.Local.Settings.Discard()
-		p.Local.Advisory.UnlockAll(ctx)
+		p.Local.Locks().UnlockAll(ctx)
 		p.Local.Listener.UnlistenAll()
 		p.Local.Prepared = nil
 	}
