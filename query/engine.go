@@ -41,6 +41,7 @@ import (
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
+	"kalamlog.dev/kalam/query/forward"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
@@ -111,6 +112,14 @@ type Options struct {
 	LockPeers lock.Peers
 	// SequencePeers does the same for sequences.
 	SequencePeers sequence.Peers
+	// SQLPeers does the same for forwarded statements.
+	SQLPeers forward.Peers
+	// Renew replaces Request.Renew in the statements that other nodes forward. It may be nil.
+	Renew func(identity.Caller) (identity.Caller, error)
+	// Placement tells where statements can run; default that of Log.
+	Placement forward.Placement
+	// BeforeStatement lets a test delay or refuse a statement in Kalam's dialect. It may be nil.
+	BeforeStatement func(sql string) error
 	// SmallTable is the number of rows up to which a table is scanned without DuckDB; default none.
 	SmallTable int
 	// DuckDB's, default GOMAXPROCS
@@ -213,6 +222,7 @@ type Engine struct {
 	routines      *routine.Runner
 	prepared      *prepare.Engine
 	earlier       recaller
+	router        *forward.Router
 	statements    *prometheus.CounterVec // by the way they took
 	unflushed     *prometheus.CounterVec // changes, by when they were read
 	restarts      *restart.Loop
@@ -289,6 +299,7 @@ func New(o Options) (*Engine, error) {
 	e.connect()
 	e.routines = routine.New(e.postgres, f)
 	e.postgres.Do = e.routines.Do
+	e.router = forwarding{e}.start(f)
 	e.stopViews = maintain.Start(maintain.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger, Decode: o.DecodePayload,
 	})
@@ -373,6 +384,7 @@ func (e *Engine) NewSession() *ClientSession { return e.sessions.Open(clock.Micr
 func (e *Engine) Close() error {
 	e.closing.Do(func() {
 		e.stopSchedules()
+		e.router.Close()
 		e.sequences.Close()
 		e.stopLocks()
 		e.stopLarge()

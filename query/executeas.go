@@ -44,7 +44,7 @@ func (e *Engine) executeAs(ctx context.Context, st call.Statement, terms write.T
 	if terms.Transaction != nil {
 		return within(st, x, pieces, e.runWithin(ctx, c, pieces, out))
 	}
-	return within(st, x, pieces, e.runAll(ctx, transaction{call: c, pieces: pieces, run: e.run, out: out}, nil, terms))
+	return within(st, x, pieces, e.runAll(ctx, nil, transaction{call: c, pieces: pieces, run: e.run, out: out}, nil, terms))
 }
 
 // callFor returns a copy of by that runs on behalf of a user.

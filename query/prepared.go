@@ -114,6 +114,11 @@ func (e translated) Execute(ctx context.Context, c *call.Call, s *write.Prepared
 
 // runNative makes one attempt to run a statement in Kalam's dialect.
 func (e *Engine) runNative(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out Sink) (err error) {
+	if e.BeforeStatement != nil {
+		if err := e.BeforeStatement(s.Piece.Text()); err != nil {
+			return err
+		}
+	}
 	switch {
 	case c.Describe && s.Piece.IsExecuteAs():
 		return e.describeAs(ctx, c, s.Piece, terms, out)

@@ -57,7 +57,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 	}
 	now := e.Clock.Now()
 	c := e.newCall(ctx, caller, &r, b, now)
-	ctx = lock.WithClient(ctx, lock.Client{Process: c.Local.ProcessID, User: caller.Name, Foreign: caller.Login.Foreign, Since: caller.Login.Since})
+	ctx = withClient(ctx, c)
 	if b == nil {
 		defer func() { c.Local.Advisory.ReleaseFrom(ctx, 0) }() // a large write has a transaction without a block
 	}
@@ -92,7 +92,7 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		once.Result = new(keptresult.Recorder)
 	}
 	all := transaction{call: c, pieces: pieces, run: e.runnerOf(r.Prepared), out: out, tracked: tracked}
-	err = e.runAll(ctx, all, b, write.Terms{Once: once, Steps: r.NotAtomic})
+	err = e.runAll(ctx, &r, all, b, write.Terms{Once: once, Steps: r.NotAtomic})
 	if once.Result != nil && err != nil {
 		err = e.earlier.answerCallAgain(ctx, c, once.Statement(1), out, err)
 	} else {
@@ -102,6 +102,12 @@ func (e *Engine) request(ctx context.Context, r Request, b *session.Block, out S
 		r.OnApplied()
 	}
 	return err
+}
+
+// withClient returns a context whose locks pg_locks attributes to the session of c.
+func withClient(ctx context.Context, c *call.Call) context.Context {
+	login := &c.Caller.Login
+	return lock.WithClient(ctx, lock.Client{Process: c.Local.ProcessID, User: c.Caller.Name, Foreign: login.Foreign, Since: login.Since})
 }
 
 func (e *Engine) newCall(ctx context.Context, caller identity.Caller, r *Request, b *session.Block, now time.Time) *call.Call {
@@ -156,36 +162,44 @@ func checkResults(pieces []parse.Piece, out Sink) error {
 	return nil
 }
 
-// runAll runs the statements of a batch, whose terms are those of each of them. b may be nil.
-func (e *Engine) runAll(ctx context.Context, all transaction, b *session.Block, terms write.Terms) error {
-	c, batch := all.call, terms.Once
+// runAll runs the statements of a batch, whose terms are those of each of them. b may be nil. r is nil
+// for the statements within another one, which stay on this node.
+func (e *Engine) runAll(ctx context.Context, r *Request, all transaction, b *session.Block, terms write.Terms) error {
+	batch := terms.Once
 	for i := 0; i < len(all.pieces); i++ {
 		all.tracked.Next(i)
 		terms.Once = batch.Statement(i + 1)
-		x, piece := all, all.pieces[i]
-		x.once, x.first, x.last = terms.Once, i, i
-		err := e.reachSetting(ctx, c, b, piece)
-		ctx := atleast.WithToken(ctx, c.Local.Settings.AtLeast())
-		switch word := parse.TransactionWord(piece); {
-		case err != nil:
-			err = x.blame(ctx, i, err)
-		case c.Describe && (word != "" || b == nil || b.Status() == Idle):
-			err = x.blame(ctx, i, x.run(ctx, c, piece, terms, x.out))
-		case b != nil && (word != "" || b.Status() != Idle):
-			err = x.blame(ctx, i, b.Run(ctx, c, piece, x.run, terms.Once, x.out))
-		case word != "":
-			i = lastOf(x.pieces, i)
-			x.last = i
-			err = e.transact(ctx, x)
-		default:
-			err = e.runAlone(ctx, x, terms)
+		x := all
+		x.first, x.last = i, i
+		if b == nil && !x.call.Describe && parse.TransactionWord(x.pieces[i]) != "" {
+			x.last = lastOf(x.pieces, i)
 		}
-		if err != nil {
+		if err := (forwarding{e}).route(ctx, r, x, b, terms); err != nil {
 			return err
 		}
+		i = x.last
 		terms.Once.Pass()
 	}
 	return nil
+}
+
+// runHere runs a statement on this node, or a whole transaction if b is nil.
+func (e *Engine) runHere(ctx context.Context, x transaction, b *session.Block, terms write.Terms) error {
+	c, piece := x.call, x.pieces[x.first]
+	x.once = terms.Once
+	if err := e.reachSetting(ctx, c, b, piece); err != nil {
+		return x.blame(ctx, x.first, err)
+	}
+	ctx = atleast.WithToken(ctx, c.Local.Settings.AtLeast())
+	switch word := parse.TransactionWord(piece); {
+	case c.Describe && (word != "" || b == nil || b.Status() == Idle):
+		return x.blame(ctx, x.first, x.run(ctx, c, piece, terms, x.out))
+	case b != nil && (word != "" || b.Status() != Idle):
+		return x.blame(ctx, x.first, b.Run(ctx, c, piece, x.run, terms.Once, x.out))
+	case word != "":
+		return e.transact(ctx, x)
+	}
+	return e.runAlone(ctx, x, terms)
 }
 
 // runAlone runs a statement that is in no transaction, and begins one if the statement needs it.

@@ -81,5 +81,9 @@ func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
 	return false, nil
 }
 
-// Drain ends the wait of every TAKE, so that idle workers do not delay a shutdown.
-func (e *Engine) Drain() { e.draining.Store(true) }
+// Drain ends the wait of every TAKE, so that idle workers do not delay a shutdown. Other nodes can then
+// forward no new work.
+func (e *Engine) Drain() {
+	e.draining.Store(true)
+	e.router.Drain()
+}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/undo"
+	"kalamlog.dev/kalam/query/forward"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
 	"kalamlog.dev/kalam/query/session"
@@ -69,6 +70,7 @@ type transaction struct {
 	tracked     *activity.Request // may be nil
 	script      bool              // it has not asked for locks, so a deadlock must not end it
 	triggers    bool              // it is one write, which is a transaction because of its triggers
+	yields      bool              // see forward.Unit
 }
 
 // lastOf returns the place of the COMMIT or ROLLBACK that ends the transaction begun at first.
@@ -125,6 +127,9 @@ func (e *Engine) runIn(ctx context.Context, x transaction, tx *write.Transaction
 // transactLocking runs a complete transaction, or a single statement, as an interactive transaction.
 // It holds the results until the commit has succeeded, and begins again after a conflict.
 func (e *Engine) transactLocking(ctx context.Context, x transaction) error {
+	if x.yields {
+		return forward.ErrInteractive
+	}
 	return x.call.Restarts.Run(ctx, func() (restart.Reason, error) {
 		err := e.attemptLocking(ctx, x)
 		lost := isolation.IsConflict(err) || (x.script || x.triggers) && problem.Is(err, problem.Deadlock)

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"time"
 
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/format/size"
@@ -23,7 +24,7 @@ func (s *Server) openEngine(context.Context) (err error) {
 	}
 	s.stores.add(s.scheduler.Close)
 	s.ids = drafting.NewIDs(uint64(s.config.Cluster.NodeID))
-	s.engine, err = query.New(query.Options{
+	o := query.Options{
 		Clock:             s.clock,
 		Audit:             s.audit,
 		Scheduler:         s.scheduler,
@@ -47,6 +48,8 @@ func (s *Server) openEngine(context.Context) (err error) {
 		RequestMemory:     s.memory,
 		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,
+		SQLPeers:          cluster.SQLPeers(s.cluster),
+		Renew:             func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) },
 		SequencePeers:     s.cluster.SequencePeers(),
 		LockPeers:         s.cluster.LockPeers(s.core.materializer.Locks()),
 		MemoryLimit:       fmt.Sprintf("%dKiB", s.config.Limits.QueryMemory>>10),
@@ -71,8 +74,11 @@ func (s *Server) openEngine(context.Context) (err error) {
 		CheckForeignName:  func(name string) error { return s.auth.CheckForeignName(name) },
 		CheckOwnPassword:  func(c *identity.Caller, password string) error { return s.auth.CheckOwnPassword(c, password) },
 		CheckSharding:     func(name string) error { _, err := s.strategies.Strategy(name); return err },
-	})
-	if err != nil {
+	}
+	if s.hooks.Engine != nil {
+		s.hooks.Engine(&o)
+	}
+	if s.engine, err = query.New(o); err != nil {
 		return fmt.Errorf("start query engine: %w", err)
 	}
 	s.stores.add(s.engine.Close)

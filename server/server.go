@@ -206,6 +206,7 @@ func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 
 // serve starts accepting connections.
 func (s *Server) serve() {
+	s.engine.AcceptForwarded()
 	s.doors.Go(func() { s.failed <- s.http.Serve(s.httpPort.borrow()) })
 	if s.kafka != nil {
 		s.doors.Go(func() { s.failed <- s.kafka.Serve(s.listeners.kafka) })
@@ -365,6 +366,9 @@ type Options struct {
 type Hooks struct {
 	BeforeLargeStep func(ctx context.Context, done, total int)
 	BeforeCommit    func(log.GroupID)
+
+	// Engine can change the options of the SQL engine.
+	Engine func(*query.Options)
 }
 
 // withAbsoluteData returns c with the data directory as an absolute path. The query engine requires
