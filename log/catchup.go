@@ -135,6 +135,16 @@ func (c *CatchUp) ReplacesLease() bool {
 	return passed && recent
 }
 
+// Passed returns the groups that have caught up, if that was recently.
+func (c *CatchUp) Passed() GroupSet {
+	if !c.ReplacesLease() {
+		return 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.done
+}
+
 // NextCatchUp returns the barrier for the next statement of a request whose barrier is c, which may be nil.
 func (l *Log) NextCatchUp(c *CatchUp) *CatchUp {
 	if passed, recent := c.catalogState(); c == nil || passed && !recent {
