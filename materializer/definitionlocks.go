@@ -16,9 +16,10 @@ import (
 // privileges do not, so that no open transaction can delay a revocation.
 func CatalogClaim() lock.Claim { return lock.OnTable(catalog.SystemTables, lock.Update) }
 
-// SequenceClaim returns a lock on a sequence. nextval and setval need the mode KeyShare.
+// SequenceClaim returns a lock on a sequence. nextval and setval need the mode KeyShare. It is in the
+// group of the counter.
 func SequenceClaim(q *catalog.Sequence, m lock.Mode) lock.Claim {
-	return lock.OnValue(catalog.SystemSequences, q.ID, m)
+	return lock.OnValue(catalog.SystemSequences, catalog.WithGroupSuffix(q.ID, q.Counter.Group()), m)
 }
 
 // nameClaim returns a lock on a view or a type, which the catalog table with an ID describes.

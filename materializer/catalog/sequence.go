@@ -3,6 +3,8 @@ package catalog
 import (
 	"crypto/rand"
 	"slices"
+	"strconv"
+	"strings"
 
 	"kalamlog.dev/kalam/internal/concurrent/cow"
 	"kalamlog.dev/kalam/internal/sql/datum"
@@ -31,7 +33,7 @@ type Sequence struct {
 
 // Counter has what is needed to generate the values of a sequence.
 type Counter struct {
-	ID        string `json:"id"` // random; RESTART replaces it
+	ID        string `json:"id"` // random, with the suffix of its Raft group; RESTART replaces it
 	First     int64  `json:"first"`
 	Increment int64  `json:"increment"`
 	Min       int64  `json:"min"`
@@ -39,8 +41,37 @@ type Counter struct {
 	Cycle     bool   `json:"cycle,omitempty"`
 }
 
-// Restart gives a copy of a definition a new counter.
-func (q *Sequence) Restart(first int64) { q.Counter.ID, q.Counter.First = rand.Text(), first }
+// Group returns the Raft group that stores the position, and whose leader assigns the values.
+func (c *Counter) Group() log.GroupID {
+	if g, ok := GroupSuffix(c.ID); ok {
+		return g
+	}
+	return 1
+}
+
+// WithGroupSuffix appends "/" and the number of a Raft group to an ID, unless it is the first group.
+func WithGroupSuffix(id string, g log.GroupID) string {
+	if g <= 1 {
+		return id
+	}
+	return id + "/" + strconv.Itoa(int(g))
+}
+
+// GroupSuffix returns the Raft group with which an ID ends, if it has one.
+func GroupSuffix(id string) (log.GroupID, bool) {
+	_, suffix, found := strings.Cut(id, "/")
+	if !found {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(suffix, 10, 8)
+	return log.GroupID(n), err == nil && n > 0
+}
+
+// Restart gives a copy of a definition a new counter in a Raft group. Any but the first requires
+// feature.Conversions.
+func (q *Sequence) Restart(first int64, in log.GroupID) {
+	q.Counter.ID, q.Counter.First = WithGroupSuffix(rand.Text(), in), first
+}
 
 // QualifiedName returns "namespace.name".
 func (q *Sequence) QualifiedName() string { return q.Namespace + "." + q.Name }

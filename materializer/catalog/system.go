@@ -133,7 +133,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 func isPerGroup(t log.TableID) bool {
 	switch t {
 	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
-		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults, SystemProgress:
+		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults, SystemProgress, SystemSequenceCounters:
 		return true
 	}
 	return false
@@ -150,6 +150,9 @@ func groupPartitionOf(t *Table, key []datum.Value) log.PartitionID {
 	switch t.ID {
 	case SystemNotifications, SystemCallResults:
 		return log.PartitionID(key[0].Int())
+	case SystemSequenceCounters:
+		c := Counter{ID: key[0].Str()}
+		return log.PartitionID(c.Group()-1) % log.PartitionID(t.Partitions)
 	case SystemCluster:
 		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
 	case SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLogPositions:

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 )
 
@@ -71,9 +72,9 @@ type Numbers struct {
 	IDs     *IDs
 	Catalog *catalog.Catalog // nil: the latest
 	Drawn   *Drawn           // may be nil
-	Awaited []string         // the IDs of the sequences for whose locks the statement has waited
-	// CaughtUp reports that the request has passed a barrier of the first Raft group, and so needs no lease.
-	CaughtUp bool
+	Awaited []string         // the IDs of the counters for whose locks the statement has waited
+	// CaughtUp has the Raft groups whose barrier the request has passed. Their counters need no other.
+	CaughtUp log.GroupSet
 
 	runs map[string]*numberRun // by sequence ID
 }
@@ -134,7 +135,7 @@ func (n *Numbers) refill(r *numberRun, id string) (err error) {
 	if err := n.Drawn.CheckUsable(q, counters.Catalog()); err != nil {
 		return err
 	}
-	r.next, r.left, err = counters.Take(context.Background(), q, max(1, r.used/runShare), n.CaughtUp)
+	r.next, r.left, err = counters.Take(context.Background(), q, max(1, r.used/runShare), n.CaughtUp.Has(q.Counter.Group()))
 	r.step, r.taken = q.Counter.Increment, clock.System{}.Now()
 	return err
 }

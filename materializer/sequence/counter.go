@@ -123,7 +123,7 @@ func stepsLeft(c *catalog.Counter, v int64) uint64 {
 }
 
 func (c *counter) load(ctx context.Context) error {
-	if _, err := c.o.Log.BarrierOf(ctx, log.CatalogGroup); err != nil {
+	if _, err := c.o.Log.BarrierOf(ctx, log.GroupSet(0).With(c.rules.Group())); err != nil {
 		return err
 	}
 	t := c.o.Materializer.Catalog().TableByID(catalog.SystemSequenceCounters)
@@ -131,7 +131,7 @@ func (c *counter) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r, _, err := c.o.Materializer.Row(t, 0, m.Key)
+	r, _, err := c.o.Materializer.Row(t, m.Partition.ID, m.Key)
 	if problem.Is(err, problem.KeyNotFound) {
 		c.at, c.version = Position{Value: c.rules.First}, mutation.AnyVersion
 		return nil

@@ -24,6 +24,8 @@ type Request struct {
 	Counter catalog.Counter `json:"counter"`
 	Take    int64           `json:"take,omitempty"`
 	Set     *Position       `json:"set,omitempty"`
+	// Term is that of the group's leader after the statement's barrier, or 0 if it had none.
+	Term uint64 `json:"term,omitempty"`
 }
 
 // Reply has the first of Count values, or the position.
@@ -51,6 +53,7 @@ type Options struct {
 type Service struct {
 	o        Options
 	counters sync.Map // *counter by ID
+	leases   sync.Map // *lease by log.GroupID
 	sweeper  sweeper
 }
 
@@ -68,14 +71,19 @@ func (s *Service) Catalog() *catalog.Catalog { return s.o.Materializer.Catalog()
 
 // Take implements drafting.Counters. On the leader it takes one value, which leaves no gap.
 func (s *Service) Take(ctx context.Context, q *catalog.Sequence, most int64, caughtUp bool) (first, n int64, err error) {
-	if leader, ok := s.leads(); ok {
-		if most = 1; caughtUp || s.o.Log.HasLease() {
+	r, group := Request{Take: most}, q.Counter.Group()
+	leader, leads := s.leads(group)
+	if caughtUp {
+		r.Term = leader.Term
+	}
+	if leads {
+		if r.Take = 1; caughtUp || s.hasLease(group) {
 			if v, ok := s.counter(q.Counter.ID).takeReserved(leader, &q.Counter); ok {
 				return v, 1, nil
 			}
 		}
 	}
-	reply, err := s.ask(ctx, q, Request{Take: most})
+	reply, err := s.ask(ctx, q, r)
 	return reply.Value, reply.Count, err
 }
 
@@ -102,17 +110,17 @@ const (
 
 var errNoLeader = problem.New(problem.Overloaded, "the leader, which assigns the values of sequences, is not available").WithHint("try again")
 
-func (s *Service) leads() (log.Leader, bool) {
-	leader := s.o.Log.Leader()
+func (s *Service) leads(g log.GroupID) (log.Leader, bool) {
+	leader := s.o.Log.LeaderOf(g)
 	return leader, s.o.Peers == nil || leader.Node() == s.o.Log.Node()
 }
 
-// ask sends r to the leader. Repeating a request can only skip values, unless it sets the position.
+// ask sends r to the leader of the counter's group. Repeating a request can only skip values, unless it sets the position.
 func (s *Service) ask(ctx context.Context, q *catalog.Sequence, r Request) (reply Reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	for r.Name, r.Counter = q.QualifiedName(), q.Counter; ; {
-		if leader, ok := s.leads(); ok || leader.Node() == 0 {
+		if leader, ok := s.leads(r.Counter.Group()); ok || leader.Node() == 0 {
 			reply, err = s.Serve(ctx, r)
 		} else {
 			reply, err = s.o.Peers.Call(ctx, leader.Node(), r)
@@ -133,10 +141,14 @@ func (s *Service) ask(ctx context.Context, q *catalog.Sequence, r Request) (repl
 
 // Serve answers a request of any node.
 func (s *Service) Serve(ctx context.Context, r Request) (Reply, error) {
-	if err := s.o.Log.RenewLease(ctx); err != nil {
-		return Reply{}, errNoLeader.Because(err)
+	group := r.Counter.Group()
+	leader, ok := s.leads(group)
+	if ok && (r.Term == 0 || r.Term > leader.Term) {
+		if err := s.renewLease(ctx, group); err != nil {
+			return Reply{}, errNoLeader.Because(err)
+		}
+		leader, ok = s.leads(group)
 	}
-	leader, ok := s.leads()
 	if !ok {
 		return Reply{}, errNoLeader
 	}

@@ -29,7 +29,7 @@ const (
 	maxSwept      = 100_000
 )
 
-// sweep runs if it is due. What it fails to remove is left for a later one.
+// sweep runs if it is due, in the groups that this node leads. What it fails to remove is left for a later one.
 func (w *sweeper) sweep(ctx context.Context, s *Service) {
 	if !w.mu.TryLock() {
 		return
@@ -40,18 +40,26 @@ func (w *sweeper) sweep(ctx context.Context, s *Service) {
 		return
 	}
 	w.last = now
-	if all := w.removals(s); len(all) > 0 {
-		_, _ = s.o.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: all})
+	before := w.orphans
+	w.orphans = map[string]log.Offset{}
+	for i := range s.Catalog().Groups() {
+		if _, leads := s.leads(log.GroupID(i + 1)); !leads {
+			continue
+		}
+		if all := w.removals(s, log.PartitionID(i), before); len(all) > 0 {
+			_, _ = s.o.Writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: all})
+		}
 	}
 }
 
-func (w *sweeper) removals(s *Service) (all []mutation.Mutation) {
+// removals returns the mutations for the counters of one Raft group, and notes its other orphans.
+func (w *sweeper) removals(s *Service, p log.PartitionID, before map[string]log.Offset) (all []mutation.Mutation) {
 	v, err := s.o.Materializer.View()
 	if err != nil {
 		return nil
 	}
 	defer v.Close()
-	defined, before := map[string]bool{}, w.orphans
+	defined := map[string]bool{}
 	for _, q := range v.Catalog().Sequences() {
 		defined[q.Counter.ID] = true
 	}
@@ -60,9 +68,8 @@ func (w *sweeper) removals(s *Service) (all []mutation.Mutation) {
 			defined[q.Counter.ID] = true
 		}
 	}
-	w.orphans = map[string]log.Offset{}
 	t := v.Catalog().TableByID(catalog.SystemSequenceCounters)
-	for r, err := range v.Scan(t, 0, storage.Range{}) {
+	for r, err := range v.Scan(t, p, storage.Range{}) {
 		if err != nil || len(all) == maxSwept {
 			break
 		}

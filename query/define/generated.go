@@ -148,7 +148,7 @@ func (g *generator) createSequence(c *row.Column, o parse.SequenceOptions) (*row
 		return nil, problem.New(problem.SyntaxError, "the sequence of an identity column has the type of the column and the schema of the table")
 	}
 	q := catalog.Sequence{ID: rand.Text(), Namespace: t.Namespace, Name: g.freeName(c.Name), Type: c.Type, Table: t.ID, Column: c.ID, Identity: o.Identity != ""}
-	if err := cmp.Or(g.MayCreateIn(g.Catalog, t.Namespace), setSequenceOptions(&q, o)); err != nil {
+	if err := cmp.Or(g.MayCreateIn(g.Catalog, t.Namespace), setSequenceOptions(&q, o, g.counterGroup(g.Catalog, &q))); err != nil {
 		return nil, err
 	}
 	return &row.Default{Func: row.NextValue, Sequence: q.ID, Identity: row.Identity(o.Identity)}, g.addSequence(g.Editor, q)

@@ -6,9 +6,11 @@ import (
 	"crypto/rand"
 	"math"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -30,7 +32,8 @@ func (e *Engine) CreateSequence(ctx context.Context, of call.Statement, once wri
 		if err := s.MayCreateIn(d.Catalog, q.Namespace); err != nil || st.IfNotExists && d.Catalog.HasName(q.Namespace, q.Name) {
 			return err
 		}
-		if err := cmp.Or(setSequenceOptions(&q, st.Options), s.setOwnedBy(d.Catalog, &q, st.Options.OwnedBy)); err != nil {
+		unowned := s.setOwnedBy(d.Catalog, &q, st.Options.OwnedBy)
+		if err := cmp.Or(setSequenceOptions(&q, st.Options, s.counterGroup(d.Catalog, &q)), unowned); err != nil {
 			return err
 		}
 		if q.Table != 0 {
@@ -74,8 +77,8 @@ func (e *Engine) AlterSequence(ctx context.Context, of call.Statement, once writ
 
 // changeSequence applies options to an existing sequence.
 func (s *statement) changeSequence(ctx context.Context, d *ddl.Editor, old catalog.Sequence, o parse.SequenceOptions) error {
-	q := old
-	if err := setSequenceOptions(&q, o); err != nil {
+	q, group := old, s.counterGroup(d.Catalog, &old)
+	if err := setSequenceOptions(&q, o, group); err != nil {
 		return err
 	}
 	if c := q.Counter; c.ID == old.Counter.ID && (c.Min > old.Counter.Min || c.Max < old.Counter.Max) {
@@ -93,7 +96,7 @@ func (s *statement) changeSequence(ctx context.Context, d *ddl.Editor, old catal
 	}
 	// No other transaction can use the counter, so a copy can continue it. A savepoint keeps the original.
 	at, err := s.engine.Writes.Sequences.Position(ctx, &old)
-	if q.Restart(at.Value); err == nil && at.Called {
+	if q.Restart(at.Value, group); err == nil && at.Called {
 		err = s.engine.Writes.Sequences.Set(ctx, &q, at)
 	}
 	return cmp.Or(err, d.PutSequence(q))
@@ -191,7 +194,7 @@ func (s *statement) restartSequences(d *ddl.Editor, t *catalog.Table) error {
 			return err
 		}
 		q := *old
-		q.Restart(q.Start)
+		q.Restart(q.Start, s.counterGroup(d.Catalog, &q))
 		if err := d.PutSequence(q); err != nil {
 			return err
 		}
@@ -199,8 +202,23 @@ func (s *statement) restartSequences(d *ddl.Editor, t *catalog.Table) error {
 	return nil
 }
 
-// setSequenceOptions applies options to a new or existing definition, with PostgreSQL's defaults.
-func setSequenceOptions(q *catalog.Sequence, o parse.SequenceOptions) error {
+// counterGroup returns the Raft group for a new counter of q: that of its table, or that which a new
+// table of its schema would get.
+func (s *statement) counterGroup(c *catalog.Catalog, q *catalog.Sequence) log.GroupID {
+	if !s.Writer.Has(feature.Conversions) {
+		return 1
+	}
+	if q.Table != 0 {
+		return c.GroupOf(log.Partition{Table: q.Table})
+	}
+	t := catalog.Table{Namespace: q.Namespace}
+	s.place(c, &t)
+	return cmp.Or(t.Group, c.GroupOfSchema(q.Namespace), 1)
+}
+
+// setSequenceOptions applies options to a new or existing definition, with PostgreSQL's defaults. A new
+// counter is in a given group.
+func setSequenceOptions(q *catalog.Sequence, o parse.SequenceOptions, group log.GroupID) error {
 	c, fresh := &q.Counter, q.Counter.ID == ""
 	set := func(field *int64, option string, reset bool, standard int64) {
 		if v, given := o.Numbers[option]; v != nil {
@@ -229,7 +247,7 @@ func setSequenceOptions(q *catalog.Sequence, o parse.SequenceOptions) error {
 	c.Cycle = *cmp.Or(o.Cycle, &c.Cycle)
 	first, restarts := o.Numbers["restart"]
 	if first = cmp.Or(first, &q.Start); restarts || fresh {
-		q.Restart(*first)
+		q.Restart(*first, group)
 	}
 	return cmp.Or(checkSequence(q), checkWithin("RESTART", *first, c.Min, c.Max),
 		checkWithin("CACHE", *cmp.Or(o.Numbers["cache"], &largest), 1, math.MaxInt64))

@@ -75,7 +75,7 @@ func (s *statement) sequencer(source *drafting.Numbers) sequencefunc.Evaluator {
 
 // numbers returns a source of sequence values for the statement.
 func (s *statement) numbers() drafting.Numbers {
-	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn, CaughtUp: s.CatchUp.ReplacesLease()}
+	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn, CaughtUp: s.CatchUp.Passed()}
 }
 
 func (s *statement) newDrafter(t *catalog.Table) *drafting.Drafter {

@@ -184,13 +184,13 @@ func (s Evaluator) serialSequence(table parse.TableName, column string) (null da
 func (s Evaluator) findLocked(ctx context.Context, name parse.TableName, a identity.Access) (*catalog.Sequence, error) {
 	for {
 		q, err := s.find(name, a)
-		if err != nil || slices.Contains(s.Source.Awaited, q.ID) {
+		if err != nil || slices.Contains(s.Source.Awaited, q.Counter.ID) {
 			return q, err
 		}
 		if err := s.Locker.AwaitLock(ctx, materializer.SequenceClaim(q, lock.KeyShare)); err != nil {
 			return nil, err
 		}
-		s.Source.Awaited, s.Source.Catalog = append(s.Source.Awaited, q.ID), s.Catalog(s.Materializer)
+		s.Source.Awaited, s.Source.Catalog = append(s.Source.Awaited, q.Counter.ID), s.Catalog(s.Materializer)
 	}
 }
 
