@@ -23,12 +23,28 @@ import (
 func (m *Materializer) Locks() *lock.Manager { return &m.locks }
 
 // StartLocks starts the lock manager. peers is nil on a node that cannot have any.
-func (m *Materializer) StartLocks(l lock.Log, w *Writer, peers lock.Peers) (stop func()) {
+func (m *Materializer) StartLocks(l *log.Log, w *Writer, peers lock.Peers) (stop func()) {
 	return m.locks.Start(lock.Options{
 		Log: l, Peers: peers, Epochs: lockEpochs{m, w},
 		Related: func(id log.TableID) bool { return m.Catalog().HasForeignKeys(id) },
 		Enabled: func() bool { return peers == nil || m.features.Active() >= feature.Transactions },
+		Spread:  func() bool { return peers != nil && m.features.Active() >= feature.Conversions },
+		Groups:  func() int { return m.Catalog().Groups() },
+		Serves:  func(node log.NodeID, g log.GroupID) bool { return mayServe(l, node, g) },
 	})
+}
+
+// mayServe is false if a node is known not to serve a group. Every known node serves the first one.
+func mayServe(l *log.Log, node log.NodeID, g log.GroupID) bool {
+	if g == 1 || node == l.Node() {
+		return l.Placement().Served().Has(g)
+	}
+	serving, err := l.Placement().NodesWith(log.GroupSet(0).With(g))
+	if err != nil || slices.Contains(serving, node) {
+		return true
+	}
+	known, _ := l.Placement().NodesWith(log.CatalogGroup) // after an error, no node is known
+	return !slices.Contains(known, node)
 }
 
 // awaitLocks waits for the pauses and the transactions that conflict with some batches.
@@ -191,9 +207,12 @@ type lockEpochs struct {
 	writer *Writer
 }
 
-func (e lockEpochs) Store(ctx context.Context, epoch string) error {
-	for g := 1; g <= e.state.Catalog().Groups(); g++ { // the first write may reveal further groups
-		if err := e.write(ctx, mutation.Upsert, log.GroupID(g), epoch); err != nil {
+func (e lockEpochs) Store(ctx context.Context, in log.GroupSet, epoch string) error {
+	for g := range in.All() {
+		if in == log.AllGroups && int(g) > e.state.Catalog().Groups() { // the first write may reveal further groups
+			break
+		}
+		if err := e.write(ctx, mutation.Upsert, g, epoch); err != nil {
 			return err
 		}
 	}
@@ -211,9 +230,12 @@ func (e lockEpochs) Extend(ctx context.Context, epoch string) error {
 	return nil
 }
 
-func (e lockEpochs) Is(epoch string) bool {
+func (e lockEpochs) Is(in log.GroupSet, epoch string) bool {
 	c := e.state.Catalog()
 	for g := 1; g <= c.Groups(); g++ {
+		if !in.Has(log.GroupID(g)) {
+			continue
+		}
 		stored, err := e.read(log.GroupID(g))
 		if stored != epoch && (g <= c.InitialGroups() || !problem.Is(err, problem.KeyNotFound)) {
 			return false
@@ -222,8 +244,17 @@ func (e lockEpochs) Is(epoch string) bool {
 	return true
 }
 
+func (e lockEpochs) Of(g log.GroupID) string {
+	epoch, _ := e.read(g) // a group that has none, or is unreadable, has ""
+	return epoch
+}
+
 func (e lockEpochs) write(ctx context.Context, op mutation.Op, g log.GroupID, epoch string) error {
-	m, err := catalog.LockEpoch(e.state.Catalog(), op, g, epoch)
+	c := e.state.Catalog()
+	if int(g) > c.Groups() {
+		return log.Elsewhere(log.GroupSet(0).With(g))
+	}
+	m, err := catalog.LockEpoch(c, op, g, epoch)
 	if err == nil {
 		_, err = e.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}})
 	}

@@ -88,7 +88,7 @@ func (a *Advisory) acquire(ctx context.Context, c Claim, try bool) (bool, error)
 	if len(a.held) >= MaxAdvisory {
 		return false, problem.New(problem.TooExpensive, "a session can hold at most %d advisory locks", MaxAdvisory).WithState("53200")
 	}
-	r := Request{Op: opAcquire, Known: len(a.held) > 0, Claims: []Claim{c}}
+	r := Request{Op: opAcquire, Claims: []Claim{c}}
 	if try {
 		r.Op = opTry
 	}

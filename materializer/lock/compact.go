@@ -65,8 +65,8 @@ func (o *Owner) requestCompact(ctx context.Context, claims []Claim) (added bool,
 		if o.lost {
 			return added, ErrLost
 		}
-		n, _ := firstRequest(claims)
-		reply, err := o.send(ctx, &Request{Op: opCompact, Known: len(o.held) > 0, Compact: claims[:n]})
+		n, _ := o.firstRequest(claims)
+		reply, err := o.send(ctx, &Request{Op: opCompact, Compact: claims[:n]})
 		if err != nil {
 			return added, err
 		}

@@ -13,15 +13,12 @@ const deadlockDelay = 20 * time.Millisecond
 // resolveDeadlocks breaks all cycles through h. It prefers to let a request pass those that are only
 // queued before it, and then to cancel a write that can start again. The caller holds mu.
 func (t *table) resolveDeadlocks(h *holder) {
-	onlyQueued := func(h *holder) bool {
-		return !slices.ContainsFunc(t.locks[h.waiting.Address].granted, h.waiting.conflicts)
-	}
 	for {
 		cycle := t.pathTo(h, h, map[*holder]bool{})
 		if cycle == nil {
 			return
 		}
-		if i := slices.IndexFunc(cycle, onlyQueued); i >= 0 {
+		if i := slices.IndexFunc(cycle, t.isOnlyQueued); i >= 0 {
 			g := cycle[i].waiting
 			t.locks[g.Address].endWait(g, nil)
 		} else {
@@ -32,17 +29,25 @@ func (t *table) resolveDeadlocks(h *holder) {
 	}
 }
 
+// isOnlyQueued reports whether no granted lock is in the way of h, which waits.
+func (t *table) isOnlyQueued(h *holder) bool {
+	return !slices.ContainsFunc(t.locks[h.waiting.Address].granted, h.waiting.conflicts)
+}
+
+// passingRank is above all results of victimRank. It belongs to a request that can pass its queue.
+const passingRank = 5
+
 // victimRank is higher for a holder whose wait is better to cancel.
 func (h *holder) victimRank() int {
 	bulk := func(g *grant) bool { return g.Mode == Bulk }
 	switch {
 	case h.waiting.yields: // it repeats only its statement
 		return 3
-	case h.compact != nil || bulk(h.waiting) || slices.ContainsFunc(h.grants, bulk): // a large transaction loses more work
+	case h.compact != nil || h.isLarge || bulk(h.waiting) || slices.ContainsFunc(h.grants, bulk): // a large transaction loses more work
 		return 1
 	case h.Kind == Transaction:
 		return 2
-	case h.partner: // it would start again while its session keeps the locks
+	case h.partner != 0: // it would start again while its session keeps the locks
 		return 0
 	}
 	return 4

@@ -16,13 +16,20 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
-// cluster connects three managers through JSON. Node 1 leads first.
+// cluster connects three managers through JSON. It has three groups. Node 1 leads the first at the start,
+// and nodes 2 and 3 the others.
 type cluster struct {
 	*testing.T
 	managers    [4]Manager
 	leader, cut atomic.Int64
-	epoch       atomic.Value
-	related     [4]atomic.Bool
+	leaders     [4]atomic.Int64 // of the further groups
+	epochs      [4]atomic.Value // by group
+	related     [4]atomic.Bool  // by node, like the following
+	central     [4]atomic.Bool  // the locks have not spread
+	stale       [4]atomic.Int64 // a group that the node believes to lead
+	lacks       [4]atomic.Int64 // a group that it does not serve
+	calls       atomic.Int64
+	onCall      atomic.Pointer[func(to log.NodeID, r Request)]
 }
 
 type node struct {
@@ -30,15 +37,54 @@ type node struct {
 	id log.NodeID
 }
 
-func (n node) Node() log.NodeID   { return n.id }
-func (n node) Leader() log.Leader { return log.Leader{Replica: log.ReplicaID(n.leader.Load())} }
+func (n node) Node() log.NodeID { return n.id }
 
-func (n node) GroupOf(log.Partition) log.GroupID         { return 1 }
+func (n node) LeaderOf(g log.GroupID) log.Leader {
+	switch {
+	case n.stale[n.id].Load() == int64(g):
+		return log.Leader{Replica: log.ReplicaID(n.id)}
+	case g == 1:
+		return log.Leader{Replica: log.ReplicaID(n.leader.Load())}
+	}
+	return log.Leader{Replica: log.ReplicaID(n.leaders[g].Load())}
+}
+
+func (n node) GroupOf(p log.Partition) log.GroupID {
+	return log.GroupID(p.Table-catalog.FirstUserTable)/10 + 1
+}
+
 func (n node) Position() log.Position                    { return log.PositionOf(log.Part{Group: 1, Index: 1}) }
 func (n node) Reach(context.Context, log.Position) error { return nil }
 func (node) Extend(context.Context, string) error        { return nil }
-func (n node) Store(_ context.Context, e string) error   { n.epoch.Store(e); return nil }
-func (n node) Is(e string) bool                          { return n.epoch.Load() == e }
+
+func (n node) BarrierOf(context.Context, log.GroupSet) (log.Position, error) {
+	n.stale[n.id].Store(0)
+	return n.Position(), nil
+}
+
+func (n node) Store(_ context.Context, in log.GroupSet, epoch string) error {
+	for g := range (in & 7).All() {
+		if n.LeaderOf(g).Replica == 0 {
+			return errors.New("no majority")
+		}
+		n.epochs[g].Store(epoch)
+	}
+	return nil
+}
+
+func (n node) Is(in log.GroupSet, epoch string) bool {
+	for g := range (in & 7).All() {
+		if n.stale[n.id].Load() != int64(g) && n.Of(g) != epoch {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *cluster) Of(g log.GroupID) string {
+	epoch, _ := c.epochs[g].Load().(string)
+	return epoch
+}
 
 func (n node) Others() []log.NodeID {
 	return slices.DeleteFunc([]log.NodeID{1, 2, 3}, func(id log.NodeID) bool { return id == n.id })
@@ -47,6 +93,10 @@ func (n node) Others() []log.NodeID {
 func (n node) Call(ctx context.Context, to log.NodeID, r Request) (Reply, error) {
 	if cut := log.NodeID(n.cut.Load()); cut == to || cut == n.id {
 		return Reply{}, errors.New("unreachable")
+	}
+	n.calls.Add(1)
+	if f := n.onCall.Load(); f != nil {
+		(*f)(to, r)
 	}
 	var received Request
 	text, err := json.Marshal(r)
@@ -61,9 +111,15 @@ func inCluster(t *testing.T, test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{T: t}
 		c.leader.Store(1)
+		c.leaders[2].Store(2)
+		c.leaders[3].Store(3)
 		for id := log.NodeID(1); id <= 3; id++ {
 			n := node{c, id}
-			t.Cleanup(c.managers[id].Start(Options{Log: n, Peers: n, Epochs: n, Related: func(log.TableID) bool { return c.related[id].Load() }, Enabled: func() bool { return true }}))
+			t.Cleanup(c.managers[id].Start(Options{
+				Log: n, Peers: n, Epochs: n, Related: func(log.TableID) bool { return c.related[id].Load() }, Enabled: func() bool { return true },
+				Spread: func() bool { return !c.central[id].Load() }, Groups: func() int { return 3 },
+				Serves: func(node log.NodeID, g log.GroupID) bool { return c.lacks[node].Load() != int64(g) },
+			}))
 		}
 		test(c)
 	})
@@ -125,7 +181,7 @@ func TestWritesAndTransactionsExcludeEachOther(t *testing.T) {
 		p.Done(c.Context())
 		q.Done(c.Context())
 		time.Sleep(time.Minute)
-		if c.expect("granted", c.write(3, &p, x)); p.owner != nil || len(c.managers[1].server.table.locks) > 0 {
+		if c.expect("granted", c.write(3, &p, x)); p.owner != nil || len(c.managers[1].servers[1].table.locks) > 0 {
 			c.Error("an unused table still has locks")
 		}
 	})
@@ -162,7 +218,7 @@ func TestLostLocksInvalidateCommits(t *testing.T) {
 			waiting := c.expect("waits", c.lock(c.begin(3), x))
 			fault(c)
 			time.Sleep(nodeTimeout + 2*renewInterval)
-			if c.expect("granted", waiting); err != nil || epoch == "" || c.epoch.Load() == epoch {
+			if c.expect("granted", waiting); err != nil || epoch == "" || c.Of(1) == epoch {
 				c.Errorf("the former holder can still commit in epoch %q: %v", epoch, err)
 			}
 			c.cut.Store(0)
@@ -178,6 +234,7 @@ func TestLostReleaseIsRepaired(t *testing.T) {
 		c.expect("granted", c.lock(a, row("x", Update)))
 		c.cut.Store(2)
 		a.Release(c.Context())
+		synctest.Wait()
 		c.cut.Store(0)
 		waiting := c.expect("waits", c.lock(c.begin(3), row("x", Update)))
 		time.Sleep(renewInterval)

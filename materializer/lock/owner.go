@@ -1,14 +1,15 @@
 package lock
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -30,9 +31,24 @@ type Owner struct {
 	requests int // the mark of the next request
 	lost     bool
 
+	stakes  map[log.GroupID]*stake // by the group of the server
+	homes   log.GroupSet           // of all its claims
+	central bool                   // see Request.Central
+
 	compactBytes int            // on the leader
 	yields       bool           // of the current request
 	recent       map[Claim]bool // some of the compact locks
+}
+
+// stake is what an owner knows of its locks at one server.
+type stake struct {
+	last    int // the mark of the latest request
+	granted int // 1 more than the mark of the oldest lock, or 0
+
+	// The latest grant of another node has reported the epoch.
+	epoch  string
+	leader log.Leader
+	asked  time.Time
 }
 
 // replaced is the mode that an owner held before the request with a mark.
@@ -44,7 +60,7 @@ type replaced struct {
 // NewOwner returns an owner without locks. The caller must call Release.
 func (m *Manager) NewOwner(user string, kind Kind) *Owner {
 	id := rand.Int64N(1 << 53)
-	return &Owner{identity: Identity{ID: id, Node: m.options.Load().Log.Node(), User: user, Kind: kind}, manager: m, held: map[mutation.Address]Mode{}}
+	return &Owner{identity: Identity{ID: id, Node: m.options.Load().Log.Node(), User: user, Kind: kind}, manager: m, held: map[mutation.Address]Mode{}, stakes: map[log.GroupID]*stake{}}
 }
 
 // ID identifies the owner in the results of Manager.Waits.
@@ -106,7 +122,7 @@ func (o *Owner) Try(ctx context.Context, claims ...Claim) error { return o.take(
 
 func (o *Owner) take(ctx context.Context, op string, claims []Claim) error {
 	for claims = o.Missing(claims); len(claims) > 0; {
-		n, bytes := firstRequest(claims)
+		n, bytes := o.firstRequest(claims)
 		if o.bytes+bytes > maxBytes && slices.ContainsFunc(claims[:n], func(c Claim) bool { return c.Key != "" }) {
 			return problem.New(problem.NotAtomic, "the locks of the transaction need more than %d MiB", maxBytes>>20).
 				WithReason(problem.Oversized).WithHint("split it into several")
@@ -119,22 +135,48 @@ func (o *Owner) take(ctx context.Context, op string, claims []Claim) error {
 	return nil
 }
 
-// firstRequest returns the number and the size of the claims that fit into one request.
-func firstRequest(claims []Claim) (n, bytes int) {
-	for ; n < len(claims) && bytes < requestBytes; n++ {
+// firstRequest returns the number and the size of the leading claims that can share a request. Locks
+// are taken in the given order, so it ends at a claim of another group.
+func (o *Owner) firstRequest(claims []Claim) (n, bytes int) {
+	l := o.manager.options.Load().Log
+	for home := claims[0].home(l); n < len(claims) && bytes < requestBytes && claims[n].home(l) == home; n++ {
 		bytes += claimBytes + len(claims[n].Key)
 	}
 	return n, bytes
 }
 
-// send completes and sends a request for locks.
-func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
-	m := o.manager
-	r.Owner, r.Mark, r.Yields = o.identity, o.requests, o.yields
+// address completes a request for locks of a group, and returns the owner's stake at its server.
+func (o *Owner) address(ctx context.Context, r *Request, home log.GroupID) *stake {
+	options := o.manager.options.Load()
+	spread := options.Spread()
+	r.Group, o.homes = home, o.homes.With(home)
+	if !spread && home != firstGroup {
+		r.Group, o.central = firstGroup, true
+	}
+	s := o.stakes[r.Group]
+	if s == nil {
+		s = new(stake)
+		o.stakes[r.Group] = s
+	}
+	r.Owner, r.Mark, r.Yields, r.Known = o.identity, o.requests, o.yields, s.granted > 0
 	r.Admin = o.Admin || ctx.Value(priorityKey{}) != nil
 	r.Partner, _ = ctx.Value(partnerKey{}).(int64)
 	r.Client, _ = ctx.Value(clientKey{}).(Client)
 	r.Timeout, _ = ctx.Value(timeoutKey{}).(time.Duration)
+	r.Central, r.Large = o.central, o.compactBytes > 0
+	r.Spans = len(o.stakes) > 1 || r.Partner != 0 && spread && options.Groups() > 1
+	s.last = r.Mark
+	return s
+}
+
+// send completes and sends a request for locks.
+func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
+	m, claims := o.manager, r.Claims
+	if r.Op == opCompact {
+		claims = r.Compact
+	}
+	l := m.options.Load().Log
+	s := o.address(ctx, r, claims[0].home(l))
 	if o.requests++; r.Mark == 0 {
 		m.setLive(o.ID(), true)
 	}
@@ -142,40 +184,24 @@ func (o *Owner) send(ctx context.Context, r *Request) (Reply, error) {
 	if o.identity.Kind == Transaction {
 		ask = m.ask
 	}
+	s.leader, s.asked = m.leader(r.Group), now()
 	waiting, done := Waiting(ctx)
 	reply, err := ask(waiting, *r)
 	done()
-	if err == nil {
-		l, claims := m.options.Load().Log, r.Claims
-		if r.Op == opCompact {
-			claims = r.Compact
-		}
-		err = l.Reach(ctx, protectedBy(l, claims, reply.At.Position))
+	if s.epoch = reply.Epoch; err != nil {
+		return reply, err
 	}
-	return reply, err
-}
-
-// protectedBy reduces the position of a grant to the catalog and the tables of its claims, so that a
-// group in which this node lags does not delay the locks of others. Any other lock can protect anything.
-func protectedBy(l Log, claims []Claim, at log.Position) log.Position {
-	if at.LastGroup() <= 1 || len(claims) == 0 {
-		return at
+	if s.granted == 0 && len(reply.Busy) < len(claims) {
+		s.granted = r.Mark + 1
 	}
-	groups := log.CatalogGroup
-	for _, c := range claims {
-		if c.Partition.Table < catalog.FirstUserTable {
-			return at
-		}
-		groups = groups.With(l.GroupOf(c.Partition))
-	}
-	return groups.Of(at)
+	return reply, l.Reach(ctx, protectedBy(l, claims, reply.At.Position))
 }
 
 func (o *Owner) request(ctx context.Context, op string, claims []Claim) error {
 	if o.lost {
 		return ErrLost
 	}
-	r := Request{Op: op, Known: len(o.held) > 0, Claims: claims}
+	r := Request{Op: op, Claims: claims}
 	reply, err := o.send(ctx, &r)
 	for i := 0; err == nil && i < len(claims); i++ {
 		if _, busy := slices.BinarySearch(reply.Busy, i); !busy {
@@ -187,20 +213,11 @@ func (o *Owner) request(ctx context.Context, op string, claims []Claim) error {
 	return err
 }
 
-// Confirm checks that the owner still has its locks. It returns the epoch that a commit must expect,
-// or "" if it need not expect one.
-func (o *Owner) Confirm(ctx context.Context) (epoch string, err error) {
-	if o.lost {
-		return "", ErrLost
-	}
-	reply, err := o.manager.ask(ctx, Request{Op: opConfirm, Owner: o.identity})
-	return reply.Epoch, err
-}
-
 // Mark returns the argument with which ReleaseFrom releases only later locks.
 func (o *Owner) Mark() int { return o.requests }
 
-// Release releases all locks. The owner can be used again.
+// Release releases all locks. It may return before other nodes have done so, which no later request can
+// observe. The owner can be used again.
 func (o *Owner) Release(ctx context.Context) { o.ReleaseFrom(ctx, 0) }
 
 // ReleaseFrom releases the locks that were requested after Mark returned mark.
@@ -208,16 +225,21 @@ func (o *Owner) ReleaseFrom(ctx context.Context, mark int) {
 	if mark >= o.requests {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), guardTimeout)
-	defer cancel()
 	m := o.manager
-	_, err := m.askOnce(ctx, Request{Op: opRelease, Owner: o.identity, Mark: mark, At: Position{m.options.Load().Log.Position()}})
+	r := Request{Op: opRelease, Owner: o.identity, Mark: mark, At: Position{m.options.Load().Log.Position()}}
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(o.stakes)), func(g log.GroupID) bool { return o.stakes[g].last < mark })
 	if mark == 0 {
-		m.setLive(o.ID(), false) // if the request has failed, the next renewal releases the locks
+		m.end(ctx, r, groups)
 		admin := o.Admin
 		*o = *m.NewOwner(o.identity.User, o.identity.Kind)
 		o.Admin = admin
 		return
+	}
+	err := m.release(ctx, r, groups)
+	for _, s := range o.stakes {
+		if s.last = min(s.last, mark-1); s.granted > mark {
+			s.granted = 0
+		}
 	}
 	o.recent = nil
 	o.lost, o.requests = o.lost || err != nil, mark // a delayed request would release later locks
@@ -227,4 +249,29 @@ func (o *Owner) ReleaseFrom(ctx context.Context, mark int) {
 			delete(o.held, c.Address)
 		}
 	}
+}
+
+// end releases all locks of an owner. If a request fails, the next renewal releases them.
+func (m *Manager) end(ctx context.Context, r Request, groups []log.GroupID) {
+	o := m.options.Load()
+	m.setLive(r.Owner.ID, false)
+	for _, g := range groups {
+		release := func() { _ = m.release(ctx, r, []log.GroupID{g}) }
+		if !o.Spread() || m.leader(g).Node() == o.Log.Node() || !m.background(release) { // see server.releaseEnded
+			release()
+		}
+	}
+}
+
+// release sends r to the servers of some groups, even if ctx has ended.
+func (m *Manager) release(ctx context.Context, r Request, groups []log.GroupID) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), guardTimeout)
+	defer cancel()
+	errs := make([]error, len(groups))
+	concurrently(groups, func(i int, g log.GroupID) {
+		r := r
+		r.Group = g
+		_, errs[i] = m.askOnce(ctx, r)
+	})
+	return cmp.Or(errs...)
 }

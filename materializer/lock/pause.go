@@ -44,12 +44,8 @@ func (m *Manager) Pause(ctx context.Context, tables []log.TableID) (_ context.Co
 	if o.Peers != nil && o.Enabled() {
 		nodes = append(nodes, o.Peers.Others()...)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	for _, node := range nodes {
-		if !m.stopped {
-			m.watchers.Go(func() { m.keepPaused(ctx, node, tables) })
-		}
+		m.background(func() { m.keepPaused(ctx, node, tables) })
 	}
 	return ctx, resume
 }

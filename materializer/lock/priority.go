@@ -16,6 +16,15 @@ func WithPriority(ctx context.Context) context.Context {
 	return context.WithValue(ctx, priorityKey{}, true)
 }
 
+// isOrdinary reports whether h must give way to an administrator.
+func (h *holder) isOrdinary() bool { return h.Kind == Transaction && !h.admin }
+
+// isOverdue reports whether h, which waits, is an administrator who has waited long enough.
+func (h *holder) isOverdue() bool {
+	g := h.waiting
+	return h.admin && g.Partition.ID == tablePartition && g.Mode.includes(NoKeyUpdate) && h.awaited == nil && time.Since(g.since) >= adminWait
+}
+
 // obstacles returns the owners that must give way to an administrator. They may block it indirectly.
 func (t *table) obstacles() (ids []int64) {
 	seen := map[*holder]bool{}
@@ -24,7 +33,7 @@ func (t *table) obstacles() (ids []int64) {
 		if seen[h] {
 			return
 		}
-		if seen[h] = true; h.Kind == Transaction && !h.admin {
+		if seen[h] = true; h.isOrdinary() {
 			ids = append(ids, h.ID)
 		} else if g := h.waiting; g != nil && g.Partition.ID != advisoryPartition {
 			for other := range t.locks[g.Address].blockers(g) {
@@ -33,7 +42,7 @@ func (t *table) obstacles() (ids []int64) {
 		}
 	}
 	t.each(func(h *holder) {
-		if g := h.waiting; h.admin && g != nil && g.Partition.ID == tablePartition && g.Mode.includes(NoKeyUpdate) && h.awaited == nil && time.Since(g.since) >= adminWait {
+		if h.waiting != nil && (h.isOverdue() || h.waiting.urgent) {
 			follow(h)
 		}
 	})

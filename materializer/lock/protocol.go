@@ -33,7 +33,8 @@ type Wait struct {
 	Since   time.Time `json:"since"`
 }
 
-// The operations of a Request. Every node receives opGuard and opPause, and the leader the others.
+// The operations of a Request. Every node receives opGuard and opPause. A node answers opWaits, opList and
+// opEdges for all of its servers. The others go to the leader of a group.
 const (
 	opAcquire = "acquire"
 	opTry     = "try"
@@ -43,7 +44,8 @@ const (
 	opUnlock  = "unlock"
 	opConfirm = "confirm"
 	opWaits   = "waits"
-	opList    = "list" // requires feature.Conversions
+	opList    = "list"  // requires feature.Conversions
+	opEdges   = "edges" // likewise
 	opGuard   = "guard"
 	opPause   = "pause"
 )
@@ -54,6 +56,12 @@ type Request struct {
 	Owner  Identity `json:"owner,omitzero"`
 	Known  bool     `json:"known,omitempty"` // the owner has received locks before
 	Claims []Claim  `json:"claims,omitempty"`
+
+	Group   log.GroupID `json:"group,omitempty"`   // of the server; 0 stands for the first
+	Central bool        `json:"central,omitempty"` // the owner has asked the first server for locks of other groups
+	Spans   bool        `json:"spans,omitempty"`   // the owner or its partner may have locks at other servers
+	Large   bool        `json:"large,omitempty"`   // the owner has compact locks
+	Fresh   bool        `json:"fresh,omitempty"`   // opConfirm needs a barrier, because apply will not check the epoch
 
 	Compact Packed `json:"compact,omitempty"` // the claims of opCompact
 	Yields  bool   `json:"yields,omitempty"`  // see Yielding
@@ -78,6 +86,7 @@ type Reply struct {
 	Owners []int64  `json:"owners,omitempty"`
 	Waits  []Wait   `json:"waits,omitempty"`
 	Locks  []Listed `json:"locks,omitempty"`
+	Edges  []Edge   `json:"edges,omitempty"`
 
 	// The other fields answer opCompact.
 	Added bool `json:"added,omitempty"` // the owner lacked one of the granted locks

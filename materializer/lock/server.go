@@ -11,10 +11,11 @@ import (
 	"kalamlog.dev/kalam/log"
 )
 
-// server keeps the locks during one term of this node's leadership.
+// server keeps the locks of a Raft group during one term of this node's leadership.
 type server struct {
 	manager *Manager
 	*Options
+	group  log.GroupID
 	leader log.Leader
 	table  *table
 	stop   context.CancelFunc
@@ -36,12 +37,17 @@ type guardedTable struct {
 }
 
 func (s *server) serve(ctx context.Context, r *Request) (reply Reply, err error) {
+	if r.Fresh {
+		if err := s.manager.barrier(ctx, s.group); err != nil {
+			return reply, err
+		}
+	}
+	if r.Central && s.Spread() {
+		return reply, ErrLost
+	}
 	switch r.Op {
 	case opAcquire, opTry, opAwait:
-		if err = s.prepare(ctx, r); err == nil {
-			reply.Busy, err = s.table.acquire(ctx, r)
-		}
-		reply.At.Position = s.include(s.Log.Position())
+		reply, err = s.acquire(ctx, r)
 	case opCompact: // the locks of its tables have prepared them
 		reply, err = s.table.acquireCompact(r)
 		reply.At.Position = s.include(s.Log.Position())
@@ -53,14 +59,36 @@ func (s *server) serve(ctx context.Context, r *Request) (reply Reply, err error)
 		err = s.table.unlock(r)
 	case opConfirm:
 		reply.Epoch, err = s.confirm(r.Owner.ID)
-	case opWaits:
-		reply.Waits = s.table.waits()
-	case opList:
-		reply.Locks = s.table.list()
 	default:
 		err = problem.New(problem.Unsupported, "unknown lock operation %q", r.Op)
 	}
 	return reply, err
+}
+
+func (s *server) acquire(ctx context.Context, r *Request) (reply Reply, err error) {
+	if err := s.prepare(ctx, r); err != nil {
+		return reply, err
+	}
+	if (r.Op == opTry || r.Timeout > 0) && s.Spread() {
+		s.releaseEnded(ctx, s.table.conflicting(r))
+	}
+	reply.Busy, err = s.table.acquire(ctx, r)
+	reply.At.Position = s.include(s.Log.Position())
+	if err != nil || r.Owner.Kind != Transaction || r.Owner.Node == s.Log.Node() || !s.Spread() {
+		return reply, err
+	}
+	if reply.Epoch, err = s.confirm(r.Owner.ID); err != nil {
+		return reply, errNotLeader // the repeated request tells whether the owner has lost anything
+	}
+	return reply, nil
+}
+
+// epochGroups returns the groups that store the epoch of s.
+func (s *server) epochGroups() log.GroupSet {
+	if s.Spread() {
+		return log.GroupSet(0).With(s.group)
+	}
+	return log.AllGroups
 }
 
 // include adds p to the position of future grants, and returns that position.
@@ -83,7 +111,7 @@ func (s *server) prepare(ctx context.Context, r *Request) error {
 			if s.Related(t) {
 				once = &g.related
 			}
-			once.Do(func() { s.guard(context.WithoutCancel(ctx), []log.TableID{t}) })
+			once.Do(func() { s.guard(context.WithoutCancel(ctx), []log.TableID{t}, nil) })
 		}
 	}
 	s.epochMu.Lock()
@@ -93,6 +121,8 @@ func (s *server) prepare(ctx context.Context, r *Request) error {
 		return nil
 	case s.epoch == "":
 		return s.newEpoch(ctx)
+	case s.Spread():
+		return nil
 	}
 	if err := s.Epochs.Extend(ctx, s.epoch); err != nil {
 		return errNotLeader.Because(err)
@@ -118,7 +148,7 @@ func (s *server) newEpoch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	epoch := rand.Text()
-	if err := s.Epochs.Store(ctx, epoch); err != nil {
+	if err := s.Epochs.Store(ctx, s.epochGroups(), epoch); err != nil {
 		return errNotLeader.Because(err)
 	}
 	s.epoch = epoch
@@ -129,7 +159,7 @@ func (s *server) newEpoch(ctx context.Context) error {
 func (s *server) confirm(id int64) (string, error) {
 	s.epochMu.Lock()
 	defer s.epochMu.Unlock()
-	if s.epoch != "" && !s.Epochs.Is(s.epoch) { // another leader has written one
+	if s.epoch != "" && !s.Epochs.Is(s.epochGroups(), s.epoch) { // another leader has written one
 		s.stop()
 		return "", ErrLost
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,9 @@ type table struct {
 	holders map[int64]*holder // nil after close
 	large   []*holder         // those with compact locks
 	seed    maphash.Seed
+
+	serial   int64         // of the latest wait
+	spanning chan struct{} // receives a value when a request with Spans begins to wait
 }
 
 // holder is the leader's record of an owner.
@@ -34,7 +38,8 @@ type holder struct {
 
 	unlocked int     // the mark of the last opUnlock; a request with a lower one was abandoned
 	behind   *holder // the holder of the same session whose waits block this one
-	partner  bool    // another holder is behind this one
+	partner  int64   // the owner that the waits of this one block, or 0
+	isLarge  bool    // it has compact locks at some server
 
 	awaited map[*holder]bool // of opAwait: its only blockers; it blocks nobody
 }
@@ -54,10 +59,13 @@ type queued struct {
 	since  time.Time
 	done   chan error // receives the end of the wait
 	yields bool
+	serial int64
+	spans  bool // see Request.Spans
+	urgent bool // it delays an administrator who has waited at another server for adminWait
 }
 
 func newTable() *table {
-	return &table{locks: map[mutation.Address]*entry{}, holders: map[int64]*holder{}, seed: maphash.MakeSeed()}
+	return &table{locks: map[mutation.Address]*entry{}, holders: map[int64]*holder{}, seed: maphash.MakeSeed(), spanning: make(chan struct{}, 1)}
 }
 
 func (g *grant) conflicts(other *grant) bool {
@@ -123,8 +131,9 @@ func (t *table) holderOf(r *Request) (*holder, error) {
 		return nil, errNotLeader
 	}
 	h.admin, h.client = h.admin || r.Admin, cmp.Or(r.Client, h.client)
+	h.partner, h.isLarge = cmp.Or(r.Partner, h.partner), r.Large
 	if other := t.holders[r.Partner]; other != nil && other != h {
-		other.behind, h.partner = h, true
+		other.behind = h
 	}
 	return h, nil
 }
@@ -167,6 +176,34 @@ func (t *table) acquire(ctx context.Context, r *Request) (busy []int, _ error) {
 	return busy, err
 }
 
+// conflicting returns the owners that have a lock which conflicts with a claim of r.
+func (t *table) conflicting(r *Request) []Identity {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := cmp.Or(t.holders[r.Owner.ID], &holder{Identity: r.Owner})
+	found := map[*holder]bool{}
+	for _, c := range r.Claims {
+		g := &grant{Claim: c, holder: h}
+		others := t.compactBlockers(g)
+		if e := t.locks[c.Address]; e != nil {
+			others = append(others, e.granted...)
+		}
+		for _, other := range others {
+			if g.conflicts(other) {
+				found[other.holder] = true
+			}
+		}
+		if r.Op == opAwait {
+			maps.Copy(found, t.writersOf(c.Partition.Table))
+		}
+	}
+	var owners []Identity
+	for other := range found {
+		owners = append(owners, other.Identity)
+	}
+	return owners
+}
+
 // wait queues g, and releases mu until the wait ends.
 func (t *table) wait(ctx context.Context, e *entry, g *grant, r *Request) error {
 	h := g.holder
@@ -175,7 +212,11 @@ func (t *table) wait(ctx context.Context, e *entry, g *grant, r *Request) error 
 		e.add(g)
 		return nil
 	}
-	g.queued = &queued{now(), make(chan error, 1), r.Yields}
+	t.serial++
+	g.queued = &queued{since: now(), done: make(chan error, 1), yields: r.Yields, serial: t.serial, spans: r.Spans}
+	if r.Spans && len(t.spanning) == 0 {
+		t.spanning <- struct{}{}
+	}
 	e.queue, h.waiting = append(e.queue, g), g
 	ifWaiting := func(f func()) func() {
 		return func() {

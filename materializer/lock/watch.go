@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -27,10 +26,10 @@ func (s *server) watch(ctx context.Context) {
 	defer s.table.close()
 	defer s.stop()
 	var confirmed map[Identity]time.Time
-	for clock.Sleep(ctx, renewInterval) && s.manager.leader() == s.leader {
+	for clock.Sleep(ctx, renewInterval) && s.manager.leader(s.group) == s.leader {
 		owners, tables := s.inUse()
 		if len(owners)+len(tables) > 0 {
-			confirmed = s.expire(ctx, owners, s.guard(ctx, tables), confirmed)
+			confirmed = s.expire(ctx, owners, s.guard(ctx, tables, owners), confirmed)
 		}
 		if ids := s.table.obstacles(); ids != nil {
 			s.revoke(ctx, ids)
@@ -53,27 +52,52 @@ func (s *server) inUse() (owners []Identity, _ []log.TableID) {
 	return owners, slices.Collect(maps.Keys(s.guarded))
 }
 
-// guard makes the writers of tables take locks. It returns the owners of the nodes that answer.
-func (s *server) guard(ctx context.Context, tables []log.TableID) map[log.NodeID][]int64 {
+// guard makes the writers of tables take locks. It also calls the nodes of some owners, and returns all
+// owners of the nodes that answer.
+func (s *server) guard(ctx context.Context, tables []log.TableID, owners []Identity) map[log.NodeID][]int64 {
 	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
-	nodes := []log.NodeID{s.Log.Node()}
-	if s.Peers != nil {
-		nodes = append(nodes, s.Peers.Others()...)
+	requests := map[log.NodeID]Request{}
+	for _, o := range owners {
+		requests[o.Node] = Request{Op: opGuard}
 	}
-	owners := map[log.NodeID][]int64{}
-	var calls sync.WaitGroup
-	for _, node := range nodes {
-		calls.Go(func() {
-			if reply, err := s.manager.call(ctx, node, Request{Op: opGuard, Tables: tables, Related: slices.ContainsFunc(tables, s.Related)}); err == nil {
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				owners[node], s.position = reply.Owners, s.position.Max(reply.At.Position)
+	if len(tables) > 0 {
+		nodes := []log.NodeID{s.Log.Node()}
+		if s.Peers != nil {
+			nodes = append(nodes, s.Peers.Others()...)
+		}
+		for _, node := range nodes {
+			if s.Serves(node, s.group) {
+				requests[node] = Request{Op: opGuard, Tables: tables, Related: slices.ContainsFunc(tables, s.Related)}
 			}
-		})
+		}
 	}
-	calls.Wait()
-	return owners
+	live := map[log.NodeID][]int64{}
+	concurrently(slices.Sorted(maps.Keys(requests)), func(_ int, node log.NodeID) {
+		if reply, err := s.manager.call(ctx, node, requests[node]); err == nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			live[node], s.position = reply.Owners, s.position.Max(reply.At.Position)
+		}
+	})
+	return live
+}
+
+// releaseEnded releases those of some owners whose nodes no longer have them. Owner.Release does not wait
+// for other nodes, so this precedes an answer that would reveal a release that is still on its way.
+func (s *server) releaseEnded(ctx context.Context, owners []Identity) {
+	owners = slices.DeleteFunc(owners, func(o Identity) bool { return o.Node == s.Log.Node() })
+	if len(owners) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, guardTimeout/2)
+	defer cancel()
+	live := s.guard(ctx, nil, owners)
+	for _, o := range owners {
+		if ids, answered := live[o.Node]; answered && !slices.Contains(ids, o.ID) {
+			s.table.release(o.ID, 0)
+		}
+	}
 }
 
 // expire releases the owners that their nodes no longer have, or have not confirmed for nodeTimeout.

@@ -50,7 +50,7 @@ func (p *Pass) enter(s *slot) bool {
 func (m *Manager) Admit(ctx context.Context, batches []*mutation.Batch, claims func() []Claim, also ...Claim) (Pass, error) {
 	p, open := m.enter(batches)
 	for _, c := range also {
-		open = open && p.enter(m.gate.slot(c.Partition.Table, false))
+		open = open && m.receivesGuards(c) && p.enter(m.gate.slot(c.Partition.Table, false))
 	}
 	r, retried := ctx.Value(scopeKey{}).(*Retries)
 	if open && (r == nil || !r.eager) {

@@ -190,7 +190,7 @@ func (x *Interactive) authorize(ctx context.Context, defines bool) error {
 // preconditions returns the checks that protect the rows that are locked but not changed.
 func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, error) {
 	checks := x.tx.changes.Expected()
-	epoch, err := x.Locks.Epoch(ctx)
+	epoch, err := x.Locks.Epoch(ctx, x.engine.Log.GroupOf(x.tx.changes.Partition()))
 	if err != nil {
 		return nil, err
 	}

@@ -119,16 +119,18 @@ func (s *Set) Blocked(ctx context.Context) context.Context {
 	return lock.WithPartner(ctx, s.ID())
 }
 
-// ExpectEpoch makes the commit fail if the locks that were confirmed with an epoch may have been lost.
+// ExpectEpoch makes the commit fail if the advisory locks that were confirmed with an epoch may have been lost.
 func (s *Set) ExpectEpoch(epoch string) { s.epoch = epoch }
 
-// Epoch returns the epoch of the locks that the commit must check, or "".
-func (s *Set) Epoch(ctx context.Context) (string, error) {
-	if !s.Relies {
-		return s.epoch, nil
+// Epoch confirms the locks on which a commit to a group relies. It returns the epoch that the commit must
+// check, or "".
+func (s *Set) Epoch(ctx context.Context, to log.GroupID) (string, error) {
+	advisory, err := s.tx.Materializer.Locks().AdvisoryEpoch(ctx, s.epoch, to)
+	if err != nil || !s.Relies {
+		return advisory, err
 	}
-	own, err := s.Confirm(ctx)
-	return cmp.Or(s.epoch, own), err
+	own, err := s.ConfirmCommit(ctx, to)
+	return cmp.Or(advisory, own), err
 }
 
 // LockTable locks t. The error is restart.ErrCatalogChanged if t was altered or dropped during the wait.
