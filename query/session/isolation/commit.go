@@ -28,6 +28,9 @@ const (
 type Propose = func(ctx context.Context, guards []mutation.Mutation) error
 
 // Claims returns the locks that a commit to a Raft group must hold and confirm. x may be nil.
+//
+// Apply can check only the locks of that group. A commit that has read others therefore excludes all
+// serializable commits from its own, so that none can precede it after it has lost another lock.
 func (x *Transaction) Claims(group log.GroupID) (claims []lock.Claim) {
 	if !x.IsSerializable() || x.log.Groups() == 1 {
 		return nil
@@ -36,9 +39,11 @@ func (x *Transaction) Claims(group log.GroupID) (claims []lock.Claim) {
 	for _, id := range slices.Concat(x.tables(), x.sources()) {
 		modes[x.groupOf(id)] = lock.Update
 	}
-	modes[group] = lock.KeyShare
+	if modes[group] = lock.Update; len(modes) == 1 {
+		modes[group] = lock.KeyShare
+	}
 	for _, g := range slices.Sorted(maps.Keys(modes)) {
-		claims = append(claims, onGroup(g, modes[g]))
+		claims = append(claims, lock.OnGroup(g, modes[g]))
 	}
 	return claims
 }
@@ -50,8 +55,9 @@ func (x *Transaction) Commit(ctx context.Context, group log.GroupID, propose Pro
 		return propose(ctx, nil)
 	}
 	c := &commit{Transaction: x, group: group, validated: map[log.TableID][]log.Offset{}}
+	used := x.groupsOf(x.Catalog, x.tables()).With(group)
 	if len(x.Claims(group)) > 1 {
-		if err := x.log.NewCatchUp().Wait(ctx); err != nil {
+		if err := x.log.CatchUpWith(ctx, used); err != nil {
 			return err
 		}
 	}
@@ -70,7 +76,7 @@ func (x *Transaction) Commit(ctx context.Context, group log.GroupID, propose Pro
 			ctx = c.pause(ctx, guards[refusal.Mutation].Partition.Table)
 			clock.Sleep(ctx, min(time.Duration(attempt)*time.Millisecond, maxDelay))
 		}
-		if err := cmp.Or(ctx.Err(), x.log.NewCatchUp().Wait(ctx)); err != nil {
+		if err := cmp.Or(ctx.Err(), x.log.CatchUpWith(ctx, used)); err != nil {
 			return err
 		}
 	}

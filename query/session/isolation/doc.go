@@ -17,4 +17,5 @@
 //
 // Raft groups have no common order. If there are several, a commit therefore holds a lock on its group, which
 // excludes the commits that have read this group and write to another. NewView relies on the same locks.
+// A snapshot omits the groups that have no leader, and a transaction that later reads one of them fails.
 package isolation

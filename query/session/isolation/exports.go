@@ -55,6 +55,7 @@ func (e *Exports) Import(id, user string, serializable bool) (*Transaction, erro
 	x := newTransaction(from.log, from.state, user, serializable)
 	x.Catalog, x.Position, x.Current, x.Aligned = from.Catalog, from.Position, from.Current, from.Aligned
 	x.lease, x.shared, x.ends, x.Movable = from.lease, from.shared, map[log.TableID][]log.Offset{}, false
+	x.groups = from.groups
 	x.shared.users++
 	return x, nil
 }

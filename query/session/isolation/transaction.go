@@ -28,6 +28,9 @@ type Transaction struct {
 	ends  map[log.TableID][]log.Offset
 	user  string
 
+	groups   log.GroupSet // in which the snapshot is current
+	caughtUp log.GroupSet // likewise for the latest result of NewView
+
 	shared   *export // nil unless the snapshot was exported or imported
 	exportID string
 
@@ -53,9 +56,10 @@ var ErrExpired = Conflict("the snapshot of the transaction is no longer availabl
 var ErrUpdated = Conflict("could not serialize access due to concurrent update")
 
 var (
-	errRead      = Conflict("could not serialize access: another transaction has changed what this one has read")
-	errRedefined = Conflict("the definition of a table has changed since the snapshot of the transaction")
-	errPartial   = Conflict("a large transaction was being committed at the time of the snapshot")
+	errRead       = Conflict("could not serialize access: another transaction has changed what this one has read")
+	errRedefined  = Conflict("the definition of a table has changed since the snapshot of the transaction")
+	errLeaderless = Conflict("a Raft group had no leader at the time of the snapshot")
+	errPartial    = Conflict("a large transaction was being committed at the time of the snapshot")
 )
 
 func newTransaction(l *log.Log, state *materializer.Materializer, user string, serializable bool) *Transaction {
@@ -68,11 +72,6 @@ func newTransaction(l *log.Log, state *materializer.Materializer, user string, s
 
 // Begin takes a snapshot. The caller must call Close once.
 func Begin(ctx context.Context, l *log.Log, state *materializer.Materializer, user string, serializable bool) (*Transaction, error) {
-	if l.Groups() > 1 && !serializable { // the statement has caught up only with its own groups
-		if err := l.CatchUpWith(ctx, log.AllGroups); err != nil {
-			return nil, err
-		}
-	}
 	x := newTransaction(l, state, user, serializable)
 	v, err := x.NewView(ctx)
 	if err != nil {
@@ -82,11 +81,11 @@ func Begin(ctx context.Context, l *log.Log, state *materializer.Materializer, us
 	return x, nil
 }
 
-// Move replaces the snapshot with a result of NewView, which it closes later.
+// Move replaces the snapshot with the latest result of NewView, which it closes later.
 func (x *Transaction) Move(v *materializer.View) {
 	x.Close()
 	x.Catalog, x.Position, x.Current = v.Catalog(), v.Position(), currentViews(v)
-	x.lease, x.ends = x.state.Lease(v), map[log.TableID][]log.Offset{}
+	x.lease, x.ends, x.groups = x.state.Lease(v), map[log.TableID][]log.Offset{}, x.caughtUp
 }
 
 func currentViews(v *materializer.View) (ids []log.TableID) {
@@ -120,6 +119,9 @@ func (x *Transaction) View() (*materializer.View, error) {
 // Use precedes a read of some tables, and fixes the snapshot.
 func (x *Transaction) Use(ctx context.Context, tables ...log.TableID) error {
 	defer func() { x.Movable = false }()
+	if x.groups != log.AllGroups && x.groupsOf(x.Catalog, tables)&^x.groups != 0 {
+		return x.renew(ctx, errLeaderless, tables...)
+	}
 	if !slices.ContainsFunc(tables, x.isUnusable) {
 		return nil
 	}
