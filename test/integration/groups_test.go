@@ -30,8 +30,9 @@ import (
 // groupedNode is one of three nodes, in which a test can block the commits of a Raft group.
 type groupedNode struct {
 	served
-	server *server.Server
-	gates  []sync.RWMutex // by group, from 1
+	server  *server.Server
+	options server.Options
+	gates   []sync.RWMutex // by group, from 1
 }
 
 // startGrouped starts three nodes. The schema gN has the table t, which is in group N.
@@ -51,17 +52,11 @@ func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*g
 		must(t, err)
 		n := &groupedNode{served: served{t: t}, gates: make([]sync.RWMutex, groups+1)}
 		nodes = append(nodes, n)
-		starts.Go(func() (err error) {
-			n.server, err = server.Start(t.Context(), server.Options{
-				Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
-				Hooks: server.Hooks{BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() }},
-			})
-			if err == nil {
-				n.url = "http://" + n.server.HTTPAddr().String()
-				t.Cleanup(func() { n.server.Close() })
-			}
-			return err
-		})
+		n.options = server.Options{
+			Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
+			Hooks: server.Hooks{BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() }},
+		}
+		starts.Go(n.start)
 	}
 	must(t, starts.Wait())
 	nodes[0].await(`SELECT count(*) FROM system.raft_groups WHERE leader > 0`, strconv.Itoa(groups))
@@ -71,6 +66,15 @@ func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*g
 		nodes[0].sql(fmt.Sprintf(`CREATE SCHEMA g%[1]d; CREATE TABLE g%[1]d.t (id INT PRIMARY KEY, n INT)`, (i+1)%groups+1))
 	}
 	return nodes
+}
+
+func (n *groupedNode) start() error {
+	s, err := server.Start(n.t.Context(), n.options)
+	if err == nil {
+		n.server, n.url = s, "http://"+s.HTTPAddr().String()
+		n.t.Cleanup(func() { s.Close() })
+	}
+	return err
 }
 
 // settle waits until the leaders are spread, because a transfer can leave the outcome of a write unknown.
@@ -128,7 +132,7 @@ func TestBlockedGroupDelaysNoOther(t *testing.T) {
 		CREATE FUNCTION g4.add(k int) RETURNS int LANGUAGE plpgsql AS $$ BEGIN INSERT INTO g4.t VALUES (k, 0); RETURN k; END $$;
 		CREATE FUNCTION g6.note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO g6.log VALUES (NEW.id); RETURN NEW; END $$;
 		CREATE TRIGGER note AFTER INSERT ON g6.t FOR EACH ROW EXECUTE FUNCTION g6.note()`)
-	exec(root, `BEGIN; UPDATE g2.t SET n = 0; COMMIT`) // the first lock stores its epoch in all groups
+	exec(root, `BEGIN; UPDATE g2.t SET n = 0; COMMIT`)
 	exec(root, `SELECT * FROM g2.t`)
 	readers := map[string]*pgx.Conn{`SELECT n FROM g3.guarded`: lagging.connect("ann")}
 	for _, sql := range []string{
