@@ -90,7 +90,10 @@ func verifyAssumption(ctx context.Context, b *mutation.Batch) error {
 	if b.Authorize == nil {
 		return nil
 	}
-	return AssumptionOf(ctx).Verify(ctx)
+	if err := AssumptionOf(ctx).Verify(ctx); err != nil {
+		return err
+	}
+	return confirmPremises(ctx, b)
 }
 
 // proposeAssuming proposes a batch that is applied only if a holds.

@@ -153,6 +153,18 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 		return WriteReceipt{}, err
 	}
 	defer pass.Done(ctx)
+	var out WriteReceipt
+	err = onPremises(ctx, group, b, func(checked *mutation.Batch) (err error) {
+		if out, err = w.writeLocked(ctx, group, checked); err == nil && checked != b {
+			out.Applied = out.Applied[:len(b.Mutations)]
+		}
+		return err
+	})
+	return out, err
+}
+
+// writeLocked is writeTo after the wait for locks.
+func (w *Writer) writeLocked(ctx context.Context, group log.GroupID, b *mutation.Batch) (WriteReceipt, error) {
 	fenced, err := w.withCommitFence(b, group)
 	if err != nil {
 		return WriteReceipt{}, err

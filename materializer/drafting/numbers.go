@@ -11,12 +11,15 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/premise"
 )
 
 // Counters hands out the values of sequences. *sequence.Service implements it.
 type Counters interface {
 	// Take returns the first of n consecutive values, where 1 <= n <= most. See Numbers for caughtUp.
 	Take(ctx context.Context, q *catalog.Sequence, most int64, caughtUp bool) (first, n int64, err error)
+	// TakeOnPremise returns a value whose order the statement's write must confirm, if that saves a barrier.
+	TakeOnPremise(q *catalog.Sequence, premises *premise.Set) (_ int64, ok bool)
 	Catalog() *catalog.Catalog
 }
 
@@ -29,7 +32,19 @@ type Drawn struct {
 	Values map[string]int64 // by sequence ID
 	Last   string           // the sequence of the latest nextval
 
+	premises *premise.Set // see CollectPremises
+
 	altered map[catalog.Counter]bool // by the session's transactions
+}
+
+// CollectPremises begins a write without a barrier. Until done is called, the session can take values whose
+// order is confirmed by the writes in the returned context. d may be nil.
+func (d *Drawn) CollectPremises(ctx context.Context) (_ context.Context, done func()) {
+	if d == nil || d.premises != nil {
+		return ctx, func() {}
+	}
+	ctx, d.premises = premise.Collect(ctx)
+	return ctx, func() { d.premises = nil }
 }
 
 // NoteAltered records that a transaction has changed the options of a sequence. A new type alone does not
@@ -135,7 +150,17 @@ func (n *Numbers) refill(r *numberRun, id string) (err error) {
 	if err := n.Drawn.CheckUsable(q, counters.Catalog()); err != nil {
 		return err
 	}
-	r.next, r.left, err = counters.Take(context.Background(), q, max(1, r.used/runShare), n.CaughtUp.Has(q.Counter.Group()))
+	r.next, r.left, err = n.take(q, max(1, r.used/runShare))
 	r.step, r.taken = q.Counter.Increment, clock.System{}.Now()
 	return err
+}
+
+func (n *Numbers) take(q *catalog.Sequence, most int64) (first, count int64, err error) {
+	counters, caughtUp := n.IDs.Counters, n.CaughtUp.Has(q.Counter.Group())
+	if !caughtUp && n.Drawn != nil && n.Drawn.premises.IsOpen() {
+		if v, ok := counters.TakeOnPremise(q, n.Drawn.premises); ok {
+			return v, 1, nil
+		}
+	}
+	return counters.Take(context.Background(), q, most, caughtUp)
 }

@@ -44,6 +44,8 @@ type processor struct {
 // run runs a statement, which is that of s unless that is nil.
 func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out result.Sink) error {
 	if ctx, a := p.assume(ctx, piece); a != nil {
+		ctx, done := p.Drawn.CollectPremises(ctx)
+		defer done()
 		return explainAssumed(ctx, a, p.runCaughtUp(ctx, piece, s, verifyingSink{out, func() error { return a.Verify(ctx) }}))
 	}
 	if err := p.CatchUp.Wait(ctx); err != nil {
