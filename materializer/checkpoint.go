@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/materializer/internal/statekey"
 	"kalamlog.dev/kalam/materializer/internal/viewcache"
 	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/migration"
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/tablespan"
@@ -90,6 +91,9 @@ func (m *groupState) publish(s *step, next checkpoint, ends map[log.Partition]lo
 	m.remembered = m.dedup.Stats()
 	m.noteIndex(next.Index, catalogChanges)
 	m.publishLargeLocked(s.large.Records())
+	if _, written := ends[migration.PartitionOf(m.id)]; written {
+		return before, m.publishMigrationLocked()
+	}
 	return before, nil
 }
 
@@ -164,7 +168,7 @@ func (m *groupState) load() error {
 	m.all.replace(m, catalog)
 	m.noteIndex(cp.Index, changes)
 	m.publishLargeLocked(unfinished)
-	return nil
+	return m.publishMigrationLocked()
 }
 
 // readCheckpoint returns the zero checkpoint if there is none.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
@@ -64,16 +65,16 @@ func (m *Materializer) groupOfBatch(b *mutation.Batch) (*groupState, error) {
 	group := m.groupOf(b.Mutations[0].Partition)
 	for i := range b.Mutations {
 		if p := b.Mutations[i].Partition; !group.holds(p) {
-			return nil, m.notAtomic(m.subjectIn(b, b.Mutations[0].Partition), m.subjectIn(b, p))
+			return nil, m.notAtomic(m.subjectIn(b.Mutations, b.Mutations[0].Partition), m.subjectIn(b.Mutations, p))
 		}
 	}
 	return group, nil
 }
 
-// subjectIn returns the table of p, unless that only has the epoch of the locks on a table that b changes.
-func (m *Materializer) subjectIn(b *mutation.Batch, p log.Partition) log.TableID {
-	for i := 0; p.Table == catalog.SystemCluster && i < len(b.Mutations); i++ {
-		if other := b.Mutations[i].Partition; other.Table >= catalog.FirstUserTable && m.groupOf(p).holds(other) {
+// subjectIn returns the table of p, unless that only has the epoch of the locks on a table in ms.
+func (m *Materializer) subjectIn(ms []mutation.Mutation, p log.Partition) log.TableID {
+	for i := 0; p.Table == catalog.SystemCluster && i < len(ms); i++ {
+		if other := ms[i].Partition; other.Table >= catalog.FirstUserTable && m.groupOf(p).holds(other) {
 			return other.Table
 		}
 	}
@@ -106,14 +107,14 @@ func (w *Writer) prepare(ctx context.Context, b *mutation.Batch) (log.GroupID, e
 	return group.id, nil
 }
 
-// ErrOutsideCatalogGroup refuses a transaction whose definitions and rows are in different groups.
-var ErrOutsideCatalogGroup = problem.New(problem.NotAtomic, "only in the Raft group of the catalog can rows be written or validated together with a change of definitions").NothingWritten().
-	WithHint("use separate statements outside a transaction; to convert or fill a column, add a new one and update it")
+// errNoMigrations refuses definitions and rows in different groups below feature.Conversions.
+var errNoMigrations = problem.New(problem.NotAtomic, "only in the Raft group of the catalog can rows be written or validated together with a change of definitions").NothingWritten().
+	WithHint("upgrade all nodes to feature version %d, or use separate statements outside a transaction", feature.Conversions)
 
 // notAtomic refuses to write to two tables at once that live in different groups.
 func (m *Materializer) notAtomic(a, b log.TableID) error {
 	if (a < catalog.FirstUserTable) != (b < catalog.FirstUserTable) && catalog.IsCatalogTable(min(a, b)) {
-		return ErrOutsideCatalogGroup
+		return errNoMigrations
 	}
 	name := func(id log.TableID) string {
 		if t := m.Catalog().TableByID(id); t != nil {
@@ -122,7 +123,7 @@ func (m *Materializer) notAtomic(a, b log.TableID) error {
 		return fmt.Sprintf("the table with id %d", id)
 	}
 	return problem.New(problem.NotAtomic, "%s and %s live in different Raft groups and cannot be written to at once", name(a), name(b)).NothingWritten().
-		WithHint("write to one table at a time, or create the tables in one group; system.table_groups shows their groups")
+		WithHint("use separate transactions, or keep both tables in one schema, as with the version table of a migration tool; system.table_groups shows their groups")
 }
 
 // copyDefinitions brings the copies up to date after b has changed the catalog, before the client

@@ -56,6 +56,9 @@ func (m *Materializer) noteFence(r row.Row) {
 	if ok && f.Kind == catalog.RevisionFence {
 		m.revisions.SetRequired(f.Group, f.Needs.Index)
 	}
+	if ok && f.Kind == catalog.MigrationFence {
+		m.migrations.Require(f.Needs)
+	}
 	if !ok || f.Kind != catalog.AccessFence {
 		return
 	}
@@ -92,9 +95,12 @@ type Progress interface {
 // accessTimeout bounds awaitFence. It allows for an election.
 const accessTimeout = 5 * time.Second
 
-// AwaitAccess waits until l covers AccessFence. Check the caller's privileges afterwards. It fails
+// AwaitAccess waits until l covers AccessFence, and has all or nothing of each migration. Check the caller's privileges afterwards. It fails
 // with problem.Overloaded if this node does not catch up in time.
 func (m *Materializer) AwaitAccess(ctx context.Context, l Progress, caller *identity.Caller) error {
+	if err := m.awaitWhole(ctx, l); err != nil && (ctx.Err() != nil || !isIrrevocable(caller)) {
+		return err
+	}
 	needs, ok := m.AccessFence(caller)
 	if !ok || l.Covers(needs) {
 		return nil

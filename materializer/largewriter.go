@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/migration"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -23,25 +24,28 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	if err := verifyAssumption(ctx, &tx.Header); err != nil {
 		return out, err
 	}
-	outline := tx.Outline()
-	group, err := w.admitLarge(ctx, outline)
-	if err != nil {
-		return out, err
-	}
-	b, guarded := tx.Header, w.needsAccessFences(outline)
+	b, complete := tx.Header, *tx
 	b.IdempotencyKey = cmp.Or(b.IdempotencyKey, "large "+rand.Text()) // settles an unknown outcome
-	complete := *tx
 	complete.Journal = w.journalWithEvents(ctx, tx.Journal)
 	if b.Authorize != nil {
 		complete.Journal = w.journalOfOwners(ctx, complete.Journal)
 	}
+	temporary := complete.Separate(func(id log.TableID) bool {
+		return tx.Group > 1 && migration.IsCompanion(w.catalog(), log.Partition{Table: id})
+	})
+	outline := complete.Outline()
+	group, err := w.admitLarge(ctx, tx.Group, outline)
+	if err != nil {
+		return out, err
+	}
+	guarded := w.needsAccessFences(outline)
 	err = w.committer().Commit(ctx, group, &complete, func(ctx context.Context, ms []mutation.Mutation) (err error) {
 		b.Mutations = ms
 		if guarded = guarded || w.needsAccessFences(&b); guarded {
 			err = w.fenceBefore(ctx, group)
 		}
 		if err == nil {
-			out, err = w.decide(ctx, group, &b)
+			out, err = w.decideMixed(ctx, group, &b, temporary)
 		}
 		return err
 	})
@@ -54,14 +58,19 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	return out, err
 }
 
-func (w *Writer) admitLarge(ctx context.Context, outline *mutation.Batch) (log.GroupID, error) {
+func (w *Writer) admitLarge(ctx context.Context, group log.GroupID, outline *mutation.Batch) (log.GroupID, error) {
 	if hasLongKey(outline) {
 		return 0, errLongKey()
 	}
 	if err := w.Require(ctx, feature.Recovery, "a transaction of this size"); err != nil {
 		return 0, err
 	}
-	return w.prepare(ctx, outline)
+	found, err := w.prepare(ctx, outline)
+	group = cmp.Or(group, found)
+	if err == nil && group > 1 { // new definitions can refer to any table
+		err = w.copyTo(ctx, group, false)
+	}
+	return group, err
 }
 
 // decide writes the decision of a large transaction.
@@ -95,13 +104,16 @@ func (w *Writer) awaitApplied(ctx context.Context, r WriteReceipt) (WriteReceipt
 	if !r.Large || w.locking == nil {
 		return r, nil
 	}
-	group := r.Position.Parts()[0].Group
+	parts := r.Position.Parts()
+	group := parts[len(parts)-1].Group // a mixed commit also has a part for the first group
 	if r.Replayed {
 		if _, err := w.locking.board.Await(ctx, func(open *large.Record) bool { return open.Group == group && open.Decided == r.Index }); err != nil {
 			return r, err
 		}
 	}
-	r.Position = log.PositionOf(w.locking.Position().Part(group))
+	for i := range parts {
+		r.Position = r.Position.Max(log.PositionOf(w.locking.Position().Part(parts[i].Group)))
+	}
 	return r, nil
 }
 
@@ -118,12 +130,15 @@ func (w *Writer) committer() *large.Committer {
 	}
 }
 
-// WatchLarge finishes or discards abandoned large transactions in the background.
+// WatchLarge finishes or discards abandoned large transactions and migrations in the background.
 func (w *Writer) WatchLarge() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	if w.host != nil {
 		done.Go(func() { w.committer().Watch(ctx, w.locking.logger) })
+	}
+	if host, ok := w.host.(groupHost); ok {
+		done.Go(func() { w.settler().watch(ctx, host) })
 	}
 	return func() {
 		cancel()
@@ -131,10 +146,13 @@ func (w *Writer) WatchLarge() (stop func()) {
 	}
 }
 
-// SettleLarge finishes or discards all large transactions, as a restore must. It returns the position
-// of the state.
+// SettleLarge finishes or discards all large transactions and the pending migration, as a restore must.
+// It returns the position of the state.
 func (w *Writer) SettleLarge(ctx context.Context) (log.Position, error) {
 	err := w.committer().Settle(ctx)
+	if r, _ := w.locking.migrations.Pending(); r != nil && err == nil {
+		err = w.settler().end(ctx, r)
+	}
 	return w.locking.Position(), err
 }
 
@@ -208,7 +226,7 @@ func (w *Writer) awaitUnfenced(ctx context.Context, batches []*mutation.Batch) (
 	})
 }
 
-// pastFences calls attempt, which proposes b, until no fence of a large transaction rejects it.
+// pastFences calls attempt, which proposes b, until neither a large transaction nor a migration blocks it.
 func (w *Writer) pastFences(ctx context.Context, b *mutation.Batch, attempt func() error, beforeRetry func()) error {
 	if w.locking == nil {
 		return attempt()
@@ -220,7 +238,12 @@ func (w *Writer) pastFences(ctx context.Context, b *mutation.Batch, attempt func
 			return err
 		}
 		beforeRetry()
-		if _, err := w.locking.awaitFences(ctx, func(r *large.Record) bool { return r.ID == fenced.By }); err != nil {
+		if fenced.By == frozenCatalog {
+			err = w.awaitThaw(ctx)
+		} else {
+			_, err = w.locking.awaitFences(ctx, func(r *large.Record) bool { return r.ID == fenced.By })
+		}
+		if err != nil {
 			return err
 		}
 		if isRedefined(before, w.catalog(), []*mutation.Batch{b}) {

@@ -24,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/migration"
 	"kalamlog.dev/kalam/materializer/readable"
 	"kalamlog.dev/kalam/materializer/revision"
 	"kalamlog.dev/kalam/materializer/storage"
@@ -112,6 +113,7 @@ type Materializer struct {
 	events eventcache.Cache
 
 	board           *large.Board
+	migrations      *migration.Board
 	beforeLargeStep func(ctx context.Context, done, total int)
 	beforeCommit    func(log.GroupID)
 
@@ -142,6 +144,7 @@ func New(o Options) (*Materializer, error) {
 		features: o.Features, steps: o.ExpressionSteps, budgetFrom: o.BudgetFrom,
 		board: large.NewBoard(o.Registerer), beforeLargeStep: o.BeforeLargeStep, beforeCommit: o.BeforeCommit,
 	}
+	m.migrations = migration.NewBoard()
 	m.revisions = revision.NewGate(log.MaxGroups)
 	m.readiness = readable.New(trackedState{m}, o.Clock)
 	m.kafka = kafkastate.Reader{Backend: m.backendOf, Start: m.RowsStart}

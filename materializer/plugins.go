@@ -35,6 +35,7 @@ func pluginsOf(s *step) []apply.Plugin {
 		{Feature: &fenceFeature{state: s.m.all}, Watches: isClusterTable},
 		{Feature: &redefineFeature{step: s}, Op: mutation.Redefine},
 		reencode.New(s),
+		{Feature: &freezeFeature{step: s}, Watches: isFreezable},
 		{Feature: &catalogFeature{step: s}, Watches: changesCatalog},
 		{Feature: &idempotencyFeature{step: s}},
 	}
@@ -69,7 +70,7 @@ func (s *step) Candidate() *catalog.Catalog { return s.candidate }
 func (s *step) Redefinitions() []apply.Redefinition { return s.redefined }
 
 // Holds implements apply.Step.
-func (s *step) Holds(p log.Partition) bool { return s.m.holds(p) }
+func (s *step) Holds(p log.Partition) bool { return s.holder(p).holds(p) }
 
 // GroupPartition implements apply.Step.
 func (s *step) GroupPartition(t log.TableID) log.Partition { return s.m.home(t) }
@@ -88,7 +89,7 @@ func (s *step) OptionalPartition(id log.Partition, name storage.PartitionName) (
 	if p := s.parts[id]; p != nil {
 		return &p.Partition, nil
 	}
-	exists, err := s.m.backend.PartitionExists(name)
+	exists, err := s.holder(id).backend.PartitionExists(name)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (s *step) Scan(p *apply.Partition, r storage.Range, f func(key, value []byt
 	if p.New {
 		return nil
 	}
-	for e, err := range s.m.backend.Scan(p.Name, r) {
+	for e, err := range s.holder(p.ID).backend.Scan(p.Name, r) {
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/extent"
 	"kalamlog.dev/kalam/materializer/lock"
+	"kalamlog.dev/kalam/materializer/migration"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
 	"kalamlog.dev/kalam/materializer/row"
@@ -53,15 +54,17 @@ type Preview struct {
 	state   *Materializer
 	private privateCatalog
 	now     int64
-	step    *step       // nil until the first mutation
-	table   log.TableID // of the first mutation
-	parent  *Preview    // the one that this was tried on, or nil
+	step    *step    // nil until the first mutation
+	parent  *Preview // the one that this was tried on, or nil
 	changes []*row.Change
 	places  []int                          // for each of Applied that is Done, the index of its change
 	last    map[mutation.Address]previewed // the changed rows, and the counters of their streams
 	volume  int                            // as in step
 	history previewHistory
 	extents *extent.Set
+
+	// The results of Materializer.Anchor without and with the mutations that are being evaluated.
+	anchor, proposed *log.Partition
 
 	keyBytes  int  // of changes
 	hasEvents bool // last has counters
@@ -109,6 +112,7 @@ func (p *Preview) Add(b *mutation.Batch) error {
 	if err != nil {
 		return err
 	}
+	p.anchor = p.proposed
 	p.private.record(p.step)
 	p.record(p.step)
 	p.step.overlay.Rollback()
@@ -202,29 +206,28 @@ func (p *Preview) fold(b *mutation.Batch) error {
 }
 
 // begin makes the step if there is none, and refuses mutations of another Raft group.
-func (p *Preview) begin(b *mutation.Batch) error {
-	if len(b.Mutations) == 0 {
-		return nil
-	}
-	group, err := p.state.groupOfBatch(b)
-	if err != nil {
+func (p *Preview) begin(b *mutation.Batch) (err error) {
+	if p.proposed, err = p.state.Anchor(p.anchor, b.Mutations); err != nil || p.proposed == nil {
 		return err
 	}
+	group := p.state.groupOf(*p.proposed)
 	if _, _, err := group.now(); err != nil {
 		return err
 	}
-	table := b.Mutations[0].Partition.Table
+	if group.id != 1 && migration.IsMixed(p.state.Catalog(), b.Mutations) {
+		if _, _, err := p.state.now(); err != nil {
+			return err
+		}
+	}
 	if p.step == nil {
-		p.step, p.table = newStep(group), table
+		p.step = newStep(group)
 		if p.step.preview = p; p.ignoresKeys {
 			p.step.plugins = slices.DeleteFunc(p.step.plugins, func(f apply.Plugin) bool { return f.Feature == p.step.constraints })
 		}
 		p.step.begin()
 		p.step.batch.Discard() // fold does not write
 	}
-	if p.step.m != group {
-		return p.state.notAtomic(p.table, table)
-	}
+	p.step.m = group // the earlier mutations may all have been companions
 	return nil
 }
 

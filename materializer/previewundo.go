@@ -4,6 +4,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/constraint"
 	"kalamlog.dev/kalam/materializer/eventstream"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -41,6 +42,7 @@ type PreviewMark struct {
 	identity                           *byte
 	applied, changes, replaced, volume int
 	constraints                        constraint.Mark
+	anchor                             *log.Partition
 }
 
 // Mark returns the current state.
@@ -52,7 +54,7 @@ func (p *Preview) Mark() PreviewMark {
 	if h.identity == nil {
 		h.identity = new(byte)
 	}
-	return PreviewMark{h.identity, len(p.Applied), len(p.changes), len(h.replaced), p.volume, h.constraints.Mark(p.step.constraints)}
+	return PreviewMark{h.identity, len(p.Applied), len(p.changes), len(h.replaced), p.volume, h.constraints.Mark(p.step.constraints), p.anchor}
 }
 
 // Restore returns to a Mark after which only rows have changed, and passes the undone changes to undo,
@@ -81,7 +83,7 @@ func (p *Preview) Restore(m PreviewMark, undo func(*row.Change)) bool {
 	h.constraints.Restore(p.step.constraints, m.constraints)
 	h.replaced, h.garbage = slices.Delete(h.replaced, m.replaced, len(h.replaced)), garbage
 	p.changes, p.volume = slices.Delete(p.changes, m.changes, len(p.changes)), m.volume
-	p.Applied, p.places = p.Applied[:m.applied], p.places[:m.applied]
+	p.Applied, p.places, p.anchor = p.Applied[:m.applied], p.places[:m.applied], m.anchor
 	return true
 }
 

@@ -69,7 +69,11 @@ func (w *Writer) ReplayElsewhere(ctx context.Context, catchUp *log.CatchUp, b *m
 	if err := catchUp.Wait(ctx); err != nil {
 		return WriteReceipt{}, err
 	}
-	return w.replayExcept(ctx, w.locking.groupOf(b.Mutations[0].Partition), b, now)
+	anchor, err := w.locking.Anchor(nil, b.Mutations)
+	if err != nil { // Write reports it, unless the key is known
+		return w.replayExcept(ctx, nil, b, now)
+	}
+	return w.replayExcept(ctx, w.locking.groupOf(*anchor), b, now)
 }
 
 func (w *Writer) replayExcept(ctx context.Context, skip *groupState, b *mutation.Batch, now int64) (WriteReceipt, error) {

@@ -322,7 +322,7 @@ func (s *step) mutate(meta log.EntryMeta, place int, m *mutation.Raw) (*problem.
 	if t == nil || t.Dropped != nil {
 		return errNoTable(m.Partition.Table), nil
 	}
-	if !s.m.holds(m.Partition) {
+	if !s.Holds(m.Partition) {
 		return problem.New(problem.BadRequest, "partition %d of %s does not live in Raft group %d", m.Partition.ID, t.QualifiedName(), s.m.id), nil
 	}
 	if !eventstream.IsRecall(m) { // it changes no row, and a large transaction needs it behind its own fence
@@ -471,11 +471,12 @@ func (s *step) partOf(t *catalog.Table, id log.Partition) (*part, error) {
 	if *recent != nil {
 		return *recent, nil
 	}
-	next, err := s.m.End(id)
+	holder := s.holder(id)
+	next, err := holder.End(id)
 	if err != nil {
 		return nil, err
 	}
-	p := &part{Partition: apply.Partition{ID: id, Next: max(next, t.FirstOffset), New: t.IsNew() || s.m.Catalog().StoredTable(t.ID) == nil}}
+	p := &part{Partition: apply.Partition{ID: id, Next: max(next, t.FirstOffset), New: t.IsNew() || holder.Catalog().StoredTable(t.ID) == nil}}
 	if id.ID >= log.FirstBatches {
 		p.Name = statekey.Producers(t.ID)
 	} else {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/tablespan"
 )
 
@@ -11,7 +12,9 @@ import (
 
 // OpenSpan implements apply.Step.
 func (s *step) OpenSpan(tables []log.TableID) error {
-	redefines := slices.ContainsFunc(s.drafts, func(d draft) bool { return changesCatalog(s.table(d.part.ID.Table)) })
+	redefines := slices.ContainsFunc(s.drafts, func(d draft) bool {
+		return changesCatalog(s.table(d.part.ID.Table)) || d.part.ID.Table == catalog.SystemMigrations
+	})
 	for _, id := range tables {
 		t := s.candidate.StoredTable(id)
 		if t == nil || s.IsCommitting(id) {
@@ -47,7 +50,7 @@ func (s *step) end(p log.Partition) (log.Offset, error) {
 	if at := s.parts[p]; at != nil {
 		return at.Next, nil
 	}
-	return s.m.End(p)
+	return s.holder(p).End(p)
 }
 
 // setSpans stores the new spans of a table, and wakes those who wait for it or maintain its views.

@@ -40,7 +40,7 @@ type WorkspaceMark struct {
 	tables      map[log.TableID]large.Table
 	origins     map[log.TableID][]log.Offset // the ends of the shared tables at their first use
 	definitions []mutation.Mutation          // what the commit must evaluate
-	first       *log.Partition               // of the first mutation, or nil
+	anchor      *log.Partition               // as in Preview
 }
 
 // Chunk is a part of a statement. It must not separate an Arbitrate from its followers, nor definitions
@@ -108,7 +108,7 @@ func (w *Workspace) Memory() int { return w.store.Memory() }
 func (w *Workspace) Mark() *WorkspaceMark { return w.settled }
 
 // Partition returns a partition in the Raft group of the mutations, if there are any.
-func (m *WorkspaceMark) Partition() log.Partition { return *cmp.Or(m.first, new(log.Partition)) }
+func (m *WorkspaceMark) Partition() log.Partition { return *cmp.Or(m.anchor, new(log.Partition)) }
 
 // Tables returns the user tables that have changes.
 func (m *WorkspaceMark) Tables() []log.TableID {
@@ -122,6 +122,7 @@ func (w *Workspace) Restore(m *WorkspaceMark) {
 	}
 	w.store.Restore(m.Version)
 	w.settled, w.open, w.Preview.private, w.Preview.step = m, nil, m.private, nil
+	w.Preview.anchor = m.anchor
 }
 
 // Write evaluates a chunk. If it fails, the whole statement is undone, and a Refusal counts from the first
@@ -220,8 +221,12 @@ func (w *Workspace) row(t *catalog.Table, partition log.PartitionID, key []byte)
 // isOnDisk reports whether s evaluates the mutations of a Workspace.
 func (s *step) isOnDisk() bool { return s.preview != nil && s.preview.workspace != nil }
 
-// withWorkspace adds the changes of the step's Workspace, if it has one, to a reader of the state.
+// withWorkspace adds to a reader of the group's state what a Preview sees besides it: the companions in
+// the first group, and the changes of its Workspace.
 func (s *step) withWorkspace(committed storage.Reader) storage.Reader {
+	if s.preview != nil && s.m.id != 1 {
+		committed = mixedReader{committed, s.m}
+	}
 	if s.isOnDisk() {
 		return s.preview.workspace.store.Over(committed)
 	}

@@ -38,7 +38,7 @@ type tableUse struct {
 }
 
 func (e *chunkEvaluator) evaluate(c Chunk) error {
-	if e.next.first == nil && len(c.Mutations) == 0 {
+	if e.next.anchor == nil && len(c.Mutations) == 0 {
 		return nil
 	}
 	e.chunk, e.defined = c, nil
@@ -72,12 +72,10 @@ func (e *chunkEvaluator) evaluate(c Chunk) error {
 // begin locks the tables of the chunk, and prepares the step.
 func (e *chunkEvaluator) begin() error {
 	p, b := e.preview, &mutation.Batch{Mutations: e.chunk.Mutations}
-	if e.next.first == nil {
-		e.next.first = new(b.Mutations[0].Partition)
-	}
-	if err := p.begin(&mutation.Batch{Mutations: []mutation.Mutation{{Partition: *e.next.first}}}); err != nil {
+	if err := p.begin(b); err != nil {
 		return err
 	}
+	p.anchor, e.next.anchor = p.proposed, p.proposed
 	if e.step == nil {
 		e.step = p.step
 		e.step.since = p.state.board.Now()
@@ -218,7 +216,7 @@ func (e *chunkEvaluator) beginWrites(t *catalog.Table, shared bool) error {
 		id := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
 		at, err := s.partOf(t, id)
 		if err == nil && current {
-			assumed.Ends[i], err = s.m.End(id)
+			assumed.Ends[i], err = s.holder(id).End(id)
 		}
 		if err != nil {
 			return err

@@ -30,7 +30,7 @@ func (e *chunkEvaluator) isShared(id log.TableID) bool {
 	t := e.step.candidate.TableByID(id)
 	shared = e.chunk.Rows != nil && t != nil && id >= catalog.FirstUserTable && !t.IsNew() && !e.chunk.Rows.Excludes(id)
 	if e.shared[id] = shared; shared && e.next.origins[id] == nil {
-		ends, err := t.Ends(e.step.m.End)
+		ends, err := t.Ends(e.step.holder(log.Partition{Table: id}).End)
 		e.store.File.Fail(err)
 		e.next.origins[id] = ends
 	}

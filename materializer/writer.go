@@ -104,8 +104,8 @@ type WriteReceipt struct {
 	outcome.Outcome
 }
 
-// Write proposes b, whose mutations belong to tables of one Raft group: others are refused with
-// NotAtomic. A refused batch is a *problem.Error (DuplicateKey, KeyNotFound, VersionConflict,
+// Write proposes b, whose mutations belong to one Raft group, the catalog and temporary tables: others
+// are refused with NotAtomic. A refused batch is a *problem.Error (DuplicateKey, KeyNotFound, VersionConflict,
 // NotNull, IdempotencyMismatch, an expression's error) and nothing of it was applied; errors.As
 // finds its *Refusal.
 //
@@ -122,6 +122,11 @@ func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, er
 	}
 	if err := w.checkKnown(ctx, b); err != nil {
 		return WriteReceipt{}, err
+	}
+	if mixed, err := w.mixed(b); err != nil {
+		return WriteReceipt{}, err
+	} else if mixed != nil {
+		return mixed.write(ctx)
 	}
 	group, err := w.admit(ctx, b)
 	if err == nil && !AssumptionOf(ctx).isCheckedBy(group, b) {

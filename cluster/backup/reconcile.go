@@ -27,6 +27,8 @@ var fenceWarnings = map[catalog.FenceKind]string{
 	catalog.AccessFence:   privilegesWarning,
 	catalog.RevisionFence: privilegesWarning,
 	catalog.CommitFence:   "the last Kafka transactions may be incomplete, such as offsets without their records; check their output before you start consumers",
+
+	catalog.MigrationFence: "the last migration may be incomplete, such as new definitions without their rows; check its tables before you admit clients",
 }
 
 // Warnings describes where the Raft groups of v disagree, and what a restore or a recovery does

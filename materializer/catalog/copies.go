@@ -102,8 +102,3 @@ func (c *Catalog) NewerCopies(copies *Catalog) (all []NewerCopy) {
 
 // HoldsCopies reports whether c is the catalog of a Raft group other than the first.
 func (c *Catalog) HoldsCopies() bool { return c.copies }
-
-// SharesGroupWith reports whether t is in the Raft group of the catalog.
-func (c *Catalog) SharesGroupWith(t *Table) bool {
-	return c.GroupOf(log.Partition{Table: t.ID}) == c.GroupOf(log.Partition{Table: SystemTables})
-}

@@ -20,6 +20,8 @@ const (
 	AccessFence   FenceKind = "access"   // a change of privileges or definitions
 	CommitFence   FenceKind = "commit"   // the commit of a Kafka transaction
 	RevisionFence FenceKind = "revision" // a revocation; the first group has one too (see package revision)
+
+	MigrationFence FenceKind = "migration" // a step in the commit of a migration; see package migration
 )
 
 // Fence records that the later entries of a Raft group depend on a position in another group. It is

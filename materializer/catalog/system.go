@@ -112,6 +112,8 @@ const (
 	SystemAddedGroups log.TableID = 55
 	// SystemProgress holds the positions and the status of connectors; see package query/define/connectordef.
 	SystemProgress log.TableID = 56
+	// SystemMigrations holds the progress of a commit to the catalog and another Raft group; see package migration.
+	SystemMigrations log.TableID = 60
 )
 
 // ClusterProperty is the row of system.cluster that holds the cluster's ID.
@@ -133,7 +135,7 @@ func KeepsLog(t log.TableID) bool { return t >= FirstUserTable || IsCatalogTable
 func isPerGroup(t log.TableID) bool {
 	switch t {
 	case SystemDataFiles, SystemFlushed, SystemSuperseded, SystemLogStarts, SystemRemoved, SystemHistoryStarts, SystemLakeSnapshots,
-		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults, SystemProgress:
+		SystemCluster, SystemDefinitions, SystemLogPositions, SystemNotifications, SystemCallResults, SystemProgress, SystemMigrations:
 		return true
 	}
 	return false
@@ -148,7 +150,7 @@ func groupPartitionOf(t *Table, key []datum.Value) log.PartitionID {
 	}
 	var about log.Partition
 	switch t.ID {
-	case SystemNotifications, SystemCallResults:
+	case SystemNotifications, SystemCallResults, SystemMigrations:
 		return log.PartitionID(key[0].Int())
 	case SystemCluster:
 		return partitionOfProperty(key[0].Str()) % log.PartitionID(t.Partitions) // a query can name any group
@@ -241,6 +243,8 @@ func systemDefinitions() []*Table {
 		systemTable(SystemRuns, "stored_runs", 2, col("job", bigint), col("number", bigint), col("run", jsn)),
 		systemTable(SystemProgress, "stored_progress", 3, col("table_id", bigint), col("connector", bigint), col("item", text), col("turn", bigint),
 			col("value", text)),
+		systemTable(SystemMigrations, "stored_migrations", 1, col("partition", integer), col("id", text), col("committed", boolean),
+			col("group_id", integer), col("node", bigint), col("previous", text), col("changes", blob)),
 		systemTable(SystemCallResults, "call_results", 1, col("partition", integer), col("result", blob)),
 		systemTable(SystemNotifications, "notifications", 1, col("partition", integer), col("follows", datum.Type{Kind: datum.List, Elem: &bigint}),
 			col("process", bigint), col("messages", blob)),
@@ -250,7 +254,8 @@ func systemDefinitions() []*Table {
 // isPrivate reports whether a table is inaccessible by name, in SQL and in every other interface.
 func isPrivate(t log.TableID) bool {
 	switch t {
-	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications, SystemAddedGroups, SystemProgress:
+	case SystemCredentials, SystemDroppedTables, SystemObjects, SystemRuns, SystemCallResults, SystemNotifications, SystemAddedGroups, SystemProgress,
+		SystemMigrations:
 		return true
 	}
 	return false

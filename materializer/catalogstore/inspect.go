@@ -75,6 +75,33 @@ func ViewsDefinedBy(c *catalog.Catalog, mutations []mutation.Mutation) (all []*c
 	return all
 }
 
+// SchemaOf returns the schema of the view, sequence, type or object that m defines, or "". chosen is the Raft
+// group that the option of that schema names, or 0.
+func SchemaOf(c *catalog.Catalog, m *mutation.Mutation) (namespace string, chosen log.GroupID) {
+	switch id := m.Partition.Table; id {
+	case catalog.SystemViews, catalog.SystemSequences, catalog.SystemTypes:
+		if key, err := row.DecodeKey(c.TableByID(id).Schema(), m.Key); err == nil {
+			namespace = key[0].Str()
+		}
+	case catalog.SystemObjects:
+		if m.Row == nil {
+			break
+		}
+		o, err := decodeObject(c, m.Row)
+		if err != nil {
+			break
+		}
+		namespace = o.Namespace
+		if o.Kind != catalog.SchemaObject {
+			break
+		}
+		if d, err := catalog.DefinitionOf[catalog.SchemaDefinition](o); err == nil {
+			return namespace, d.Group
+		}
+	}
+	return namespace, c.GroupOfSchema(namespace)
+}
+
 // ChangesOnlyTemporary reports whether mutations leave all permanent definitions and privileges unchanged.
 func ChangesOnlyTemporary(c *catalog.Catalog, mutations []mutation.Mutation) bool {
 	return !slices.ContainsFunc(mutations, func(m mutation.Mutation) bool {

@@ -74,6 +74,14 @@ func (e End) Mutation(table log.TableID) mutation.Mutation {
 	return newMutation(mutation.EndStatement, log.Partition{Table: table}, raw)
 }
 
+// ReplyOf returns End.Reply if m is the mutation of an End, and otherwise nil.
+func ReplyOf(m *mutation.Mutation) []int {
+	if m.Op != mutation.EndStatement {
+		return nil
+	}
+	return decodeEnd(&codec.Decoder{Src: m.Row}).Reply
+}
+
 func decodeEnd(d *codec.Decoder) End {
 	bits := d.UpTo(2*endReplies - 1)
 	e := End{Recheck: bits&endRecheck != 0, NoActions: bits&endNoActions != 0, Unchecked: bits&endUnchecked != 0}

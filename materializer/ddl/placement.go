@@ -12,16 +12,17 @@ import (
 )
 
 // PlaceWithSchema makes CreateTable put def into the Raft group of its schema, or of its other tables.
-// With nearCatalog, the first table of a schema goes to the group of the catalog, as all tables of
-// the default schema do. Topics keep the group that was chosen for them.
-func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, nearCatalog bool) {
+// The first table of a schema goes to the group near, unless that is 0. All tables of the default
+// schema go to the group of the catalog. Topics keep the group that was chosen for them.
+func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, near log.GroupID) {
 	if def.Topic != nil {
 		return
 	}
 	if def.Group = c.GroupOfSchema(def.Namespace); def.Group != 0 {
 		return
 	}
-	if nearCatalog || identity.IsTemporary(def.Namespace) || def.Namespace == catalog.DefaultNamespace {
+	def.Group = near
+	if identity.IsTemporary(def.Namespace) || def.Namespace == catalog.DefaultNamespace {
 		def.Group = c.GroupOf(log.Partition{Table: catalog.SystemTables})
 	}
 	if def.Namespace == catalog.DefaultNamespace {

@@ -18,14 +18,15 @@ func (f *Feature) Blocker() ID { return f.blocker }
 func (f *Feature) fence(conflicts func(*Record) bool) *problem.Error {
 	for _, r := range f.open {
 		if r.ID != f.command.ID && conflicts(r) {
-			return f.blockedBy(r)
+			return f.Block(r.ID)
 		}
 	}
 	return nil
 }
 
-func (f *Feature) blockedBy(r *Record) *problem.Error {
-	f.blocker = r.ID
+// Block rejects the current batch, which its Writer repeats when a transaction has ended.
+func (f *Feature) Block(by ID) *problem.Error {
+	f.blocker = by
 	return problem.New(problem.Overloaded, "a large transaction is being committed")
 }
 

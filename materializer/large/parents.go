@@ -68,7 +68,7 @@ func (f *Feature) AdmitParent(to catalog.TableKey, at mutation.Address) error {
 	if marks := f.step.Ordered(r.Storage()); at.Key != "" && marks.Get(markKey(to.Key.ID, at)) == nil {
 		return marks.Err()
 	}
-	return f.blockedBy(r)
+	return f.Block(r.ID)
 }
 
 // IsSettled reports whether Feature.AdmitParent would accept a check in the committed state.

@@ -168,7 +168,7 @@ func (s *staging) stageAll(ctx context.Context, sends *errgroup.Group) error {
 func (s *staging) add(m mutation.Mutation) error {
 	switch id := m.Partition.Table; {
 	case m.Op.IsKeyOp():
-	case id < catalog.FirstUserTable || !m.Op.IsRowOp() || m.Op == mutation.Check:
+	case !isStaged(&m):
 		m.Key, m.Row, m.Records = bytes.Clone(m.Key), bytes.Clone(m.Row), bytes.Clone(m.Records)
 		s.others = append(s.others, m)
 	case m.Op == mutation.Patch || !s.written[id]:
@@ -179,6 +179,11 @@ func (s *staging) add(m mutation.Mutation) error {
 		})
 	}
 	return nil
+}
+
+// isStaged reports whether m changes a row of a user table.
+func isStaged(m *mutation.Mutation) bool {
+	return m.Partition.Table >= catalog.FirstUserTable && m.Op.IsRowOp() && m.Op != mutation.Check
 }
 
 func (s *staging) keep(b []byte) []byte {

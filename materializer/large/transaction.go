@@ -27,9 +27,12 @@ type Transaction struct {
 	// Rows is stored with the idempotency key, and is returned in each receipt.
 	Rows int64
 
+	// Group decides the transaction. The default is the group of the Tables.
+	Group log.GroupID
+
 	// Tables has each table that the Journal writes, and each table whose rows must stay the same: the
 	// children of removed parent keys, and both sides of a foreign key that was added or validated.
-	// Other parents need not be listed. All must be in one Raft group.
+	// Other parents need not be listed. All must be in one Raft group, except for temporary tables if Group is set.
 	Tables []Table
 
 	// Journal yields the changes in their order, in slices of any size that are not retained. The

@@ -41,7 +41,7 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 	guardable := true
 	for _, k := range a.Table().Keys {
 		built := p.proven && t.ID == p.table && slices.ContainsFunc(p.keys, func(o *catalog.Key) bool { return o.ID == k.ID })
-		unwritten := t.IsNew() && !c.SharesGroupWith(t) // its transaction cannot write to another Raft group
+		unwritten := t.IsNew() && !p.Transaction().Changes().Has(t) // so a transaction can create keys in several Raft groups
 		if !slices.Contains(a.unbuilt, k.ID) || built || unwritten || a.isEmpty(t, k) {
 			continue
 		}
@@ -52,9 +52,9 @@ func (p *proofs) settleKeys(c *catalog.Catalog, t *catalog.Table, a *alteration)
 		all = append(all, wholeBuild(t, k)...)
 	}
 	switch {
-	case !guardable && p.Transaction() == nil && c.SharesGroupWith(t) && p.Writer.Has(feature.Recovery) && !p.isSmall(t):
+	case !guardable && p.Transaction() == nil && p.Writer.CanMigrate(t) && p.Writer.Has(feature.Recovery) && !p.isSmall(t):
 		return nil, write.ErrNeedsTransaction // which builds a key of any size
-	case len(keys) == 0 || p.dependsOnTransaction(c, t, keys) || c.SharesGroupWith(t) && (!guardable || p.proven || p.isSmall(t)):
+	case len(keys) == 0 || p.dependsOnTransaction(c, t, keys) || p.Writer.CanMigrate(t) && (!guardable || p.proven || p.isSmall(t)):
 		return all, nil
 	case !guardable:
 		return nil, problem.New(problem.Unsupported, "one statement cannot both change a column of %s and add a key on it", t.QualifiedName()).

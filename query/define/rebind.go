@@ -81,7 +81,7 @@ func (s *statement) retypesInSteps(c *catalog.Catalog, t *catalog.Table, a parse
 	}
 	change := rebind.Retyped(t, next.Schema())
 	return slices.ContainsFunc(change.Parts(t), func(d rebind.Dependent) bool { return d.Kind == rebind.Generated || d.Kind == rebind.Key }) ||
-		c.SharesGroupWith(t) && slices.ContainsFunc(change.Views(c), func(v *catalog.StoredView) bool { return v.Table != nil })
+		s.Writer.CanMigrate(t) && slices.ContainsFunc(change.Views(c), func(v *catalog.StoredView) bool { return v.Table != nil })
 }
 
 // retyped returns t with the types of some actions, for binding only. It ignores invalid actions.

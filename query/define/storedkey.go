@@ -160,12 +160,12 @@ func (p *stepper) unhideKey(ctx context.Context, old *catalog.Table, readers []*
 	return p.storeByNewKey(ctx, p.name, true, new(result.Summary)) // alterKeyed warns of an obstacle
 }
 
-// applyAnywhere is applyActions, but can also drop a primary key outside the Raft group of the
-// catalog. No transaction can do that, so the table is copied first, if the actions are valid.
+// applyAnywhere is applyActions, but can also drop a primary key where Writer.CanMigrate does not
+// hold. No transaction can do that, so the table is copied first, if the actions are valid.
 func (s *statement) applyAnywhere(ctx context.Context, c *catalog.Catalog, t *catalog.Table, st parse.AlterTable) (none result.Summary, _ error) {
 	drops := slices.ContainsFunc(st.Actions, func(a parse.Alteration) bool { return dropsStoredKey(t, a) })
 	permitted := t.KeyAdded || s.Translated && authorize.For(c, s.Caller).ShowsAllRows(t)
-	if !drops || !permitted || s.Transaction() != nil || c.SharesGroupWith(t) {
+	if !drops || !permitted || s.Transaction() != nil || s.Writer.CanMigrate(t) {
 		return s.applyActions(ctx, c, st)
 	}
 	r := rekey.Change{Old: t, Next: ddl.StoredByHiddenKey(t)}

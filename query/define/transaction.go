@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -19,7 +20,11 @@ func (s *statement) place(c *catalog.Catalog, def *catalog.Table) {
 	if s.Local != nil && s.Local.Feeds { // with the position of its subscription
 		def.Group = 1
 	} else if s.engine.PlaceBySchema {
-		ddl.PlaceWithSchema(c, def, s.Transaction() != nil)
+		var near log.GroupID
+		if x := s.Transaction(); x != nil { // it may fill the table, and then write a version in the default schema
+			near = c.GroupOf(x.Changes().Partition())
+		}
+		ddl.PlaceWithSchema(c, def, near)
 	}
 }
 

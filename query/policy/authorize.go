@@ -44,7 +44,7 @@ func (e *Engine) RefreshCatalogOf(ctx context.Context, caller *identity.Caller, 
 
 // AwaitAccess precedes a check of privileges; see Materializer.AccessFence.
 func (e *Engine) AwaitAccess(ctx context.Context, caller *identity.Caller) error {
-	if _, ok := e.state.AccessFence(caller); !ok {
+	if _, ok := e.state.AccessFence(caller); !ok && e.state.Migrations().IsWhole(e.log) {
 		return nil
 	}
 	if err := e.state.AwaitAccess(ctx, e.log, caller); err != nil {

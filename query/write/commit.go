@@ -114,7 +114,7 @@ func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, e
 func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
 	changes, last := x.tx.changes, x.reply.appendTo(x.tx.changes, b.Mutations)
 	changes.Seal()
-	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) error {
+	err = x.decide(ctx, changes.Partition(), func(ctx context.Context, checks []mutation.Mutation) error {
 		b.Mutations = slices.Concat(checks, changes.Batch.Mutations, last)
 		changes.Batch.Mutations = b.Mutations[len(checks) : len(b.Mutations)-len(last)] // frees the other copy
 		return x.engine.Materializer.PastFences(ctx, func(ctx context.Context) (err error) {
@@ -143,7 +143,7 @@ func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (r
 	if err != nil {
 		return receipt, rejection.Redact(x.Catalog(), x.tx.caller, &header, err)
 	}
-	tx.Header, tx.Rows = header, x.rows
+	tx.Header, tx.Rows, tx.Group = header, x.rows, x.engine.Log.GroupOf(in)
 	if rows := x.engine.chunkRows(); rows < maxChunkRows {
 		tx.ChunkRows = rows
 	}

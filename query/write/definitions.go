@@ -12,6 +12,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/rejection"
@@ -48,6 +49,11 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 			return problem.New(problem.Unsupported, "a topic cannot be dropped in a transaction")
 		}
 	}
+	if c.Groups() > 1 && x.tx.changes.IsEmpty() { // another node can still run the transaction
+		if err := x.requireGroup(ddl.GroupOfChange(c, mutations)); err != nil {
+			return err
+		}
+	}
 	mutations = append(slices.Clip(mutations), catalog.UseDefinitions())
 	err := txlock.ErrUnlocked
 	claims := append(x.engine.Writer.DependencyClaims(c, mutations), materializer.ChangeClaims(ctx, c, mutations)...)
@@ -61,6 +67,14 @@ func (x *Interactive) Define(ctx context.Context, c *catalog.Catalog, mutations 
 		return restart.ErrCatalogChanged
 	}
 	return err
+}
+
+// requireGroup fails unless this node serves a Raft group, which may be 0.
+func (x *Interactive) requireGroup(g log.GroupID) error {
+	if g == 0 {
+		return nil
+	}
+	return x.engine.Log.Placement().Require(log.CatalogGroup.With(g))
 }
 
 // LockCatalog excludes the permanent definitions of other transactions. The statement starts again if c, from
@@ -93,8 +107,9 @@ func (x *Interactive) Freeze(ctx context.Context, c *catalog.Catalog, t *catalog
 	if t.IsNew() {
 		return nil
 	}
-	if c.GroupOf(log.Partition{Table: t.ID}) != c.GroupOf(log.Partition{Table: catalog.SystemTables}) {
-		return materializer.ErrOutsideCatalogGroup
+	rows := log.Partition{Table: t.ID}
+	if err := cmp.Or(x.requireGroup(c.GroupOf(rows)), x.tx.changes.CheckGroup(rows, log.Partition{Table: catalog.SystemTables})); err != nil {
+		return err
 	}
 	claims := []lock.Claim{materializer.CatalogClaim(), materializer.AlterClaim(ctx, t)}
 	if identity.IsTemporary(t.Namespace) {

@@ -41,7 +41,7 @@ func (x *Transaction) withRanges(e *Engine) (*mutation.Batch, error) {
 	for _, r := range writes {
 		err = cmp.Or(err, ranges.Row([]datum.Value{datum.IntOf(datum.BigInt, int64(r.from)), datum.IntOf(datum.BigInt, int64(r.to))}))
 	}
-	kept, errKeep := ranges.Mutations(x.state.Catalog(), e.Log.GroupOf(b.Mutations[0].Partition))
+	kept, errKeep := ranges.Mutations(x.state.Catalog(), e.Log.GroupOf(x.changes.Partition()))
 	with := *b
 	with.Mutations = slices.Concat(b.Mutations, kept)
 	return &with, cmp.Or(err, errKeep)

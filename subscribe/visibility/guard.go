@@ -121,7 +121,7 @@ func (g *Guard) MayBeOutdated() bool {
 // subscription has not taken into account, on this node or in a Raft group that lags here.
 func (g *Guard) isFenced() bool {
 	o := g.node
-	if !g.authorizedBy.Load().HoldsIn(o.Materializer.Catalog().Rights()) {
+	if !g.authorizedBy.Load().HoldsIn(o.Materializer.Catalog().Rights()) || !o.Materializer.Migrations().IsWhole(o.Log.Log) {
 		return true
 	}
 	needs, ok := o.Materializer.AccessFence(&g.State().caller)

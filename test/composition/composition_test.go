@@ -75,6 +75,7 @@ func settingsOf(c change) (all []setting) {
 // runner runs trials on one server.
 type runner struct {
 	server   *process.Server
+	group    int // of the tables
 	trials   int
 	recorded record
 	got      record // also has the working cells, with an empty reason
@@ -86,7 +87,7 @@ func (r *runner) try(t *testing.T, s setting, all []dependent) {
 		return
 	}
 	r.trials++
-	x := &trial{setting: s, ctx: t.Context(), server: r.server, schema: fmt.Sprintf("s%d", 1000+r.trials)}
+	x := &trial{setting: s, ctx: t.Context(), server: r.server, group: r.group, schema: fmt.Sprintf("s%d", 1000+r.trials)}
 	reasons, refused := x.outcomes(all)
 	if refused && len(all) > 1 {
 		r.try(t, s, all[:len(all)/2])
@@ -137,13 +138,37 @@ func startServer(t *testing.T, env ...string) *process.Server {
 // rewrites reports whether the flag -rewrite of package datadriven is set.
 func rewrites() bool { return flag.Lookup("rewrite").Value.String() == "true" }
 
-func TestComposition(t *testing.T) {
-	r := &runner{server: startServer(t), recorded: readRecord(t), got: record{}}
+// runAll runs every nth setting.
+func (r *runner) runAll(t *testing.T, n int) {
+	count := 0
 	for _, c := range changes {
 		for _, s := range settingsOf(c) {
-			t.Run(c.name+"/"+s.String(), func(t *testing.T) { r.run(t, s) })
+			if count++; count%n == 0 {
+				t.Run(c.name+"/"+s.String(), func(t *testing.T) { r.run(t, s) })
+			}
 		}
 	}
+}
+
+// TestSecondGroup expects the results of TestComposition for tables in another Raft group than the catalog's.
+func TestSecondGroup(t *testing.T) {
+	if rewrites() {
+		t.Skip("TestComposition records the results")
+	}
+	for _, c := range []struct {
+		name, spillRows string
+		every           int // a prime, so that the sample has all dialects and modes
+	}{{"small", "0", suite.Size(5, 1)}, {"large", "1", suite.Size(11, 3)}} {
+		t.Run(c.name, func(t *testing.T) {
+			server := startServer(t, "KALAM_CLUSTER_GROUPS=2", "KALAM_LIMITS_TRANSACTION_SPILL_ROWS="+c.spillRows)
+			(&runner{server: server, group: 2, recorded: readRecord(t), got: record{}}).runAll(t, c.every)
+		})
+	}
+}
+
+func TestComposition(t *testing.T) {
+	r := &runner{server: startServer(t), group: 1, recorded: readRecord(t), got: record{}}
+	r.runAll(t, 1)
 	verdicts := map[string]int{}
 	for _, reason := range r.got {
 		verdict, _, _ := strings.Cut(reason, ":")

@@ -37,6 +37,7 @@ type trial struct {
 	setting
 	ctx     context.Context //nolint:containedctx // of the test
 	server  *process.Server
+	group   int // of the schema
 	schema  string
 	changed bool
 }
@@ -135,7 +136,10 @@ func (x *trial) prepare(all []dependent) error {
 	if x.keyless {
 		key = ""
 	}
-	err := x.exec("CREATE SCHEMA $s; GRANT USAGE ON SCHEMA $s TO ann; CREATE " + function)
+	_, err := x.run("", fmt.Sprintf("CREATE SCHEMA $s WITH (group = %d)", max(x.group, 1)))
+	if err == nil {
+		err = x.exec("GRANT USAGE ON SCHEMA $s TO ann; CREATE " + function)
+	}
 	if err == nil {
 		_, err = x.run(x.inlining(), fmt.Sprintf("CREATE TABLE $t (%s%s) WITH (type = '%s', partitions = 1)", columns, key, x.kind.name))
 	}

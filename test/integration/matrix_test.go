@@ -327,7 +327,7 @@ func forWatchers() []string {
 }
 
 func (m *matrix) testSystemTables() {
-	private := []string{"credentials", "dropped_tables", "stored_objects", "stored_runs", "call_results", "notifications", "added_groups", "stored_progress"}
+	private := []string{"credentials", "dropped_tables", "stored_objects", "stored_runs", "call_results", "notifications", "added_groups", "stored_progress", "stored_migrations"}
 	tables := inSource(m.t, "query/describe", `Namespace: "(\w+)", Name: "(\w+)"`)
 	for _, name := range inSource(m.t, "materializer/catalog", `systemTable\(System\w+, "(\w+)"`) {
 		if !slices.Contains(private, name) && name != "definitions" { // nobody can name them, one group has no definitions

@@ -131,8 +131,9 @@ func convertColumn(ctx context.Context, p *process, rng *rand.Rand) error {
 		t.converted.Store(true)
 		change = fmt.Sprintf("version TYPE %s USING CAST(version AS %[1]s)", oneOf(rng, "TEXT", "TEXT", "INTEGER", "BIGINT"))
 	}
+	isOld := !p.writer.Has(feature.Conversions)
 	err := p.run(ctx, drawRequest(rng, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s", t.name, change)))
-	if problem.Is(err, problem.NotAtomic) && p.log.Groups() > 1 { // only the first group has migrations
+	if problem.Is(err, problem.NotAtomic) && isOld { // only the first group has migrations
 		return refusal(err)
 	}
 	return err

@@ -39,6 +39,22 @@ func Evicted(t log.TableID) storage.PartitionName {
 	return storage.PartitionName("e/" + strconv.FormatUint(uint64(t), 10))
 }
 
+// Owner returns a partition of the log that is in the same Raft group as a storage partition. ok is false
+// for the storage partitions that belong to no table.
+func Owner(name storage.PartitionName) (p log.Partition, ok bool) {
+	kind, rest, _ := strings.Cut(string(name), "/")
+	table, rest, _ := strings.Cut(rest, "/")
+	id, err := strconv.ParseUint(table, 10, 32)
+	if err != nil || kind == "l" {
+		return p, false
+	}
+	p.Table = log.TableID(id)
+	if n, err := strconv.ParseUint(rest, 10, 16); err == nil && kind == "t" {
+		p.ID = log.PartitionID(n)
+	}
+	return p, true
+}
+
 // IsGeneration reports whether a partition holds the operator state of a view or a queue.
 func IsGeneration(name storage.PartitionName) bool {
 	return strings.HasPrefix(string(name), "v/") && !strings.HasSuffix(string(name), "/0")

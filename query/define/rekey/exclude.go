@@ -118,17 +118,17 @@ func (r *Change) expecting(change proposal.Change) proposal.Change {
 			return all, err
 		}
 		d := ddl.Edit(c).ExpectUnchanged(c.TableByID(r.Old.ID))
-		for i := 0; c.SharesGroupWith(r.Old) && i < len(r.ends); i++ {
+		for i := 0; r.Writer.CanMigrate(r.Old) && i < len(r.ends); i++ {
 			d.Add([]mutation.Mutation{catalog.ExpectEnd(log.Partition{Table: r.Old.ID, ID: log.PartitionID(i)}, r.ends[i])}, nil)
 		}
 		return d.Add(all, nil).Result()
 	}
 }
 
-// seal makes a Raft group other than the catalog's reject writes to the table, because the change of
-// the catalog cannot expect its offsets. The seal of the copy tells readers that it has all rows.
+// seal makes the Raft group of the table reject writes to it, if the change of the catalog cannot expect
+// its offsets yet. The seal of the copy tells readers that it has all rows.
 func (r *Change) seal(ctx context.Context) error {
-	if r.Transaction() != nil || r.Materializer.Catalog().SharesGroupWith(r.Old) {
+	if r.Transaction() != nil || r.Writer.CanMigrate(r.Old) {
 		return nil
 	}
 	seal := catalog.Constraint{

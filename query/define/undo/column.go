@@ -104,9 +104,6 @@ func (s *Undoer) addColumn(ctx context.Context, t *catalog.Table, st parse.Undro
 			WithHint("add AS name for a new column, or INTO name to overwrite an existing one")
 	}
 	x := s.Transaction()
-	if c := x.Catalog(); c.GroupOf(log.Partition{Table: t.ID}) != c.GroupOf(log.Partition{Table: catalog.SystemTables}) {
-		return materializer.ErrOutsideCatalogGroup.WithHint("add a column of type %s first, and name it after INTO", old.Type)
-	}
 	add := parse.Alteration{Kind: parse.AddColumn, Name: st.Target, Column: parse.ColumnDef{Name: st.Target, Type: old.Type}}
 	if add.Column.Type.Contains(x.Catalog().Types().Lacks) {
 		add.Column.Type = old.Type.Plain()

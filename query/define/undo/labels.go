@@ -114,7 +114,7 @@ func (r *restore) canConvert(e *datum.Enum) bool {
 	c := r.edit.Catalog
 	k := authorize.For(c, r.Caller)
 	if slices.ContainsFunc(c.Types().TablesWith(e), func(t *catalog.Table) bool {
-		return t.Derived != nil || !c.SharesGroupWith(t) || k.RequireOwner(t.Object()) != nil || !k.ShowsAllRows(t)
+		return t.Derived != nil || !r.Writer.CanMigrate(t) || k.RequireOwner(t.Object()) != nil || !k.ShowsAllRows(t)
 	}) {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/large"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/spill"
 )
 
@@ -71,12 +72,39 @@ func (p *Pending) IsEmpty() bool {
 	return len(p.Batch.Mutations) == 0
 }
 
-// Partition returns a partition in the Raft group of a transaction that is not empty.
+// Partition returns a partition in the Raft group that decides the transaction. That is the first group
+// until it changes or expects permanent rows.
 func (p *Pending) Partition() log.Partition {
-	if p.Spilled() {
-		return p.disk.Mark().Partition()
+	anchor, _ := p.anchor() // the commit reports the error
+	return anchor
+}
+
+// CheckGroup fails if the transaction could not be committed with changes of some more partitions.
+func (p *Pending) CheckGroup(partitions ...log.Partition) error {
+	anchor, err := p.anchor()
+	for i := 0; err == nil && i < len(partitions); i++ {
+		_, err = p.state.Anchor(&anchor, []mutation.Mutation{{Partition: partitions[i]}})
 	}
-	return p.Batch.Mutations[0].Partition
+	return err
+}
+
+// anchor is materializer.Materializer.Anchor. With an error, it returns the result for a part of the mutations.
+func (p *Pending) anchor() (log.Partition, error) {
+	anchor, changes := log.Partition{Table: catalog.SystemTables}, p.Batch.Mutations
+	if p.Spilled() {
+		changes = []mutation.Mutation{{Partition: p.disk.Mark().Partition()}}
+	}
+	var known *log.Partition
+	for _, ms := range [][]mutation.Mutation{changes, p.expected} {
+		next, err := p.state.Anchor(known, ms)
+		if err != nil {
+			return anchor, err
+		}
+		if known = next; known != nil {
+			anchor = *known
+		}
+	}
+	return anchor, nil
 }
 
 // Tables returns the user tables that the transaction may have changed, in order.
