@@ -46,8 +46,12 @@ func (w *Writer) writeSettled(ctx context.Context, group log.GroupID, b *mutatio
 	ctx, cancel := context.WithTimeout(context.WithValue(lock.Exempt(ctx), impatientKey{}, nil), large.Patience)
 	defer cancel()
 	b.Propose.FreesSpace = true
+	write := w.writeTo
+	if len(b.Mutations) > 0 && b.Mutations[0].Op == mutation.Large { // a repetition must not wait for the steps
+		write = w.decide
+	}
 	for {
-		out, err := w.writeTo(ctx, group, b)
+		out, err := write(ctx, group, b)
 		if !again(err) || !clock.Sleep(ctx, firstPause) {
 			return out, err
 		}

@@ -25,10 +25,12 @@ func (s *stack) migrator(user string) *migrator {
 	return m
 }
 
-// answer returns the rows of the last statement, separated by semicolons, or the error.
+// answer returns the rows of the last statement, separated by semicolons, or the error. The prefix
+// "pg: " selects PostgreSQL's dialect.
 func (m *migrator) answer(sql string) string {
+	sql, postgres := strings.CutPrefix(sql, "pg: ")
 	var c collect
-	if err := m.session.Run(as(m.user), Request{SQL: sql, Timeout: time.Minute}, &c); err != nil {
+	if err := m.session.Run(as(m.user), Request{SQL: sql, Postgres: postgres, Timeout: time.Minute}, &c); err != nil {
 		return printError(err)
 	}
 	return strings.ReplaceAll(strings.TrimSpace(c.results[len(c.results)-1].lines()), "\n", "; ")

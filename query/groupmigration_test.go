@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
@@ -26,7 +27,7 @@ const (
 		CREATE TABLE far.u (id INT PRIMARY KEY REFERENCES far.t); INSERT INTO far.u SELECT id FROM far.t
 		DROP TABLE far.gone; CREATE VIEW far.v AS SELECT x FROM far.t JOIN far.u USING (id)`
 	farTemporary = `
-		CREATE TEMP TABLE seen (id INT PRIMARY KEY); INSERT INTO seen SELECT id FROM far.t`
+		pg: CREATE TEMP TABLE seen (id INT PRIMARY KEY); INSERT INTO seen SELECT id FROM far.t`
 	beforeFarMigration = `
 		SELECT * FROM far.t ORDER BY id => 1 | 10; 2 | 20; 3 | 30
 		SELECT count(*) FROM far.gone => 0
@@ -75,7 +76,7 @@ func openFar(t *testing.T, spillRows int) (*stack, *interruptedLog) {
 	l := &interruptedLog{Log: s.log}
 	s.writer = s.state.Writer(l)
 	s.openEngine()
-	s.definitions.PlaceBySchema = true
+	s.definitions.PlaceBySchema, s.definitions.Undo.Period = true, time.Hour
 	s.runAsRoot(farSetup)
 	s.writes.SpillRows = spillRows
 	return s, l
@@ -94,19 +95,20 @@ func TestMigrationInAnotherGroup(t *testing.T) {
 		a, other := s.migrator("root"), s.migrator("root")
 		a.script(farMigration + farTemporary)
 		other.script(beforeFarMigration)
-		a.script("ROLLBACK" + beforeFarMigration + farMigration + farTemporary + "\nCOMMIT\nSELECT sum(id) FROM seen => 6")
+		a.script("ROLLBACK" + beforeFarMigration + farMigration + farTemporary + "\nCOMMIT\npg: SELECT sum(id) FROM seen => 6")
 		other.script(afterFarMigration)
 		if outdated := s.state.OutdatedGroups(); outdated != 0 {
 			t.Errorf("%s lacks a definition", outdated)
 		}
 		a.script(`
-			DROP VIEW far.v; ALTER TABLE far.t ALTER n TYPE TEXT USING n || '!'; ALTER TABLE far.t ADD twice INT GENERATED ALWAYS AS (id * 2) STORED
+			DROP VIEW far.v; ALTER TABLE far.t ALTER n TYPE TEXT USING n || '!'
+			pg: ALTER TABLE far.t ADD twice INT GENERATED ALWAYS AS (id * 2) STORED
 			SELECT n, twice FROM far.t WHERE id = 2 => 20! | 4
-			ALTER TABLE far.t DROP n; UNDROP COLUMN far.t.n
+			ALTER TABLE far.t DROP n; UNDROP COLUMN n FROM far.t
 			SELECT n FROM far.t WHERE id = 3 => 30!
 			CREATE TABLE far.s (id SERIAL PRIMARY KEY, n INT); INSERT INTO far.s (n) VALUES (1), (2), (3); TRUNCATE far.s RESTART IDENTITY
 			INSERT INTO far.s (n) VALUES (7) RETURNING id => 1
-			BEGIN; ALTER TABLE far.s DROP CONSTRAINT s_pkey; INSERT INTO far.s VALUES (1, 8); ALTER TABLE far.s ADD PRIMARY KEY (n); COMMIT
+			pg: BEGIN; ALTER TABLE far.s DROP CONSTRAINT s_pkey; INSERT INTO far.s VALUES (1, 8); ALTER TABLE far.s ADD PRIMARY KEY (n); COMMIT
 			SELECT id FROM far.s WHERE n = 8 => 1
 			BEGIN; ALTER TABLE far.s ADD CHECK (n > 0); COMMIT; INSERT INTO far.s VALUES (5, 0) => check_violation
 			BEGIN; ALTER TABLE far.s ADD a INT; UPDATE far.s SET a = 1; ALTER TABLE far.s ADD b INT; DROP TABLE far.s; COMMIT
@@ -120,22 +122,22 @@ func TestTemporaryTablesWithAnotherGroup(t *testing.T) {
 	inMemoryAndOnDisk(t, func(t *testing.T, spillRows int) {
 		s, _ := openFar(t, spillRows)
 		s.migrator("root").script(`
-			CREATE TABLE near (id INT PRIMARY KEY); CREATE TEMP TABLE w (id INT PRIMARY KEY, n INT UNIQUE); INSERT INTO w VALUES (9, 9)
-			BEGIN; INSERT INTO w SELECT * FROM far.t
-			SAVEPOINT s; INSERT INTO near VALUES (1)
-			!INSERT INTO far.t VALUES (4, 40) => not_atomic
-			ROLLBACK TO s; UPDATE far.t SET n = n + 1
-			!INSERT INTO w VALUES (8, 9) => duplicate_key
-			!INSERT INTO near VALUES (1) => not_atomic
-			DELETE FROM w WHERE id = 9; CREATE TEMP TABLE more AS SELECT id FROM far.t; COMMIT
-			SELECT sum(w.n), sum(t.n) FROM w JOIN far.t USING (id) JOIN more USING (id) => 60 | 63
-			SELECT count(*) FROM w => 3
-			BEGIN; INSERT INTO far.t VALUES (4, 40); INSERT INTO w VALUES (1, 1); COMMIT => duplicate_key
-			ROLLBACK; SELECT count(*) FROM far.t => 3
-			BEGIN; INSERT INTO w VALUES (4, 4); INSERT INTO far.t VALUES (1, 1); COMMIT => duplicate_key
-			ROLLBACK; SELECT count(*) FROM w => 3
-			BEGIN; SELECT n FROM far.t WHERE id = 1 FOR UPDATE => 11
-			UPDATE w SET n = n + 100; COMMIT; SELECT min(n) FROM w => 110`)
+			pg: CREATE TABLE near (id INT PRIMARY KEY); CREATE TEMP TABLE w (id INT PRIMARY KEY, n INT UNIQUE); INSERT INTO w VALUES (9, 9)
+			pg: BEGIN; INSERT INTO w SELECT * FROM far.t
+			pg: SAVEPOINT s; INSERT INTO near VALUES (1)
+			!pg: INSERT INTO far.t VALUES (4, 40) => not_atomic
+			pg: ROLLBACK TO s; UPDATE far.t SET n = n + 1
+			!pg: INSERT INTO w VALUES (8, 9) => duplicate_key
+			!pg: INSERT INTO near VALUES (1) => not_atomic
+			pg: DELETE FROM w WHERE id = 9; CREATE TEMP TABLE more AS SELECT id FROM far.t; COMMIT
+			pg: SELECT sum(w.n), sum(t.n) FROM w JOIN far.t USING (id) JOIN more USING (id) => 60 | 63
+			pg: SELECT count(*) FROM w => 3
+			pg: BEGIN; INSERT INTO far.t VALUES (4, 40); INSERT INTO w VALUES (1, 1); COMMIT => duplicate_key
+			pg: ROLLBACK; SELECT count(*) FROM far.t => 3
+			pg: BEGIN; INSERT INTO w VALUES (4, 4); INSERT INTO far.t VALUES (1, 1); COMMIT => duplicate_key
+			pg: ROLLBACK; SELECT count(*) FROM w => 3
+			pg: BEGIN; SELECT n FROM far.t WHERE id = 1 FOR UPDATE => 11
+			pg: UPDATE w SET n = n + 100; COMMIT; SELECT min(n) FROM w => 110`)
 		if s.state.Migrations().Verdict(2) != "" {
 			t.Error("temporary objects have frozen the catalog")
 		}
@@ -264,7 +266,7 @@ func TestMigrationWithLostReplies(t *testing.T) {
 			}
 			return problem.New(problem.Timeout, "the leader has changed")
 		})
-		a.script("COMMIT\nSELECT sum(id) FROM seen => 6" + afterFarMigration)
+		a.script("COMMIT\npg: SELECT sum(id) FROM seen => 6" + afterFarMigration)
 	})
 }
 

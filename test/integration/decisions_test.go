@@ -26,6 +26,7 @@ func shownBy() map[string]string {
 		"0031": "TestRollingUpgrade",
 		"0032": "TestViewsAcrossAFailover", "0033": "TestRandomJoins", "0034": "TestWriteIsNotAppliedAfterARevocation",
 		"0035": "TestUpgradeFromRecovery", "0036": "TestWorkFollowsTheLeaderOfEachGroup",
+		"0037": "TestLeaderFinishesTheMigrationOfAStalledNode",
 	}
 }
 
