@@ -71,9 +71,14 @@ func (v *View) NewerCopies() (all []catalog.NewerCopy) {
 }
 
 // AdoptCopies plans the changes that bring the catalog up to NewerCopies. After they are written,
-// write ResetCopy for each copy. now is in microseconds.
+// write ResetCopy for each copy. It omits the group of a committed migration, which Writer.SettleLarge
+// finishes. The state must not be changing. now is in microseconds.
 func (v *View) AdoptCopies(now int64) (*ddl.Adoption, error) {
-	return ddl.Adopt(v.groups[0].catalog, v.NewerCopies(), now)
+	board, copies := v.groups[0].state.all.migrations, v.NewerCopies()
+	if pending, _ := board.Pending(); pending != nil && board.IsDecided() {
+		copies = slices.DeleteFunc(copies, func(c catalog.NewerCopy) bool { return v.catalog.GroupOf(log.Partition{Table: c.ID}) == pending.Group })
+	}
+	return ddl.Adopt(v.groups[0].catalog, copies, now)
 }
 
 // ResetCopy returns the mutation that replaces the copy of a table's definition even if it is newer

@@ -11,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/large"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/materializer/migration"
@@ -164,7 +165,7 @@ func (s settler) adopt(ctx context.Context, r *migration.Record, decided log.Par
 		return err
 	}
 	copies := v.NewerCopies()
-	adoption, err := v.AdoptCopies(clock.Micros(s.locking.clock))
+	adoption, err := ddl.Adopt(v.groups[0].catalog, copies, clock.Micros(s.locking.clock))
 	if err := errors.Join(err, v.Close()); err != nil {
 		return err
 	}

@@ -199,11 +199,19 @@ func (r *restore) beginCluster(ctx context.Context, l *log.Restoring) (at log.Po
 	if err != nil {
 		return at, err
 	}
-	batches, err := r.newCluster(l, gaps)
-	if err != nil {
+	if err := r.checkState(l); err != nil {
 		return at, err
 	}
 	w := r.state.Writer(l)
+	if pending, _ := r.state.Migrations().Pending(); pending != nil { // it has frozen the catalog
+		if _, err := w.SettleLarge(ctx); err != nil {
+			return at, err
+		}
+	}
+	batches, err := r.newCluster(gaps)
+	if err != nil {
+		return at, err
+	}
 	for _, b := range batches {
 		receipt, err := w.Write(ctx, b)
 		if err != nil {
@@ -253,28 +261,36 @@ func partitionOfRun(name string) (p log.Partition, err error) {
 	return p, nil
 }
 
-// newCluster checks that the log has all that the state speaks of, and returns the batches that
-// make a new cluster of it, one for each group: it has another id and none of the nodes, and knows
-// where the backup ended.
-func (r *restore) newCluster(l *log.Restoring, gaps []log.Gap) (batches []*mutation.Batch, err error) {
+// checkState checks that the log has all that the state speaks of, and collects the warnings. It must precede
+// the gaps, which satisfy all fences.
+func (r *restore) checkState(l *log.Restoring) (err error) {
+	v, err := r.state.View()
+	if err != nil {
+		return fmt.Errorf("open view: %w", err)
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	if got := v.Position().String(); got != r.backup.Position {
+		return &DamagedError{Path: r.from, Err: fmt.Errorf("its state is at position %s instead of %s", got, r.backup.Position)}
+	}
+	for _, t := range v.Catalog().StoredTables() {
+		for _, p := range t.LogPartitions() {
+			if err := l.Check(p); err != nil {
+				return fmt.Errorf("check %s: %w", t.QualifiedName(), err)
+			}
+		}
+	}
+	r.warnings, err = Warnings(v)
+	return err
+}
+
+// newCluster returns the batches that make a new cluster of the state, one for each group: it has another
+// id and none of the nodes, and knows where the backup ended.
+func (r *restore) newCluster(gaps []log.Gap) (batches []*mutation.Batch, err error) {
 	v, err := r.state.View()
 	if err != nil {
 		return nil, fmt.Errorf("open view: %w", err)
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	if got := v.Position().String(); got != r.backup.Position {
-		return nil, &DamagedError{Path: r.from, Err: fmt.Errorf("its state is at position %s instead of %s", got, r.backup.Position)}
-	}
-	for _, t := range v.Catalog().StoredTables() {
-		for _, p := range t.LogPartitions() {
-			if err := l.Check(p); err != nil {
-				return nil, fmt.Errorf("check %s: %w", t.QualifiedName(), err)
-			}
-		}
-	}
-	if r.warnings, err = Warnings(v); err != nil { // before the gaps, which satisfy all fences
-		return nil, err
-	}
 	settings := v.Catalog().TableByID(catalog.SystemCluster)
 	for i, gap := range gaps {
 		m, err := settings.RowMutation(mutation.Upsert, materializer.GapRow(log.GroupID(i+1), gap))

@@ -113,8 +113,10 @@ func (r *restore) withFormerLabels(restore func() error) error {
 func (r *restore) canConvert(e *datum.Enum) bool {
 	c := r.edit.Catalog
 	k := authorize.For(c, r.Caller)
-	if slices.ContainsFunc(c.Types().TablesWith(e), func(t *catalog.Table) bool {
-		return t.Derived != nil || !r.Writer.CanMigrate(t) || k.RequireOwner(t.Object()) != nil || !k.ShowsAllRows(t)
+	tables := c.Types().TablesWith(e)
+	if slices.ContainsFunc(tables, func(t *catalog.Table) bool {
+		apart := c.GroupOf(log.Partition{Table: t.ID}) != c.GroupOf(log.Partition{Table: tables[0].ID})
+		return t.Derived != nil || apart || !r.Writer.CanMigrate(t) || k.RequireOwner(t.Object()) != nil || !k.ShowsAllRows(t)
 	}) {
 		return false
 	}
