@@ -65,7 +65,7 @@ func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
 	if catalog.IsTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) && int(group) <= c.InitialGroups() {
 		return nextTemporaryID(c, t, group, now)
 	}
-	if group == 0 && len(c.AddedGroups()) > 0 {
+	if group == 0 && (len(c.AddedGroups()) > 0 || c.Placed() != 0) {
 		group = nextInTurn(c)
 	}
 	if int(group) > c.InitialGroups() {
@@ -92,9 +92,21 @@ func nextTemporaryID(c *catalog.Catalog, t *catalog.Table, group log.GroupID, no
 // nextInTurn returns the group after that of the newest table.
 func nextInTurn(c *catalog.Catalog) log.GroupID {
 	if len(c.AddedGroups()) == 0 {
-		return c.GroupOf(log.Partition{Table: c.LastID() + 1})
+		return max(c.GroupOf(log.Partition{Table: c.LastID() + 1}), lowestChoice(c))
 	}
-	return c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)})%log.GroupID(c.Groups()) + 1
+	return groupAfter(c, c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)}))
+}
+
+func groupAfter(c *catalog.Catalog, g log.GroupID) log.GroupID {
+	return max(g%log.GroupID(c.Groups())+1, lowestChoice(c))
+}
+
+// lowestChoice leaves out the first group once others are placed, because every node stores its tables.
+func lowestChoice(c *catalog.Catalog) log.GroupID {
+	if c.Placed() != 0 {
+		return 2
+	}
+	return 1
 }
 
 // groupWithFewestSchemas returns the group in which the fewest schemas have tables, not counting the
@@ -113,7 +125,7 @@ func groupWithFewestSchemas(c *catalog.Catalog) log.GroupID {
 		}
 	}
 	best := nextInTurn(c)
-	for g, i := best, 0; i < c.Groups(); g, i = g%log.GroupID(c.Groups())+1, i+1 {
+	for g, i := best, 0; i < c.Groups(); g, i = groupAfter(c, g), i+1 {
 		if counts[g] < counts[best] {
 			best = g
 		}

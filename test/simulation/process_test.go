@@ -272,7 +272,7 @@ func (p *process) openEngine() error {
 		Log: p.log, Materializer: p.state, Writer: p.writer, IDs: drafting.NewIDs(uint64(p.node.id)), Logger: p.logger,
 		DataDir: dir, Remote: p.store, Undo: undo.Options{Archive: p.archive},
 		EnsureFiles: func(ctx context.Context, files []manifest.File) error { return p.export(ctx, files, dir) },
-		LockPeers:   p.cluster.LockPeers(p.state.Locks()), SequencePeers: p.cluster.SequencePeers(),
+		LockPeers:   p.cluster.LockPeers(p.state.Locks()), SequencePeers: p.cluster.SequencePeers(), SQLPeers: cluster.SQLPeers(p.cluster),
 		SpillRows: spillRows, SmallTable: p.layout.smallTable, PlaceBySchema: !p.layout.spreadTables,
 		Threads: 1, // DuckDB's own threads would call back from outside the bubble
 	})
@@ -317,5 +317,6 @@ func (p *process) openSubscriptions() error {
 		BufferBytes: p.layout.bufferBytes, Progress: time.Second,
 	})
 	p.onClose(p.registry.Close)
+	p.engine.AcceptForwarded()
 	return nil
 }

@@ -118,7 +118,11 @@ func TestPlacedGroupMovesUnderWrites(t *testing.T) {
 	c.sql(2, "CREATE TABLE g2.notes (id INT PRIMARY KEY, note TEXT)")
 	c.sql(2, "INSERT INTO g2.notes VALUES (1, '"+secret+"')")
 	c.sql(2, "FLUSH TABLE g2.notes")
-	c.wantQuery(3, "SELECT count(*) FROM g2.notes", "[[1]]")
+	for _, n := range []int{1, 3} {
+		c.wantQuery(n, "SELECT count(*) FROM g2.notes", "[[1]]")
+		c.wantQuery(n, `SELECT sum("rows")::INT FROM system.data_files WHERE "table" = 'notes'`, "[[1]]")
+		c.wantQuery(n, "SELECT list(node ORDER BY node) FROM system.raft_replicas WHERE state = 'active'", "[[[2,3,4]]]")
+	}
 	if path := c.stores(1, secret); path != "" || c.stores(3, secret) == "" {
 		t.Errorf("only nodes 2 to 4 should store the row, but node 1 has it in %q", path)
 	}
@@ -224,6 +228,11 @@ func TestFoundersPlaceTheInitialGroupsAcrossZones(t *testing.T) {
 	c.start(1, 2, 3, 4)
 	c.eventually("the groups are placed", func() bool { return len(c.replicas(1, 2)) == 3 && len(c.replicas(1, 3)) == 3 })
 	c.mustCommand(1, "add-group")
+	for i := range 3 {
+		c.sql(1, fmt.Sprintf("CREATE SCHEMA s%d", i))
+		c.sql(1, fmt.Sprintf("CREATE TABLE s%d.t (id INT PRIMARY KEY)", i))
+	}
+	c.wantQuery(1, "SELECT min(group_id), count(DISTINCT group_id) FROM system.table_groups WHERE \"table\" = 't'", "[[2 3]]")
 	load := map[rune]int{}
 	for g := 2; g <= 4; g++ {
 		nodes := []rune(c.replicas(1, g))
