@@ -120,7 +120,7 @@ func TestPlacedGroupMovesUnderWrites(t *testing.T) {
 	c.sql(2, "FLUSH TABLE g2.notes")
 	for _, n := range []int{1, 3} {
 		c.wantQuery(n, "SELECT count(*) FROM g2.notes", "[[1]]")
-		c.wantQuery(n, `SELECT sum("rows")::INT FROM system.data_files WHERE "table" = 'notes'`, "[[1]]")
+		c.wantQuery(n, `SELECT sum("rows")::INT FROM system.data_files`, "[[1]]")
 		c.wantQuery(n, "SELECT list(node ORDER BY node) FROM system.raft_replicas WHERE state = 'active'", "[[[2,3,4]]]")
 	}
 	if path := c.stores(1, secret); path != "" || c.stores(3, secret) == "" {

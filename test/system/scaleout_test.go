@@ -100,5 +100,5 @@ func TestClusterGrowsFromThreeToSixNodes(t *testing.T) {
 		}
 	}
 	c.wantQuery(6, "SELECT count(*), count(DISTINCT (group_id, node % 3)) FROM system.raft_replicas", "[[18 18]]") // in three zones
-	c.wantQuery(6, "SELECT count(DISTINCT \"table\") FROM system.data_files", "[[6]]")
+	c.wantQuery(6, "SELECT count(DISTINCT table_id) FROM system.data_files", "[[6]]")
 }
