@@ -54,7 +54,7 @@ func TestEmptyCatalog(t *testing.T) {
 	if got := c.Namespaces(); !slices.Equal(got, []string{"default", "system"}) {
 		t.Errorf("namespaces %v", got)
 	}
-	if n := len(c.Tables()); n != len(catalog.New(1).AllTables())-8 { // eight are private
+	if n := len(c.Tables()); n != len(catalog.New(1).AllTables())-9 { // nine are private
 		t.Errorf("%d tables", n)
 	}
 	if _, err := c.Table("system", "credentials"); !problem.Is(err, problem.UnknownTable) {
