@@ -98,7 +98,7 @@ const accessTimeout = 5 * time.Second
 // AwaitAccess waits until l covers AccessFence, and has all or nothing of each migration. Check the caller's privileges afterwards. It fails
 // with problem.Overloaded if this node does not catch up in time.
 func (m *Materializer) AwaitAccess(ctx context.Context, l Progress, caller *identity.Caller) error {
-	if err := m.awaitWhole(ctx, l); err != nil && (ctx.Err() != nil || !isIrrevocable(caller)) {
+	if err := awaitWhole(ctx, m.migrations, l); err != nil && (ctx.Err() != nil || !isIrrevocable(caller)) {
 		return err
 	}
 	needs, ok := m.AccessFence(caller)

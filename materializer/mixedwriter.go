@@ -188,7 +188,7 @@ func (c *mixedCommit) migrate(ctx context.Context) (none WriteReceipt, _ error) 
 	if err := c.awaitThaw(ctx); err != nil {
 		return none, err
 	}
-	if err := c.locking.awaitWhole(ctx, c.progress); err != nil { // so that the last verdict is known
+	if err := awaitWhole(ctx, c.locking.migrations, c.progress); err != nil { // so that the last verdict is known
 		return none, err
 	}
 	r := &migration.Record{
@@ -306,15 +306,15 @@ func (w *Writer) awaitThaw(ctx context.Context) error {
 
 // awaitWhole waits while this node has applied only one half of a migration. It fails with problem.Overloaded
 // if that takes too long.
-func (m *Materializer) awaitWhole(ctx context.Context, l Progress) error {
-	if m.migrations.IsWhole(l) {
+func awaitWhole(ctx context.Context, b *migration.Board, l Progress) error {
+	if b.IsWhole(l) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, accessTimeout,
 		problem.New(problem.Overloaded, "this node has applied only a part of a migration, because one of its Raft groups is behind the others").
 			NothingWritten().WithHint("retry, or ask another node"))
 	defer cancel()
-	if err := m.migrations.AwaitWhole(ctx, l); err != nil {
+	if err := b.AwaitWhole(ctx, l); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil
