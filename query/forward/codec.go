@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/call/errorclass"
 	"kalamlog.dev/kalam/query/call/result"
+	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/write/scratch"
 )
 
@@ -20,6 +21,7 @@ import (
 type failure struct {
 	Problem     problem.Error // without its cause
 	Bare, Cause string
+	Partial     bool // the cause is session.ErrPartlyCommitted
 }
 
 // failureOf returns nil if err is nil.
@@ -28,7 +30,7 @@ func failureOf(err error) *failure {
 		return nil
 	}
 	p := errorclass.Problem(err)
-	f := &failure{Problem: *p, Bare: p.BareMessage()}
+	f := &failure{Problem: *p, Bare: p.BareMessage(), Partial: errors.Is(err, session.ErrPartlyCommitted)}
 	if p.Code == problem.Internal && p.Err != nil { // for the log of the front
 		f.Cause = p.Err.Error()
 	}
@@ -46,6 +48,8 @@ func (f *failure) err() error {
 	p := bare.WithPrefix("")
 	if p.Message = f.Problem.Message; f.Cause != "" {
 		p.Err = errors.New(f.Cause)
+	} else if f.Partial {
+		p.Err = session.ErrPartlyCommitted
 	}
 	return p
 }

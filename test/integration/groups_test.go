@@ -23,6 +23,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -35,7 +36,12 @@ type groupedNode struct {
 }
 
 // startGrouped starts three nodes. The schema gN has the table t, which is in group N.
-func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*groupedNode) {
+func startGrouped(t *testing.T, groups int, settings map[string]any) []*groupedNode {
+	return startGroupedWith(t, groups, settings, func(int, *query.Options) {})
+}
+
+// startGroupedWith is startGrouped with a function that can change the SQL engine of each node.
+func startGroupedWith(t *testing.T, groups int, settings map[string]any, engine func(node int, o *query.Options)) (nodes []*groupedNode) {
 	peers := fmt.Sprintf("1=%s,2=%s,3=%s", fixture.FreeAddress(t), fixture.FreeAddress(t), fixture.FreeAddress(t))
 	var starts errgroup.Group
 	for id := range 3 {
@@ -54,7 +60,10 @@ func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*g
 		starts.Go(func() (err error) {
 			n.server, err = server.Start(t.Context(), server.Options{
 				Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
-				Hooks: server.Hooks{BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() }},
+				Hooks: server.Hooks{
+					BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() },
+					Engine:       func(o *query.Options) { engine(id+1, o) },
+				},
 			})
 			if err == nil {
 				n.url = "http://" + n.server.HTTPAddr().String()

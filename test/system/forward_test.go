@@ -1,0 +1,116 @@
+package system
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"kalamlog.dev/kalam/internal/testkit/pgtest"
+	"kalamlog.dev/kalam/internal/testkit/suite"
+	"kalamlog.dev/kalam/test/fixture"
+)
+
+const forwardedTables = `CREATE TABLE numbered (id serial PRIMARY KEY, n int); CREATE SEQUENCE s;
+	CREATE TABLE fires (id int PRIMARY KEY); CREATE TABLE audit (id int);
+	CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NEW; END';
+	CREATE TRIGGER record AFTER INSERT ON fires FOR EACH ROW EXECUTE FUNCTION record();
+	CREATE TABLE accounts (id int PRIMARY KEY, n int); INSERT INTO accounts SELECT i, 0 FROM generate_series(0, 9) i`
+
+// A follower needs one round trip more than the leader for each message that it forwards.
+func TestRoundTripsOfForwardedStatements(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	const rtt = 120 * time.Millisecond
+	c, _ := newDistantCluster(t, 1, rtt)
+	c.postgres(1).MustExec(forwardedTables)
+	conns, id := map[int]*pgtest.Conn{1: c.postgres(1), 2: c.postgres(2), 3: c.postgres(3)}, 0
+	for statements, forwarded := range map[string]int{
+		"INSERT INTO numbered (n) VALUES (ID) RETURNING id": 1,
+		"INSERT INTO fires VALUES (ID)":                     1,
+		"SELECT nextval('s')":                               1,
+		"BEGIN; UPDATE accounts SET n = n + 1 WHERE id = 0; SELECT n FROM accounts WHERE id = 0; UPDATE accounts SET n = n + 1 WHERE id = 1; " +
+			"UPDATE accounts SET n = n + 1 WHERE id = 2; INSERT INTO audit VALUES (ID); COMMIT": 6,
+	} {
+		// A busy machine can only add time, so the quickest attempt bounds the round trips.
+		fewest := [2]int{1000, 1000} // at the leader and at a follower
+		for n, first := 0, time.Now(); n < 6 || fewest[1] > fewest[0]+forwarded && time.Since(first) < fixture.Patience; n++ {
+			id++
+			conn := conns[(c.leader(1)-1+n%2)%3+1]
+			began := time.Now()
+			for sql := range strings.SplitSeq(strings.ReplaceAll(statements, "ID", strconv.Itoa(id)), "; ") {
+				conn.MustExec(sql)
+			}
+			fewest[n%2] = min(fewest[n%2], int(time.Since(began)/rtt))
+		}
+		if t.Log(statements, fewest); fewest[1] > fewest[0]+forwarded {
+			t.Errorf("%s takes %d round trips at a follower, want %d and %d for the messages", statements, fewest[1], fewest[0], forwarded)
+		}
+	}
+}
+
+// The death of the leader leaves no outcome unknown. Only open transactions fail.
+func TestForwardedWritesWhileTheLeaderDies(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	c := newClusterRig(t)
+	c.start(1, 2, 3)
+	c.postgres(1).MustExec(forwardedTables)
+	work := []struct{ statements, count string }{
+		{"INSERT INTO numbered (n) VALUES (ID) RETURNING id", "SELECT count(*) FROM numbered"},
+		{"INSERT INTO fires VALUES (ID)", "SELECT count(*) FROM audit"},
+		{"BEGIN; UPDATE accounts SET n = n + 1 WHERE id = 0; COMMIT", "SELECT sum(n) FROM accounts"},
+	}
+	var id atomic.Int64
+	var acknowledged [3]atomic.Int64
+	for range 2 {
+		leader := c.leader(1)
+		var stop atomic.Bool
+		var writers sync.WaitGroup
+		for i := range 2 * len(work) {
+			conn, kind := c.postgres((leader+i%2)%3+1), i%len(work)
+			writers.Go(func() {
+				for !stop.Load() {
+					switch err := execEach(conn, strings.ReplaceAll(work[kind].statements, "ID", fmt.Sprint(id.Add(1)))); {
+					case err == nil:
+						acknowledged[kind].Add(1)
+					case pgtest.SQLState(err) == "40001" && kind == 2:
+						_, _ = conn.Exec("ROLLBACK") // the next statement reports a broken connection
+					default:
+						t.Errorf("%s: %v", work[kind].statements, err)
+						return
+					}
+				}
+			})
+		}
+		func() {
+			defer writers.Wait()
+			defer stop.Store(true)
+			for _, step := range []func(){func() { c.kill(leader) }, func() {}} {
+				for i := range acknowledged {
+					before := acknowledged[i].Load()
+					c.eventually("writes succeed", func() bool { return acknowledged[i].Load() > before+5 })
+				}
+				step()
+			}
+		}()
+		c.start(leader)
+	}
+	for i, w := range work {
+		if got, want := *c.postgres(1).MustExec(w.count).Rows[0][0], fmt.Sprint(acknowledged[i].Load()); got != want {
+			t.Errorf("%s was applied %s times, and acknowledged %s times", w.statements, got, want)
+		}
+	}
+}
+
+func execEach(conn *pgtest.Conn, statements string) error {
+	for sql := range strings.SplitSeq(statements, "; ") {
+		if _, err := conn.Exec(sql); err != nil {
+			return err
+		}
+	}
+	return nil
+}
