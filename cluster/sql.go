@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/query/forward"
+	"kalamlog.dev/kalam/query/session/forward"
 )
 
 const (

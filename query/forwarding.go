@@ -12,8 +12,8 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
-	"kalamlog.dev/kalam/query/forward"
 	"kalamlog.dev/kalam/query/session"
+	"kalamlog.dev/kalam/query/session/forward"
 	"kalamlog.dev/kalam/query/write"
 )
 

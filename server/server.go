@@ -362,7 +362,7 @@ type Options struct {
 	Hooks Hooks
 }
 
-// Hooks are the fields of materializer.Options with which tests hold a commit. They may be nil.
+// Hooks let tests hold a commit, as the fields of materializer.Options do. They may be nil.
 type Hooks struct {
 	BeforeLargeStep func(ctx context.Context, done, total int)
 	BeforeCommit    func(log.GroupID)

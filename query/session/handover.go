@@ -81,16 +81,21 @@ func (b *Block) Handover() *Handover {
 // TakeOver replaces the transaction of b, which must be movable if there is one. The settings of the
 // session are not part of h.
 func (b *Block) TakeOver(ctx context.Context, c *call.Call, h *Handover) error {
-	tx, err := b.manager.Writes.Begin(ctx, c)
+	uncount, brief, settings := b.uncount, b.brief, b.local.Settings
+	b.release(ctx)
+	b.brief = true // the first Begin has counted it
+	err := b.Begin(ctx, c, settings.Modes())
+	if b.brief, b.local.Settings = brief, settings; !brief {
+		b.uncount = uncount
+	}
 	if err != nil {
+		b.uncount()
+		b.local.Settings.End(false)
+		b.failed = errFailed
 		return err
 	}
-	if b.tx != nil {
-		b.tx.Rollback(ctx)
-	} else {
-		b.uncount = func() {}
-	}
-	b.tx, b.user, b.now, b.savepoints = tx, h.User, h.Now, nil
+	tx := b.tx
+	b.user, b.now = h.User, h.Now
 	b.began.Store(h.Now)
 	b.SetRemote(nil, h.Failed)
 	err = tx.TakeOver(h.Transaction, b.local)
@@ -123,12 +128,16 @@ func (b *Block) Fail(ctx context.Context) { b.fail(ctx) }
 // Discard frees the transaction of a guest, which continues on another node. Unlike End, it keeps the
 // settings and the advisory locks.
 func (b *Block) Discard(ctx context.Context) {
-	if b.tx != nil {
-		b.tx.Rollback(ctx)
-		b.tx.Isolation.Close()
-	}
+	b.release(ctx)
 	b.local.Cursors.CloseFrom(0)
-	b.tx, b.savepoints, b.failed = nil, nil, nil
+}
+
+// release ends the transaction of this node, without any effect on the session and its count.
+func (b *Block) release(ctx context.Context) {
+	local := b.local
+	b.local, b.remote, b.uncount = new(call.Local), nil, func() {}
+	b.End(ctx)
+	b.local = local
 }
 
 // Checkpoint returns a function that undoes the statements which follow in a movable transaction,

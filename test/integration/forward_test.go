@@ -197,7 +197,7 @@ func firstDifference(got, want string) string {
 }
 
 // variableFields differ between two runs of a request.
-var variableFields = regexp.MustCompile(`"(position|plan_cache|session|request_id)":"[^"]*"|"(elapsed|took)[a-z_]*":[\d.]+`)
+var variableFields = regexp.MustCompile(`"(position|plan_cache|session|request_id)":"[^"]*"|"(elapsed|took|current_version)[a-z_]*":[\d.]+`)
 
 func TestForwardedHTTPRequests(t *testing.T) {
 	suite.Long(t)

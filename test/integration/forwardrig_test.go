@@ -17,7 +17,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query"
-	"kalamlog.dev/kalam/query/forward"
+	"kalamlog.dev/kalam/query/session/forward"
 	"kalamlog.dev/kalam/test/fixture"
 )
 

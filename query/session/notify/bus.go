@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -111,7 +112,12 @@ func (b *Bus) Mutations(ctx context.Context, p *Pending, group log.GroupID) (all
 func (b *Bus) predecessors(ctx context.Context) (datum.Value, error) {
 	var ends []datum.Value
 	if b.log.Groups() > 1 {
-		if err := b.log.NewCatchUp().Wait(ctx); err != nil {
+		var asking sync.WaitGroup
+		for g := range b.relay.missing().All() {
+			asking.Go(func() { b.refresh(ctx, g) })
+		}
+		err := b.log.NewCatchUp().Wait(ctx)
+		if asking.Wait(); err != nil {
 			return datum.Value{}, err
 		}
 		for _, end := range b.ends() {

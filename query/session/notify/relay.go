@@ -24,6 +24,7 @@ type Query struct {
 	Group log.GroupID
 	From  log.Offset
 	Waits bool
+	Fresh bool // End must include all acknowledged rows
 }
 
 // Batch answers a Query.
@@ -137,6 +138,14 @@ func (b *Bus) watch(ctx context.Context, s Source, g log.GroupID) {
 	}
 }
 
+// refresh learns the end of a missing group. Only the order between groups depends on it, so a group that
+// does not answer is ignored.
+func (b *Bus) refresh(ctx context.Context, g log.GroupID) {
+	if batch, err := fetch(ctx, *b.relay.source.Load(), Query{Group: g, From: unknownEnd, Fresh: true}); err == nil {
+		b.relay.note(int(g-1), batch.End)
+	}
+}
+
 func fetch(ctx context.Context, s Source, q Query) (*Batch, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
@@ -164,6 +173,11 @@ func (b *Bus) readElsewhere(id recordID) (all []envelope, _ error) {
 func (b *Bus) Serve(ctx context.Context, q Query) (*Batch, error) {
 	if err := b.log.Placement().Require(log.GroupSet(0).With(q.Group)); err != nil {
 		return nil, err
+	}
+	if q.Fresh {
+		if _, err := b.log.BarrierOf(ctx, log.GroupSet(0).With(q.Group)); err != nil {
+			return nil, err
+		}
 	}
 	id := recordID{int(q.Group - 1), q.From}
 	if q.Waits {

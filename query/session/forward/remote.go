@@ -154,7 +154,6 @@ func (r *remote) follow(ctx context.Context, a *reply, hadTransaction bool) erro
 		r.block.Conclude(ctx, a.Failed)
 		return nil
 	}
-	r.block.SetRemote(nil, false)
 	return r.block.TakeOver(ctx, r.call, a.Transaction)
 }
 
