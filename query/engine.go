@@ -114,8 +114,6 @@ type Options struct {
 	SequencePeers sequence.Peers
 	// SQLPeers does the same for forwarded statements.
 	SQLPeers forward.Peers
-	// Renew replaces Request.Renew in the statements that other nodes forward. It may be nil.
-	Renew func(identity.Caller) (identity.Caller, error)
 	// Placement tells where statements can run; default that of Log.
 	Placement forward.Placement
 	// BeforeStatement lets a test delay or refuse a statement in Kalam's dialect. It may be nil.

@@ -40,7 +40,7 @@ func (e forwarding) route(ctx context.Context, r *Request, x transaction, b *ses
 	}
 	return e.router.Run(ctx, forward.Unit{
 		Call: x.call, Block: b, Pieces: x.pieces[x.first : x.last+1], First: x.first, Terms: terms, Out: x.out,
-		Task: r.Task, AtLeast: r.AtLeast, Token: r.Token, Renews: r.Renew != nil,
+		Task: r.Task, AtLeast: r.AtLeast, Token: r.Token,
 		Here: func(ctx context.Context, u *forward.Unit) error { return e.runUnit(ctx, x, u) },
 	})
 }
@@ -69,13 +69,13 @@ func (e forwarding) runUnit(ctx context.Context, x transaction, u *forward.Unit)
 }
 
 // NewCall implements forward.Engine.
-func (e forwarding) NewCall(ctx context.Context, t *call.Call, renews bool) (context.Context, *call.Call) {
+func (e forwarding) NewCall(ctx context.Context, t *call.Call) (context.Context, *call.Call) {
 	r := &Request{
 		Params: t.Params, Namespace: t.Namespace, Quota: t.Quota, UserMemory: t.UserMemory, Timeout: t.Timeout, Describe: t.Describe,
 		Postgres: t.Postgres, ParamTypes: t.ParamTypes, LiteralStyle: t.LiteralStyle, OnNotice: t.OnNotice,
 	}
-	if renews {
-		r.Renew = e.Renew
+	if t.Renewed != nil {
+		r.Renew = func(identity.Caller) (identity.Caller, error) { return t.Renewed() }
 	}
 	ctx = e.Scheduler.Begin(identity.NewContext(ctx, t.Caller))
 	c := e.newCall(ctx, t.Caller, r, e.sqlSessions.NewBlock(t.Local), time.UnixMicro(t.Now))

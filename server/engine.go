@@ -49,7 +49,6 @@ func (s *Server) openEngine(context.Context) (err error) {
 		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,
 		SQLPeers:          cluster.SQLPeers(s.cluster),
-		Renew:             func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) },
 		SequencePeers:     s.cluster.SequencePeers(),
 		LockPeers:         s.cluster.LockPeers(s.core.materializer.Locks()),
 		MemoryLimit:       fmt.Sprintf("%dKiB", s.config.Limits.QueryMemory>>10),

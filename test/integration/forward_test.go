@@ -143,6 +143,14 @@ var forwardingScenarios = []struct{ name, want, script string }{
 		UPDATE g2.t SET n = 1
 		SELECT * FROM g3.t
 		COMMIT`},
+	{"definitions", "[[5]]", `
+		CREATE VIEW g2.recent AS SELECT * FROM g2.t
+		BEGIN
+		INSERT INTO g2.t VALUES (5, 0)
+		SHOW CREATE TABLE g2.t
+		SELECT max(id) FROM g2.recent
+		COMMIT
+		DROP VIEW g2.recent`},
 	{"long results", "[[30000 ", `
 		BEGIN
 		UPDATE g2.t SET n = 1
@@ -244,6 +252,20 @@ func TestForwardedHTTPRequests(t *testing.T) {
 			t.Errorf("%s, %d statements forwarded: %s", m.name, r.forwarded()-before, firstDifference(got, want))
 		}
 	}
+}
+
+func TestForwardedScheduledJob(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	r := startForwarding(t)
+	r.reset(0, false)
+	for _, n := range []int{1, 2, 3} { // only one of them runs the job
+		r.lacks[n].Store(uint64(secondGroup))
+	}
+	scheduler := r.front.leaderOf(1)
+	r.lacks[scheduler%3+1].Store(0)
+	r.connect(r.front).must(`SELECT cron.schedule('1 seconds', 'UPDATE g2.t SET n = 7; INSERT INTO g2.audit VALUES (1, current_user)')`)
+	r.front.await("SELECT sum(n) FROM g2.t", "14")
 }
 
 func TestStatementsOverGroupsOnDifferentNodes(t *testing.T) {

@@ -46,6 +46,10 @@ func (x *exchange) answer(ctx context.Context, c *callback) *answer {
 		x.affected = true
 	case readCopy:
 		err = readRows(x.source, a)
+	case renewCaller:
+		var renewed identity.Caller
+		renewed, err = x.call.Renewed()
+		a.Caller = callerOf(renewed)
 	}
 	a.Failure, a.Advisory = failureOf(err), advisoryOf(local)
 	return a
@@ -163,6 +167,15 @@ func (f *front) Signal(c *identity.Caller, pid int64, fatal error) (bool, error)
 func (f *front) Rows(c *identity.Caller, relation string) []map[string]string {
 	a, _ := f.ask(context.Background(), &callback{Service: listRows, Caller: callerOf(*c), Relation: relation}) // the statement ends with the link
 	return a.Relation
+}
+
+// renew signs the caller in again, for which only the front has the credentials.
+func (f *front) renew(ctx context.Context) (identity.Caller, error) {
+	a, err := f.ask(ctx, &callback{Service: renewCaller})
+	if err != nil {
+		return identity.Caller{}, err
+	}
+	return a.Caller.decode()
 }
 
 // openCopy implements pgdriver.CopyFrom.Open.

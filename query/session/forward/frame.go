@@ -186,6 +186,7 @@ const (
 	listRows
 	openCopy
 	readCopy
+	renewCaller
 )
 
 // callback asks the front for a part of the session that cannot move. An answer follows.
@@ -211,6 +212,7 @@ type answer struct {
 	OK       bool
 	Advisory advisory // afterwards
 	Epoch    string
+	Caller   caller
 	Relation []map[string]string
 
 	// Lines has the line of each of the rows of COPY, and then that of Failure. OK is the end of the data.

@@ -160,7 +160,10 @@ func (h *host) run(ctx context.Context, q *request, out *outbox, a *reply) (none
 	if err := cmp.Or(err, failed); err != nil {
 		return none, call.AsProblem(ctx, err)
 	}
-	ctx, u.Call = r.o.Engine.NewCall(lock.WithWaiter(ctx, out), u.Call, u.Renews)
+	if asking := ctx; q.Options.Renews {
+		u.Call.Renewed = func() (identity.Caller, error) { return g.front.renew(asking) }
+	}
+	ctx, u.Call = r.o.Engine.NewCall(lock.WithWaiter(ctx, out), u.Call)
 	if ctx = atleast.WithToken(ctx, u.Token); q.Options.Followed {
 		ctx = write.WithFollowers(ctx)
 	}
@@ -209,7 +212,7 @@ func (g *guest) unit(q *request, out *outbox) (_ *Unit, err error) {
 	if local.Reached = cmp.Or(o.Reached, local.Reached); o.TakesNotices {
 		c.OnNotice = out.notice
 	}
-	u := &Unit{Call: c, Block: g.block, Terms: write.Terms{Once: q.Once.restore(), Steps: o.Steps}, Out: out, Token: o.Token, Renews: o.Renews, Repeats: o.Repeats}
+	u := &Unit{Call: c, Block: g.block, Terms: write.Terms{Once: q.Once.restore(), Steps: o.Steps}, Out: out, Token: o.Token, Repeats: o.Repeats}
 	if q.CopyTo != nil {
 		u.Task = *q.CopyTo
 	} else if t := q.CopyFrom; t != nil {

@@ -60,7 +60,7 @@ func (j *routing) request() *request {
 	}
 	q.Options = options{
 		Caller: callerOf(c.Caller), Now: c.Now, Namespace: c.Namespace, AtLeast: j.AtLeast.String(), Token: j.Token,
-		Describe: c.Describe, Postgres: c.Postgres, Steps: j.Terms.Steps, Repeats: j.Repeats, Renews: j.Renews, TakesNotices: c.OnNotice != nil,
+		Describe: c.Describe, Postgres: c.Postgres, Steps: j.Terms.Steps, Repeats: j.Repeats, Renews: c.Renewed != nil, TakesNotices: c.OnNotice != nil,
 		Timeout: c.Timeout, Quota: c.Quota, UserMemory: c.UserMemory, ParamTypes: c.ParamTypes,
 	}
 	if c.LiteralStyle != nil {

@@ -36,7 +36,6 @@ type Unit struct {
 	Task    pgdriver.Task
 	AtLeast log.Position
 	Token   string
-	Renews  bool
 
 	// Here runs the unit on this node.
 	Here func(ctx context.Context, u *Unit) error
@@ -52,8 +51,9 @@ var ErrInteractive = errors.New("forward: the statement needs an interactive tra
 
 // Engine runs the work of other nodes.
 type Engine interface {
-	// NewCall returns the context and the call for a guest. Its request has the fields of template.
-	NewCall(ctx context.Context, template *call.Call, renews bool) (context.Context, *call.Call)
+	// NewCall returns the context and the call for a guest. Its request has the fields of template, whose
+	// Renewed asks the front.
+	NewCall(ctx context.Context, template *call.Call) (context.Context, *call.Call)
 	// Host is Unit.Here for a guest.
 	Host(ctx context.Context, u *Unit) error
 	// Outcome returns the receipt of a commit to some groups. If that is not Replayed, the commit has not
