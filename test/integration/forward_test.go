@@ -264,7 +264,7 @@ func TestForwardedScheduledJob(t *testing.T) {
 	}
 	scheduler := r.front.leaderOf(1)
 	r.lacks[scheduler%3+1].Store(0)
-	r.connect(r.front).must(`SELECT cron.schedule('1 seconds', 'UPDATE g2.t SET n = 7; INSERT INTO g2.audit VALUES (1, current_user)')`)
+	r.connect(r.front).must(`SELECT cron.schedule('1 second', 'UPDATE g2.t SET n = 7; INSERT INTO g2.audit VALUES (1, current_user)')`)
 	r.front.await("SELECT sum(n) FROM g2.t", "14")
 }
 
