@@ -41,7 +41,6 @@ import (
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/describe"
 	"kalamlog.dev/kalam/query/duck"
-	"kalamlog.dev/kalam/query/forward"
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/postgres/pgcatalog"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
@@ -53,6 +52,7 @@ import (
 	"kalamlog.dev/kalam/query/routine/schedule"
 	"kalamlog.dev/kalam/query/session"
 	"kalamlog.dev/kalam/query/session/activity"
+	"kalamlog.dev/kalam/query/session/forward"
 	"kalamlog.dev/kalam/query/session/notify"
 	"kalamlog.dev/kalam/query/session/prepare"
 	"kalamlog.dev/kalam/query/view/maintain"
@@ -114,8 +114,6 @@ type Options struct {
 	SequencePeers sequence.Peers
 	// SQLPeers does the same for forwarded statements.
 	SQLPeers forward.Peers
-	// Renew replaces Request.Renew in the statements that other nodes forward. It may be nil.
-	Renew func(identity.Caller) (identity.Caller, error)
 	// Placement tells where statements can run; default that of Log.
 	Placement forward.Placement
 	// BeforeStatement lets a test delay or refuse a statement in Kalam's dialect. It may be nil.
