@@ -32,6 +32,7 @@ type group struct {
 	window   *admission.Window // admits the batches of clients to proposer
 	proposer *proposer
 	leader   leadership
+	reigns   reigns
 	started  chan struct{} // closed when Raft runs the replica
 	removed  atomic.Bool   // the group has removed this replica
 

@@ -112,6 +112,9 @@ type savedFirstLink struct {
 func (l savedFirstLink) SendMessageBatch(b raftpb.MessageBatch) error {
 	for i := range b.Requests {
 		m := &b.Requests[i]
+		if isFromLeader(m) {
+			l.groups()[m.ShardID-1].reigns.observe(m, true)
+		}
 		if m.Type != raftpb.Replicate {
 			continue
 		}

@@ -65,6 +65,7 @@ func (t filteringTransport) filter(m *raftpb.Message) (admit bool, before *raftp
 	}
 	g := t.groups()[m.ShardID-1]
 	g.observeLeader(m)
+	g.reigns.observe(m, false)
 	if !g.admits(m) {
 		return false, nil
 	}
