@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/catalogstore"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -17,15 +19,22 @@ import (
 )
 
 // Assumption lets a write be planned without a read barrier. It assumes that this node's catalog is the
-// newest. Apply checks that for a batch in the first Raft group, and a barrier does so in any other case.
-// It is safe for concurrent use.
+// newest. Apply checks that for a batch, and a barrier does so in any other case. It is safe for concurrent use.
 type Assumption struct {
 	catchUp *log.CatchUp
+	catalog func() *catalog.Catalog
 	changes uint64 // of the assumed catalog
 
+	relied    atomic.Pointer[reliedRow] // see RelyOn; may be nil
 	confirmed atomic.Bool
 	refuted   atomic.Bool
 	uncertain atomic.Bool // a batch may have been applied
+}
+
+// reliedRow is a row of a system table that only this node may have written.
+type reliedRow struct {
+	check   mutation.Mutation // without a version
+	version func() (v int64, own bool)
 }
 
 // ErrAssumption is the error of a write that was planned with an outdated catalog.
@@ -43,8 +52,8 @@ func (m *Materializer) Assume(ctx context.Context, c *log.CatchUp) (context.Cont
 	if c == nil || m.features.Active() < feature.Conversions {
 		return ctx, nil
 	}
-	a := &Assumption{catchUp: c, changes: m.revisions.CatalogChanges()}
-	if !c.OnCatalog(func() { a.decide(m.revisions.CatalogChanges() == a.changes) }) {
+	a := &Assumption{catchUp: c, catalog: m.Catalog, changes: m.revisions.CatalogChanges()}
+	if !c.OnCatalog(func() { a.decide(m.revisions.CatalogChanges() == a.changes && a.ownsRow()) }) {
 		return ctx, nil
 	}
 	return context.WithValue(ctx, assumptionKey{}, a), a
@@ -54,6 +63,40 @@ func (m *Materializer) Assume(ctx context.Context, c *log.CatchUp) (context.Cont
 func AssumptionOf(ctx context.Context) *Assumption {
 	a, _ := ctx.Value(assumptionKey{}).(*Assumption)
 	return a
+}
+
+// RelyOn calls use, and if that succeeds, extends a by the assumption that no other node has written the row
+// of check. version returns the row's newest version, and whether this node has written it. RelyOn reports
+// false if use has failed, or if a cannot be extended. The calls of one statement must not be concurrent.
+func (a *Assumption) RelyOn(check mutation.Mutation, version func() (v int64, own bool), use func() bool) bool {
+	known := a.relied.Load()
+	if a.isDecided() || known != nil && known.check.Address() != check.Address() || !use() {
+		return false
+	}
+	if known == nil {
+		a.relied.Store(&reliedRow{check, version})
+		group := log.GroupSet(0).With(a.catalog().GroupOf(check.Partition))
+		a.catchUp.Limit(func() log.GroupSet { return group })
+	}
+	return true
+}
+
+// ownsRow reports whether the assumption of RelyOn holds as far as this node has applied.
+func (a *Assumption) ownsRow() bool {
+	_, own := a.withCheck(nil)
+	return own
+}
+
+// withCheck returns some mutations followed by the check of RelyOn, if there is one.
+func (a *Assumption) withCheck(mutations []mutation.Mutation) (_ []mutation.Mutation, own bool) {
+	r := a.relied.Load()
+	if r == nil {
+		return mutations, true
+	}
+	check := r.check
+	check.Miss = mutation.Refuse
+	check.Version, own = r.version()
+	return append(slices.Clip(mutations), check), own
 }
 
 // decide records the first answer. A later one could follow a write.
@@ -79,9 +122,14 @@ func (a *Assumption) Verify(ctx context.Context) error {
 	return ErrAssumption
 }
 
-// isCheckedBy reports whether apply can decide a when it gets a batch in a group.
-func (a *Assumption) isCheckedBy(group log.GroupID, b *mutation.Batch) bool {
-	return a != nil && group == 1 && b.Authorize != nil && !a.isDecided()
+// canCheck reports whether apply can decide a when it gets a batch in a group. Without a leader, a barrier
+// is better: its failure leaves no doubt about the outcome.
+func (w *Writer) canCheck(a *Assumption, group log.GroupID, b *mutation.Batch) bool {
+	if a == nil || b.Authorize == nil || a.isDecided() || w.fences == nil || !w.fences.HasLeader(group) {
+		return false
+	}
+	r := a.relied.Load() // a stored reply must not include its check
+	return r == nil || b.IdempotencyKey == "" && a.catalog().GroupOf(r.check.Partition) == group
 }
 
 // verifyAssumption precedes a write of b that does not pass through proposeAssuming, or that apply
@@ -94,26 +142,35 @@ func verifyAssumption(ctx context.Context, b *mutation.Batch) error {
 }
 
 // proposeAssuming proposes a batch that is applied only if a holds.
-func (w *Writer) proposeAssuming(ctx context.Context, a *Assumption, b *mutation.Batch, at log.Index) (WriteReceipt, error) {
-	assuming := *b
-	assuming.CatalogChanges = a.changes
+func (w *Writer) proposeAssuming(ctx context.Context, a *Assumption, group log.GroupID, b *mutation.Batch, at log.Index) (WriteReceipt, error) {
+	assuming, revision := *b, w.revisions.Applied()
+	mutations, own := a.withCheck(b.Mutations)
+	if !own || w.revisions.CatalogChanges() != a.changes { // otherwise the assumed catalog is that of revision
+		a.decide(false)
+		return WriteReceipt{}, ErrAssumption
+	}
+	assuming.Mutations, assuming.CatalogChanges = mutations, a.changes
+	if group != 1 {
+		assuming.CatalogChanges = uint64(revision)
+	}
 	if b.IdempotencyKey == "" { // no barrier has waited for an election, so the first proposal may be lost
 		assuming.IdempotencyKey = "assumed " + rand.Text()
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, assumedWriteTimeout)
 		defer cancel()
 	}
-	out, err := decodeReceipt(w.propose(ctx, 1, &assuming, at))
+	out, err := decodeReceipt(w.propose(ctx, group, &assuming, at))
 	out.Replayed = out.Replayed && b.IdempotencyKey != ""
-	_, refused := errors.AsType[*rejection.Refusal](err)
-	switch {
+	out.Applied = out.Applied[:min(len(out.Applied), len(b.Mutations))]
+	refusal, refused := errors.AsType[*rejection.Refusal](err)
+	switch relies := len(mutations) > len(b.Mutations); {
+	case relies && refused && refusal.Mutation == len(b.Mutations): // this node may have written the row itself
+		return out, outcome.ErrStale
+	case relies && refused: // apply has not reached the check, so Verify needs the barrier
 	case err == nil || refused:
 		a.decide(true)
 	case !errors.Is(err, outcome.ErrStale):
 		a.uncertain.Store(true)
-	case w.revisions.CatalogChanges() != a.changes:
-		a.decide(false)
-		return out, ErrAssumption
 	}
 	return out, err
 }

@@ -58,7 +58,7 @@ func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.
 			return err
 		}
 		b.Order.AwaitEarlier(ticket)
-		required := log.PositionOf(log.Part{Group: 1, Index: w.revisions.Required(group)})
+		required := log.PositionOf(log.Part{Group: 1, Index: max(w.revisions.Required(group), w.revisions.Fenced(group))})
 		if err := awaitFence(ctx, w.progress, func() log.Position { return required }); err != nil {
 			return err
 		}
@@ -70,11 +70,19 @@ func (w *Writer) authorized(ctx context.Context, group log.GroupID, b *mutation.
 // no write that was authorized without the change is applied. It calls wait first; the writes that
 // are authorized or applied meanwhile need no retry.
 func (w *Writer) Revoke(ctx context.Context, wait func(context.Context)) error {
+	return w.RevokeIn(ctx, log.AllGroups, wait)
+}
+
+// RevokeIn is Revoke for a change that concerns only the writes to some groups.
+func (w *Writer) RevokeIn(ctx context.Context, groups log.GroupSet, wait func(context.Context)) error {
 	revision := log.Part{Group: 1, Index: w.revisions.Applied()}
 	wait(ctx)
 	w.revisions.Drain(ctx) // also if the feature version has just risen
 	if !w.Has(feature.Safeguards) {
 		return nil
 	}
-	return w.fenceAll(ctx, catalog.RevisionFence, revision)
+	if !w.Has(feature.Conversions) {
+		groups = log.AllGroups
+	}
+	return w.fenceGroups(ctx, catalog.RevisionFence, fencing{required: groups}, revision)
 }

@@ -38,5 +38,6 @@ func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
 
 // MayBeBehind reports whether CatchUp handles err.
 func MayBeBehind(err error) bool {
-	return problem.Is(err, problem.UnknownNamespace) || problem.Is(err, problem.UnknownTable) || problem.Is(err, problem.UnknownColumn) || errors.Is(err, authorize.ErrDenied)
+	return problem.Is(err, problem.UnknownNamespace) || problem.Is(err, problem.UnknownTable) || problem.Is(err, problem.UnknownColumn) ||
+		problem.Is(err, problem.UnknownFunction) || problem.Is(err, problem.UnknownType) || errors.Is(err, authorize.ErrDenied)
 }

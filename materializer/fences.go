@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
@@ -36,6 +37,7 @@ func (f *fenceFeature) Write(t *catalog.Table, c *row.Change, _ log.Appender) er
 // loadFences notes the fences in the stored state.
 func (m *groupState) loadFences() error {
 	m.all.revisions.SetRequired(m.id, 0)
+	m.all.revisions.SetFenced(m.id, 0)
 	t := m.Catalog().TableByID(catalog.SystemCluster)
 	for e, err := range m.backend.Scan(statekey.Rows(t.ID, m.home(t.ID).ID), storage.Range{}) {
 		if err != nil {
@@ -59,6 +61,9 @@ func (m *Materializer) noteFence(r row.Row) {
 	if !ok || f.Kind != catalog.AccessFence {
 		return
 	}
+	if f.Needs.Group == 1 {
+		m.revisions.SetFenced(f.Group, f.Needs.Index)
+	}
 	m.joining.Lock()
 	defer m.joining.Unlock()
 	needs := log.PositionOf(f.Needs)
@@ -66,6 +71,14 @@ func (m *Materializer) noteFence(r row.Row) {
 		needs = needs.Max(*before)
 	}
 	m.accessFence.Store(&needs)
+}
+
+// CatalogFence implements log.FencedFold.
+func (m *Materializer) CatalogFence(groups log.GroupSet) (i log.Index, ok bool) {
+	for g := range groups.All() {
+		i = max(i, m.revisions.Fenced(g))
+	}
+	return i, m.features.Active() >= feature.Conversions
 }
 
 // AccessFence returns the position that this node must reach before its privileges and its rows
@@ -95,11 +108,16 @@ const accessTimeout = 5 * time.Second
 // AwaitAccess waits until l covers AccessFence. Check the caller's privileges afterwards. It fails
 // with problem.Overloaded if this node does not catch up in time.
 func (m *Materializer) AwaitAccess(ctx context.Context, l Progress, caller *identity.Caller) error {
+	return m.AwaitAccessTo(ctx, l, caller, func() log.GroupSet { return log.AllGroups })
+}
+
+// AwaitAccessTo is AwaitAccess for a request that reads only the catalog and the groups of scope.
+func (m *Materializer) AwaitAccessTo(ctx context.Context, l Progress, caller *identity.Caller, scope func() log.GroupSet) error {
 	needs, ok := m.AccessFence(caller)
 	if !ok || l.Covers(needs) {
 		return nil
 	}
-	return awaitFence(ctx, l, func() log.Position { return *m.accessFence.Load() })
+	return awaitFence(ctx, l, func() log.Position { return (log.CatalogGroup | scope()).Of(*m.accessFence.Load()) })
 }
 
 // awaitFence waits until l covers a position, which may advance meanwhile.

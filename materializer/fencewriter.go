@@ -2,22 +2,30 @@ package materializer
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/catalogstore"
+	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/internal/outcome"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
 // FenceOptions has what a Writer needs to write fences.
 type FenceOptions struct {
-	// CatchUp waits until this node has applied every acknowledged write.
-	CatchUp func(context.Context) error
+	// Ends returns a position that covers the acknowledged writes of some groups.
+	Ends func(context.Context, log.GroupSet) (log.Position, error)
+	// HasLeader reports whether this node knows a leader of a group.
+	HasLeader func(log.GroupID) bool
 	// ControlsAccess reports whether a table's rows decide who may read rows in another Raft group.
 	ControlsAccess func(log.TableID) bool
 }
@@ -32,11 +40,43 @@ func (w *Writer) WithFences(o FenceOptions) *Writer {
 
 func (w *Writer) writesFences() bool { return w.fences != nil && w.hasGroups() }
 
-// needsAccessFences reports whether b must be enclosed by fenceBefore and fenceAfter.
-func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
-	if !w.writesFences() {
-		return false
+// fencing says which groups get the fences of a change; see docs/internals/decisions/0034. The zero value
+// stands for a change that needs none.
+type fencing struct {
+	required log.GroupSet // the change fails without them
+	others   bool         // the other groups get fenceAfter if they respond
+	admits   bool         // they also take part in fenceBefore
+}
+
+// The time limits for a group to tell its end, and for an optional group to respond at all.
+const (
+	requiredTimeout = 10 * time.Second
+	optionalTimeout = time.Second
+)
+
+// fencingOf returns the fences of some batches that have not been applied yet. It does so even if there is
+// only one group, because the second may be added meanwhile.
+func (w *Writer) fencingOf(batches ...*mutation.Batch) (f fencing) {
+	if w.fences == nil {
+		return f
 	}
+	c, narrow := w.catalog(), w.Has(feature.Conversions)
+	for _, b := range batches {
+		e := catalogstore.EffectOf(c, b.Mutations, ddl.SessionPrefix)
+		f.others, f.admits = f.others || e.Shared, f.admits || e.Admits
+		for _, id := range e.Tables {
+			f.required = f.required.With(c.GroupOf(log.Partition{Table: id}))
+		}
+		if e.General || slices.ContainsFunc(e.Tables, w.fences.ControlsAccess) || w.writesAccess(b, !narrow) {
+			f.required = log.AllGroups
+		}
+	}
+	return f
+}
+
+// writesAccess reports whether b changes rows that decide who may read another group. With definitions,
+// the rows of the catalog count too.
+func (w *Writer) writesAccess(b *mutation.Batch, definitions bool) bool {
 	last := log.TableID(0)
 	for i := range b.Mutations {
 		m := &b.Mutations[i]
@@ -44,44 +84,96 @@ func (w *Writer) needsAccessFences(b *mutation.Batch) bool {
 			continue
 		}
 		if m.Partition.Table < catalog.FirstUserTable {
-			if catalog.ChangesAccess(m) {
+			if definitions && catalog.ChangesAccess(m) {
 				return true
 			}
-		} else if last = m.Partition.Table; w.fences.ControlsAccess(last) || slices.ContainsFunc(w.catalog().CascadesTo(last), w.fences.ControlsAccess) {
+		} else if last = m.Partition.Table; w.hasGroups() && (w.fences.ControlsAccess(last) || slices.ContainsFunc(w.catalog().CascadesTo(last), w.fences.ControlsAccess)) {
 			return true
 		}
 	}
 	return false
 }
 
-// fenceBefore makes the next entries of a group depend on all acknowledged writes, so that a grant
-// does not reveal rows that were deleted before it.
-func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID) error {
-	err := w.fences.CatchUp(ctx)
-	if err == nil {
-		err = w.writeFence(ctx, catalog.AccessFence, group, w.locking.Position())
+// eachGroup calls do concurrently for the groups that f requires, and with optional also for the others
+// that have a leader. It returns the first error of a required group.
+func (w *Writer) eachGroup(ctx context.Context, f fencing, optional bool, do func(context.Context, log.GroupID) error) error {
+	var all errgroup.Group
+	for i := range w.catalog().Groups() {
+		switch g := log.GroupID(i + 1); {
+		case f.required.Has(g):
+			all.Go(func() error { return do(ctx, g) })
+		case optional && w.Has(feature.Conversions) && w.fences.HasLeader(g):
+			all.Go(func() error {
+				ctx, cancel := context.WithCancel(ctx) // a proposal outlasts a deadline while its group is busy
+				defer cancel()
+				defer time.AfterFunc(optionalTimeout, cancel).Stop()
+				_ = do(ctx, g) // the change does not depend on this group
+				return nil
+			})
+		}
 	}
+	return all.Wait()
+}
+
+// fenceBefore makes the next entries of a group depend on the acknowledged writes of others, so that a grant
+// does not reveal rows that were deleted before it.
+func (w *Writer) fenceBefore(ctx context.Context, group log.GroupID, f fencing) error {
+	if !w.writesFences() || f.required&^log.GroupSet(0).With(group) == 0 && !f.admits {
+		return nil
+	}
+	ends, err := w.endsOf(ctx, f)
+	if err != nil {
+		return err
+	}
+	err = w.writeFence(ctx, catalog.AccessFence, group, ends)
 	if problem.Is(err, problem.Timeout) {
-		return problem.New(problem.Overloaded, "this change needs all Raft groups, and one does not respond").NothingWritten().
-			WithHint("retry, or ask another node").Because(err)
+		return errUnresponsive(group, err)
 	}
 	return err
 }
 
-// fenceAfter makes the next entries of the other groups depend on the writes to a group, so that a
-// revocation hides the rows that are written after it.
-func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID) error {
-	return w.fenceAll(ctx, catalog.AccessFence, w.locking.Position().Part(group))
+// endsOf returns where the groups of fenceBefore end.
+func (w *Writer) endsOf(ctx context.Context, f fencing) (ends log.Position, _ error) {
+	var mu sync.Mutex
+	err := w.eachGroup(ctx, f, f.admits, func(ctx context.Context, g log.GroupID) error {
+		asking, cancel := context.WithTimeout(ctx, requiredTimeout)
+		defer cancel()
+		end, err := w.fences.Ends(asking, log.GroupSet(0).With(g))
+		if err != nil && (errors.Is(asking.Err(), context.DeadlineExceeded) || problem.Is(err, problem.Timeout)) {
+			return errUnresponsive(g, err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		ends = ends.Max(end)
+		return err
+	})
+	return ends, err
 }
 
-// fenceAll writes a fence for an applied change to each group.
-func (w *Writer) fenceAll(ctx context.Context, kind catalog.FenceKind, written log.Part) error {
-	ctx = context.WithoutCancel(ctx) // the write is in effect even if its client has left
-	var all errgroup.Group
-	for _, g := range w.locking.groups() {
-		all.Go(func() error { return w.writeFence(ctx, kind, g.id, log.PositionOf(written)) })
+func errUnresponsive(g log.GroupID, cause error) error {
+	return problem.New(problem.Overloaded, "this change needs Raft group %d, which does not respond", g).NothingWritten().
+		WithHint("retry, or ask another node").Because(cause)
+}
+
+// fenceAfter makes the next entries of the other groups depend on a write to a group, so that a revocation
+// hides the rows that are written after it. If at has no part for the group, all its applied writes count.
+func (w *Writer) fenceAfter(ctx context.Context, group log.GroupID, f fencing, at log.Position) error {
+	if f == (fencing{}) || !w.writesFences() {
+		return nil
 	}
-	if err := all.Wait(); err != nil {
+	if at.Part(group).Index == 0 {
+		at = w.locking.Position()
+	}
+	return w.fenceGroups(ctx, catalog.AccessFence, f, at.Part(group))
+}
+
+// fenceGroups writes a fence for an applied change to the groups of f.
+func (w *Writer) fenceGroups(ctx context.Context, kind catalog.FenceKind, f fencing, written log.Part) error {
+	ctx = context.WithoutCancel(ctx) // the write is in effect even if its client has left
+	err := w.eachGroup(ctx, f, f.others, func(ctx context.Context, g log.GroupID) error {
+		return w.writeFence(ctx, kind, g, log.PositionOf(written))
+	})
+	if err != nil {
 		return problem.New(problem.Timeout, "the change was written, but not every Raft group has confirmed it").WithReason(problem.Incomplete).
 			WithHint("repeat the statement until it succeeds, so that it also takes effect on lagging nodes").Because(err)
 	}
@@ -94,7 +186,16 @@ func (w *Writer) ConfirmUnchanged(ctx context.Context, table log.TableID) error 
 	if !w.writesFences() || !catalog.IsCatalogTable(table) && !w.fences.ControlsAccess(table) {
 		return nil
 	}
-	return w.fenceAfter(ctx, w.catalog().GroupOf(log.Partition{Table: table}))
+	return w.fenceAfter(ctx, w.catalog().GroupOf(log.Partition{Table: table}), fencing{required: log.AllGroups}, log.Position{})
+}
+
+// ConfirmDefined is ConfirmUnchanged for a definition that cannot withdraw access. It skips the groups that do
+// not respond.
+func (w *Writer) ConfirmDefined(ctx context.Context) error {
+	if !w.Has(feature.Conversions) {
+		return w.ConfirmUnchanged(ctx, catalog.SystemTables)
+	}
+	return w.fenceAfter(ctx, 1, fencing{others: true}, log.Position{})
 }
 
 func (w *Writer) writeFence(ctx context.Context, kind catalog.FenceKind, group log.GroupID, needs log.Position) error {
@@ -105,7 +206,7 @@ func (w *Writer) writeFence(ctx context.Context, kind catalog.FenceKind, group l
 	batch := mutation.EncodeBatch(&mutation.Batch{Caller: identity.Root.Name, Mutations: ms})
 	o := log.ProposeOptions{FreesSpace: true} // it may accompany a DROP on a full disk
 	receipt, err := w.send(ctx, group, batch, o)
-	if problem.Is(err, problem.Timeout) { // the leader may have changed
+	if problem.Is(err, problem.Timeout) && ctx.Err() == nil { // the leader may have changed
 		receipt, err = w.send(ctx, group, batch, o)
 	}
 	if err == nil {

@@ -28,7 +28,7 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	if err != nil {
 		return out, err
 	}
-	b, guarded := tx.Header, w.needsAccessFences(outline)
+	b, fences := tx.Header, fencing{}
 	b.IdempotencyKey = cmp.Or(b.IdempotencyKey, "large "+rand.Text()) // settles an unknown outcome
 	complete := *tx
 	complete.Journal = w.journalWithEvents(ctx, tx.Journal)
@@ -37,10 +37,8 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	}
 	err = w.committer().Commit(ctx, group, &complete, func(ctx context.Context, ms []mutation.Mutation) (err error) {
 		b.Mutations = ms
-		if guarded = guarded || w.needsAccessFences(&b); guarded {
-			err = w.fenceBefore(ctx, group)
-		}
-		if err == nil {
+		fences = w.fencingOf(outline, &b)
+		if err = w.fenceBefore(ctx, group, fences); err == nil {
 			out, err = w.decide(ctx, group, &b)
 		}
 		return err
@@ -48,8 +46,8 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	if err == nil {
 		out, err = w.awaitApplied(ctx, out)
 	}
-	if err == nil && guarded {
-		err = w.fenceAfter(ctx, group)
+	if err == nil {
+		err = w.fenceAfter(ctx, group, fences, log.Position{})
 	}
 	return out, err
 }

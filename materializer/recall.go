@@ -49,6 +49,8 @@ func PrepareRecall(ctx context.Context, catchUp *log.CatchUp, failed error) (ref
 		return true, nil
 	case MayBeBehind(failed): // the earlier request may have meant another table
 		catchUp.Limit(func() log.GroupSet { return log.AllGroups })
+	default: // the first group has the keys of the requests that have written no rows
+		catchUp.Limit(func() log.GroupSet { return log.CatalogGroup })
 	}
 	return true, catchUp.Wait(ctx)
 }

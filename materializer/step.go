@@ -207,6 +207,9 @@ func (s *step) isStale() (bool, error) {
 	if s.reader.CatalogChanges == 0 {
 		return false, nil
 	}
+	if s.m.id != 1 {
+		return log.Index(s.reader.CatalogChanges) < s.m.all.revisions.Fenced(s.m.id), nil
+	}
 	changes, err := s.m.catalogChanges(s.end)
 	return changes != s.reader.CatalogChanges, err
 }

@@ -124,26 +124,21 @@ func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, er
 		return WriteReceipt{}, err
 	}
 	group, err := w.admit(ctx, b)
-	if err == nil && !AssumptionOf(ctx).isCheckedBy(group, b) {
+	if err == nil && !w.canCheck(AssumptionOf(ctx), group, b) {
 		err = verifyAssumption(ctx, b)
 	}
 	if err != nil {
 		return WriteReceipt{}, err
 	}
-	fenced, hadGroups := w.needsAccessFences(b), w.hasGroups()
-	if fenced {
-		if err := w.fenceBefore(ctx, group); err != nil {
-			return WriteReceipt{}, err
-		}
+	fences := w.fencingOf(b)
+	if err := w.fenceBefore(ctx, group, fences); err != nil {
+		return WriteReceipt{}, err
 	}
 	out, err := w.writeTo(ctx, group, b)
-	if !fenced && (hadGroups || !w.needsAccessFences(b)) { // the second group may have been added meanwhile
-		return out, err
-	}
 	if err != nil && !problem.Is(err, problem.KeyNotFound) { // a repeated deletion needs the fences too
 		return WriteReceipt{}, err
 	}
-	return out, cmp.Or(w.fenceAfter(ctx, group), err)
+	return out, cmp.Or(w.fenceAfter(ctx, group, fences, out.Position), err)
 }
 
 // writeTo writes a batch that has been admitted.
@@ -160,8 +155,8 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 	var out WriteReceipt
 	err = w.withEvents(ctx, b.Mutations, func() error {
 		return w.authorized(ctx, group, b, func(at log.Index) (err error) {
-			if a := AssumptionOf(ctx); a.isCheckedBy(group, b) {
-				out, err = w.proposeAssuming(ctx, a, fenced, at)
+			if a := AssumptionOf(ctx); w.canCheck(a, group, b) {
+				out, err = w.proposeAssuming(ctx, a, group, fenced, at)
 			} else if err = verifyAssumption(ctx, b); err == nil {
 				out, err = decodeReceipt(w.propose(ctx, group, fenced, at))
 			}
@@ -225,9 +220,9 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 		pass, err = w.awaitLocks(ctx, batches...)
 		defer pass.Done(ctx)
 	}
-	fenced := slices.ContainsFunc(batches, w.needsAccessFences)
-	if err == nil && fenced {
-		err = w.fenceBefore(ctx, group)
+	fences := w.fencingOf(batches...)
+	if err == nil {
+		err = w.fenceBefore(ctx, group, fences)
 	}
 	if err != nil {
 		for i := range all {
@@ -244,8 +239,7 @@ func (w *Writer) WriteAll(ctx context.Context, batches []*mutation.Batch, o log.
 			all[i].Err = err
 		}
 	}
-	if fenced {
-		err := w.fenceAfter(ctx, group)
+	if err := w.fenceAfter(ctx, group, fences, log.Position{}); err != nil {
 		for i := range all {
 			all[i].Err = cmp.Or(all[i].Err, err)
 		}

@@ -32,7 +32,8 @@ type Batch struct {
 	KeepsDigits bool
 
 	// CatalogChanges, unless it is 0, is the number of changes that the catalog must have had when the batch
-	// is applied. It needs feature.Conversions, and is set by the Writer.
+	// is applied. Outside the first group, it is an index of that group which the access fence must not
+	// exceed. It needs feature.Conversions, and is set by the Writer.
 	CatalogChanges uint64
 
 	Propose log.ProposeOptions // how a Writer proposes the batch; it is not stored

@@ -21,12 +21,13 @@ type Gate struct {
 	applied  atomic.Uint64
 	changes  atomic.Uint64
 	required []atomic.Uint64     // by group, from the first
+	fenced   []atomic.Uint64     // likewise
 	legacy   *semaphore.Weighted // one unit for each Hold
 }
 
 // NewGate returns the Gate of a node with a number of Raft groups.
 func NewGate(groups int) *Gate {
-	return &Gate{required: make([]atomic.Uint64, groups), legacy: semaphore.NewWeighted(math.MaxInt64)}
+	return &Gate{required: make([]atomic.Uint64, groups), fenced: make([]atomic.Uint64, groups), legacy: semaphore.NewWeighted(math.MaxInt64)}
 }
 
 // Applied returns a revision that the node's catalog includes. Call it before checking privileges.
@@ -47,6 +48,13 @@ func (g *Gate) Required(group log.GroupID) log.Index { return log.Index(g.requir
 
 // SetRequired records the fence of a group. Only that group's apply may call it.
 func (g *Gate) SetRequired(group log.GroupID, r log.Index) { g.required[group-1].Store(uint64(r)) }
+
+// Fenced returns the revision that the access fence of a group needs. It includes the acknowledged changes of
+// the catalog that concern the group.
+func (g *Gate) Fenced(group log.GroupID) log.Index { return log.Index(g.fenced[group-1].Load()) }
+
+// SetFenced records the access fence of a group. Only that group's apply may call it.
+func (g *Gate) SetFenced(group log.GroupID, r log.Index) { g.fenced[group-1].Store(uint64(r)) }
 
 // isStale reports whether any group rejects revision r.
 func (g *Gate) isStale(r log.Index) bool {
