@@ -75,6 +75,9 @@ type Numbers struct {
 	// CaughtUp reports that the request has passed a barrier of the first Raft group, and so needs no lease.
 	CaughtUp bool
 
+	// Assuming, which may be nil, is tried before Counters.Take.
+	Assuming func(q *catalog.Sequence) (v int64, ok bool)
+
 	runs map[string]*numberRun // by sequence ID
 }
 
@@ -133,6 +136,12 @@ func (n *Numbers) refill(r *numberRun, id string) (err error) {
 	}
 	if err := n.Drawn.CheckUsable(q, counters.Catalog()); err != nil {
 		return err
+	}
+	if n.Assuming != nil {
+		if v, ok := n.Assuming(q); ok {
+			r.next, r.left, r.taken = v, 1, clock.System{}.Now()
+			return nil
+		}
 	}
 	r.next, r.left, err = counters.Take(context.Background(), q, max(1, r.used/runShare), n.CaughtUp)
 	r.step, r.taken = q.Counter.Increment, clock.System{}.Now()

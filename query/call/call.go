@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/sql/pgvalue"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -47,6 +48,8 @@ type Call struct {
 	OnNotice   func(Notice)     // may be nil
 	// Renewed waits for CatchUp and returns the user as of then; see Renew. It is nil if there is nothing to wait for.
 	Renewed func() (identity.Caller, error)
+	// Assumption replaces the barrier of the statement. It may be nil.
+	Assumption *materializer.Assumption
 
 	// These are the services of the engine.
 

@@ -75,12 +75,15 @@ func (s *statement) sequencer(source *drafting.Numbers) sequencefunc.Evaluator {
 
 // numbers returns a source of sequence values for the statement.
 func (s *statement) numbers() drafting.Numbers {
-	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn, CaughtUp: s.CatchUp.ReplacesLease()}
+	return drafting.Numbers{IDs: s.IDs, Catalog: s.Catalog(s.Materializer), Drawn: s.Drawn, CaughtUp: s.CatchUp.Passed().Has(1)}
 }
 
 func (s *statement) newDrafter(t *catalog.Table) *drafting.Drafter {
 	d := drafting.NewDrafter(t, s.Caller, s.Now, s.IDs)
 	d.Numbers, d.Defaults, d.Tentative = s.numbers(), s.Defaults, 0
+	if a := s.Assumption; a != nil && s.Once.Key == "" {
+		d.Numbers.Assuming = func(q *catalog.Sequence) (int64, bool) { return s.Sequences.TakeAssuming(a, q) }
+	}
 	if s.fires != nil {
 		d.Tentative = triggerdef.Insert
 	}
