@@ -41,7 +41,8 @@ const (
 // Interactive is a transaction whose statements return their results at once. It cannot be run
 // again, so it locks what it changes. It is not safe for concurrent use.
 type Interactive struct {
-	Revokes bool // a statement may have withdrawn privileges, so Writer.Revoke must follow Commit
+	Revokes   bool         // a statement may have withdrawn privileges, so Writer.Revoke must follow Commit
+	RevokesIn log.GroupSet // likewise for the writes to some Raft groups
 
 	Locks     txlock.Set
 	Isolation *isolation.Transaction // nil at READ COMMITTED
@@ -100,6 +101,14 @@ func (e *Engine) Begin(ctx context.Context, c *call.Call) (*Interactive, error) 
 	}
 	x.tx.changes.Admit(x.Locks.Admit)
 	return x, nil
+}
+
+// RevokedGroups returns the groups for which Writer.RevokeIn must follow Commit.
+func (x *Interactive) RevokedGroups() log.GroupSet {
+	if x.Revokes {
+		return log.AllGroups
+	}
+	return x.RevokesIn
 }
 
 // Terms returns the terms of the next statement.

@@ -12,6 +12,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -59,9 +60,10 @@ type Statement struct {
 	// CreateTemporarySchema creates the session's schema unless it exists.
 	CreateTemporarySchema Action
 
-	Summary result.Summary
-	Revokes bool     // it may withdraw a privilege
-	Then    []Action // that must follow it in its transaction
+	Summary   result.Summary
+	Revokes   bool         // it may withdraw a privilege
+	RevokesIn log.GroupSet // it invalidates the planned writes to these Raft groups
+	Then      []Action     // that must follow it in its transaction
 }
 
 // Plan returns the action for a statement, or nil if it does not define an object.

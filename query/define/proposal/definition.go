@@ -130,12 +130,12 @@ func (s *Definition) Write(ctx context.Context, once write.Once, o log.ProposeOp
 			receipt, refused := s.repeated(ctx, &b, err)
 			once.Note(receipt)
 			if refused == nil {
-				refused = s.Writer.ConfirmUnchanged(ctx, catalog.SystemTables)
+				refused = s.confirmUnchanged(ctx)
 			}
 			return receipt, refused
 		}
 		if len(b.Mutations) == 0 {
-			if err := s.Writer.ConfirmUnchanged(ctx, catalog.SystemTables); err != nil || b.IdempotencyKey == "" {
+			if err := s.confirmUnchanged(ctx); err != nil || b.IdempotencyKey == "" {
 				return materializer.WriteReceipt{Position: s.Log.Position()}, err
 			}
 		}

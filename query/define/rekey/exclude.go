@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call/restart"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // This file keeps writers out of a table that is copied outside a transaction. They wait for a lock.
@@ -71,12 +72,12 @@ func (r *Change) lockAndCopy(ctx context.Context) (none log.Position, _ error) {
 	return r.finish(locked)
 }
 
-// catchUp waits until each Raft group has its definitions, and this node has applied all writes.
+// catchUp waits until each Raft group has its definitions, and this node has applied all writes to the table.
 func (r *Change) catchUp(ctx context.Context) error {
 	if err := r.Writer.CopyDefinitions(ctx); err != nil {
 		return err
 	}
-	if err := r.Log.NewCatchUp().Wait(ctx); err != nil {
+	if err := r.Log.CatchUpWith(ctx, groupscope.GroupOf(r.Materializer.Catalog(), r.Old.ID)); err != nil {
 		return err
 	}
 	return r.Materializer.AwaitLarge(ctx, r.Old.ID)

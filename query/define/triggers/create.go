@@ -58,7 +58,7 @@ func create(ctx context.Context, s *object.Statement, d *ddl.Editor, st *pg.Crea
 	if err := cmp.Or(c.setTransitions(), c.setCondition(ctx), c.setFunction(), c.setColumns(), c.replace()); err != nil {
 		return err
 	}
-	s.Revokes = true
+	r.invalidateWrites(s, d.Catalog)
 	return s.Put(ctx, d, *c.Object, c.Definition)
 }
 

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/materializer/triggerdef"
 	"kalamlog.dev/kalam/query/define/object"
 	"kalamlog.dev/kalam/query/define/proposal"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // relation is the target of a trigger. It has neither a table nor a view if it is not stored.
@@ -17,6 +18,15 @@ type relation struct {
 	name  string
 	table *catalog.Table
 	view  *catalog.StoredView
+}
+
+// invalidateWrites makes apply reject the writes that were planned without a change of r's triggers.
+func (r relation) invalidateWrites(s *object.Statement, c *catalog.Catalog) {
+	if r.view != nil {
+		s.Revokes = true
+		return
+	}
+	s.RevokesIn |= groupscope.GroupOf(c, r.table.ID)
 }
 
 func relationNamed(s *object.Statement, schema, name string) (relation, error) {

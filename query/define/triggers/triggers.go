@@ -98,7 +98,8 @@ func enable(ctx context.Context, s *object.Statement, d *ddl.Editor, r relation,
 	}
 	for _, g := range all {
 		if err == nil && g.Enabled != state && (action.Name == "" || action.Name == g.Object.Name) {
-			g.Enabled, s.Revokes = state, true
+			g.Enabled = state
+			r.invalidateWrites(s, d.Catalog)
 			err = s.Put(ctx, d, *g.Object, g.Definition)
 		}
 	}
@@ -115,7 +116,7 @@ func enableKeys(ctx context.Context, s *object.Statement, d *ddl.Editor, t *cata
 	case o != nil && on:
 		return s.Drop(ctx, d, false, o)
 	case o == nil && !on:
-		s.Revokes = true
+		relation{table: t}.invalidateWrites(s, d.Catalog)
 		return s.Put(ctx, d, relation{table: t}.newObject(triggerdef.KeysDisabled),
 			triggerdef.Definition{Events: triggerdef.Insert | triggerdef.Update | triggerdef.Delete, Enabled: triggerdef.Always})
 	}

@@ -113,7 +113,7 @@ func (p *processor) runDefinition(ctx context.Context, s *object.Statement, acti
 			}
 			return err
 		})
-		x.Revokes = x.Revokes || s.Revokes
+		x.Revokes, x.RevokesIn = x.Revokes || s.Revokes, x.RevokesIn|s.RevokesIn
 		return err
 	}
 	if p.terms.Transaction != nil {
@@ -124,6 +124,9 @@ func (p *processor) runDefinition(ctx context.Context, s *object.Statement, acti
 	}
 	if s.Revokes {
 		return p.driver.Writer.Revoke(ctx, p.driver.Log.AwaitLeases)
+	}
+	if s.RevokesIn != 0 {
+		return p.driver.Writer.RevokeIn(ctx, s.RevokesIn, p.driver.Log.AwaitLeases)
 	}
 	p.driver.Log.AwaitLeases(ctx)
 	return nil
