@@ -25,7 +25,7 @@ func (e *Engine) composeCall(ctx context.Context, c *call.Call, r *Request) erro
 	if f == nil {
 		return nil
 	}
-	c.CatchUp.Limit(groupscope.Catalog)
+	c.CatchUp.Limit(groupscope.OfText(e.Materializer, f.invocation(), c.Schemas()))
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return call.AsProblem(ctx, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/query/policy"
 	"kalamlog.dev/kalam/query/read/access"
 	"kalamlog.dev/kalam/query/read/freshness"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // Table returns a table of the newest catalog on which the caller of ctx has each of the rights in
@@ -45,7 +46,7 @@ func (e *Engine) TableColumns(ctx context.Context, a identity.Access, namespace,
 
 // Writable is TableColumns for a write, and also returns the mutation.Batch.Authorize of its batches.
 func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Table, *authorize.ColumnRights, func(context.Context) error, error) {
-	if err := e.policies.RefreshCatalog(ctx, &caller); err != nil {
+	if err := e.policies.RefreshLease(ctx, &caller, e.leaseOf(namespace, table)); err != nil {
 		return nil, nil, nil, err
 	}
 	c, t, may, err := e.tableFor(ctx, caller, a, namespace, table)
@@ -61,10 +62,19 @@ func (e *Engine) Writable(ctx context.Context, caller identity.Caller, a identit
 	}, nil
 }
 
+// leaseOf returns the lease on the definition of a table, which may not exist.
+func (e *Engine) leaseOf(namespace, table string) log.Lease {
+	c := e.Materializer.Catalog()
+	if t := c.TableNamed(namespace, table); t != nil {
+		return log.LeaseOf(e.Log, groupscope.GroupOf(c, t.ID))
+	}
+	return log.LeaseOf(e.Log, log.CatalogGroup)
+}
+
 // tableFor is TableColumns, and also returns the catalog that has decided.
 func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identity.Access, namespace, table string) (*catalog.Catalog, *catalog.Table, *authorize.ColumnRights, error) {
 	for caughtUp := false; ; caughtUp = true {
-		if err := e.policies.AwaitAccess(ctx, &caller); err != nil {
+		if err := e.policies.AwaitAccessTo(ctx, &caller, groupscope.OfName(e.Materializer, namespace, table)); err != nil {
 			return nil, nil, nil, err
 		}
 		var may *authorize.ColumnRights

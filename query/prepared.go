@@ -76,7 +76,7 @@ func (e *Engine) reasonToRestart(ctx context.Context, err error) restart.Reason 
 
 // inDialect makes one attempt to run a statement as the client has written it.
 func (e *Engine) inDialect(ctx context.Context, c *call.Call, piece parse.Piece, p *Prepared, terms write.Terms, out Sink) (err error) {
-	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil {
+	if err := e.policies.AwaitAccessTo(ctx, &c.Caller, c.CatchUp.Named); err != nil {
 		return err
 	}
 	terms.Interactive().ActAs(c)
@@ -105,7 +105,7 @@ func (e *Engine) inDialect(ctx context.Context, c *call.Call, piece parse.Piece,
 type translated struct{ *Engine }
 
 func (e translated) Execute(ctx context.Context, c *call.Call, s *write.Prepared, terms write.Terms, out Sink) error {
-	if err := e.policies.AwaitAccess(ctx, &c.Caller); err != nil { // a routine may have changed the caller
+	if err := e.policies.AwaitAccessTo(ctx, &c.Caller, c.CatchUp.Named); err != nil { // a routine may have changed the caller
 		return err
 	}
 	terms.Interactive().ActAs(c)

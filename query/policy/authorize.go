@@ -14,40 +14,55 @@ import (
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // adminLeaseTimeout bounds how long the write of an administrator waits for the newest catalog.
 const adminLeaseTimeout = 2 * time.Second
 
-// RefreshCatalog precedes the planning of a write. Afterwards the catalog has every change for which
-// log.Log.AwaitLeases has returned on any node. An administrator continues if the cluster does not answer.
+// RefreshCatalog precedes a check of a writer's privileges. Afterwards the catalog has every revocation for
+// which log.Log.AwaitLeases has returned on any node.
 func (e *Engine) RefreshCatalog(ctx context.Context, caller *identity.Caller) error {
-	if caller.Admin && !e.log.HasLease() {
+	return e.RefreshLease(ctx, caller, log.LeaseOf(e.log, 0))
+}
+
+// RefreshLease precedes the planning of a write to the groups of a lease. An administrator continues if the
+// cluster does not answer.
+func (e *Engine) RefreshLease(ctx context.Context, caller *identity.Caller, lease log.Lease) error {
+	if caller.Admin && !lease.HasLease() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, adminLeaseTimeout)
 		defer cancel()
 	}
-	if err := e.log.RenewLease(ctx); err != nil && !caller.Admin {
+	if err := lease.RenewLease(ctx); err != nil && !caller.Admin {
 		return err
 	}
 	return e.Confirm(caller)
 }
 
-// RefreshCatalogOf is RefreshCatalog for a statement that may have passed its barrier c, or has a
+// RefreshCatalogOf is RefreshLease for a statement that may have passed its barrier c, or has a
 // materializer.Assumption instead.
 func (e *Engine) RefreshCatalogOf(ctx context.Context, caller *identity.Caller, c *log.CatchUp) error {
-	if c != nil && (c.ReplacesLease() || materializer.AssumptionOf(ctx) != nil) {
+	switch {
+	case c == nil:
+		return e.RefreshLease(ctx, caller, log.LeaseOf(e.log, log.CatalogGroup))
+	case materializer.AssumptionOf(ctx) != nil:
 		return e.Confirm(caller)
 	}
-	return e.RefreshCatalog(ctx, caller)
+	return e.RefreshLease(ctx, caller, c.Lease())
 }
 
 // AwaitAccess precedes a check of privileges; see Materializer.AccessFence.
 func (e *Engine) AwaitAccess(ctx context.Context, caller *identity.Caller) error {
+	return e.AwaitAccessTo(ctx, caller, groupscope.All)
+}
+
+// AwaitAccessTo is AwaitAccess for a request that reads only the groups of a scope.
+func (e *Engine) AwaitAccessTo(ctx context.Context, caller *identity.Caller, scope groupscope.Scope) error {
 	if _, ok := e.state.AccessFence(caller); !ok {
 		return nil
 	}
-	if err := e.state.AwaitAccess(ctx, e.log, caller); err != nil {
+	if err := e.state.AwaitAccessTo(ctx, e.log, caller, scope); err != nil {
 		return err
 	}
 	return e.Confirm(caller)

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"context"
 	"slices"
 	"sync"
 
@@ -17,7 +16,8 @@ func FenceOptions(m *materializer.Materializer, l *log.Log) materializer.FenceOp
 	var cached *catalog.Catalog
 	var sources map[log.TableID]bool
 	return materializer.FenceOptions{
-		CatchUp: func(ctx context.Context) error { return l.NewCatchUp().Wait(ctx) },
+		Ends:      l.BarrierOf,
+		HasLeader: func(g log.GroupID) bool { return l.LeaderOf(g).Node() != 0 },
 		ControlsAccess: func(t log.TableID) bool {
 			mu.Lock()
 			defer mu.Unlock()

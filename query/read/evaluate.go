@@ -414,7 +414,7 @@ func (p *Plan) candidates(c *call.Call, snap *snapshot) (all []*readset.Read) {
 func (x *evaluator) begin(ctx context.Context, began, position log.Position, policies []*policy.Bound) error {
 	e := x.engine
 	// The rows may follow a revocation in a Raft group that lags on this node.
-	if err := e.Policies.AwaitAccess(ctx, &x.statement.Caller); err != nil {
+	if err := e.Policies.AwaitAccessTo(ctx, &x.statement.Caller, x.statement.CatchUp.Named); err != nil {
 		return err
 	}
 	// The position of the state omits entries that change nothing.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"unsafe"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
@@ -37,6 +39,7 @@ type Block struct {
 	now        int64
 	began      atomic.Int64 // now during a transaction, else 0; other sessions read it
 	savepoints []savepoint
+	barriers   barriers
 
 	receipt *materializer.WriteReceipt // for Commit to fill, or nil
 }
@@ -104,9 +107,18 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, r
 	c.Received, c.Now, c.CatchUp = c.Now, b.now, b.manager.Log.NextCatchUp(c.CatchUp)
 	c.Definitions = b.tx
 	c.Announce(b.manager.Materializer, piece)
-	if err := c.CatchUp.Wait(ctx); err != nil {
+	defer func() { b.barriers.named |= c.CatchUp.Named() }()
+	if c.CatchUp != nil && (c.Describe || writesRows(piece)) {
+		return b.runDeferring(ctx, &c, piece, run, out)
+	}
+	if err := b.awaitFresh(ctx, &c, piece); err != nil {
 		return err
 	}
+	return b.runCaughtUp(ctx, &c, piece, run, out)
+}
+
+// runCaughtUp runs a statement after its barrier.
+func (b *Block) runCaughtUp(ctx context.Context, c *call.Call, piece parse.Piece, run Runner, out result.Sink) error {
 	if !classify.IsSessionCommand(piece) {
 		if err := b.takeSnapshot(ctx); err != nil {
 			return err
@@ -117,7 +129,7 @@ func (b *Block) statement(ctx context.Context, c call.Call, piece parse.Piece, r
 		defer func() { s.Movable = false }()
 	}
 	defer func() { b.tx.EndStatement() }()
-	return c.Isolation.Explain(ctx, run(ctx, &c, piece, b.tx.Terms(&c), out))
+	return c.Isolation.Explain(ctx, run(ctx, c, piece, b.tx.Terms(c), out))
 }
 
 // takeSnapshot precedes each query. It fixes the isolation level, and the snapshot if that needs one.
@@ -160,7 +172,7 @@ func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 		sum.Warnings = []string{result.InTransactionWarning}
 		return b.adjust(ctx, x)
 	case x.Word == parse.SetConstraintsWord:
-		if err := b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred); err != nil || x.Deferred {
+		if err := cmp.Or(b.confirm(ctx), b.tx.SetConstraints(ctx, c, x.Constraints, x.Deferred)); err != nil || x.Deferred {
 			return b.tx.Isolation.Explain(ctx, err)
 		}
 		return b.fireDeferred(ctx, c, false)
@@ -181,6 +193,7 @@ func (b *Block) Begin(ctx context.Context, c *call.Call, modes setting.Modes) er
 	}
 	if err == nil {
 		b.tx, b.user, b.now = tx, c.Caller.Name, c.Now
+		b.barriers = barriers{deferral: new(log.Deferral)}
 		b.began.Store(c.Now)
 		b.local.Settings.Begin(modes)
 	}
@@ -207,7 +220,7 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 	if b.failed != nil {
 		return b.failed
 	}
-	if err := b.manager.Writes.Policies.RefreshCatalogOf(ctx, &c.Caller, c.CatchUp); err != nil {
+	if err := b.awaitCommit(ctx, c); err != nil {
 		return err
 	}
 	if err := b.fireDeferred(ctx, c, true); err != nil {
@@ -221,8 +234,8 @@ func (b *Block) Commit(ctx context.Context, c *call.Call, once write.Once, sum *
 		once = write.Once{}
 	}
 	receipt, err := b.tx.Commit(ctx, c, once)
-	if err == nil && b.tx.Revokes {
-		err = b.manager.Writes.Writer.Revoke(ctx, b.manager.Log.AwaitLeases)
+	if groups := b.tx.RevokedGroups(); err == nil && groups != 0 {
+		err = b.manager.Writes.Writer.RevokeIn(ctx, groups, b.manager.Log.AwaitLeases)
 	} else if err == nil && defined.IsPrivate() {
 		b.manager.Log.AwaitLeases(ctx)
 	}
@@ -336,6 +349,7 @@ func (b *Block) fail(ctx context.Context) {
 func (b *Block) abort(ctx context.Context, cause error) {
 	if b.tx != nil {
 		b.tx.Rollback(ctx)
+		b.barriers.deferral.Close()
 		b.uncount()
 		b.local.Settings.End(false)
 		b.local.Advisory.ReleaseFrom(ctx, 0)

@@ -7,6 +7,7 @@ import (
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
@@ -52,7 +53,7 @@ func (m *Manager) BlockOf(c *call.Call) *Block {
 	if b, ok := c.Block.(*Block); ok && b.tx == tx {
 		return b
 	}
-	return &Block{manager: m, local: c.Local, tx: tx, now: c.Now, uncount: func() {}} // a statement has begun it
+	return &Block{manager: m, local: c.Local, tx: tx, now: c.Now, uncount: func() {}, barriers: barriers{deferral: new(log.Deferral)}} // a statement has begun it
 }
 
 // Within returns c in the current transaction of b, which may be nil.
@@ -77,6 +78,9 @@ func (b *Block) Nest(ctx context.Context, c call.Call, snapshot *isolation.Trans
 	c.CatchUp = b.manager.Log.NextCatchUp(c.CatchUp)
 	c.Announce(b.manager.Materializer, piece)
 	err := c.CatchUp.Wait(ctx)
+	if err == nil && !writesRows(piece) { // a rollback may not undo what the routine does with the result
+		err = b.confirm(ctx)
+	}
 	if err == nil && !classify.IsSessionCommand(piece) {
 		err = b.takeSnapshot(ctx)
 	}

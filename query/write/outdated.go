@@ -102,7 +102,7 @@ func (x *Transaction) authorize(ctx context.Context) error {
 // run again. Without a commit, this is the only check before their results are disclosed.
 func (x *Transaction) validate(ctx context.Context, failed error) (valid bool, err error) {
 	if len(x.permits) > 0 {
-		if err := x.policies.RefreshCatalog(ctx, &x.caller); err != nil {
+		if err := x.policies.RefreshLease(ctx, &x.caller, x.catchUp.Lease()); err != nil {
 			return true, err
 		}
 	}

@@ -13,12 +13,13 @@ import (
 	"kalamlog.dev/kalam/materializer/row"
 	"kalamlog.dev/kalam/query/plan/predicate"
 	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/query/write/txlock"
 )
 
 // Scan calls f with each row of t, in key order, and an empty Patch of it. It checks no privileges.
 func (x *Interactive) Scan(ctx context.Context, t *catalog.Table, f func(mutation.Mutation, *row.Row) error) error {
-	if err := x.engine.Log.NewCatchUp().Wait(ctx); err != nil {
+	if err := x.engine.Log.CatchUpWith(ctx, groupscope.GroupOf(x.Catalog(), t.ID)); err != nil {
 		return err
 	}
 	v, err := x.engine.Materializer.WholeView(ctx, t.ID)

@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/policy"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // Truncate runs TRUNCATE. It deletes each row by a change of its own, which live queries and
@@ -148,7 +149,7 @@ func (x *Interactive) empty(ctx context.Context, tables []*catalog.Table) (int64
 }
 
 func (x *Interactive) checkUnwritten(ctx context.Context, stream *catalog.Table) error {
-	if err := x.engine.Log.NewCatchUp().Wait(ctx); err != nil {
+	if err := x.engine.Log.CatchUpWith(ctx, groupscope.GroupOf(x.Catalog(), stream.ID)); err != nil {
 		return err
 	}
 	counts, err := x.Changes().CountByPartition(stream)

@@ -26,6 +26,13 @@ func (p *processor) assume(ctx context.Context, piece parse.Piece) (context.Cont
 	return ctx, nil
 }
 
+// mayDescribeAtOnce reports whether a description needs no barrier, because this node leads the groups of the
+// statement. If it has just been deposed, the description is that of a statement that was prepared before
+// the newest definition, and the execution detects that.
+func (p *processor) mayDescribeAtOnce(ctx context.Context) bool {
+	return p.Describe && p.terms.Transaction == nil && ctx.Value(taskKey{}) == nil && p.CatchUp.Anticipate(ctx)
+}
+
 // explainAssumed returns the error of a statement, or a restart if an outdated catalog may have caused it.
 func explainAssumed(ctx context.Context, a *materializer.Assumption, err error) error {
 	if err == nil || write.NeedsTransaction(err) { // the transaction has its own barrier

@@ -104,7 +104,7 @@ func (t *CopyFrom) run(ctx context.Context, p *processor, piece parse.Piece, out
 	case t.Steps && p.terms.Transaction != nil:
 		return problem.New(problem.WrongState, "COPY with ATOMIC false cannot run inside a transaction block").WithState("25001")
 	}
-	if err := p.driver.Policies.RefreshCatalog(ctx, &p.Caller); err != nil {
+	if err := p.driver.Policies.RefreshCatalogOf(ctx, &p.Caller, p.CatchUp); err != nil {
 		return err
 	}
 	r, columns, err := t.Table.resolve(p)

@@ -46,7 +46,10 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out
 	if ctx, a := p.assume(ctx, piece); a != nil {
 		return explainAssumed(ctx, a, p.runCaughtUp(ctx, piece, s, verifyingSink{out, func() error { return a.Verify(ctx) }}))
 	}
-	if err := p.CatchUp.Wait(ctx); err != nil {
+	if p.mayDescribeAtOnce(ctx) && p.runCaughtUp(ctx, piece, s, out) == nil { // an error needs the barrier
+		return nil
+	}
+	if err := p.AwaitFresh(ctx, piece); err != nil {
 		return err
 	}
 	return p.runCaughtUp(ctx, piece, s, out)
@@ -139,6 +142,7 @@ func (p *processor) execute(ctx context.Context, piece parse.Piece, st *translat
 	}
 	c := *p.Call
 	c.Host, c.Translated, c.Enclosed, c.Translation = p.host, true, false, st.extra
+	c.Assumption = materializer.AssumptionOf(ctx)
 	c.Names = nil // a definition changes the catalog itself
 	if st.Query != nil || st.Write != nil {
 		c.Names, c.Long = p.names, p.long

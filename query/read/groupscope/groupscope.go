@@ -30,20 +30,53 @@ type Scope = func() log.GroupSet
 // All is the scope of a statement that may read anything.
 func All() log.GroupSet { return log.AllGroups }
 
-// Catalog is the scope of a statement that reads only definitions and privileges.
+// Catalog is the scope of a statement that reads the first group alone.
 func Catalog() log.GroupSet { return log.CatalogGroup }
 
-// OfStatement returns the scope of a statement whose unqualified names are in one of the schemas. known
+// none is the scope of a statement that needs only privileges, which any group can confirm.
+func none() log.GroupSet { return 0 }
+
+// GroupOf returns the set of the group that has a table.
+func GroupOf(c *catalog.Catalog, id log.TableID) log.GroupSet {
+	return log.GroupSet(0).With(c.GroupOf(log.Partition{Table: id}))
+}
+
+// Within returns s with the catalog of a transaction.
+func Within(s State, c *catalog.Catalog) State { return private{s, c} }
+
+type private struct {
+	State
+	catalog *catalog.Catalog
+}
+
+func (p private) Catalog() *catalog.Catalog { return p.catalog }
+
+// OfStatement returns the scope of a statement whose unqualified names are in one of the schemas. It has the
+// first group only if the statement names one of its tables, or describes or changes the catalog. known
 // may be nil.
 func OfStatement(s State, known *Cache, piece parse.Piece, schemas []string) Scope {
+	named := func(w *walk) { known.walk(w, piece.Text(), schemas) }
 	switch piece.FirstWord() {
-	case "select", "insert", "update", "delete", "merge", "with", "values", "table", "from", "take", "copy", "explain", "call", "prepare", "execute", "":
-		return scope(s, func(w *walk) { known.walk(w, piece.Text(), schemas) })
-	case "begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release",
-		"set", "reset", "show", "discard", "deallocate", "notify", "unlisten":
+	case "select", "insert", "update", "delete", "merge", "with", "values", "table", "from", "take", "copy", "explain", "call", "prepare", "execute", "",
+		"do", "lock", "truncate":
+		return scope(s, named)
+	case "begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release", "set", "reset", "discard", "deallocate":
+		return none
+	case "show", "notify", "unlisten":
 		return Catalog
 	}
-	return All
+	if !readsOnlyNamed(piece) {
+		return All
+	}
+	return scope(s, func(w *walk) {
+		named(w)
+		w.groups |= log.CatalogGroup
+	})
+}
+
+// OfText returns the scope of a part of a query.
+func OfText(s State, sql string, schemas []string) Scope {
+	return scope(s, func(w *walk) { w.text(sql, schemas...) })
 }
 
 // OfTables returns the scope of a write to some tables.
@@ -72,7 +105,7 @@ func scope(s State, start func(*walk)) Scope {
 			start(&last)
 		}
 		if last.describes {
-			return last.groups | s.OutdatedGroups()
+			return last.groups | log.CatalogGroup | s.OutdatedGroups()
 		}
 		return last.groups
 	}
@@ -97,9 +130,18 @@ const maxName = 63
 // text adds the relations that some SQL may name.
 func (w *walk) text(sql string, path ...string) {
 	names := map[string]bool{}
+	draws := false // the last word takes the name of a sequence
 	for t := range parse.Tokens(sql) {
 		switch t.Kind {
+		case parse.TokenString:
+			if draws {
+				for part := range parse.Tokens(strings.Trim(t.Text, "'")) {
+					names[part.Name()] = true
+				}
+			}
+			continue
 		case parse.TokenWord:
+			draws = t.Is("nextval") || t.Is("setval")
 			names[t.Name()], names[lowerASCII(t.Text)] = true, true // the dialects fold other letters differently
 		case parse.TokenQuoted:
 			names[t.Name()] = true
@@ -116,7 +158,7 @@ func (w *walk) text(sql string, path ...string) {
 	slices.Sort(schemas)
 	schemas = slices.Compact(schemas)
 	for name := range names {
-		if strings.HasPrefix(name, "pg_") || name == "information_schema" {
+		if strings.HasPrefix(name, "pg_") || name == "information_schema" || name == "cron" {
 			w.describes = true
 		}
 		for _, schema := range schemas {
@@ -174,6 +216,9 @@ func (w *walk) relation(schema, name string) {
 		}
 		w.text(v.Query, v.Home)
 	}
+	if w.catalog.Sequence(schema, name) != nil {
+		w.groups |= log.CatalogGroup // it has the counter
+	}
 	if schema == catalog.SystemNamespace { // its tables and views describe all groups
 		w.groups = log.AllGroups
 	}
@@ -185,7 +230,7 @@ func (w *walk) table(t *catalog.Table) {
 		return
 	}
 	w.seen[t] = true
-	w.groups = w.groups.With(w.catalog.GroupOf(log.Partition{Table: t.ID}))
+	w.groups |= GroupOf(w.catalog, t.ID)
 	if t.Derived != nil {
 		for _, s := range t.Sources() {
 			w.table(w.catalog.TableByID(s.Table))

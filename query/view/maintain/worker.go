@@ -17,6 +17,7 @@ import (
 	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call/restart"
+	"kalamlog.dev/kalam/query/read/groupscope"
 )
 
 // worker maintains one generation.
@@ -57,9 +58,11 @@ func (w *worker) leads() bool {
 }
 
 // catchUp precedes the first step as a leader. A generation must start from everything that was written
-// before its creation, in all groups: a purge relies on that to rebuild a view without its rows.
+// before its creation, in the groups of its sources: a purge relies on that to rebuild a view without its rows.
 func (w *worker) catchUp(ctx context.Context) bool {
-	return w.Log.Groups() == 1 || w.Log.CatchUpWith(ctx, log.AllGroups) == nil
+	c := w.Log.NewCatchUp()
+	c.Limit(groupscope.OfTables(w.Materializer, w.id.table))
+	return w.Log.Groups() == 1 || c.Wait(ctx) == nil
 }
 
 // step proposes what is due, or waits until something may be.
