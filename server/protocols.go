@@ -96,6 +96,7 @@ func (s *Server) openKafka(context.Context) error {
 		Spreads:      groupLeaders{s.core.log, s.core.writer}.Spreads,
 		Clock:        s.clock,
 		Log:          s.core.log,
+		Lease:        log.LeaseOf(s.core.log, 0),
 		Materializer: s.core.materializer,
 		Archive:      s.archive,
 		Remote:       tier.NewReader(tier.Options{Log: s.core.log, State: s.core.materializer, Peek: s.peek}),

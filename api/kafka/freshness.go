@@ -41,11 +41,11 @@ func changes(q kmsg.Request) (changing, coordinated bool) {
 // catch up, refreshRights returns a refusal that clients retry, or errLagging.
 func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Response, error) {
 	changing, coordinated := changes(q)
-	if !changing || s.o.Log.HasLease() {
+	if !changing || s.o.Lease.HasLease() {
 		return nil, nil
 	}
-	if s.o.Log.LeaseHolds() { // waiting here would stall the requests that the client has sent ahead
-		s.wg.Go(func() { _ = s.o.Log.RenewLease(s.ctx) }) // a later request reports a failure
+	if s.o.Lease.LeaseHolds() { // waiting here would stall the requests that the client has sent ahead
+		s.wg.Go(func() { _ = s.o.Lease.RenewLease(s.ctx) }) // a later request reports a failure
 		return nil, nil
 	}
 	timeout, code := node.WriteTimeout, errcode.RequestTimedOut
@@ -62,7 +62,7 @@ func (s *Server) refreshRights(ctx context.Context, q kmsg.Request) (kmsg.Respon
 			}
 		}
 	})
-	err := s.o.Log.RenewLease(ctx)
+	err := s.o.Lease.RenewLease(ctx)
 	switch {
 	case err == nil:
 		return nil, nil

@@ -40,7 +40,12 @@ type Log interface {
 	fetch.Log
 	offsets.Log
 	security.Log
+	Lease
 	Isolated() *problem.Error
+}
+
+// Lease is the part of log.Lease that the server uses.
+type Lease interface {
 	HasLease() bool
 	LeaseHolds() bool
 	RenewLease(ctx context.Context) error
@@ -72,6 +77,7 @@ type Schemas interface {
 // Options configures a Server. Zero means the default.
 type Options struct {
 	Log          Log                                  // required
+	Lease        Lease                                // on the privileges; default Log
 	Materializer Materializer                         // required
 	Writer       node.Writer                          // required
 	Archive      *archive.Archive                     // nil: the topics of tables begin where their log does
@@ -131,6 +137,7 @@ type Options struct {
 
 func (o *Options) setDefaults() {
 	o.Clock = cmp.Or(o.Clock, clock.Clock(clock.System{}))
+	o.Lease = cmp.Or[Lease](o.Lease, o.Log)
 	o.Rows = cmp.Or(o.Rows, o.Writer)
 	o.NodeID = cmp.Or(o.NodeID, 1)
 	o.DefaultPartitions = cmp.Or(o.DefaultPartitions, 1)
