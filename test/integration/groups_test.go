@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,8 +31,9 @@ import (
 // groupedNode is one of three nodes, in which a test can block the commits of a Raft group.
 type groupedNode struct {
 	served
-	server *server.Server
-	gates  []sync.RWMutex // by group, from 1
+	server  *server.Server
+	gates   []sync.RWMutex // by group, from 1
+	blocked atomic.Int32   // the commits that wait at a gate
 }
 
 // startGrouped starts three nodes. The schema gN has the table t, which is in group N.
@@ -54,7 +56,7 @@ func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*g
 		starts.Go(func() (err error) {
 			n.server, err = server.Start(t.Context(), server.Options{
 				Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
-				Hooks: server.Hooks{BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() }},
+				Hooks: server.Hooks{BeforeCommit: n.passGate},
 			})
 			if err == nil {
 				n.url = "http://" + n.server.HTTPAddr().String()
@@ -77,6 +79,15 @@ func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*g
 func (n *groupedNode) settle(groups int) {
 	n.await(`SELECT count(*) = 3 AND max(n) - min(n) <= 1 AND sum(n) = `+strconv.Itoa(groups)+`
 		FROM (SELECT count(*) AS n FROM system.raft_groups WHERE leader > 0 GROUP BY leader)`, "true")
+}
+
+func (n *groupedNode) passGate(g log.GroupID) {
+	if !n.gates[g].TryRLock() {
+		n.blocked.Add(1)
+		defer n.blocked.Add(-1)
+		n.gates[g].RLock()
+	}
+	n.gates[g].RUnlock()
 }
 
 // block makes the next commit of a group wait until the result is called.
