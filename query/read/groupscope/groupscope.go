@@ -69,6 +69,7 @@ func OfStatement(s State, known *Cache, piece parse.Piece, schemas []string) Sco
 		return All
 	}
 	return scope(s, func(w *walk) {
+		w.builds = true
 		named(w)
 		w.groups |= log.CatalogGroup
 	})
@@ -85,6 +86,14 @@ func OfTables(s State, ids ...log.TableID) Scope {
 		for _, id := range ids {
 			w.table(w.catalog.TableByID(id))
 		}
+	})
+}
+
+// OfBuild returns the scope of the work that fills a materialized view.
+func OfBuild(s State, id log.TableID) Scope {
+	return scope(s, func(w *walk) {
+		w.builds = true
+		w.table(w.catalog.TableByID(id))
 	})
 }
 
@@ -115,6 +124,7 @@ func scope(s State, start func(*walk)) Scope {
 type walk struct {
 	catalog *catalog.Catalog
 	seen    map[any]bool // tables, views and calls
+	builds  bool         // the queries of materialized views may run
 	reach
 }
 
@@ -207,14 +217,19 @@ func lowerASCII(word string) string {
 	}, word)
 }
 
+// query adds what the query of a view reads.
+func (w *walk) query(sql, home string, uses []catalog.ViewUse) {
+	for _, u := range uses {
+		w.relation(u.Namespace, u.Name)
+	}
+	w.text(sql, home)
+}
+
 func (w *walk) relation(schema, name string) {
 	w.table(w.catalog.TableNamed(schema, name))
 	if v := w.catalog.StoredView(schema, name); v != nil && !w.seen[v] {
 		w.seen[v] = true
-		for _, u := range v.Uses {
-			w.relation(u.Namespace, u.Name)
-		}
-		w.text(v.Query, v.Home)
+		w.query(v.Query, v.Home, v.Uses)
 	}
 	if w.catalog.Sequence(schema, name) != nil {
 		w.groups |= log.CatalogGroup // it has the counter
@@ -234,6 +249,11 @@ func (w *walk) table(t *catalog.Table) {
 	if t.Derived != nil {
 		for _, s := range t.Sources() {
 			w.table(w.catalog.TableByID(s.Table))
+		}
+	}
+	if t.Derived != nil && w.builds { // only an incremental view has Sources
+		for _, g := range t.Derived.Generations() {
+			w.query(g.Query, g.Home, g.Uses)
 		}
 	}
 	for _, p := range w.catalog.Rights().Policies(t.ID) {

@@ -61,7 +61,7 @@ func (w *worker) leads() bool {
 // before its creation, in the groups of its sources: a purge relies on that to rebuild a view without its rows.
 func (w *worker) catchUp(ctx context.Context) bool {
 	c := w.Log.NewCatchUp()
-	c.Limit(groupscope.OfTables(w.Materializer, w.id.table))
+	c.Limit(groupscope.OfBuild(w.Materializer, w.id.table))
 	return w.Log.Groups() == 1 || c.Wait(ctx) == nil
 }
 
