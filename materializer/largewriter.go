@@ -24,7 +24,7 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	if err := verifyAssumption(ctx, &tx.Header); err != nil {
 		return out, err
 	}
-	b, complete := tx.Header, *tx
+	b, complete, fences := tx.Header, *tx, fencing{}
 	b.IdempotencyKey = cmp.Or(b.IdempotencyKey, "large "+rand.Text()) // settles an unknown outcome
 	complete.Journal = w.journalWithEvents(ctx, tx.Journal)
 	if b.Authorize != nil {
@@ -38,13 +38,10 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	if err != nil {
 		return out, err
 	}
-	guarded := w.needsAccessFences(outline)
 	err = w.committer().Commit(ctx, group, &complete, func(ctx context.Context, ms []mutation.Mutation) (err error) {
 		b.Mutations = ms
-		if guarded = guarded || w.needsAccessFences(&b); guarded {
-			err = w.fenceBefore(ctx, group)
-		}
-		if err == nil {
+		fences = w.fencingOf(outline, &b)
+		if err = w.fenceBefore(ctx, group, fences); err == nil {
 			out, err = w.decideMixed(ctx, group, &b, temporary)
 		}
 		return err
@@ -52,8 +49,8 @@ func (w *Writer) WriteLarge(ctx context.Context, tx *large.Transaction) (out Wri
 	if err == nil {
 		out, err = w.awaitApplied(ctx, out)
 	}
-	if err == nil && guarded {
-		err = w.fenceAfter(ctx, group)
+	if err == nil {
+		err = w.fenceAfter(ctx, group, fences, log.Position{})
 	}
 	return out, err
 }

@@ -78,17 +78,15 @@ func (c *mixedCommit) write(ctx context.Context) (none WriteReceipt, _ error) {
 
 // betweenFences calls write, with the access fences that some mutations of a group need.
 func (w *Writer) betweenFences(ctx context.Context, group log.GroupID, ms []mutation.Mutation, write func(context.Context) (WriteReceipt, error)) (WriteReceipt, error) {
-	if !w.needsAccessFences(&mutation.Batch{Mutations: ms}) {
-		return write(ctx)
-	}
-	if err := w.fenceBefore(ctx, group); err != nil {
+	fences := w.fencingOf(&mutation.Batch{Mutations: ms})
+	if err := w.fenceBefore(ctx, group, fences); err != nil {
 		return WriteReceipt{}, err
 	}
 	out, err := write(ctx)
 	if err != nil {
 		return out, err
 	}
-	return out, w.fenceAfter(ctx, group)
+	return out, w.fenceAfter(ctx, group, fences, out.Position)
 }
 
 // run writes both parts. The caller has the locks.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,6 +35,7 @@ type groupedNode struct {
 	server  *server.Server
 	options server.Options
 	gates   []sync.RWMutex // by group, from 1
+	blocked atomic.Int32   // the commits that wait at a gate
 }
 
 // startGrouped starts three nodes. The schema gN has the table t, which is in group N.
@@ -61,7 +63,7 @@ func startGroupedWith(t *testing.T, groups int, settings map[string]any, engine 
 		n.options = server.Options{
 			Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
 			Hooks: server.Hooks{
-				BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() },
+				BeforeCommit: n.passGate,
 				Engine:       func(o *query.Options) { engine(id+1, o) },
 			},
 		}
@@ -90,6 +92,15 @@ func (n *groupedNode) start() error {
 func (n *groupedNode) settle(groups int) {
 	n.await(`SELECT count(*) = 3 AND max(n) - min(n) <= 1 AND sum(n) = `+strconv.Itoa(groups)+`
 		FROM (SELECT count(*) AS n FROM system.raft_groups WHERE leader > 0 GROUP BY leader)`, "true")
+}
+
+func (n *groupedNode) passGate(g log.GroupID) {
+	if !n.gates[g].TryRLock() {
+		n.blocked.Add(1)
+		defer n.blocked.Add(-1)
+		n.gates[g].RLock()
+	}
+	n.gates[g].RUnlock()
 }
 
 // block makes the next commit of a group wait until the result is called.

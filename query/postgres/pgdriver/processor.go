@@ -48,7 +48,10 @@ func (p *processor) run(ctx context.Context, piece parse.Piece, s *Prepared, out
 		defer done()
 		return explainAssumed(ctx, a, p.runCaughtUp(ctx, piece, s, verifyingSink{out, func() error { return a.Verify(ctx) }}))
 	}
-	if err := p.CatchUp.Wait(ctx); err != nil {
+	if p.mayDescribeAtOnce(ctx) && p.runCaughtUp(ctx, piece, s, out) == nil { // an error needs the barrier
+		return nil
+	}
+	if err := p.AwaitFresh(ctx, piece); err != nil {
 		return err
 	}
 	return p.runCaughtUp(ctx, piece, s, out)
