@@ -21,6 +21,7 @@ type Commits struct {
 
 // Commits returns a reader that takes the place of s.Next.
 func (s *Subscription) Commits() *Commits {
+	s.pullKind = pullCommits
 	return &Commits{sub: s, ofView: s.table != nil && s.table.isMaterialized()}
 }
 
@@ -32,6 +33,9 @@ func (s *tableQuery) isMaterialized() bool {
 // Next is like Subscription.Next.
 func (c *Commits) Next(ctx context.Context) (*event.Delivery, error) {
 	d, err := c.await(ctx)
+	if c.sub.table == nil { // it may have moved to a host, which removes the cursors
+		c.ofView, c.withheld = false, log.Position{}
+	}
 	if err != nil || !c.ofView {
 		return d, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/problem"
 )
@@ -13,6 +14,7 @@ type lifetime struct {
 	release func()        // frees the resources; called once, with mu held
 	done    chan struct{} // closed when the subscription ends
 	wakeup  chan struct{} // wakes a Next that waits for the feed; capacity 1
+	evicted atomic.Bool   // this node may have stopped serving a group of the query
 
 	mu struct {
 		sync.Mutex
@@ -72,6 +74,12 @@ func (l *lifetime) Interrupt() {
 		l.mu.cancel(errStale)
 	}
 	l.signal()
+}
+
+// evict makes Next continue the subscription on a node that serves its groups.
+func (l *lifetime) evict() {
+	l.evicted.Store(true)
+	l.Interrupt()
 }
 
 // signal wakes a Next that is waiting for the feed.

@@ -59,13 +59,13 @@ func (l *listener) detach() {
 }
 
 // receive waits for the feed's next events after from. It returns none if the receiver was detached,
-// if the guard is stale, or if warnings are due.
+// if the guard is stale, if warnings are due, or if the subscription was evicted.
 func (l *listener) receive(ctx context.Context, from log.Position) (*event.Delivery, error) {
 	l.from = from
 	for {
 		waiting, attached := l.receiver.More()
 		switch {
-		case !attached, l.out.WarningsDue(), waiting && l.guard.IsOutdated():
+		case !attached, l.out.WarningsDue(), l.life.evicted.Load(), waiting && l.guard.IsOutdated():
 			return nil, nil
 		case waiting:
 			m := l.receiver.Next()

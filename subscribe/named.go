@@ -19,6 +19,9 @@ import (
 // if there is none and the request creates one. It reveals the existence of a query only to its
 // owner and to administrators.
 func (r *Registry) resolve(ctx context.Context, q *Request, caller identity.Caller) (*stored.Row, error) {
+	if q.hosted && q.Name != "" && r.store != nil {
+		return r.store.Read(q.key)
+	}
 	id := q.ID + q.Name // at most one is set
 	if id == "" {
 		return nil, nil //nolint:nilnil // as documented
@@ -126,7 +129,7 @@ func (q *Request) restore(r *stored.Row) (err error) {
 // which may be later than the stored position. If the old one has stored its last position since row
 // was read, takeOver returns stored.ErrConflict.
 func (r *Registry) takeOver(q *Request, row *stored.Row) (mayChange bool, err error) {
-	if row == nil || q.Name == "" {
+	if row == nil || q.Name == "" || q.hosted {
 		return false, nil
 	}
 	before := r.store.Latest(q.key)
@@ -198,6 +201,9 @@ func (r *Registry) ack(ctx context.Context, name string, at log.Position) error 
 			return err
 		}
 		group = r.log.TableGroup(t.ID)
+	}
+	if err := r.log.Placement().Require(log.GroupSet(0).With(group)); err != nil {
+		return err
 	}
 	if at.Part(group).Index == 0 {
 		return problem.New(problem.PositionInvalid, "the position %s is of another table", at).WithHint("acknowledge the position of an event of this live query")
@@ -303,7 +309,7 @@ func (r *Registry) status(q *stored.Row) Status {
 		return s // the table was dropped
 	}
 	s.Table = t.QualifiedName()
-	if s.Position == nil {
+	if s.Position == nil || !r.log.Placement().Served().Has(r.log.TableGroup(t.ID)) {
 		return s
 	}
 	if ends, err := r.log.TableEnds(t, *s.Position); err == nil {

@@ -13,8 +13,10 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/proxy"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/archive"
+	"kalamlog.dev/kalam/query/read/atleast"
 	"kalamlog.dev/kalam/subscribe/event"
 	"kalamlog.dev/kalam/subscribe/rerun"
 )
@@ -62,6 +64,10 @@ type Options struct {
 	Agree rerun.Comparer
 	// UserCores limits the processor time of one user's executions, as a number of cores; default 1.
 	UserCores float64
+
+	// Proxy reaches the nodes that serve other Raft groups. If it is not nil, Positions is required.
+	Proxy     *proxy.Proxy
+	Positions *atleast.Waiter
 
 	// Archive provides the changes that have left the log. If it is nil, Earliest starts in the log.
 	Archive *archive.Archive

@@ -14,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/metric"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/callers"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/livequery"
@@ -48,6 +49,10 @@ type Registry struct {
 	store      *stored.Store  // nil: live queries are not stored
 	open       sync.WaitGroup // one for each open subscription
 	count      atomic.Int64   // likewise
+
+	running    context.Context //nolint:containedctx // ends with Close
+	stop       context.CancelFunc
+	background sync.WaitGroup // the links and followPlacement
 
 	mu struct {
 		sync.Mutex
@@ -88,6 +93,10 @@ func New(o Options) *Registry {
 			Log: o.Log, Materializer: m, Writer: o.Writer, Clock: o.Clock, Logger: o.Logger, Node: o.Node, Find: r.findEntry,
 			Interval: o.StoreInterval, Timeout: o.StoreTimeout, ResumeWithin: o.ResumeWithin,
 		})
+	}
+	r.running, r.stop = context.WithCancel(context.Background())
+	if o.Proxy != nil {
+		r.background.Go(r.followPlacement)
 	}
 	m.OnGeneralChange(r.followCatalog)
 	o.Log.OnIsolated(r.dismissAll)
@@ -150,27 +159,12 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	if err := r.reach(ctx, &q); err != nil {
 		return nil, err
 	}
-	statement, err := r.prepare(ctx, &q, caller)
-	if err != nil && !r.needsRerun(err) {
-		return nil, err
-	}
-	mayChange, conflict := r.takeOver(&q, row)
-	if conflict != nil {
-		return nil, conflict
-	}
-	s := r.newSubscription(q, caller.Name)
-	if err == nil {
-		err = s.openTable(ctx, caller, statement, row)
-	}
-	if r.needsRerun(err) && (!errors.Is(err, visibility.ErrTimed) || q.checkRerun() == nil) {
-		s = r.newSubscription(q, caller.Name)
-		err = s.openRerun(ctx, caller)
-	}
+	s, mayChange, err := r.openProducer(ctx, q, caller, row)
 	if err != nil {
 		return nil, err
 	}
 	s.client = admission.ClientOf(ctx)
-	if q.key != "" {
+	if q.key != "" && !q.hosted {
 		err = s.entry.Claim(ctx, stored.Claim{Row: row, Replace: q.Replace, MayChange: mayChange, MaxStored: q.MaxStored, Admin: caller.Admin})
 	}
 	var before *Subscription
@@ -178,20 +172,53 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 		before, err = r.add(ctx, s)
 	}
 	if err != nil {
-		s.producer.Close()
+		s.producer().Close()
 		return nil, err
 	}
 	if before != nil {
 		before.life.Dismiss(resumedElsewhere(s.ID()))
 	}
-	s.producer.CatchUp()
+	s.producer().CatchUp()
 	s.checkTranslation(r.options.Materializer.Catalog())
 	s.followMarks()
+	s.checkPlacement()
 	return s, nil
+}
+
+// openProducer returns a subscription with the first kind of producer that can run q. mayChange is the result
+// of takeOver.
+func (r *Registry) openProducer(ctx context.Context, q Request, caller identity.Caller, row *stored.Row) (_ *Subscription, mayChange bool, _ error) {
+	statement, err := r.prepare(ctx, &q, caller)
+	if _, elsewhere := log.GroupsElsewhere(err); err != nil && !r.needsRerun(err) && (!elsewhere || !r.mayMove(&q)) {
+		return nil, false, err
+	}
+	mayChange, conflict := r.takeOver(&q, row)
+	if conflict != nil {
+		return nil, false, conflict
+	}
+	s := r.newSubscription(ctx, q, caller.Name)
+	if q.From == nil && !q.Snapshot {
+		s.began = r.log.Position()
+	}
+	if err == nil {
+		err = s.openTable(ctx, caller, statement, row)
+	}
+	if r.needsRerun(err) && (!errors.Is(err, visibility.ErrTimed) || q.checkRerun() == nil) {
+		s = r.newSubscription(ctx, q, caller.Name)
+		err = s.openRerun(ctx, caller)
+	}
+	if missing, elsewhere := log.GroupsElsewhere(err); elsewhere && r.mayMove(&q) {
+		s = r.newSubscription(ctx, q, caller.Name)
+		err = s.openRemote(ctx, caller, missing)
+	}
+	return s, mayChange, err
 }
 
 // prepare parses the text of a query on one table, waits for that table, and resolves q's start.
 func (r *Registry) prepare(ctx context.Context, q *Request, caller identity.Caller) (*compiled.Statement, error) {
+	if err := r.log.Placement().Require(q.Requires); err != nil {
+		return nil, err
+	}
 	if err := parse.CheckOneTable(q.SQL); r.needsRerun(err) {
 		return nil, err
 	}
@@ -207,6 +234,9 @@ func (r *Registry) prepare(ctx context.Context, q *Request, caller identity.Call
 	c := r.options.Materializer.Catalog()
 	if t, err := find(c); err == nil {
 		if err := freshness.Inspect(c, nil, caller, freshness.NameOf(t)).Err(); err != nil {
+			return nil, err
+		}
+		if err := r.log.Placement().Require(log.GroupSet(0).With(r.log.TableGroup(t.ID))); err != nil {
 			return nil, err
 		}
 		if err := r.options.Materializer.Readiness().AwaitView(ctx, t); err != nil {
@@ -228,14 +258,14 @@ func (r *Registry) add(ctx context.Context, s *Subscription) (before *Subscripti
 	if why := r.log.Isolated(); why != nil { // dismissAll may have run since the request began
 		return nil, why
 	}
-	before = r.mu.subscriptions[s.entry.Key]
-	r.mu.subscriptions[s.entry.Key] = s
+	before = r.mu.subscriptions[s.key]
+	r.mu.subscriptions[s.key] = s
 	r.open.Add(1)
 	r.count.Add(1)
 	r.metrics.active.Inc()
 	s.entry.Save()
 	s.stopWatching = context.AfterFunc(ctx, func() { s.life.end(context.Cause(ctx), nil) })
-	s.producer.FollowCaller(ctx)
+	s.producer().FollowCaller(ctx)
 	return before, nil
 }
 
@@ -263,9 +293,9 @@ func (r *Registry) all() []*Subscription {
 // remove removes s, which has freed its resources.
 func (r *Registry) remove(s *Subscription) {
 	r.mu.Lock()
-	last := r.mu.subscriptions[s.entry.Key] == s
+	last := r.mu.subscriptions[s.key] == s
 	if last {
-		delete(r.mu.subscriptions, s.entry.Key)
+		delete(r.mu.subscriptions, s.key)
 	}
 	r.mu.Unlock()
 	if last {
@@ -284,7 +314,7 @@ func (r *Registry) followCatalog(c *catalog.Catalog) {
 	}
 	r.results.FollowCatalog(c)
 	for _, s := range all {
-		s.producer.FollowCatalog(c)
+		s.producer().FollowCatalog(c)
 		s.followMarks()
 	}
 }
@@ -308,7 +338,7 @@ func (r *Registry) Renew(ctx context.Context, id string) error {
 	if s == nil || s.entry.Owner != caller.Name {
 		return problem.New(problem.UnknownLiveQuery, "no live query %q is open", id).WithHint("subscribe again, after the last event's id")
 	}
-	return s.producer.Caller().Renew(caller)
+	return s.producer().Caller().Renew(caller)
 }
 
 // Kill ends the subscription with the given ID and notifies its subscriber. It fails with
@@ -331,7 +361,9 @@ func (r *Registry) Close() error {
 	for _, s := range r.all() {
 		s.life.end(event.ShuttingDown(), nil)
 	}
+	r.stop()
 	r.open.Wait()
+	r.background.Wait()
 	r.reruns.Close()
 	r.watches.Wait()
 	r.feeds.Close()

@@ -33,6 +33,10 @@ type Request struct {
 	Snapshot bool          // send the matching rows first, unless From or Since is set
 	LastRows int           // send only the newest n of them; 0: all
 	AtLeast  log.Position  // start no earlier than here
+	// Token is the client's form of AtLeast, if its meaning depends on the groups of a node. A host
+	// resolves it again. Requires has the groups without which this node could not resolve it.
+	Token    string
+	Requires log.GroupSet
 
 	// Name creates a durable live query, or resumes the one with this name. A resumed query
 	// continues at its stored position, unless From or Since is set.
@@ -72,6 +76,10 @@ type Request struct {
 
 	outdated bool // SQL is a stored translation of Source
 	withheld bool // authorizeStart has replaced From with a position that causes a reset
+
+	inSet     bool // it is a member of a set on this node
+	hosted    bool // the subscriber is connected to another node, which has resolved the request
+	continues bool // the server has chosen From for a subscriber that has stayed connected
 
 	key      string             // of the row that Name or ID refers to; set by Registry.resolve
 	written  *livequery.Written // of that row

@@ -63,7 +63,8 @@ func (s *Subscription) openRerun(ctx context.Context, caller identity.Caller) er
 		return err
 	}
 	p.names = p.Names()
-	s.producer, s.entry.SQL, s.entry.Options.Reads = p, q.SQL, p.names
+	s.setProducer(p)
+	s.entry.SQL, s.entry.Options.Reads = q.SQL, p.names
 	s.entry.Options.Rerun, s.entry.Options.Translated, s.entry.Options.ViewZone = true, q.Translated, q.ViewZone
 	if sub.From != nil {
 		s.entry.StartAt(*sub.From)

@@ -31,7 +31,7 @@ const historyWithheld = "rows have been replaced or deleted, and reading them ne
 // otherwise gets a reset. This must not depend on the query: a reset would then reveal that a
 // deleted row matches its condition.
 func (r *Registry) authorizeStart(ctx context.Context, q *Request, caller identity.Caller, t *catalog.Table) (readsHistory bool, err error) {
-	if q.From == nil || q.Since != nil && *q.Since == Latest && q.offset == nil {
+	if q.From == nil || q.continues || q.Since != nil && *q.Since == Latest && q.offset == nil {
 		return false, nil
 	}
 	denied := authorize.For(r.options.Materializer.Catalog(), caller).RequireHistory(t)

@@ -55,15 +55,17 @@ func (q SetQuery) openMember(ctx context.Context) (queryset.Subscription, error)
 // setMember implements queryset.Subscription.
 type setMember struct{ *Subscription }
 
-func (m setMember) Pin(p log.Position)                    { m.producer.Pin(p) }
-func (m setMember) TablePart(p log.Position) log.Position { return m.producer.TablePart(p) }
-func (m setMember) ReadBy() log.Position                  { return m.producer.ReadBy() }
+func (m setMember) Pin(p log.Position)                    { m.producer().Pin(p) }
+func (m setMember) TablePart(p log.Position) log.Position { return m.producer().TablePart(p) }
+func (m setMember) ReadBy() log.Position                  { return m.producer().ReadBy() }
 
-func (m setMember) AppendTables(ids []log.TableID) []log.TableID { return m.producer.AppendTables(ids) }
+func (m setMember) AppendTables(ids []log.TableID) []log.TableID {
+	return m.producer().AppendTables(ids)
+}
 
 // WholeAt lets a query of one view stay before a span. A rerun cannot read the rows from before it.
 func (m setMember) WholeAt(p log.Position) (log.Position, bool) {
-	if whole := m.producer.IsWhole(p); whole || m.table == nil {
+	if whole := m.producer().IsWhole(p); whole || m.table == nil {
 		return p, whole
 	}
 	before, err := m.registry.options.Materializer.Readiness().LastWhole(m.table.guard.Table(), p)
@@ -77,5 +79,5 @@ func (m setMember) IsAt(p log.Position) (at bool) {
 		return false
 	}
 	defer func() { at = m.life.endNext() == nil && at }()
-	return m.producer.IsAt(p)
+	return m.producer().IsAt(p)
 }

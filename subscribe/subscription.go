@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/problem"
@@ -26,10 +27,16 @@ type Subscription struct {
 	client       admission.Client
 	stopWatching func() bool // stops watching the context of Subscribe
 
-	life     lifetime
-	entry    *stored.Entry
-	producer producer
-	table    *tableQuery // producer, or nil if that is a rerunQuery
+	life    lifetime
+	entry   *stored.Entry
+	key     string                   // in the registry; that of entry, unless the request is hosted
+	current atomic.Pointer[producer] // Next replaces it when the query moves to another node
+	table   *tableQuery              // the producer, or nil if that is of another type
+
+	sharedCaller *callers.Caller // of the connection; may be nil
+	began        log.Position    // the start of a request without a position and initial rows; else zero
+	told         sentState
+	pullKind     byte // with which a link asks for events
 
 	// out and the state of producer belong to the running Next. While none is running, life.mu guards them.
 	out event.Buffer
@@ -63,11 +70,15 @@ type producer interface {
 	ReadBy() log.Position
 }
 
-func (r *Registry) newSubscription(q Request, owner string) *Subscription {
-	s := &Subscription{registry: r, request: q, out: event.Buffer{Pool: &r.batches}}
+func (r *Registry) newSubscription(ctx context.Context, q Request, owner string) *Subscription {
+	s := &Subscription{registry: r, request: q, out: event.Buffer{Pool: &r.batches}, sharedCaller: callers.FromContext(ctx), pullKind: pullEvents}
+	key, store := cmp.Or(q.key, rand.Text()), r.store
+	if s.key = key; q.hosted { // the front stores it, and may be this node
+		s.key, store = rand.Text(), nil
+	}
 	s.life = lifetime{release: s.release, done: make(chan struct{}), wakeup: make(chan struct{}, 1)}
-	s.entry = stored.NewEntry(r.store, stored.Query{
-		Key: cmp.Or(q.key, rand.Text()), Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life, SignedOut: s.signedOut,
+	s.entry = stored.NewEntry(store, stored.Query{
+		Key: key, Owner: owner, Params: q.Params, Transient: q.Transient, Subscriber: &s.life, SignedOut: s.signedOut,
 		Options: stored.QueryOptions{
 			Namespace: q.namespace(), Snapshot: q.Snapshot, LastRows: q.LastRows, Coalesce: q.Coalesce, Named: q.Name != "", Ack: q.Ack, Mark: q.mark,
 			Source: q.Source, Written: q.written,
@@ -76,9 +87,12 @@ func (r *Registry) newSubscription(q Request, owner string) *Subscription {
 	return s
 }
 
+func (s *Subscription) producer() producer     { return *s.current.Load() }
+func (s *Subscription) setProducer(p producer) { s.current.Store(&p) }
+
 // signedOut must be called only after the Registry has added s.
 func (s *Subscription) signedOut() *problem.Error {
-	_, err := s.producer.Caller().Latest()
+	_, err := s.producer().Caller().Latest()
 	return problem.As(err)
 }
 
@@ -126,12 +140,19 @@ func (s *Subscription) Next(ctx context.Context) (*event.Delivery, error) {
 
 // nextDelivery returns events from a feed, or collects other events in s.out.
 func (s *Subscription) nextDelivery(ctx context.Context) (*event.Delivery, error) {
-	if s.table != nil {
-		return s.table.next(ctx, s.work)
-	}
 	for {
-		if err := s.work(ctx); err != nil || s.out.HasEvents() {
-			return nil, err
+		var d *event.Delivery
+		var err error
+		if s.table != nil {
+			d, err = s.table.next(ctx, s.work)
+		} else {
+			err = s.work(ctx)
+		}
+		if d == nil && err != nil && !s.isRemote() {
+			err = s.followLoss(ctx, err)
+		}
+		if d != nil || err != nil || s.out.HasEvents() {
+			return d, err
 		}
 	}
 }
@@ -143,17 +164,20 @@ func (s *Subscription) work(ctx context.Context) error {
 	if ended := s.life.setCancel(cancel); ended != nil {
 		return ended
 	}
+	if s.life.evicted.Load() && !s.isRemote() {
+		return log.Elsewhere(0)
+	}
 	if s.out.WarningsDue() { // after setCancel, so that a later change interrupts Advance
 		s.out.AddWarnings()
 		return nil
 	}
-	err := s.producer.Advance(s.registry.options.Scheduler.BeginFor(ctx, s.client))
+	err := s.producer().Advance(s.registry.options.Scheduler.BeginFor(ctx, s.client))
 	if s.request.Retyped != nil { // Advance may have met a catalog that the registry has not followed yet
 		s.checkTranslation(s.registry.options.Materializer.Catalog())
 	}
-	if s.request.Name != "" {
+	if s.request.Name != "" && !s.request.hosted {
 		if reset := s.out.FirstReset(); reset != nil {
-			s.entry.StoreReset(ctx, s.producer.TablePart(reset.Cursor))
+			s.entry.StoreReset(ctx, s.producer().TablePart(reset.Cursor))
 		}
 	}
 	return err
@@ -171,6 +195,9 @@ func (s *Subscription) releaseDelivery() {
 // deliver records that d is sent, and returns it as the subscriber receives it.
 func (s *Subscription) deliver(d *event.Delivery) *event.Delivery {
 	s.entry.RecordSent(d.Events, s.registry.metrics.events.Count(d))
+	if s.registry.mayMove(&s.request) {
+		s.told.record(d)
+	}
 	return d.WithMark(s.mark())
 }
 
@@ -212,13 +239,13 @@ func (s *Subscription) Resumed() bool { return s.request.From != nil }
 // last cursor if the subsequent changes did not affect the query. It must not be called while Next
 // is running.
 func (s *Subscription) ResumePosition() log.Position {
-	return s.mark().On(s.producer.ResumePosition(s.entry.Sent()))
+	return s.mark().On(s.producer().ResumePosition(s.entry.Sent()))
 }
 
 // Covers reports whether the subscriber has all changes of its table up to p, and no partial result
 // of a view. It must not be called while Next is running.
 func (s *Subscription) Covers(p log.Position) bool {
-	return s.producer.Covers(p)
+	return s.producer().Covers(p)
 }
 
 // Close ends the subscription and frees its resources. If Next is running, it returns immediately
@@ -227,7 +254,7 @@ func (s *Subscription) Close() { s.life.end(event.ErrClosed, nil) }
 
 // release frees all resources and removes s from the registry. It is called once.
 func (s *Subscription) release() {
-	s.producer.Close()
+	s.producer().Close()
 	s.stopWatching()
 	s.registry.remove(s)
 }

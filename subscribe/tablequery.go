@@ -66,7 +66,8 @@ func (s *Subscription) openTable(ctx context.Context, caller identity.Caller, st
 		q.Close()
 		return err
 	}
-	s.producer, s.table = q, q
+	s.table = q
+	s.setProducer(q)
 	return nil
 }
 

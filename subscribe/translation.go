@@ -22,6 +22,9 @@ func errOutdated(reason string) *problem.Error {
 	return problem.New(problem.Overloaded, "%s", reason).WithState("40001").WithHint("subscribe again")
 }
 
+// dependsOnCatalog reports whether checkTranslation can end the subscription.
+func (q *Request) dependsOnCatalog() bool { return q.Retyped != nil || len(q.Functions) > 0 }
+
 // checkTranslation ends s if its text was translated for a type or the body of a function that differs in c.
 func (s *Subscription) checkTranslation(c *catalog.Catalog) {
 	if s.request.Retyped != nil && s.request.Retyped(c) {

@@ -46,6 +46,12 @@ func (b *Batch) add(t Type, cursor log.Position) {
 	b.ends = append(b.ends, len(b.buf))
 }
 
+// Add adds a copy of an event from another node.
+func (b *Batch) Add(e *Event) {
+	b.buf = append(b.buf, e.Data...)
+	b.add(e.Type, e.Cursor)
+}
+
 // Finish returns the collected events. They are valid until the batch is reset.
 func (b *Batch) Finish() *Delivery {
 	slicePayloads(b.events, b.buf, b.ends)
