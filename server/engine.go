@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"time"
 
+	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/admission"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/internal/format/size"
@@ -102,7 +103,13 @@ func (s *Server) openSubscriptions(context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.proxy = cluster.OpenProxy(s.cluster, func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) })
+	if s.proxy != nil {
+		s.stores.add(s.proxy.Close)
+	}
 	s.registry = subscribe.New(subscribe.Options{
+		Proxy:        s.proxy,
+		Positions:    s.engine.Positions(),
 		Clock:        s.clock,
 		Log:          s.core.log,
 		Materializer: s.core.materializer,

@@ -49,6 +49,7 @@ func (s *Server) openHTTP(context.Context) (err error) {
 		Comparer:     s.openVerifier(),
 		Backups:      httpBackups{s.backups},
 		Schemas:      s.schemas,
+		Proxy:        s.proxy,
 		Iceberg:      s.newIcebergCatalog(),
 		NotReady:     &s.notReady,
 		LoopbackOnly: !s.config.Server.Insecure,

@@ -37,6 +37,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/proxy"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
@@ -85,6 +86,7 @@ type Server struct {
 	disputed    atomic.Bool // see compare.Options.Disputed
 	jobs        *cluster.Jobs
 	registry    *subscribe.Registry
+	proxy       *proxy.Proxy                    // nil on a single node
 	callers     atomic.Pointer[callers.Watcher] // from registry; issuers use it once it is set
 	issuers     *jwt.Verifier
 	auth        *auth.Service
@@ -207,6 +209,7 @@ func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 // serve starts accepting connections.
 func (s *Server) serve() {
 	s.doors.Go(func() { s.failed <- s.http.Serve(s.httpPort.borrow()) })
+	s.http.AcceptForwarded()
 	if s.kafka != nil {
 		s.doors.Go(func() { s.failed <- s.kafka.Serve(s.listeners.kafka) })
 	}

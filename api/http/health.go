@@ -6,7 +6,6 @@ import (
 	_ "embed" // for openapi.json
 	"errors"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -41,7 +40,8 @@ func (s *Server) health(c echo.Context) error {
 }
 
 // ready returns 200 if this node can serve a read of all acknowledged writes: the log has a leader
-// and this node has caught up with it.
+// and this node has caught up with it. Placed groups do not count, because one without a majority would
+// take all nodes out of service.
 func (s *Server) ready(c echo.Context) error {
 	if s.draining.Load() {
 		return slots.ErrShuttingDown()
@@ -49,12 +49,15 @@ func (s *Server) ready(c echo.Context) error {
 	if reason := s.options.NotReady.String(); reason != "" {
 		return errNotReady("the node is not ready: " + reason)
 	}
-	if i := slices.IndexFunc(s.options.Log.Leaders(), func(l log.Leader) bool { return l.Replica == 0 }); i >= 0 {
-		return errNotReady("the node is not ready: there is no leader of Raft group " + strconv.Itoa(i+1) + "; a majority of the nodes must be up and reachable")
+	everywhere := log.AllGroups &^ s.options.Log.Placement().Placed()
+	for i, leader := range s.options.Log.Leaders() {
+		if leader.Replica == 0 && everywhere.Has(log.GroupID(i+1)) {
+			return errNotReady("the node is not ready: there is no leader of Raft group " + strconv.Itoa(i+1) + "; a majority of the nodes must be up and reachable")
+		}
 	}
 	ctx, cancel := context.WithTimeout(c.Request().Context(), readyTimeout)
 	defer cancel()
-	if _, err := s.options.Log.Barrier(ctx); errors.Is(err, context.DeadlineExceeded) {
+	if _, err := s.options.Log.BarrierOf(ctx, everywhere); errors.Is(err, context.DeadlineExceeded) {
 		return errNotReady("the node is not ready: it cannot reach a majority of the nodes, or is behind them")
 	} else if err != nil {
 		return err

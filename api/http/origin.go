@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
+	"kalamlog.dev/kalam/api/http/forward"
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/internal/format/jsontext"
@@ -94,6 +95,9 @@ func withOriginalHost(r *http.Request) *http.Request {
 // send a GET, but these can lead to changes.
 func (g *originGuard) opening(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
+		if c.Get(forward.HostedKey) != nil { // the node of the client has checked it
+			return next(c)
+		}
 		as := *c.Request()
 		as.Method = http.MethodPost
 		if err := g.check(&as); err != nil {

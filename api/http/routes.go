@@ -196,7 +196,7 @@ func (s *Server) addRoutes() {
 		if r.path == rowapi.WriteRoute {
 			handler = s.rows.WithAlreadyAppliedCheck(handler)
 		}
-		e.Add(r.method, r.path, unescaped(handler))
+		e.Add(r.method, r.path, unescaped(s.withForwarding(&r, handler)))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"kalamlog.dev/kalam/api/http/admin"
 	"kalamlog.dev/kalam/api/http/fileprogram"
+	"kalamlog.dev/kalam/api/http/forward"
 	"kalamlog.dev/kalam/api/http/hijack"
 	"kalamlog.dev/kalam/api/http/live"
 	"kalamlog.dev/kalam/api/http/metrics"
@@ -32,6 +33,7 @@ import (
 	"kalamlog.dev/kalam/internal/readiness"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/proxy"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -68,6 +70,7 @@ type Options struct {
 	Cluster      admin.Cluster              // serves /v1/cluster; may be nil
 	Backups      admin.Backups              // serves /v1/backup; may be nil
 	Schemas      *schemaregistry.Registry   // required: the schemas of payloads
+	Proxy        *proxy.Proxy               // reaches the Raft groups of other nodes; may be nil
 	Iceberg      *iceberg.Catalog           // serves /iceberg; may be nil
 	NotReady     *readiness.Reasons         // /ready fails while it has a reason; may be nil
 	// LoopbackOnly indicates that all listeners are on loopback. While authentication is not
@@ -157,6 +160,9 @@ type Server struct {
 	live    *live.Handler
 	sockets *ws.Handler
 
+	forwarder *forward.Forwarder
+	guests    *echo.Echo // the routes for other nodes
+
 	echo      *echo.Echo
 	http      *fastlane.Front
 	boot      string        // prefix of this process's request IDs
@@ -211,6 +217,8 @@ func (s *Server) createHandlers() {
 	s.reader = &request.Reader{
 		Log: o.Log, Positions: o.Engine.Positions(), Auth: o.Auth, Quotas: s.quotas, Memory: o.Memory, Disk: o.Disk, Clock: o.Clock, ClientTimeout: timeout,
 	}
+	s.forwarder = &forward.Forwarder{Proxy: o.Proxy, Log: o.Log, Materializer: o.Materializer, Reader: s.reader, ClientTimeout: timeout}
+	s.guests = s.newGuests()
 	s.rows = &rowapi.Handler{
 		Engine: o.Engine, Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
 		Files: &fileprogram.Runner{Program: o.Files, MaxRow: o.Limits.Row}, Reader: s.reader, Metrics: s.metrics,
@@ -257,6 +265,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.sql.Sessions.Close(ctx)
 	s.slots.Stop()
 	s.hijacked.Shutdown()
+	if s.options.Proxy != nil {
+		defer s.options.Proxy.Drain(ctx)
+	}
 	if err := s.http.Shutdown(ctx); err != nil {
 		return errors.Join(fmt.Errorf("shut down http: %w", err), s.http.Close(), s.hijacked.Wait(ctx))
 	}

@@ -45,10 +45,7 @@ type Handler struct {
 }
 
 // Subscription is an open live query or a set of them.
-type Subscription interface {
-	Next(ctx context.Context) (*event.Delivery, error)
-	Close()
-}
+type Subscription = subscribe.Events
 
 // Subscribe serves GET and POST /v1/subscribe. It sends a live query as server-sent events, or as a
 // single response to a polling client. A failure before the first event is an ordinary error
@@ -158,22 +155,7 @@ func (l *liveQuery) Close() {
 // follow starts the live query that a client requests. The caller must close it. ctx applies to the
 // waits before the query starts, and lifetime to the query itself.
 func (s *Handler) follow(ctx, lifetime context.Context, r *liveRequest, lastEventID string) (*liveQuery, error) {
-	q, err := r.parse(lastEventID)
-	if err != nil {
-		return nil, err
-	}
-	if q.AtLeast, err = s.Reader.Position(ctx, r.AtLeast); isFromOtherLog(&q, r.AtLeast, err) {
-		q.AtLeast = log.Position{}
-	} else if err != nil {
-		return nil, err
-	}
-	caller, _ := identity.FromContext(ctx)
-	own := s.Quotas.Of(&caller)
-	q.Transient, q.MaxStored, q.Timeout, q.Memory = r.Poll != nil, own.LiveQueries, own.Statement, own.QueryMemory
-	if err := s.translate(ctx, r.Dialect, &q); err != nil {
-		return nil, err
-	}
-	release, err := s.Quotas.Live(&caller)
+	q, release, err := s.admit(ctx, r, lastEventID)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +165,39 @@ func (s *Handler) follow(ctx, lifetime context.Context, r *liveRequest, lastEven
 		return nil, err
 	}
 	return &liveQuery{Subscription: sub, atLeast: q.AtLeast, release: release}, nil
+}
+
+// admit translates a request, and counts it against the caller's quota until release is called.
+func (s *Handler) admit(ctx context.Context, r *liveRequest, lastEventID string) (q subscribe.Request, release func(), err error) {
+	if q, err = r.parse(lastEventID); err != nil {
+		return q, nil, err
+	}
+	if err := s.reach(ctx, &q, r.AtLeast); err != nil {
+		return q, nil, err
+	}
+	caller, _ := identity.FromContext(ctx)
+	own := s.Quotas.Of(&caller)
+	q.Transient, q.MaxStored, q.Timeout, q.Memory = r.Poll != nil, own.LiveQueries, own.Statement, own.QueryMemory
+	if err := s.translate(ctx, r.Dialect, &q); err != nil {
+		return q, nil, err
+	}
+	release, err = s.Quotas.Live(&caller)
+	return q, release, err
+}
+
+// reach waits for the at_least of a request, and stores it in q.
+func (s *Handler) reach(ctx context.Context, q *subscribe.Request, token string) (err error) {
+	q.AtLeast, err = s.Reader.Position(ctx, token)
+	missing, elsewhere := log.GroupsElsewhere(err)
+	switch {
+	case isFromOtherLog(q, token, err):
+		q.AtLeast = log.Position{}
+	case elsewhere, err == nil && token == "latest":
+		q.Token, q.Requires = token, missing
+	default:
+		return err
+	}
+	return nil
 }
 
 // isFromOtherLog reports whether err means that the at_least of a resumed live query is not in this
@@ -212,7 +227,7 @@ func (s *Handler) openLive(ctx, lifetime context.Context, r *liveRequest, lastEv
 	if !reflect.DeepEqual(r.SubscribeRequest, wire.SubscribeRequest{AtLeast: r.AtLeast}) {
 		return nil, problem.New(problem.BadRequest, "a set has only the members queries and at_least")
 	}
-	queries := make([]subscribe.SetQuery, len(r.Queries))
+	queries := make([]subscribe.SetRequest, len(r.Queries))
 	var resuming sync.WaitGroup // these queries get the caller's quota before new ones
 	for i, q := range r.Queries {
 		member := &liveRequest{SubscribeRequest: wire.SubscribeRequest{
@@ -222,7 +237,7 @@ func (s *Handler) openLive(ctx, lifetime context.Context, r *liveRequest, lastEv
 		if resumes {
 			resuming.Add(1)
 		}
-		queries[i] = subscribe.SetQuery{Resumes: resumes, Open: func(ctx context.Context) (*subscribe.Subscription, error) {
+		queries[i] = subscribe.SetRequest{Resumes: resumes, Prepare: func(ctx context.Context) (subscribe.Request, error) {
 			if resumes {
 				defer resuming.Done()
 			} else {
@@ -231,27 +246,27 @@ func (s *Handler) openLive(ctx, lifetime context.Context, r *liveRequest, lastEv
 			if i > 0 && (!resumes || i%resumesPerRequest == 0) {
 				s.awaitRequestQuota(ctx)
 			}
-			return s.openMember(ctx, member)
+			return s.admitMember(ctx, member)
 		}}
 	}
-	return s.Registry.NewSet(lifetime, queries), nil
+	return s.Registry.FollowSet(lifetime, queries), nil
 }
 
-// openMember starts a query of a set. At the limit of live queries it tries for about a second,
+// admitMember is admit for a query of a set. At the limit of live queries it tries for about a second,
 // because the set that this one replaces may still be closing.
-func (s *Handler) openMember(ctx context.Context, r *liveRequest) (*subscribe.Subscription, error) {
+func (s *Handler) admitMember(ctx context.Context, r *liveRequest) (subscribe.Request, error) {
 	for pause := time.Millisecond; ctx.Err() == nil; pause *= 4 {
-		l, err := s.follow(ctx, ctx, r, "")
+		q, release, err := s.admit(ctx, r, "")
 		if err == nil {
-			context.AfterFunc(ctx, l.Close)
-			return l.Subscription, nil
+			context.AfterFunc(ctx, release)
+			return q, nil
 		}
 		if !problem.Is(err, problem.RateLimited) || pause > 2*time.Second {
-			return nil, err
+			return q, err
 		}
 		clock.Sleep(ctx, pause)
 	}
-	return nil, ctx.Err()
+	return subscribe.Request{}, ctx.Err()
 }
 
 // awaitRequestQuota counts one more request of the caller, and waits until the rate limit allows it

@@ -132,6 +132,9 @@ func (p *pollReply) add(e *event.Event) error {
 		// An event without its own position must be sent with the events that follow it.
 		p.hasNew, p.resumable = true, e.MovesCursor()
 	case event.Failed:
+		if _, elsewhere := log.GroupsElsewhere(e.Problem); elsewhere && !p.out.Started() {
+			return e.Problem // another node answers the poll
+		}
 		p.failed = true
 	case event.Subscribed, event.Ready, event.Consistent, event.Ended:
 	}

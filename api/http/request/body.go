@@ -46,11 +46,7 @@ func (s *Reader) BinaryBody(c echo.Context, limit int64) (in io.Reader, done fun
 	if limit > 0 && r.ContentLength > limit {
 		return nil, nil, &http.MaxBytesError{Limit: limit}
 	}
-	in = r.Body
-	if buffered, ok := r.Body.(interface{ Arrived() bool }); !ok || !buffered.Arrived() {
-		in = &timeoutReader{in: r.Body, control: http.NewResponseController(c.Response().Writer), timeout: s.ClientTimeout, http2: r.ProtoMajor > 1}
-	}
-	in, done, err = decompress(in, r.Header.Get(echo.HeaderContentEncoding))
+	in, done, err = decompress(s.RawBody(c), r.Header.Get(echo.HeaderContentEncoding))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -58,6 +54,15 @@ func (s *Reader) BinaryBody(c echo.Context, limit int64) (in io.Reader, done fun
 		in = http.MaxBytesReader(c.Response().Writer, io.NopCloser(in), limit)
 	}
 	return in, done, nil
+}
+
+// RawBody returns the bytes that the client sends. Reading fails if it sends nothing for ClientTimeout.
+func (s *Reader) RawBody(c echo.Context) io.Reader {
+	r := c.Request()
+	if buffered, ok := r.Body.(interface{ Arrived() bool }); ok && buffered.Arrived() {
+		return r.Body
+	}
+	return &timeoutReader{in: r.Body, control: http.NewResponseController(c.Response().Writer), timeout: s.ClientTimeout, http2: r.ProtoMajor > 1}
 }
 
 // decompress decodes the Content-Encoding of a body.

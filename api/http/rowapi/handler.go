@@ -27,6 +27,7 @@ import (
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/call/errorclass"
 	"kalamlog.dev/kalam/query/read/atleast"
+	"kalamlog.dev/kalam/query/read/groupscope"
 	"kalamlog.dev/kalam/service/quota"
 	"kalamlog.dev/kalam/service/slots"
 )
@@ -68,6 +69,12 @@ func WritePath(m *wire.SocketRequest) string {
 	return tablePath(m) + "?" + url.Values{"atomic": {strconv.FormatBool(m.Atomic)}, "mode": {m.Mode}}.Encode()
 }
 
+// ReadPath returns the path and query of the HTTP request that reads the row of m.
+func ReadPath(m *wire.SocketRequest) string {
+	key := strings.NewReplacer("?", "%3F", "#", "%23", " ", "%20").Replace(m.Key) // the rest is escaped already
+	return tablePath(m) + "/" + key + "?" + url.Values{"at_least": {m.AtLeast}}.Encode()
+}
+
 // Conn is the part of a WebSocket that a Socket uses.
 type Conn interface {
 	// Reserve waits until the connection can hold another unanswered request of size bytes. It calls
@@ -87,24 +94,42 @@ type Socket struct {
 	conn    Conn
 	opened  *http.Request // the request that opened the connection
 	order   *writeorder.Order
-	joining *writeRun // the run that has not started; may be nil
+	joining *writeRun    // the run that has not started; may be nil
+	served  log.GroupSet // at the last write
 }
 
 // NewSocket returns the Socket for the connection that a request has opened.
 func (s *Handler) NewSocket(conn Conn, opened *http.Request, order *writeorder.Order) *Socket {
-	return &Socket{handler: s, conn: conn, opened: opened, order: order}
+	return &Socket{handler: s, conn: conn, opened: opened, order: order, served: s.Log.Placement().Served()}
 }
 
 // Write adds a short write of size bytes to a run and returns nil. For any other write it returns
 // the ticket with which the write must be passed to its route. An error ends the connection.
 func (k *Socket) Write(ctx context.Context, m *wire.SocketRequest, size int) (*writeorder.Ticket, error) {
+	if served := k.handler.Log.Placement().Served(); served != k.served {
+		// A forwarded write must not overtake one that is queued in the log of this node.
+		k.BeginRun()
+		k.served = served
+		return new(k.order.ForAllTables()), nil
+	}
 	guarded := k.underPolicy(ctx, m)
-	if isShort(m) && !guarded {
+	if isShort(m) && !guarded && !k.IsElsewhere(m) {
 		return nil, k.join(ctx, m, size)
 	}
 	t := k.order.ForTable(strings.ToLower(tablePath(m)))
 	t.MayRetry = guarded
 	return &t, nil
+}
+
+// IsElsewhere reports whether m must go through its route, which may pass it to another node. It is also
+// true for an unknown table, because this node may not have heard of it yet.
+func (k *Socket) IsElsewhere(m *wire.SocketRequest) bool {
+	placement := k.handler.Log.Placement()
+	if placement.Placed() == 0 {
+		return false
+	}
+	t, err := k.handler.Materializer.Catalog().Table(cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table)
+	return err != nil || placement.Require(groupscope.OfTables(k.handler.Materializer, t.ID)()) != nil
 }
 
 // Denied returns the error for a write whose caller lacks the access.

@@ -19,6 +19,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -37,6 +38,9 @@ func (s *Handler) Post(c echo.Context) error {
 	defer done()
 	if err = in.Run(s.Engine.Scheduler.Begin(c.Request().Context())); err != nil {
 		err = s.checkAlreadyApplied(c.Request().Context(), s.failedRequest(c, in), err)
+	}
+	if _, elsewhere := log.GroupsElsewhere(err); elsewhere && in.Result.Batches == 0 {
+		return err // another node can write all of the rows
 	}
 	s.Metrics.Rows.Add(float64(in.Result.Rows))
 	if in.Result.Replayed {

@@ -111,9 +111,13 @@ func (s *Handler) answerWrite(ctx context.Context, r *http.Request, m *wire.Sock
 // relay passes m, which arrived in the request outer, to the route for path. It returns the
 // wire.SocketAnswer that reply has collected.
 func (s *Handler) relay(ctx context.Context, outer *http.Request, m *wire.SocketRequest, path string, reply *socketReply) ([]byte, error) {
-	r, err := http.NewRequestWithContext(request.WithBuffered(ctx), http.MethodPost, path, bytes.NewReader(m.Body))
+	method := http.MethodPost
+	if m.Type == "row" {
+		method = http.MethodGet
+	}
+	r, err := http.NewRequestWithContext(request.WithBuffered(ctx), method, path, bytes.NewReader(m.Body))
 	if err != nil {
-		return nil, err
+		return nil, problem.New(problem.BadRequest, "the key is not written as in a URL").Because(err)
 	}
 	r.Host, r.RemoteAddr = outer.Host, outer.RemoteAddr
 	if m.IdempotencyKey != "" {

@@ -129,6 +129,9 @@ func (k *socket) dispatch(ctx context.Context, m *wire.SocketRequest, size int) 
 		case "subscribe":
 			return k.send(k.queryRefusal(m.ID, err))
 		case "rows":
+			if k.rows.IsElsewhere(m) { // only its route can tell whether it was applied before
+				return kind.handle(k, ctx, m, size)
+			}
 			err = k.rows.Denied(ctx, m, err)
 		}
 		return k.refuse(m.ID, err)
@@ -230,6 +233,12 @@ func (k *socket) relay(ctx context.Context, m *wire.SocketRequest, t writeorder.
 // runs inline unless it may block. The response may be buffered briefly if more requests have
 // arrived.
 func (k *socket) readRow(ctx context.Context, m *wire.SocketRequest, size int) error {
+	if k.rows.IsElsewhere(m) {
+		if err := k.flushDeferred(); err != nil {
+			return err
+		}
+		return k.startRelay(ctx, m, size, writeorder.Unordered(), rowapi.ReadPath(m))
+	}
 	if m.AtLeast != "" {
 		// A failed send aborts the connection.
 		_, err := k.start(ctx, m.ID, size, func() { _ = k.send(k.rows.Read(ctx, m)) })
