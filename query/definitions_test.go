@@ -25,10 +25,12 @@ func (s *stack) migrator(user string) *migrator {
 	return m
 }
 
-// answer returns the rows of the last statement, separated by semicolons, or the error.
+// answer returns the rows of the last statement, separated by semicolons, or the error. The prefix
+// "pg: " selects PostgreSQL's dialect.
 func (m *migrator) answer(sql string) string {
+	sql, postgres := strings.CutPrefix(sql, "pg: ")
 	var c collect
-	if err := m.session.Run(as(m.user), Request{SQL: sql, Timeout: time.Minute}, &c); err != nil {
+	if err := m.session.Run(as(m.user), Request{SQL: sql, Postgres: postgres, Timeout: time.Minute}, &c); err != nil {
 		return printError(err)
 	}
 	return strings.ReplaceAll(strings.TrimSpace(c.results[len(c.results)-1].lines()), "\n", "; ")
@@ -283,7 +285,7 @@ func TestPlacement(t *testing.T) {
 		CREATE TABLE b (id INT PRIMARY KEY); CREATE TABLE far.b (PRIMARY KEY (id)) AS SELECT 0 AS id
 		BEGIN; INSERT INTO far.a VALUES (1); INSERT INTO far.b VALUES (1)
 		!INSERT INTO a VALUES (1) => not_atomic
-		!ALTER TABLE far.a ADD n INT => not_atomic
+		CREATE SCHEMA beside; CREATE TABLE beside.a (id INT PRIMARY KEY); INSERT INTO beside.a VALUES (1)
 		COMMIT; BEGIN; CREATE SCHEMA near; CREATE TABLE near.a (id INT PRIMARY KEY)
 		INSERT INTO a VALUES (1); INSERT INTO b VALUES (1); INSERT INTO near.a VALUES (1)
 		ALTER TABLE far.a ADD n INT DEFAULT 5; CREATE TABLE far.c (id INT PRIMARY KEY); CREATE INDEX c_id ON far.c (id)

@@ -12,16 +12,17 @@ import (
 )
 
 // PlaceWithSchema makes CreateTable put def into the Raft group of its schema, or of its other tables.
-// With nearCatalog, the first table of a schema goes to the group of the catalog, as all tables of
-// the default schema do. Topics keep the group that was chosen for them.
-func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, nearCatalog bool) {
+// The first table of a schema goes to the group near, unless that is 0. All tables of the default
+// schema go to the group of the catalog. Topics keep the group that was chosen for them.
+func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, near log.GroupID) {
 	if def.Topic != nil {
 		return
 	}
 	if def.Group = c.GroupOfSchema(def.Namespace); def.Group != 0 {
 		return
 	}
-	if nearCatalog || identity.IsTemporary(def.Namespace) || def.Namespace == catalog.DefaultNamespace {
+	def.Group = near
+	if identity.IsTemporary(def.Namespace) || def.Namespace == catalog.DefaultNamespace {
 		def.Group = c.GroupOf(log.Partition{Table: catalog.SystemTables})
 	}
 	if def.Namespace == catalog.DefaultNamespace {
@@ -64,7 +65,7 @@ func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
 	if catalog.IsTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) && int(group) <= c.InitialGroups() {
 		return nextTemporaryID(c, t, group, now)
 	}
-	if group == 0 && len(c.AddedGroups()) > 0 {
+	if group == 0 && (len(c.AddedGroups()) > 0 || c.Placed() != 0) {
 		group = nextInTurn(c)
 	}
 	if int(group) > c.InitialGroups() {
@@ -91,9 +92,21 @@ func nextTemporaryID(c *catalog.Catalog, t *catalog.Table, group log.GroupID, no
 // nextInTurn returns the group after that of the newest table.
 func nextInTurn(c *catalog.Catalog) log.GroupID {
 	if len(c.AddedGroups()) == 0 {
-		return c.GroupOf(log.Partition{Table: c.LastID() + 1})
+		return max(c.GroupOf(log.Partition{Table: c.LastID() + 1}), lowestChoice(c))
 	}
-	return c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)})%log.GroupID(c.Groups()) + 1
+	return groupAfter(c, c.GroupOf(log.Partition{Table: max(c.LastID(), catalog.FirstUserTable)}))
+}
+
+func groupAfter(c *catalog.Catalog, g log.GroupID) log.GroupID {
+	return max(g%log.GroupID(c.Groups())+1, lowestChoice(c))
+}
+
+// lowestChoice leaves out the first group once others are placed, because every node stores its tables.
+func lowestChoice(c *catalog.Catalog) log.GroupID {
+	if c.Placed() != 0 {
+		return 2
+	}
+	return 1
 }
 
 // groupWithFewestSchemas returns the group in which the fewest schemas have tables, not counting the
@@ -112,7 +125,7 @@ func groupWithFewestSchemas(c *catalog.Catalog) log.GroupID {
 		}
 	}
 	best := nextInTurn(c)
-	for g, i := best, 0; i < c.Groups(); g, i = g%log.GroupID(c.Groups())+1, i+1 {
+	for g, i := best, 0; i < c.Groups(); g, i = groupAfter(c, g), i+1 {
 		if counts[g] < counts[best] {
 			best = g
 		}

@@ -26,6 +26,9 @@ func (r *round) createTables() {
 			return refusal(p.cluster.Require(ctx, feature.Latest, "the simulation"))
 		})
 	})
+	if r.layout.placed {
+		r.placeGroups()
+	}
 	var statements []string
 	for _, t := range r.tables {
 		statements = append(statements, t.definition())
@@ -89,6 +92,9 @@ func (r *round) operate(ctx context.Context) {
 	if r.layout.restore {
 		chosen = append(chosen, operation{"backup", saveBackup}, operation{"backup", saveBackup})
 	}
+	if r.layout.placed {
+		chosen = append(append(chosen, placementOperations...), placementOperations[0])
+	}
 	for clock.Sleep(ctx, upTo(rng, 2*time.Second)) {
 		o, n, own := oneOf(rng, chosen...), r.anyNode(rng), r.random(rng.Uint64())
 		err := n.ask(ctx, func(ctx context.Context, p *process) error { return o.run(ctx, p, own) })
@@ -131,8 +137,9 @@ func convertColumn(ctx context.Context, p *process, rng *rand.Rand) error {
 		t.converted.Store(true)
 		change = fmt.Sprintf("version TYPE %s USING CAST(version AS %[1]s)", oneOf(rng, "TEXT", "TEXT", "INTEGER", "BIGINT"))
 	}
+	isOld := !p.writer.Has(feature.Conversions)
 	err := p.run(ctx, drawRequest(rng, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s", t.name, change)))
-	if problem.Is(err, problem.NotAtomic) && p.log.Groups() > 1 { // only the first group has migrations
+	if problem.Is(err, problem.NotAtomic) && isOld { // only the first group has migrations
 		return refusal(err)
 	}
 	return err

@@ -196,6 +196,7 @@ func (p *process) openLog() (err error) {
 	if p.net != nil {
 		p.writer = p.writer.WithFences(policy.FenceOptions(p.state, p.log))
 	}
+	p.writer.ServeCopies()
 	ctx, cancel := context.WithTimeout(p.life, 2*time.Second)
 	defer cancel()
 	_ = p.writer.CopyDefinitions(ctx) // a server only warns
@@ -222,7 +223,7 @@ func (p *process) openCluster() (err error) {
 	o := cluster.Options{
 		Dir: p.dir, FS: p.disk, Identity: p.identity, Log: cluster.LogOf(p.log), State: p.state, Writer: p.writer, Features: p.features,
 		Net: p.net, Contacts: p.contacts, Book: p.book, Store: p.local, BackingUp: p.local.Held, Logger: p.logger,
-		FullPeers: new(atomic.Bool), ShortPeers: new(atomic.Bool),
+		FullPeers: new(atomic.Bool), ShortPeers: new(atomic.Bool), Needs: policy.GroupNeeds(p.state.Catalog),
 	}
 	if p.net != nil {
 		o.Raft = addressOf(p.node.id)
@@ -271,7 +272,7 @@ func (p *process) openEngine() error {
 		Log: p.log, Materializer: p.state, Writer: p.writer, IDs: drafting.NewIDs(uint64(p.node.id)), Logger: p.logger,
 		DataDir: dir, Remote: p.store, Undo: undo.Options{Archive: p.archive},
 		EnsureFiles: func(ctx context.Context, files []manifest.File) error { return p.export(ctx, files, dir) },
-		LockPeers:   p.cluster.LockPeers(p.state.Locks()), SequencePeers: p.cluster.SequencePeers(),
+		LockPeers:   p.cluster.LockPeers(p.state.Locks()), SequencePeers: p.cluster.SequencePeers(), SQLPeers: cluster.SQLPeers(p.cluster),
 		SpillRows: spillRows, SmallTable: p.layout.smallTable, PlaceBySchema: !p.layout.spreadTables,
 		Threads: 1, // DuckDB's own threads would call back from outside the bubble
 	})
@@ -316,5 +317,6 @@ func (p *process) openSubscriptions() error {
 		BufferBytes: p.layout.bufferBytes, Progress: time.Second,
 	})
 	p.onClose(p.registry.Close)
+	p.engine.AcceptForwarded()
 	return nil
 }
