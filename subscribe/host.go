@@ -40,13 +40,13 @@ func (r *Registry) Host(w http.ResponseWriter, request *http.Request) {
 	var o order
 	in.json(&o)
 	if in.err != nil {
-		r.options.Proxy.Fail(w, log.Elsewhere(0))
+		proxy.Fail(w, log.Elsewhere(0))
 		return
 	}
 	h := hosted{registry: r}
 	out, err := h.open(ctx, &o)
 	if err != nil {
-		r.options.Proxy.Fail(w, err)
+		proxy.Fail(w, err)
 		return
 	}
 	defer h.events.Close()
@@ -114,7 +114,7 @@ const consistentWait = 50 * time.Millisecond
 // frame waits for events, and adds those that follow at once, because each frame costs a round trip. It
 // returns nil if the link must end.
 func (h *hosted) frame(ctx context.Context, kind byte) (out []byte) {
-	next, wait, p := h.events.Next, consistentWait, h.registry.options.Proxy
+	next, wait := h.events.Next, consistentWait
 	if h.commits != nil {
 		wait = 0
 		if kind == pullCommits {
@@ -128,7 +128,7 @@ func (h *hosted) frame(ctx context.Context, kind byte) (out []byte) {
 	more, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for ; err == nil; d, err = next(more) {
-		out = append(out, d.Encoded("link", func(events []event.Event) []byte { return appendEvents(nil, events, p) })...)
+		out = append(out, d.Encoded("link", encodeEvents)...)
 		if len(out) > proxy.Window/2 || len(d.Events) == 0 || !h.mayContinue(&d.Events[len(d.Events)-1]) {
 			break
 		}

@@ -132,12 +132,12 @@ func appendField[T string | []byte](dst []byte, field T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
 }
 
-// appendEvents appends events to a frame.
-func appendEvents(dst []byte, events []event.Event, p *proxy.Proxy) []byte {
+// encodeEvents returns events as a part of a frame.
+func encodeEvents(events []event.Event) (dst []byte) {
 	for i := range events {
 		e, failure := &events[i], ""
 		if e.Problem != nil {
-			failure = p.EncodeError(e.Problem)
+			failure = proxy.EncodeError(e.Problem)
 		}
 		dst = appendField(appendField(appendField(appendField(dst, string(e.Type)), e.Cursor.String()), e.Data), failure)
 	}

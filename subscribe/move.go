@@ -111,15 +111,17 @@ func (s *Subscription) isRemote() bool {
 	return remote
 }
 
-// followPlacement evicts the subscriptions whose groups this node has stopped serving, until Close.
+// followPlacement evicts the subscriptions that may read a group which this node stops serving, until Close.
 func (r *Registry) followPlacement() {
-	for {
-		changed := r.log.Placement().Changed()
+	placement := r.log.Placement()
+	for served := placement.Served(); ; {
+		changed, now := placement.Changed(), placement.Served()
 		if r.lacksGroups() {
 			for _, s := range r.all() {
-				s.checkPlacement()
+				s.checkPlacement(served &^ now)
 			}
 		}
+		served = now
 		select {
 		case <-changed:
 		case <-r.running.Done():
@@ -130,10 +132,12 @@ func (r *Registry) followPlacement() {
 
 func (r *Registry) lacksGroups() bool { return r.log.Placement().Require(log.AllGroups) != nil }
 
-// checkPlacement evicts s if this node lacks a group of its tables or, possibly, of their policies.
-func (s *Subscription) checkPlacement() {
+// checkPlacement evicts s if this node lacks the group of one of its tables, or if their policies may read a
+// group that was just lost. The latter is an estimate, so it must not apply to the successor of s again.
+func (s *Subscription) checkPlacement(lost log.GroupSet) {
 	r := s.registry
-	if r.lacksGroups() && r.log.Placement().Require(groupscope.OfTables(r.options.Materializer, s.producer().AppendTables(nil)...)()) != nil {
+	if r.lacksGroups() && r.log.Placement().Require(s.groups()) != nil ||
+		lost != 0 && lost&groupscope.OfTables(r.options.Materializer, s.producer().AppendTables(nil)...)() != 0 {
 		s.life.evict()
 	}
 }

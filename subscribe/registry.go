@@ -181,7 +181,7 @@ func (r *Registry) subscribe(ctx context.Context, q Request) (*Subscription, err
 	s.producer().CatchUp()
 	s.checkTranslation(r.options.Materializer.Catalog())
 	s.followMarks()
-	s.checkPlacement()
+	s.checkPlacement(0)
 	return s, nil
 }
 

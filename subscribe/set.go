@@ -65,6 +65,11 @@ func (m setMember) AppendTables(ids []log.TableID) []log.TableID {
 
 // WholeAt lets a query of one view stay before a span. A rerun cannot read the rows from before it.
 func (m setMember) WholeAt(p log.Position) (log.Position, bool) {
+	if placed := m.registry.log.Placement().Placed(); placed != 0 {
+		if groups := m.groups() & placed; len(groups.Of(p).Parts()) < groups.Len() {
+			return p, false // this node has just lost one of them
+		}
+	}
 	if whole := m.producer().IsWhole(p); whole || m.table == nil {
 		return p, whole
 	}

@@ -37,8 +37,8 @@ type failure struct {
 }
 
 // EncodeError returns the argument of DecodeError.
-func (p *Proxy) EncodeError(err error) string {
-	f := failure{Refused: p.IsRefusal(err)}
+func EncodeError(err error) string {
+	f := failure{Refused: IsRefusal(err)}
 	f.Missing, _ = log.GroupsElsewhere(err)
 	if known := problem.As(err); known != nil {
 		f.Problem, f.Problem.Err = *known, nil

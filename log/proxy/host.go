@@ -111,13 +111,13 @@ func (p *Proxy) Drain(ctx context.Context) {
 func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	handler := p.host.enter()
 	if handler == nil {
-		p.Fail(w, log.Elsewhere(0))
+		Fail(w, log.Elsewhere(0))
 		return
 	}
 	defer p.host.running.Done()
 	caller, err := p.admit(r)
 	if err != nil {
-		p.Fail(w, err)
+		Fail(w, err)
 		return
 	}
 	handler.ServeHTTP(w, r.WithContext(identity.NewContext(r.Context(), caller)))
@@ -142,16 +142,15 @@ func (p *Proxy) admit(r *http.Request) (identity.Caller, error) {
 }
 
 // IsRefusal reports whether an error only means that another node should do the work.
-func (p *Proxy) IsRefusal(err error) bool {
+func IsRefusal(err error) bool {
 	_, elsewhere := log.GroupsElsewhere(err)
-	isolated := p.options.Log.Isolated()
-	return elsewhere || problem.Is(err, problem.ShuttingDown) || isolated != nil && problem.Is(err, isolated.Code)
+	return elsewhere || problem.Is(err, problem.ShuttingDown)
 }
 
 // Fail responds with an error that Do returns. After a refusal, which must have had no effect, Do asks
 // another node instead.
-func (p *Proxy) Fail(w http.ResponseWriter, err error) {
-	w.Header().Set(failureHeader, p.EncodeError(err))
+func Fail(w http.ResponseWriter, err error) {
+	w.Header().Set(failureHeader, EncodeError(err))
 	w.WriteHeader(http.StatusMisdirectedRequest)
 }
 

@@ -56,6 +56,9 @@ func (l *Log) SkipOtherTables(t *catalog.Table, p log.Position) log.Position {
 	if ends, err := l.EndsAt(t.ID, t.Partitions, p); err != nil || l.CountAfter(t.ID, ends) > 0 {
 		return p
 	}
+	if !l.Placement().Served().Has(l.TableGroup(t.ID)) { // its ends may have been 0
+		return p
+	}
 	return p.Max(present)
 }
 

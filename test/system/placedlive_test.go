@@ -6,9 +6,11 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/tidwall/gjson"
 	"github.com/tmaxmax/go-sse"
@@ -149,6 +151,7 @@ func TestLiveQueriesFollowTheirGroup(t *testing.T) {
 	c := newPlacedCluster(t, 4)
 	c.mustCommand(1, "add-group", "2", "--nodes", "2,3,4")
 	c.mustCommand(1, "add-group", "3", "--nodes", "1")
+	c.awaitReplicas(1, 2, "2 3 4")
 	c.placeTable(2, 2)
 	c.placeTable(1, 3)
 	apart := url.Values{"sql": {"SELECT a.id FROM g2.t a JOIN g3.t b ON a.id = b.id"}}.Encode()
@@ -207,6 +210,25 @@ func TestLiveQueriesFollowTheirGroup(t *testing.T) {
 	}
 	c.checkPollAndAck(1, host)
 	c.checkLiveRights(1, host)
+	c.checkNotifications(1, host)
+}
+
+func (c *clusterRig) checkNotifications(front, host int) {
+	c.t.Helper()
+	listener, err := pgx.Connect(c.ctx, postgresURL(c.servers[front]))
+	must(c.t, err)
+	defer func() { _ = listener.Close(c.ctx) }()
+	_, err = listener.Exec(c.ctx, "LISTEN news")
+	must(c.t, err)
+	sender := c.postgres(host)
+	for i := range 6 { // alternately in groups 2 and 3
+		sender.MustExec(fmt.Sprintf("BEGIN; INSERT INTO g%d.t VALUES (%d); NOTIFY news, '%d'; COMMIT", 2+i%2, -10-i, i))
+	}
+	for i := range 6 {
+		if n, err := listener.WaitForNotification(c.ctx); err != nil || n.Payload != strconv.Itoa(i) {
+			c.t.Fatalf("notification %d is %v, %v", i, n, err)
+		}
+	}
 }
 
 func (c *clusterRig) checkPollAndAck(front, host int) {

@@ -58,6 +58,7 @@ func TestNodeWithoutTheGroupTakesRows(t *testing.T) {
 	t.Parallel()
 	c := newPlacedCluster(t, 5)
 	c.mustCommand(1, "add-group", "2", "--nodes", "3,4,5")
+	c.awaitReplicas(3, 2, "3 4 5")
 	c.placeTable(3, 2)
 	c.sql(3, "CREATE TABLE g2.kv (k TEXT PRIMARY KEY, v TEXT)")
 	const rows = "/v1/tables/g2/kv/rows"
@@ -86,8 +87,8 @@ func TestNodeWithoutTheGroupTakesRows(t *testing.T) {
 	c.checkForwardedRights(1, 3)
 
 	table := c.wantReply(1, "GET /iceberg/v1/namespaces/g2/tables/t", "", http.StatusOK, `"s3.endpoint":"`+c.servers[1].URL+`/"`)
-	_, file, _ := strings.Cut(gjson.Get(table, "metadata-location").Str, ":/")
-	c.wantReply(2, "GET "+file, "", http.StatusOK, "table-uuid")
+	_, file, _ := strings.Cut(gjson.Get(table, "metadata-location").Str, "/files/")
+	c.wantReply(2, "GET /iceberg/files/"+file, "", http.StatusOK, "table-uuid")
 
 	leader := c.leaderOf(1, 2)
 	c.kill(leader)
@@ -97,6 +98,7 @@ func TestNodeWithoutTheGroupTakesRows(t *testing.T) {
 	other := 3 + (leader-2)%3
 	c.kill(other)
 	for _, node := range []int{1, 12 - leader - other} {
+		c.eventually("group 2 has no leader", func() bool { return c.status(node).Groups[1].Leader == 0 })
 		c.eventually("the node is ready although group 2 has no majority", func() bool {
 			status, _, _ := c.send(node, http.MethodGet, "/ready", nil)
 			return status == http.StatusOK

@@ -147,10 +147,10 @@ func (f *Forwarder) Host(logger *slog.Logger) echo.MiddlewareFunc {
 			if err == nil {
 				err = next(c)
 			}
-			if err == nil || c.Response().Committed || !f.Proxy.IsRefusal(err) {
+			if err == nil || c.Response().Committed || !proxy.IsRefusal(err) {
 				return err
 			}
-			f.Proxy.Fail(c.Response(), err)
+			proxy.Fail(c.Response(), err)
 			return nil
 		}
 	}

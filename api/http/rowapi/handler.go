@@ -125,7 +125,7 @@ func (k *Socket) Write(ctx context.Context, m *wire.SocketRequest, size int) (*w
 // true for an unknown table, because this node may not have heard of it yet.
 func (k *Socket) IsElsewhere(m *wire.SocketRequest) bool {
 	placement := k.handler.Log.Placement()
-	if placement.Placed() == 0 {
+	if placement.Require(log.AllGroups) == nil {
 		return false
 	}
 	t, err := k.handler.Materializer.Catalog().Table(cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table)

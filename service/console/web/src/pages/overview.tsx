@@ -125,14 +125,57 @@ interface Node {
   problem?: string;
 }
 
+interface Replica {
+  node: number;
+  state: string;
+  serves: boolean;
+  read_replica?: boolean;
+  replaces?: number;
+  progress?: string;
+}
+
+interface RaftGroup {
+  group: number;
+  leader: number;
+  replicas?: Replica[];
+}
+
+function describeMove({ node, state, replaces, progress }: Replica): string {
+  return `Node ${node}: ${state}${replaces ? `, replaces node ${replaces}` : ''}${progress ? ` (${progress})` : ''}`;
+}
+
+function describeReplica({ node, serves, read_replica }: Replica): string {
+  return `${node}${read_replica ? ' (read replica)' : ''}${serves ? '' : ' (not serving)'}`;
+}
+
+function RaftGroups({ groups }: { groups: RaftGroup[] }): ReactNode {
+  return (
+    <List
+      rows={groups}
+      columns={{
+        'Raft group': (g) => <strong>Group {g.group}</strong>,
+        Leader: (g) => (g.leader ? `Node ${g.leader}` : 'none'),
+        Nodes: (g) =>
+          g.replicas
+            ?.filter((r) => r.state === 'active')
+            .map(describeReplica)
+            .join(', ') ?? 'all',
+        Moves: (g) => g.replicas?.map((r) => r.state !== 'active' && <p key={r.node}>{describeMove(r)}</p>),
+      }}
+    />
+  );
+}
+
 interface Cluster {
   nodes: Node[];
+  groups: RaftGroup[] | null;
   expiry_pause?: { until?: number };
 }
 
 function Nodes(): ReactNode {
   const cluster = usePoll('cluster', (signal) => request<Cluster>('/v1/cluster', { signal }));
   const pause = cluster.data?.expiry_pause;
+  const groups = cluster.data?.groups ?? [];
   return (
     <Card title="Nodes">
       {pause && (
@@ -164,6 +207,7 @@ function Nodes(): ReactNode {
           />
         )}
       </Loaded>
+      {groups.length > 1 && <RaftGroups groups={groups} />}
       {cluster.data?.nodes.map(
         ({ node, problem }) =>
           problem && (
