@@ -107,7 +107,13 @@ func (s *Server) openSubscriptions(context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.proxy = cluster.OpenProxy(s.cluster, func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) })
+	if s.proxy != nil {
+		s.stores.add(s.proxy.Close)
+	}
 	s.registry = subscribe.New(subscribe.Options{
+		Proxy:        s.proxy,
+		Positions:    s.engine.Positions(),
 		Clock:        s.clock,
 		Log:          s.core.log,
 		Materializer: s.core.materializer,
