@@ -43,7 +43,7 @@ func newRegistry(s *Server) (*registry, error) {
 	// Clients ask before they sign in.
 	r.add("ApiVersions", 0, 4, identity.Public, withPeer(s.serveAPIVersions),
 		"v3:str v3:str")
-	r.add("CreateTopics", 0, 7, identity.Create, withAddress(s.admin.CreateTopics),
+	r.add("CreateTopics", 0, 7, identity.Create, direct(s.admin.CreateTopics),
 		"(str i32 i16 (i32 [i32]) (str nstr)) i32 v1:bool")
 	r.add("DeleteTopics", 0, 6, identity.Own, direct(s.admin.DeleteTopics),
 		"v0-5:[str] v6:(nstr uuid) i32")

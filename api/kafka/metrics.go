@@ -54,7 +54,9 @@ func (c lagCollector) Collect(out chan<- prometheus.Metric) {
 	for _, g := range groups {
 		lags := map[string]int64{}
 		for _, o := range g.Offsets {
-			lags[o.Topic] += max(0, o.End-o.Offset)
+			if o.End >= 0 { // the partitions of a topic are unavailable together
+				lags[o.Topic] += max(0, o.End-o.Offset)
+			}
 		}
 		for topic, lag := range lags {
 			// Only a name that is not UTF-8 fails, and that must not fail the scrape.

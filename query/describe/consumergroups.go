@@ -19,9 +19,13 @@ func ConsumerGroups(groups []broker.Group) result.Table {
 			out.Rows = append(out.Rows, row)
 		}
 		for _, o := range g.Offsets {
+			var start, end, lag datum.Value
+			if o.End >= 0 {
+				start, end, lag = bigint(o.Start), bigint(o.End), bigint(max(0, o.End-o.Offset))
+			}
 			out.Rows = append(out.Rows, []datum.Value{
 				datum.TextOf(g.ID), integer(g.Members), datum.TextOf(o.Topic), integer(int(o.Partition)), bigint(o.Offset),
-				bigint(o.Start), bigint(o.End), bigint(max(0, o.End-o.Offset)), datum.IntOf(datum.TimestampTZ, o.Updated),
+				start, end, lag, datum.IntOf(datum.TimestampTZ, o.Updated),
 				datum.TextOf(o.Table.Namespace), datum.TextOf(o.Table.Name),
 			})
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // DescribeLogDirs returns the size of the disk, and how much of it the log and the data files of each
-// partition take. The real path is not disclosed.
+// partition on this node take. The real path is not disclosed.
 func (s *Service) DescribeLogDirs(ctx context.Context, q *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	r := kmsg.NewPtrDescribeLogDirsResponse()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
@@ -26,13 +26,13 @@ func (s *Service) DescribeLogDirs(ctx context.Context, q *kmsg.DescribeLogDirsRe
 	topics := s.o.Topics.For(ctx, identity.Consume|identity.Produce|identity.Monitor)
 	if q.Topics == nil {
 		for _, t := range topics.Listed() {
-			if topics.May(t) {
+			if topics.May(t) && s.o.Node.Serves(t.Table.ID) {
 				dir.Topics = append(dir.Topics, s.describeSizes(t, nil))
 			}
 		}
 	}
 	for i := range q.Topics {
-		if t, code := topics.Find(q.Topics[i].Topic); code == errcode.None {
+		if t, code := topics.Find(q.Topics[i].Topic); code == errcode.None && s.o.Node.Serves(t.Table.ID) {
 			dir.Topics = append(dir.Topics, s.describeSizes(t, q.Topics[i].Partitions))
 		}
 	}

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/validate"
 )
@@ -20,7 +20,7 @@ import (
 func (s *Service) Metadata(ctx context.Context, local string, q *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	r := kmsg.NewPtrMetadataResponse()
 	brokers := s.o.Node.FillMetadata(local, r)
-	at := leaders{s.o.Node, brokers}
+	at := leaders{s.o.Node, brokers, map[log.GroupID]node.Leadership{}}
 	const access = identity.Consume | identity.Produce
 	topics := s.o.Topics.For(ctx, access)
 	// A null list asks for all topics; so does an empty one of version 0, which has no null.
@@ -132,18 +132,17 @@ func missingTopic(code errcode.Code) kmsg.MetadataResponseTopic {
 type leaders struct {
 	node    *node.Node
 	brokers []node.Broker
+	known   map[log.GroupID]node.Leadership
 }
 
-func (l leaders) of(t *topic.Topic) leadership {
-	leader := l.node.PartitionLeader(l.brokers, t.Table.ID)
-	return leadership{leader, l.node.PartitionEpoch(t.Table.ID), replicasOf(l.brokers, leader)}
-}
-
-// leadership is where the partitions of a topic are.
-type leadership struct {
-	leader int32 // -1: there is none now
-	epoch  int32
-	nodes  []int32
+func (l leaders) of(t *topic.Topic) node.Leadership {
+	g := l.node.GroupOf(t.Table.ID)
+	at, ok := l.known[g]
+	if !ok {
+		at = l.node.Leadership(l.brokers, t.Table.ID)
+		l.known[g] = at
+	}
+	return at
 }
 
 func describeTopic(t *topic.Topic, name string, all leaders) kmsg.MetadataResponseTopic {
@@ -156,36 +155,15 @@ func describeTopic(t *topic.Topic, name string, all leaders) kmsg.MetadataRespon
 	return r
 }
 
-func describePartition(number int32, at leadership) kmsg.MetadataResponseTopicPartition {
+func describePartition(number int32, at node.Leadership) kmsg.MetadataResponseTopicPartition {
 	p := kmsg.NewMetadataResponseTopicPartition()
 	p.Partition = number
-	p.Leader, p.LeaderEpoch = at.leader, at.epoch
-	if at.leader < 0 {
+	p.Leader, p.LeaderEpoch = at.Leader, at.Epoch
+	if at.Leader < 0 {
 		p.ErrorCode = errcode.LeaderNotAvailable
 	}
-	p.Replicas, p.ISR, p.OfflineReplicas = at.nodes, at.nodes, []int32{}
+	p.Replicas, p.ISR, p.OfflineReplicas = at.Replicas, at.InSync, []int32{}
 	return p
-}
-
-// replicasOf lists the nodes that have each partition, in the same order whoever is asked. The
-// leader comes first, since tools take that one for the preferred leader.
-func replicasOf(brokers []node.Broker, leader int32) []int32 {
-	nodes := make([]int32, len(brokers))
-	for i, b := range brokers {
-		nodes[i] = b.Node
-	}
-	slices.SortFunc(nodes, func(a, b int32) int {
-		switch {
-		case a == b:
-			return 0
-		case a == leader:
-			return -1
-		case b == leader:
-			return 1
-		}
-		return cmp.Compare(a, b)
-	})
-	return nodes
 }
 
 // maxTopicName is the protocol's limit in bytes.
@@ -203,7 +181,8 @@ func validTopicName(name string) bool {
 // named, and is silent about them if the request is for all.
 func (s *Service) ElectLeaders(ctx context.Context, local string, q *kmsg.ElectLeadersRequest) *kmsg.ElectLeadersResponse {
 	r := kmsg.NewPtrElectLeadersResponse()
-	topics, brokers := s.o.Topics.For(ctx, identity.Own), s.o.Node.Brokers(local)
+	topics := s.o.Topics.For(ctx, identity.Own)
+	at := leaders{s.o.Node, s.o.Node.Brokers(local), map[log.GroupID]node.Leadership{}}
 	for i := range q.Topics {
 		t := kmsg.NewElectLeadersResponseTopic()
 		t.Topic = q.Topics[i].Topic
@@ -216,7 +195,7 @@ func (s *Service) ElectLeaders(ctx context.Context, local string, q *kmsg.ElectL
 				one.ErrorCode = code
 			case !found.Has(number):
 				one.ErrorCode = errcode.UnknownTopicOrPartition
-			case s.o.Node.PartitionLeader(brokers, found.Table.ID) < 0:
+			case at.of(found).Leader < 0:
 				one.ErrorCode = errcode.PreferredLeaderNotAvailable
 			default:
 				one.ErrorCode = errcode.ElectionNotNeeded
@@ -228,7 +207,7 @@ func (s *Service) ElectLeaders(ctx context.Context, local string, q *kmsg.ElectL
 	return r
 }
 
-// ListPartitionReassignments lists none, because every node has every partition.
+// ListPartitionReassignments lists none, because only whole Raft groups move.
 func (s *Service) ListPartitionReassignments(context.Context, *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	return kmsg.NewPtrListPartitionReassignmentsResponse()
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -44,10 +45,14 @@ func (s *Service) deleteRecords(ctx context.Context, t *topic.Topic, partition i
 		return -1, errcode.PolicyViolation
 	}
 	at := t.Partition(partition)
-	if before == -1 {
-		before = int64(s.o.Log.End(at))
+	end, code := s.servedOffset(t, func() log.Offset { return s.o.Log.End(at) })
+	if code != errcode.None {
+		return -1, code
 	}
-	if before < 0 || before > int64(s.o.Log.End(at)) {
+	if before == -1 {
+		before = end
+	}
+	if before < 0 || before > end {
 		return -1, errcode.OffsetOutOfRange
 	}
 	b := &mutation.Batch{Mutations: []mutation.Mutation{kafkarecord.PublishDelete(t.Table, partition, log.Offset(before))}}
@@ -56,7 +61,19 @@ func (s *Service) deleteRecords(ctx context.Context, t *topic.Topic, partition i
 		code, _ := protocol.ErrorFields(err)
 		return -1, code
 	}
-	return int64(s.o.Offsets.Start(t, at)), errcode.None
+	return s.servedOffset(t, func() log.Offset { return s.o.Offsets.Start(t, at) })
+}
+
+// servedOffset returns the result of read if this node serves t.
+func (s *Service) servedOffset(t *topic.Topic, read func() log.Offset) (offset int64, _ errcode.Code) {
+	err := s.o.Node.WhileServed(t.Table.ID, func() error {
+		offset = int64(read())
+		return nil
+	})
+	if err != nil {
+		return -1, errcode.NotLeaderOrFollower
+	}
+	return offset, errcode.None
 }
 
 // DescribeProducers lists the producers that the partitions know.
@@ -73,19 +90,30 @@ func (s *Service) DescribeProducers(ctx context.Context, q *kmsg.DescribeProduce
 			if code == errcode.None && !found.Has(number) {
 				p.ErrorCode = errcode.UnknownTopicOrPartition
 			}
-			if p.ErrorCode == errcode.None && found.HoldsBatches() {
-				err := s.o.Materializer.Producers(found.Partition(number), func(of kafkastate.Producer) {
-					p.ActiveProducers = append(p.ActiveProducers, describeProducer(of))
-				})
-				if err != nil {
-					p.ErrorCode = errcode.Storage
-				}
+			if p.ErrorCode == errcode.None {
+				p.ActiveProducers, p.ErrorCode = s.activeProducers(found, number)
 			}
 			t.Partitions = append(t.Partitions, p)
 		}
 		r.Topics = append(r.Topics, t)
 	}
 	return r
+}
+
+func (s *Service) activeProducers(t *topic.Topic, number int32) (all []kmsg.DescribeProducersResponseTopicPartitionActiveProducer, _ errcode.Code) {
+	err := s.o.Node.WhileServed(t.Table.ID, func() error {
+		if all = nil; !t.HoldsBatches() {
+			return nil
+		}
+		return s.o.Materializer.Producers(t.Partition(number), func(of kafkastate.Producer) { all = append(all, describeProducer(of)) })
+	})
+	switch {
+	case node.IsElsewhere(err):
+		return nil, errcode.NotLeaderOrFollower
+	case err != nil:
+		return nil, errcode.Storage
+	}
+	return all, errcode.None
 }
 
 func describeProducer(of kafkastate.Producer) kmsg.DescribeProducersResponseTopicPartitionActiveProducer {

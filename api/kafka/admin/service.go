@@ -25,7 +25,7 @@ import (
 
 // Log is the part of *log.Log that this package uses.
 type Log interface {
-	Barrier(ctx context.Context) (log.Position, error)
+	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
 	End(p log.Partition) log.Offset
 	Segments(p log.Partition) ([]log.SegmentInfo, error)
 }

@@ -10,10 +10,12 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/coordinator"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/offsets"
 	"kalamlog.dev/kalam/api/kafka/protocol"
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/admin/broker"
@@ -32,44 +34,61 @@ func (s *Service) Groups(ctx context.Context) ([]broker.Group, error) {
 	groups = slices.DeleteFunc(groups, func(g broker.Group) bool {
 		return !watches && !s.o.ACLs.MayUseGroup(ctx, g.ID, kmsg.ACLOperationDescribe)
 	})
+	var lookups []*offsets.Lookup
 	for i, g := range groups {
 		groups[i].Offsets = nil
 		for _, o := range g.Offsets {
 			if t := topics.ByName(o.Topic); t != nil && t.Has(o.Partition) {
-				groups[i].Offsets = append(groups[i].Offsets, s.withBounds(t, o))
+				groups[i].Offsets = append(groups[i].Offsets, o)
+				lookups = append(lookups, &offsets.Lookup{Topic: t, Partition: o.Partition})
 			}
+		}
+	}
+	s.o.Offsets.Locate(ctx, lookups...)
+	for _, g := range groups {
+		for i, o := range g.Offsets {
+			g.Offsets[i], lookups = withBounds(o, lookups[0]), lookups[1:]
 		}
 	}
 	return groups, err
 }
 
 // withBounds adds the table and the range of the partition to o.
-func (s *Service) withBounds(t *topic.Topic, o broker.Offset) broker.Offset {
-	at := t.Partition(o.Partition)
-	o.Table, o.Start, o.End = t.Table, int64(s.o.Offsets.Start(t, at)), int64(s.o.Log.End(at))
+func withBounds(o broker.Offset, l *offsets.Lookup) broker.Offset {
+	o.Table, o.Start, o.End = l.Topic.Table, l.Start, l.End
+	if l.Err != nil {
+		o.Start, o.End = -1, -1
+	}
 	return o
 }
 
 // ResetOffsets implements broker.Broker.
-func (s *Service) ResetOffsets(ctx context.Context, r broker.Reset) (offsets []broker.Offset, err error) {
-	if _, err := s.o.Log.Barrier(ctx); err != nil {
+func (s *Service) ResetOffsets(ctx context.Context, r broker.Reset) (all []broker.Offset, err error) {
+	if _, err := s.o.Log.BarrierOf(ctx, log.AllGroups&^s.o.Node.Placed()); err != nil { // Locate waits for a placed group
 		return nil, err
 	}
 	t, err := s.checkReset(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	for p := range int32(t.Partitions()) {
-		if r.Partition != nil && *r.Partition != p {
-			continue
-		}
-		o := s.withBounds(t, broker.Offset{Topic: t.Name, Partition: p})
-		if o.Offset, err = s.target(t, o, r); err != nil {
-			return nil, err
-		}
-		offsets = append(offsets, o)
+	var millis *int64
+	if r.To == broker.ToTimestamp {
+		millis = new(max(0, protocol.Millis(r.Value)))
 	}
-	return offsets, s.o.Groups.ResetOffsets(ctx, r.Group, offsets)
+	var lookups []*offsets.Lookup
+	for p := range int32(t.Partitions()) {
+		if r.Partition == nil || *r.Partition == p {
+			lookups = append(lookups, &offsets.Lookup{Topic: t, Partition: p, Millis: millis})
+		}
+	}
+	s.o.Offsets.Locate(ctx, lookups...)
+	for _, l := range lookups {
+		if l.Err != nil {
+			return nil, l.Err
+		}
+		all = append(all, withBounds(broker.Offset{Topic: t.Name, Partition: l.Partition, Offset: target(l.Located, r)}, l))
+	}
+	return all, s.o.Groups.ResetOffsets(ctx, r.Group, all)
 }
 
 // checkReset returns the topic of r if the caller may commit its offsets for the group.
@@ -95,22 +114,21 @@ func (s *Service) checkReset(ctx context.Context, r broker.Reset) (*topic.Topic,
 	}
 }
 
-// target returns the offset that r selects in the partition of o. As in kafka-consumer-groups.sh, an
+// target returns the offset that r selects in a partition. As in kafka-consumer-groups.sh, an
 // offset or time outside the partition selects its nearest end.
-func (s *Service) target(t *topic.Topic, o broker.Offset, r broker.Reset) (int64, error) {
+func target(in offsets.Located, r broker.Reset) int64 {
 	switch r.To {
 	case broker.ToEarliest:
-		return o.Start, nil
+		return in.Start
 	case broker.ToOffset:
-		return min(max(r.Value, o.Start), o.End), nil
+		return min(max(r.Value, in.Start), in.End)
 	case broker.ToTimestamp:
-		offset, _, err := s.o.Offsets.AtTime(t, t.Partition(o.Partition), max(0, protocol.Millis(r.Value)), false)
-		if err != nil || offset >= 0 {
-			return offset, err
+		if in.Offset >= 0 {
+			return in.Offset
 		}
 	case broker.ToLatest:
 	}
-	return o.End, nil
+	return in.End
 }
 
 // DefineTopic implements broker.Broker.

@@ -16,7 +16,7 @@ import (
 )
 
 // CreateTopics creates Kafka topics, which the caller then owns.
-func (s *Service) CreateTopics(ctx context.Context, local string, q *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
+func (s *Service) CreateTopics(ctx context.Context, q *kmsg.CreateTopicsRequest) *kmsg.CreateTopicsResponse {
 	r := kmsg.NewPtrCreateTopicsResponse()
 	times := map[string]int{}
 	for i := range q.Topics {
@@ -37,7 +37,7 @@ func (s *Service) CreateTopics(ctx context.Context, local string, q *kmsg.Create
 		if err != nil {
 			t.ErrorCode, t.ErrorMessage = protocol.ErrorFields(err)
 		} else {
-			s.describeCreated(ctx, local, &change, &t)
+			s.describeCreated(ctx, &change, &t)
 		}
 		if err == nil && !q.ValidateOnly {
 			s.warnOfFewerCopies(asked.Topic, int(asked.ReplicationFactor), &change.Topic)
@@ -50,15 +50,23 @@ func (s *Service) CreateTopics(ctx context.Context, local string, q *kmsg.Create
 // warnOfFewerCopies logs that a topic is less durable than its client has requested. Kafka refuses such a
 // topic, but frameworks request three replicas by default, and work with any number.
 func (s *Service) warnOfFewerCopies(name string, replicas int, t *catalog.Topic) {
-	nodes, inSync := len(s.o.Node.Members()), int(t.Number(topicconfig.MinInSync, 1))
+	nodes, inSync := s.replicasOf(name), int(t.Number(topicconfig.MinInSync, 1))
 	if majority := nodes/2 + 1; replicas > nodes || inSync > majority {
 		s.o.Logger.Warn("kafka: a topic has fewer copies than its client has requested", "topic", name,
 			"replicas", nodes, "copies_before_acknowledgment", majority)
 	}
 }
 
-// topicOf validates a requested topic. It ignores the replicas, because every node has every
-// record.
+// replicasOf returns the number of brokers that store a topic, or of all brokers if it does not exist.
+func (s *Service) replicasOf(name string) int {
+	brokers := s.o.Node.Members()
+	if t := s.o.Topics.Current().ByName(name); t != nil {
+		return len(s.o.Node.Leadership(brokers, t.Table.ID).Replicas)
+	}
+	return len(brokers)
+}
+
+// topicOf validates a requested topic. It ignores the replicas, which are those of the topic's Raft group.
 func (s *Service) topicOf(q *kmsg.CreateTopicsRequestTopic) (catalog.TopicChange, error) {
 	t := catalog.TopicChange{Name: q.Topic}
 	t.Partitions = int(q.NumPartitions)
@@ -111,8 +119,8 @@ func (s *Service) knowsTopic(ctx context.Context, name string) bool {
 
 // describeCreated enters what a topic that was just made has, or after a dry run would have. The Java
 // client fails on a successful response without settings.
-func (s *Service) describeCreated(ctx context.Context, local string, change *catalog.TopicChange, r *kmsg.CreateTopicsResponseTopic) {
-	r.ReplicationFactor = int16(min(len(s.o.Node.Brokers(local)), 1<<15-1))
+func (s *Service) describeCreated(ctx context.Context, change *catalog.TopicChange, r *kmsg.CreateTopicsResponseTopic) {
+	r.ReplicationFactor = int16(min(s.replicasOf(change.Name), 1<<15-1))
 	table := catalog.NewTopicTable(change.Name, change.Topic)
 	table.Options = change.Options
 	t, code := s.o.Topics.For(ctx, identity.Consume|identity.Produce|identity.Own).Find(r.Topic)

@@ -8,6 +8,7 @@ import (
 
 	"kalamlog.dev/kalam/api/kafka/consumergroup"
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/offsets"
 	"kalamlog.dev/kalam/api/kafka/topic"
 	"kalamlog.dev/kalam/internal/security/identity"
 )
@@ -44,7 +45,7 @@ const earliestOffset = -2
 // partition, and returns the valid offsets. The caller must call end once they are stored; see
 // groupSet.beginCommit. If the returned code is an error, it applies to all partitions and the
 // commit has not begun.
-func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested []requestedOffset) (offsets []groupOffset, end func(), code errcode.Code) {
+func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested []requestedOffset) (valid []groupOffset, end func(), code errcode.Code) {
 	if !ValidGroupID(by.group) {
 		return nil, nil, errcode.InvalidGroupID
 	}
@@ -59,8 +60,8 @@ func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested 
 		if code == errcode.None {
 			partitions = append(partitions, consumergroup.Partition{Topic: t.ID, Number: o.partition})
 			var good groupOffset
-			if good, code = c.checkOffset(t, o); code == errcode.None {
-				offsets = append(offsets, good)
+			if good, code = c.checkOffset(ctx, t, o); code == errcode.None {
+				valid = append(valid, good)
 			}
 		}
 		*o.code = code
@@ -73,12 +74,12 @@ func (c *Coordinator) beginCommit(ctx context.Context, by *committer, requested 
 		end()
 		return nil, nil, code
 	}
-	return offsets, end, errcode.None
+	return valid, end, errcode.None
 }
 
 // checkOffset returns the offset to store, or the reason for rejecting it. kafkajs resets consumers
 // with the offsets -1 and -2, which mean latest and earliest, as in ListOffsets.
-func (c *Coordinator) checkOffset(t *topic.Topic, requested *requestedOffset) (groupOffset, errcode.Code) {
+func (c *Coordinator) checkOffset(ctx context.Context, t *topic.Topic, requested *requestedOffset) (groupOffset, errcode.Code) {
 	switch {
 	case !t.Has(requested.partition):
 		return groupOffset{}, errcode.UnknownTopicOrPartition
@@ -97,11 +98,13 @@ func (c *Coordinator) checkOffset(t *topic.Topic, requested *requestedOffset) (g
 	if requested.offset >= 0 {
 		return o, errcode.None
 	}
-	q := kmsg.NewListOffsetsRequestTopicPartition()
-	q.Partition, q.Timestamp = requested.partition, requested.offset
-	at := c.o.Offsets.ListOffset(t, &q, false)
-	o.offset, o.epoch = at.Offset, at.LeaderEpoch
-	return o, at.ErrorCode
+	at := offsets.Lookup{Topic: t, Partition: requested.partition, Millis: &requested.offset}
+	if c.o.Offsets.Locate(ctx, &at); at.Err != nil {
+		c.o.Logger.Warn("kafka: the offset of a commit cannot be looked up", "topic", t.Name, "error", at.Err)
+		return o, errcode.CoordinatorNotAvailable
+	}
+	o.offset, o.epoch = at.Offset, c.o.Node.PartitionEpoch(t.Table.ID)
+	return o, errcode.None
 }
 
 // epochCommit is the first version of OffsetCommit that members of the consumer protocol use.
@@ -123,12 +126,12 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, q *kmsg.OffsetCommitReq
 		}
 	}
 	by := &committer{group: q.Group, member: q.MemberID, instance: q.InstanceID, generation: q.Generation, byEpoch: q.Version >= epochCommit}
-	offsets, end, code := c.beginCommit(ctx, by, requested)
+	valid, end, code := c.beginCommit(ctx, by, requested)
 	if code != errcode.None {
 		return commitResponse(q, code), nil
 	}
 	done := make(chan struct{})
-	c.offsets.write(q.Group, offsets, func(code errcode.Code) {
+	c.offsets.write(q.Group, valid, func(code errcode.Code) {
 		defer close(done)
 		end()
 		if code != errcode.None {

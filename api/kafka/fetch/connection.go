@@ -40,7 +40,7 @@ const rereadAfter = 100 * time.Millisecond
 // pooled memory: the caller must call sent, unless it is nil, after sending it. After an error the
 // caller must close the connection.
 func (s *Service) Fetch(ctx context.Context, p *Connection, q *kmsg.FetchRequest) (_ *kmsg.FetchResponse, sent func(), _ error) {
-	if r := s.redirect(q); r != nil {
+	if r := s.redirect(ctx, q); r != nil {
 		return r, nil, nil
 	}
 	r := kmsg.NewPtrFetchResponse()
@@ -54,12 +54,13 @@ func (s *Service) Fetch(ctx context.Context, p *Connection, q *kmsg.FetchRequest
 		return r, nil, nil
 	}
 	defer s.sessions.release(session)
+	serving := s.o.Node.Serving()
 	if session.id != 0 {
-		view := fetchView{s.o.Materializer.Catalog().Version(), s.o.Node.LeaderEpoch(), q.IsolationLevel}
+		view := fetchView{s.o.Materializer.Catalog().Version(), s.o.Node.LeaderEpoch(), q.IsolationLevel, serving.Changed()}
 		session.refresh(view, s.o.Clock.Now())
 	}
 	s.shares.count(p, p.takesShare || p.turn == 0)
-	f := newFetcher(ctx, s, q, session.fetchSet)
+	f := newFetcher(ctx, s, q, session.fetchSet, serving)
 	if session.id != 0 {
 		defer f.suspend()
 	}

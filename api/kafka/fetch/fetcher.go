@@ -33,6 +33,7 @@ type fetcher struct {
 	remoteLimit <-chan time.Time // ends the wait for object storage
 	remoteLate  bool             // remoteLimit has expired once
 	nextCatalog <-chan struct{}  // closed when the catalog changes
+	serving     node.Serving     // from before the partitions were opened
 }
 
 // fetchPartition is one partition's share.
@@ -58,8 +59,8 @@ type fetchPartition struct {
 }
 
 // newFetcher opens the pending partitions of a set. q gives the limits.
-func newFetcher(ctx context.Context, s *Service, q *kmsg.FetchRequest, set *fetchSet) *fetcher {
-	f := &fetcher{s: s, q: q, set: set, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o))}
+func newFetcher(ctx context.Context, s *Service, q *kmsg.FetchRequest, set *fetchSet, serving node.Serving) *fetcher {
+	f := &fetcher{s: s, q: q, set: set, serving: serving, maxBytes: min(max(1, int(q.MaxBytes)), s.shares.limit(&s.o))}
 	f.nextCatalog = *s.nextCatalog.Load()
 	f.openPending(ctx)
 	return f
@@ -108,7 +109,7 @@ func (f *fetcher) open(topics *topic.View, slot *fetchSlot) *fetchPartition {
 		p.topic, p.code = nil, errcode.UnknownTopicOrPartition
 		return p
 	}
-	if p.code = node.CheckEpoch(r.CurrentLeaderEpoch, p.epoch); p.code != errcode.None || f.openPredecessor(p) {
+	if p.code = f.s.o.Node.CheckRead(t.Table.ID, r.CurrentLeaderEpoch); p.code != errcode.None || f.openPredecessor(p) {
 		return p
 	}
 	at := t.Partition(r.Partition)
@@ -176,7 +177,10 @@ func (f *fetcher) fillPartition(p *fetchPartition) {
 	if !p.wantsMore() {
 		return
 	}
-	p.seen = f.s.o.Log.End(p.source())
+	if p.seen = f.s.o.Log.End(p.source()); !f.s.o.Node.Serves(p.slot.table) {
+		p.code = errcode.NotLeaderOrFollower
+		return
+	}
 	switch b := p.batch.(type) {
 	case *packedBatches:
 		f.fillPacked(p, b)
@@ -208,6 +212,10 @@ func (f *fetcher) room(p *fetchPartition) int {
 func (f *fetcher) fail(p *fetchPartition, err error) {
 	p.full, p.reading = true, errors.Is(err, errStillReading)
 	if p.batch.size() > 0 || p.reading || p.hasLostPredecessor(f.s.o.Materializer.Catalog()) {
+		return
+	}
+	if node.IsElsewhere(err) || !f.serving.Has(p.slot.table) {
+		p.code = errcode.NotLeaderOrFollower
 		return
 	}
 	if problem.Is(err, problem.Trimmed) || problem.Is(err, problem.OutOfRange) {
@@ -243,6 +251,10 @@ func (f *fetcher) await(ctx context.Context) {
 		case <-f.set.ready:
 		case <-f.nextCatalog:
 			f.followCatalog()
+		case <-f.serving.Changed():
+			f.serving = f.s.o.Node.Serving()
+			f.set.markAll()
+			f.reopen(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -293,6 +305,10 @@ func (f *fetcher) response() []kmsg.FetchResponseTopic {
 	var topics []kmsg.FetchResponseTopic
 	for _, p := range f.partitions {
 		r := f.partitionResponse(p)
+		if p.topic != nil && !f.serving.Has(p.slot.table) { // its offsets and its error may be those of an empty log
+			p.topic, p.code = nil, errcode.NotLeaderOrFollower
+			r = f.partitionResponse(p)
+		}
 		if !p.slot.report(&r) {
 			continue
 		}

@@ -47,7 +47,7 @@ func (p *Connection) gatherAhead(ctx context.Context, s *Service, q *kmsg.FetchR
 		defer close(a.done)
 		set := newFetchSet()
 		set.update(q)
-		a.fetcher = newFetcher(ctx, s, q, set)
+		a.fetcher = newFetcher(ctx, s, q, set, s.o.Node.Serving())
 		for i, to := range a.fetcher.partitions {
 			if to.slot.table == scans[i].table { // a change of its key replaces a table
 				to.scan = scans[i]

@@ -59,6 +59,7 @@ type fetchView struct {
 	catalog     uint64 // topics and rights
 	leaderEpoch int32
 	isolation   int8
+	placement   <-chan struct{} // see node.Serving.Changed
 }
 
 // refresh makes all partitions pending if their responses may have changed.

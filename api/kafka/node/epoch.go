@@ -1,6 +1,9 @@
 package node
 
-import "kalamlog.dev/kalam/api/kafka/errcode"
+import (
+	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/log"
+)
 
 // Leader epochs are derived from the term of the log, which grows with each election and each
 // start. Only a restore truncates committed data and reuses offsets. It therefore starts a new era, the
@@ -27,6 +30,14 @@ func Era[T int32 | uint64](epoch T) int { return int(epoch >> eraBits) }
 func (n *Node) LeaderEpoch() int32 {
 	_, term := n.o.Cluster.Leader()
 	return int32(term & (1<<epochBits - 1))
+}
+
+// CheckRead returns the error code for a client that reads a table with a leader epoch, or -1 for none.
+func (n *Node) CheckRead(table log.TableID, epoch int32) errcode.Code {
+	if !n.Serves(table) {
+		return errcode.NotLeaderOrFollower
+	}
+	return CheckEpoch(epoch, n.PartitionEpoch(table))
 }
 
 // CheckEpoch compares a client's epoch, or -1 for none, with the current one. An epoch from before

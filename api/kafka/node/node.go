@@ -5,6 +5,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/log"
@@ -18,6 +19,7 @@ type Log interface {
 	Groups() int
 	GroupOf(p log.Partition) log.GroupID
 	LeaderOf(g log.GroupID) log.Leader
+	Placement() *log.Placement
 }
 
 // Writer writes a batch to the log for the caller in ctx.
@@ -40,10 +42,18 @@ type Options struct {
 }
 
 // Node is the local node. It is safe for concurrent use.
-type Node struct{ o Options }
+type Node struct {
+	o     Options
+	terms [log.MaxGroups + 1]atomic.Uint64 // by group; see leaderOf
+	write *Procedure[forwardedWrite, forwardedReceipt]
+}
 
 // New returns a Node.
-func New(o Options) *Node { return &Node{o} }
+func New(o Options) *Node {
+	n := &Node{o: o}
+	n.write = NewProcedure(n, "write", n.serveWrite)
+	return n
+}
 
 // ID returns the node's broker ID.
 func (n *Node) ID() int32 { return n.o.NodeID }

@@ -13,28 +13,16 @@ import (
 
 // groupOf returns the group whose leader leads the partitions of a table.
 func (n *Node) groupOf(table log.TableID) log.GroupID {
-	if g := n.o.Log.GroupOf(log.Partition{Table: table}); g > 1 && n.o.Spreads() {
+	if g := n.GroupOf(table); g > 1 && n.o.Spreads() {
 		return g
 	}
 	return 1
 }
 
-// PartitionLeader returns the broker that leads the partitions of a table, or -1 if there is none.
-func (n *Node) PartitionLeader(brokers []Broker, table log.TableID) int32 {
-	return n.groupLeader(brokers, n.groupOf(table))
-}
-
-func (n *Node) groupLeader(brokers []Broker, g log.GroupID) int32 {
-	if g == 1 {
-		return n.Leader(brokers)
-	}
-	return brokerFor(brokers, int32(n.o.Log.LeaderOf(g).Node()))
-}
-
 // LeadsPartitions reports whether clients are sent to this node for the partitions of any group.
 func (n *Node) LeadsPartitions(brokers []Broker) bool {
 	for g := log.GroupID(2); int(g) <= n.o.Log.Groups() && n.o.Spreads(); g++ {
-		if n.groupLeader(brokers, g) == n.o.NodeID {
+		if n.brokerOf(brokers, g, n.leaderOf(g)) == n.o.NodeID {
 			return true
 		}
 	}
@@ -44,7 +32,7 @@ func (n *Node) LeadsPartitions(brokers []Broker) bool {
 // LeadsLogOf reports whether this node leads the first Raft group and the groups of some tables.
 func (n *Node) LeadsLogOf(tables ...log.TableID) bool {
 	return n.LogLeader() == n.o.NodeID && !slices.ContainsFunc(tables, func(t log.TableID) bool {
-		g := n.o.Log.GroupOf(log.Partition{Table: t})
+		g := n.GroupOf(t)
 		return g > 1 && int32(n.o.Log.LeaderOf(g).Node()) != n.o.NodeID
 	})
 }
@@ -52,31 +40,46 @@ func (n *Node) LeadsLogOf(tables ...log.TableID) bool {
 // PartitionEpoch returns the leader epoch of the partitions of a table. Outside the first group, it adds
 // the elections of the table's group to LeaderEpoch, so that it is never below that of earlier releases.
 func (n *Node) PartitionEpoch(table log.TableID) int32 {
-	epoch := n.LeaderEpoch()
 	if g := n.groupOf(table); g > 1 {
-		return (epoch + int32(n.o.Log.LeaderOf(g).Term&(1<<eraBits-1))) & (1<<epochBits - 1)
+		return n.epochOf(g, n.leaderOf(g))
 	}
-	return epoch
+	return n.LeaderEpoch()
+}
+
+func (n *Node) epochOf(g log.GroupID, leader log.Leader) int32 {
+	if g == 1 {
+		return n.LeaderEpoch()
+	}
+	return (n.LeaderEpoch() + int32(leader.Term&(1<<eraBits-1))) & (1<<epochBits - 1)
 }
 
 // CatchUp waits until this node can read every acknowledged write to the catalog, the system tables of
 // the coordinator, and some tables. If that fails, it returns a code on which clients try another node.
+// It ignores the tables that this node does not serve.
 func (n *Node) CatchUp(ctx context.Context, tables ...log.TableID) errcode.Code {
 	groups := log.CatalogGroup
 	for _, t := range tables {
-		groups = groups.With(n.o.Log.GroupOf(log.Partition{Table: t}))
+		groups = groups.With(n.GroupOf(t))
 	}
-	return n.catchUp(ctx, groups)
-}
-
-// CatchUpFully is CatchUp for all tables.
-func (n *Node) CatchUpFully(ctx context.Context) errcode.Code { return n.catchUp(ctx, log.AllGroups) }
-
-func (n *Node) catchUp(ctx context.Context, groups log.GroupSet) errcode.Code {
-	ctx, cancel := context.WithTimeout(ctx, CatchUpTimeout)
-	defer cancel()
-	if _, err := n.o.Log.BarrierOf(ctx, groups); err != nil {
+	if _, err := n.barrier(ctx, groups); err != nil {
 		return errcode.NotLeaderOrFollower
 	}
 	return errcode.None
+}
+
+func (n *Node) barrier(ctx context.Context, groups log.GroupSet) (log.Position, error) {
+	ctx, cancel := context.WithTimeout(ctx, CatchUpTimeout)
+	defer cancel()
+	return n.o.Log.BarrierOf(ctx, groups)
+}
+
+// Ends catches up with some groups, and returns a position that covers their acknowledged writes. It
+// includes the groups that this node does not serve.
+func (n *Node) Ends(ctx context.Context, groups log.GroupSet) (log.Position, error) {
+	if err := n.requireLeaders(groups); err != nil {
+		return log.Position{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, CatchUpTimeout)
+	defer cancel()
+	return n.o.Log.Placement().Ends(ctx, groups)
 }

@@ -54,13 +54,15 @@ func (s *Service) epochEnd(
 		return
 	}
 	now := s.o.Node.PartitionEpoch(t.Table.ID)
-	if r.ErrorCode = node.CheckEpoch(q.CurrentLeaderEpoch, now); r.ErrorCode != errcode.None || q.LeaderEpoch < 0 || node.Era(q.LeaderEpoch) > node.Era(now) {
+	if r.ErrorCode = s.o.Node.CheckRead(t.Table.ID, q.CurrentLeaderEpoch); r.ErrorCode != errcode.None || q.LeaderEpoch < 0 || node.Era(q.LeaderEpoch) > node.Era(now) {
 		return
 	}
-	end, err := s.endOf(t, t.Partition(q.Partition), q.LeaderEpoch)
-	if err != nil {
-		s.o.Logger.Error("kafka: the end of an epoch cannot be found", "topic", t.Name, "partition", q.Partition, "error", err)
-		r.ErrorCode = errcode.Storage
+	var end log.Offset
+	r.ErrorCode = s.readServed(t, q.Partition, "kafka: the end of an epoch cannot be found", func(at log.Partition) (err error) {
+		end, err = s.endOf(t, at, q.LeaderEpoch)
+		return err
+	})
+	if r.ErrorCode != errcode.None {
 		return
 	}
 	r.LeaderEpoch, r.EndOffset = min(q.LeaderEpoch, now), int64(max(end, t.Table.FirstOffset))

@@ -34,7 +34,7 @@ func (s *Service) ListOffsets(ctx context.Context, q *kmsg.ListOffsetsRequest) *
 		t.Topic = q.Topics[i].Topic
 		found, code := topics.Find(t.Topic)
 		for j := range q.Topics[i].Partitions {
-			p := s.ListOffset(found, &q.Topics[i].Partitions[j], q.IsolationLevel == protocol.ReadCommitted)
+			p := s.listOffset(found, &q.Topics[i].Partitions[j], q.IsolationLevel == protocol.ReadCommitted)
 			if code == errcode.TopicAuthorization {
 				p.ErrorCode = code
 			} else if behind != errcode.None {
@@ -68,22 +68,24 @@ func catchUp[T any](ctx context.Context, s *Service, topics []T, name func(T) st
 	}
 }
 
-// ListOffset serves one partition of ListOffsets. t is nil for an unknown topic, and committed
+// listOffset serves one partition of ListOffsets. t is nil for an unknown topic, and committed
 // excludes open transactions.
-func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPartition, committed bool) kmsg.ListOffsetsResponseTopicPartition {
+func (s *Service) listOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPartition, committed bool) kmsg.ListOffsetsResponseTopicPartition {
 	r := kmsg.NewListOffsetsResponseTopicPartition()
 	r.Partition = q.Partition
 	if t == nil || !t.Has(q.Partition) {
 		r.ErrorCode = errcode.UnknownTopicOrPartition
 		return r
 	}
-	if r.ErrorCode = node.CheckEpoch(q.CurrentLeaderEpoch, s.o.Node.PartitionEpoch(t.Table.ID)); r.ErrorCode != errcode.None {
+	if r.ErrorCode = s.o.Node.CheckRead(t.Table.ID, q.CurrentLeaderEpoch); r.ErrorCode != errcode.None {
 		return r
 	}
-	offset, millis, err := s.AtTime(t, t.Partition(q.Partition), q.Timestamp, committed)
-	if err != nil {
-		s.o.Logger.Error("kafka: list offsets failed", "topic", t.Name, "partition", q.Partition, "error", err)
-		r.ErrorCode = errcode.Storage
+	var offset, millis int64
+	r.ErrorCode = s.readServed(t, q.Partition, "kafka: list offsets failed", func(at log.Partition) (err error) {
+		offset, millis, err = s.AtTime(t, at, q.Timestamp, committed)
+		return err
+	})
+	if r.ErrorCode != errcode.None {
 		return r
 	}
 	if q.Timestamp < timeMax {
@@ -95,6 +97,19 @@ func (s *Service) ListOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 		r.LeaderEpoch = s.o.Node.PartitionEpoch(t.Table.ID)
 	}
 	return r
+}
+
+// readServed calls read for a partition that this node serves, and returns the code for the client. It logs
+// other errors with a message.
+func (s *Service) readServed(t *topic.Topic, partition int32, message string, read func(log.Partition) error) errcode.Code {
+	switch err := s.o.Node.WhileServed(t.Table.ID, func() error { return read(t.Partition(partition)) }); {
+	case node.IsElsewhere(err):
+		return errcode.NotLeaderOrFollower
+	case err != nil:
+		s.o.Logger.Error(message, "topic", t.Name, "partition", partition, "error", err)
+		return errcode.Storage
+	}
+	return errcode.None
 }
 
 // AtTime finds the offset for a time in milliseconds, or one of the special times, and the

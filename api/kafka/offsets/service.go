@@ -55,14 +55,19 @@ type Options struct {
 
 // Service looks up offsets. It is safe for concurrent use.
 type Service struct {
-	o   Options
-	ctx context.Context
+	o      Options
+	ctx    context.Context
+	locate *node.Procedure[[]question, []Located]
 }
 
 // New returns a Service. Its reads of data files are canceled when ctx ends.
-func New(ctx context.Context, o Options) *Service { return &Service{o, ctx} }
+func New(ctx context.Context, o Options) *Service {
+	s := &Service{o: o, ctx: ctx}
+	s.locate = node.NewProcedure(o.Node, "offsets", s.locateHere)
+	return s
+}
 
-// Start returns the first offset that consumers can fetch.
+// Start returns the first offset that consumers can fetch. It is valid only while this node serves t.
 func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 	start := s.o.Log.Start(at)
 	var deleted log.Offset
@@ -74,7 +79,7 @@ func (s *Service) Start(t *topic.Topic, at log.Partition) log.Offset {
 	} else if start > 0 && s.o.Archive != nil {
 		start, err = s.startOfFiles(t.Table, at)
 	}
-	if err != nil {
+	if err != nil && !node.IsElsewhere(err) {
 		s.o.Logger.Error("kafka: where a partition begins cannot be read", "topic", t.Name, "error", err)
 	}
 	return max(start, deleted)

@@ -50,7 +50,7 @@ func (w *rowWrite) divertBad(ctx context.Context) error {
 		if key != "" && i > 0 {
 			b.IdempotencyKey = fmt.Sprint(key, "/", i)
 		}
-		receipt, err := w.s.o.Node.Write(ctx, b)
+		receipt, err := w.s.o.Node.WriteAnywhere(ctx, b)
 		if err != nil {
 			return fmt.Errorf("write the bad records to %s: %w", to.Name, err)
 		}
@@ -164,5 +164,5 @@ func (s *Service) createDeadLetters(ctx context.Context, t *catalog.Table, name 
 	}
 	owner := identity.Caller{Name: s.o.Materializer.Catalog().OwnerOf(t.Object()), Admin: true, AllRows: true}
 	change := catalog.TopicChange{Name: name, Topic: catalog.Topic{Partitions: 1}}
-	return s.o.Definitions.CreateTopic(identity.NewContext(context.WithoutCancel(ctx), owner), change)
+	return s.createBeside(identity.NewContext(context.WithoutCancel(ctx), owner), t, change)
 }

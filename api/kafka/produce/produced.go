@@ -68,8 +68,12 @@ func (p *produced) write(ctx context.Context, r *kmsg.ProduceResponseTopicPartit
 	if p.header.ProducerID >= 0 {
 		p.memory.acknowledge(p.at(), &p.header)
 	}
+	serving := p.s.o.Node.Serving()
 	start := p.s.o.Offsets.Start(p.topic, p.topic.Partition(p.part.Partition))
 	r.BaseOffset, r.LogStartOffset = offset, int64(start)
+	if !serving.Has(p.topic.Table.ID) {
+		r.LogStartOffset = -1
+	}
 	if p.topic.HoldsBatches() && topicconfig.Value(p.topic.Table, topicconfig.TimestampType) == topicconfig.LogAppendTime {
 		r.LogAppendTime = clock.Micros(p.s.o.Clock) / 1000
 	}
@@ -88,6 +92,8 @@ func (p *produced) append(ctx context.Context) (int64, error) {
 		return 0, errcode.New(errcode.PolicyViolation, "topics of changes are read-only: write to "+p.topic.Table.QualifiedName())
 	case fed != nil:
 		return 0, errcode.New(errcode.PolicyViolation, problem.As(fed).Message)
+	case !p.s.o.Node.Serves(p.topic.Table.ID):
+		return 0, errcode.New(errcode.NotLeaderOrFollower, "")
 	case !p.topic.HoldsBatches():
 		return p.appendRows(ctx)
 	}
@@ -126,6 +132,9 @@ func (p *produced) propose(ctx context.Context, to *catalog.Table) (materializer
 			b.Mutations[0] = m.WithOrigin(p.origin(t.History.Number))
 		case p.header.ProducerID >= 0:
 			b.Mutations[0] = m.WithOrigin(p.origin(0))
+		}
+		if to.Topic.Staging { // the client was sent to the nodes of the table
+			return p.s.o.Node.WriteAnywhere(ctx, b)
 		}
 		return p.s.o.Node.Write(ctx, b)
 	}

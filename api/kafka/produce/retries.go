@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kalamlog.dev/kalam/api/kafka/errcode"
+	"kalamlog.dev/kalam/api/kafka/node"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
@@ -80,6 +81,9 @@ func (p *produced) verifyRetry(ctx context.Context, to *catalog.Table, failure e
 	}
 	at := log.Offset(r.Version)
 	found, err := p.s.o.Log.Read(to.BatchPartition(p.part.Partition), at, 1)
+	if node.IsElsewhere(err) {
+		return 0, err
+	}
 	if err != nil || len(found) == 0 || found[0].Offset != at || len(found[0].Data) < recordbatch.HeaderSize {
 		return 0, failure // retention or compaction has removed it
 	}

@@ -66,7 +66,7 @@ func (p *produced) appendRows(ctx context.Context) (int64, error) {
 	if h.Transactional {
 		return -1, w.stage(ctx)
 	}
-	if err := w.checkNoTransaction(); err != nil {
+	if err := w.checkNoTransaction(ctx); err != nil {
 		return 0, err
 	}
 	w.batch.Fingerprint = mutation.Produced

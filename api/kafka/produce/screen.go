@@ -44,7 +44,7 @@ var errTriggers = problem.New(problem.Unsupported, "a Kafka transaction cannot f
 
 // write commits the valid records through to, after it has written the others as dead letters.
 func (c *screen) write(ctx context.Context, to Destination) (err error) {
-	if c.batches, err = c.s.staged(c.commit.Transaction); err != nil {
+	if c.batches, err = c.s.staged(ctx, c.commit.Transaction); err != nil {
 		return err
 	}
 	if !c.locked && countRecords(c.batches) > maxEntryRows {
@@ -97,7 +97,7 @@ func (c *screen) draft(ctx context.Context, b heldBatch) (*rowWrite, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	w, err := c.s.readStaged(b)
+	w, err := c.s.readStaged(ctx, b)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,6 @@ import (
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
-	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -40,7 +39,6 @@ type Materializer interface {
 	Catalog() *catalog.Catalog
 	NewPreview(now int64) *materializer.Preview
 	Preview(b *mutation.Batch, now int64) (*materializer.Preview, error)
-	OpenTransactions(p log.Partition, f func(kafkastate.Producer)) error
 	Held(p log.Partition, producer int64, f func(log.BatchAt)) error
 }
 
@@ -76,11 +74,13 @@ type Service struct {
 	o            Options
 	transactions *txn.Coordinator
 	deadLetters  prometheus.Counter
+	staging      stagingReader
 }
 
 // New returns a Service and its transaction coordinator, which depend on each other. It sets t.Rows.
 func New(o Options, t txn.Options) (*Service, *txn.Coordinator) {
 	s := &Service{o: o}
+	s.staging = newStagingReader(&s.o)
 	s.deadLetters = metric.New(o.Registerer, "kalam_kafka_").
 		Counter("dead_letters_total", "Invalid records that were written to the dead-letter topics of tables.")
 	t.Rows = stagedRows{s}

@@ -80,12 +80,12 @@ func isRowFault(err error) bool {
 // WriteEach completes a commit during which an older release was stopped. That release wrote each
 // batch separately, with an idempotency key, and may have written some of them.
 func (r stagedRows) WriteEach(ctx context.Context, t *txn.Transaction) error {
-	all, err := r.s.staged(t)
+	all, err := r.s.staged(ctx, t)
 	if err != nil {
 		return err
 	}
 	for _, b := range all {
-		w, err := r.s.readStaged(b)
+		w, err := r.s.readStaged(ctx, b)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package produce
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -54,9 +55,9 @@ func countRecords(batches []heldBatch) (n int) {
 }
 
 // staged returns the batches that t has staged, those of each table in the order of their arrival.
-func (s *Service) staged(t *txn.Transaction) (all []heldBatch, _ error) {
+func (s *Service) staged(ctx context.Context, t *txn.Transaction) (all []heldBatch, _ error) {
 	for _, p := range t.Writes.Partitions {
-		held, err := s.placeHeld(t, p)
+		held, err := s.placeHeld(ctx, t, p)
 		if err != nil {
 			return nil, err
 		}
@@ -68,7 +69,7 @@ func (s *Service) staged(t *txn.Transaction) (all []heldBatch, _ error) {
 
 // placeHeld returns the batches that t has staged for a partition, with places that never decrease.
 // It keeps no records, because they may not fit into memory.
-func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldBatch, error) {
+func (s *Service) placeHeld(ctx context.Context, t *txn.Transaction, p txn.WrittenPartition) ([]heldBatch, error) {
 	table := s.o.Materializer.Catalog().TableOrSuccessor(p.Table)
 	if table == nil || table.Topic != nil {
 		return nil, nil
@@ -77,7 +78,7 @@ func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldB
 	if !ok { // it was dropped or replaced just now
 		return nil, problem.New(problem.Serialization, "the table %s has changed", table.QualifiedName())
 	}
-	at, offsets, err := s.held(t, to.Table, p.Partition)
+	at, offsets, err := s.held(ctx, t, to.Table, p.Partition)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldB
 	for i, offset := range offsets {
 		b := &all[i]
 		*b = heldBatch{stagedID: stagedID{at, offset}, to: to, number: p.Partition}
-		record, header, err := s.readBatch(*b)
+		record, header, err := s.readBatch(ctx, *b)
 		if err != nil {
 			return nil, err
 		}
@@ -99,13 +100,13 @@ func (s *Service) placeHeld(t *txn.Transaction, p txn.WrittenPartition) ([]heldB
 }
 
 // held returns where the batches are that t has staged for a partition of a table.
-func (s *Service) held(t *txn.Transaction, table *catalog.Table, number int32) (at log.Partition, held []log.Offset, err error) {
+func (s *Service) held(ctx context.Context, t *txn.Transaction, table *catalog.Table, number int32) (at log.Partition, held []log.Offset, err error) {
 	staging := s.o.Materializer.Catalog().Topics().StagingOf(table)
 	if staging == nil {
 		return at, nil, nil
 	}
 	at = staging.BatchPartition(number)
-	if err := s.o.Materializer.Held(at, t.ProducerID, func(b log.BatchAt) { held = append(held, b.Offset) }); err != nil {
+	if held, err = s.staging.offsetsOf(ctx, at, t.ProducerID); err != nil {
 		return at, nil, err
 	}
 	// If another node has ended the transaction meanwhile, the batches may belong to the next one.
@@ -115,8 +116,8 @@ func (s *Service) held(t *txn.Transaction, table *catalog.Table, number int32) (
 	return at, held, nil
 }
 
-func (s *Service) readBatch(b heldBatch) (r log.Record, h recordbatch.Header, _ error) {
-	found, err := s.o.Log.Read(b.at, b.offset, 1)
+func (s *Service) readBatch(ctx context.Context, b heldBatch) (r log.Record, h recordbatch.Header, _ error) {
+	found, err := s.staging.batchAt(ctx, b.stagedID)
 	if err != nil {
 		return r, h, err
 	}
@@ -128,8 +129,8 @@ func (s *Service) readBatch(b heldBatch) (r log.Record, h recordbatch.Header, _ 
 }
 
 // readStaged returns the write of a batch whose transaction commits.
-func (s *Service) readStaged(b heldBatch) (*rowWrite, error) {
-	record, header, err := s.readBatch(b)
+func (s *Service) readStaged(ctx context.Context, b heldBatch) (*rowWrite, error) {
+	record, header, err := s.readBatch(ctx, b)
 	part := &kmsg.ProduceRequestTopicPartition{Partition: b.number, Records: record.Data}
 	p := &produced{s: s, topic: b.to, part: part, header: header}
 	return &rowWrite{produced: p, decided: true, stagedAt: b.offset}, err

@@ -13,7 +13,6 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/drafting"
-	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/materializer/mutation"
 )
 
@@ -36,7 +35,7 @@ func (s *Service) stageRowsOf(ctx context.Context, topics *topic.View, t *topic.
 		return errcode.None
 	}
 	root := identity.NewContext(context.WithoutCancel(ctx), identity.Root)
-	if err := s.o.Definitions.CreateTopic(root, t.Table.StagingTopic()); err != nil && !problem.Is(err, problem.DuplicateTable) {
+	if err := s.createBeside(root, t.Table, t.Table.StagingTopic()); err != nil && !problem.Is(err, problem.DuplicateTable) {
 		s.o.Logger.Error("kafka: transactions cannot write to a table", "table", t.Name, "error", err)
 		return errcode.CoordinatorNotAvailable
 	}
@@ -112,20 +111,16 @@ func (w *rowWrite) try() error {
 }
 
 // checkNoTransaction refuses a plain batch of a producer that has staged rows for the partition.
-func (w *rowWrite) checkNoTransaction() error {
-	state := w.s.o.Materializer
+func (w *rowWrite) checkNoTransaction(ctx context.Context) error {
 	if w.header.ProducerID < 0 {
 		return nil
 	}
-	staging := state.Catalog().Topics().StagingOf(w.topic.Table)
+	staging := w.s.o.Materializer.Catalog().Topics().StagingOf(w.topic.Table)
 	if staging == nil {
 		return nil
 	}
-	open := false
-	err := state.OpenTransactions(staging.BatchPartition(w.part.Partition), func(p kafkastate.Producer) {
-		open = open || p.ID == w.header.ProducerID
-	})
-	if open {
+	held, err := w.s.staging.offsetsOf(ctx, staging.BatchPartition(w.part.Partition), w.header.ProducerID)
+	if len(held) > 0 {
 		return errcode.New(errcode.InvalidTransactionState, "the batch is not part of its producer's open transaction")
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/format/recordbatch"
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/kafkastate"
 	"kalamlog.dev/kalam/query/admin/broker"
 )
@@ -185,6 +186,9 @@ func ErrorFields(err error) (errcode.Code, *string) {
 
 // codeOfProblem chooses a code on which clients retry if a retry can succeed.
 func codeOfProblem(p *problem.Error) errcode.Code {
+	if _, elsewhere := log.GroupsElsewhere(p); elsewhere {
+		return errcode.NotLeaderOrFollower
+	}
 	switch p.Code {
 	case kafkastate.ProducerFenced:
 		return errcode.InvalidProducerEpoch

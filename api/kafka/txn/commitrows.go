@@ -40,7 +40,7 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	}) {
 		return nil
 	}
-	if c.o.Node.CatchUpFully(ctx) != errcode.None { // its batches may have arrived through other nodes
+	if c.o.Node.CatchUp(ctx, t.rowTables(cat)...) != errcode.None { // its batches may have arrived through other nodes
 		return errBehind
 	}
 	cat = c.o.Materializer.Catalog()
@@ -52,23 +52,54 @@ func (c *Coordinator) CommitRows(ctx context.Context, t *Transaction) error {
 	if len(tables) == 0 {
 		return c.Store(ctx, t)
 	}
-	ctx = identity.NewContext(ctx, identity.Caller{Name: t.User, Admin: true, AllRows: true})
-	if t.History.Number == 0 {
-		return c.o.Rows.WriteEach(ctx, t)
-	}
-	err := c.writeRows(ctx, t, tables)
-	switch _, hasCode := errors.AsType[*errcode.Error](err); {
-	case problem.Is(err, kafkastate.CommittedBefore): // its rows may not be visible yet
-		return c.awaitRows(ctx, tables)
+	group := groupOfTable(cat, tables[0])
+	_, err := c.writeRows.Call(ctx, group, t)
+	switch {
 	case problem.Is(err, kafkastate.AbortedBefore):
 		return c.failCommit(ctx, t, err)
-	case hasCode: // a code for producers would make the client give up
-		return errors.New("write its rows: " + err.Error())
+	case err == nil && c.o.Node.Placed().Has(group):
+		return c.reach(ctx, t, log.GroupSet(0).With(group))
 	}
 	return err
 }
 
-func (c *Coordinator) writeRows(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
+// rowTables returns the IDs of the SQL tables of t and of their staging topics.
+func (t *Transaction) rowTables(c *catalog.Catalog) (ids []log.TableID) {
+	for _, table := range t.storedTables(c) {
+		ids = append(ids, table.ID)
+		if staging := c.Topics().StagingOf(table); staging != nil {
+			ids = append(ids, staging.ID)
+		}
+	}
+	return ids
+}
+
+// writeRowsHere is the part of CommitRows that runs on a node with the tables.
+func (c *Coordinator) writeRowsHere(ctx context.Context, group log.GroupID, t *Transaction) (none struct{}, _ error) {
+	cat := c.o.Materializer.Catalog()
+	apart := slices.DeleteFunc(t.rowTables(cat), func(id log.TableID) bool { return c.o.Node.GroupOf(id) == group })
+	if c.o.Node.Placed().Has(group) && len(apart) > 0 && c.o.Node.CatchUp(ctx, apart...) != errcode.None {
+		return none, problem.New(problem.Timeout, "the node of the tables could not catch up with their staging topics")
+	}
+	tables := t.tables(c.o.Materializer.Catalog())
+	if len(tables) == 0 {
+		return none, problem.New(problem.Serialization, "the tables of the transaction were dropped during its commit")
+	}
+	ctx = identity.NewContext(ctx, identity.Caller{Name: t.User, Admin: true, AllRows: true})
+	if t.History.Number == 0 {
+		return none, c.o.Rows.WriteEach(ctx, t)
+	}
+	err := c.commitTables(ctx, t, tables)
+	switch _, hasCode := errors.AsType[*errcode.Error](err); {
+	case problem.Is(err, kafkastate.CommittedBefore): // its rows may not be visible yet
+		return none, c.awaitRows(ctx, tables)
+	case hasCode: // a code for producers would make the client give up
+		return none, errors.New("write its rows: " + err.Error())
+	}
+	return none, err
+}
+
+func (c *Coordinator) commitTables(ctx context.Context, t *Transaction, tables []*catalog.Table) error {
 	outcomes := make([]mutation.Mutation, len(tables))
 	for i, table := range tables {
 		outcomes[i] = kafkarecord.PublishOutcome(table, c.marker(t.Producer(), true), t.History.Number)

@@ -73,6 +73,9 @@ type Coordinator struct {
 	locks idLocks
 	open  openSet
 
+	writeRows *node.Procedure[*Transaction, struct{}]
+	listIdle  *node.Procedure[struct{}, []openTransaction]
+
 	// Only Step uses the following fields.
 	sweep          idSweep
 	hangingChecked time.Time // when Step last looked for hanging transactions
@@ -80,5 +83,8 @@ type Coordinator struct {
 
 // New returns a Coordinator.
 func New(o Options) *Coordinator {
-	return &Coordinator{o: o, open: openSet{log: o.Log, state: o.Materializer}, hangingChecked: o.Clock.Now()}
+	c := &Coordinator{o: o, open: openSet{log: o.Log, state: o.Materializer}, hangingChecked: o.Clock.Now()}
+	c.writeRows = node.NewProcedure(o.Node, "commit rows", c.writeRowsHere)
+	c.listIdle = node.NewProcedure(o.Node, "idle transactions", c.idleOpenHere)
+	return c
 }

@@ -87,10 +87,11 @@ func (t *Transaction) raiseEpoch(previous *Producer) {
 // decide stores the outcome of an ongoing transaction.
 func (c *Coordinator) decide(ctx context.Context, t *Transaction, state State) error {
 	cat := c.o.Materializer.Catalog()
-	elsewhere := func(p WrittenPartition) bool { return cat.GroupOf(log.Partition{Table: p.Table}) > 1 }
 	// The fence of the decision must cover the records in other Raft groups.
-	if state == PrepareCommit && slices.ContainsFunc(t.Writes.Partitions, elsewhere) && c.o.Node.CatchUpFully(ctx) != errcode.None {
-		return errBehind
+	if groups := t.groups(cat) &^ log.CatalogGroup; state == PrepareCommit && groups != 0 {
+		if err := c.reach(ctx, t, groups); err != nil {
+			return err
+		}
 	}
 	t.State = state
 	if t.History.Number == 0 { // an older release began it and did not check its tables
@@ -136,15 +137,22 @@ func (c *Coordinator) Finish(ctx context.Context, t *Transaction) error {
 			return err
 		}
 	}
-	for _, markers := range c.markers(t) {
-		if err := c.publishMarkers(ctx, t, markers); err != nil {
+	var pending error // a placed group that is unavailable must not block the consumers of the others
+	for group, markers := range c.markers(t) {
+		switch err := c.publishMarkers(ctx, t, group, markers); {
+		case err != nil && !c.o.Node.Placed().Has(group):
 			return err
+		case err != nil:
+			pending = err
 		}
 	}
 	for _, group := range t.Writes.Groups {
 		if code := c.EndOffsets(ctx, group, t); code != errcode.None {
 			return errcode.New(code, "")
 		}
+	}
+	if pending != nil {
+		return pending
 	}
 	if t.State == PrepareCommit {
 		t.State = CompleteCommit
@@ -183,9 +191,9 @@ func (c *Coordinator) markers(t *Transaction) map[log.GroupID][]mutation.Mutatio
 
 // publishMarkers writes the markers of one Raft group until all are done, which takes several steps
 // for a large transaction. Topics that are dropped in the meantime need no marker.
-func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, markers []mutation.Mutation) error {
+func (c *Coordinator) publishMarkers(ctx context.Context, t *Transaction, group log.GroupID, markers []mutation.Mutation) error {
 	for len(markers) > 0 {
-		receipt, err := c.writeFor(ctx, t, markers...)
+		receipt, err := c.writeFor(ctx, t, group, markers...)
 		if problem.Is(err, problem.UnknownTable) {
 			cat, before := c.o.Materializer.Catalog(), len(markers)
 			markers = slices.DeleteFunc(markers, func(m mutation.Mutation) bool {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/api/kafka/errcode"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/kafkarecord"
 	"kalamlog.dev/kalam/materializer/kafkastate"
@@ -24,8 +25,8 @@ const (
 
 // openTransaction is a transaction that is open in a partition.
 type openTransaction struct {
-	topic     *catalog.Table
-	partition int32
+	Topic     log.TableID `json:"topic"`
+	Partition int32       `json:"partition"`
 	kafkastate.Producer
 }
 
@@ -33,10 +34,20 @@ type openTransaction struct {
 // batch in an older release, or a restore of several Raft groups, can leave such a transaction
 // behind. It would block read_committed consumers forever.
 func (c *Coordinator) AbortHanging(ctx context.Context) error {
-	open, err := c.idleOpen()
-	if err != nil || len(open) == 0 {
-		return err
+	var open []openTransaction
+	var failed error
+	for i := range c.o.Materializer.Catalog().Groups() {
+		some, err := c.listIdle.Call(ctx, log.GroupID(i+1), struct{}{})
+		open, failed = append(open, some...), errors.Join(failed, err)
 	}
+	if len(open) == 0 {
+		return failed
+	}
+	return errors.Join(failed, c.abortUnowned(ctx, open))
+}
+
+// abortUnowned aborts those of open that belong to no running transaction.
+func (c *Coordinator) abortUnowned(ctx context.Context, open []openTransaction) error {
 	running, err := c.open.list()
 	if err != nil {
 		return err
@@ -44,7 +55,7 @@ func (c *Coordinator) AbortHanging(ctx context.Context) error {
 	if open = c.unowned(open, running); len(open) == 0 { // the usual case needs no list of all IDs
 		return nil
 	}
-	if c.o.Node.CatchUpFully(ctx) != errcode.None { // the transactions must not be older than the partitions
+	if c.o.Node.CatchUp(ctx) != errcode.None { // the transactions must not be older than the partitions
 		return errBehind
 	}
 	all, err := c.List()
@@ -87,17 +98,17 @@ func (c *Coordinator) unowned(open []openTransaction, running []*Transaction) []
 	})
 }
 
-// idleOpen returns the open transactions that have had no writes for hangingIdleTime.
-func (c *Coordinator) idleOpen() (open []openTransaction, err error) {
+// idleOpenHere returns the open transactions in a Raft group that have had no writes for hangingIdleTime.
+func (c *Coordinator) idleOpenHere(_ context.Context, group log.GroupID, _ struct{}) (open []openTransaction, err error) {
 	before := clock.Micros(c.o.Clock) - hangingIdleTime.Microseconds()
 	for _, t := range c.o.Materializer.Catalog().AllTables() {
-		if t.Topic == nil {
+		if t.Topic == nil || c.o.Node.GroupOf(t.ID) != group {
 			continue
 		}
 		for partition := range int32(t.Topic.Partitions) {
 			err := c.o.Materializer.OpenTransactions(t.BatchPartition(partition), func(p kafkastate.Producer) {
 				if c.o.Log.Corrected(p.Used) < before {
-					open = append(open, openTransaction{t, partition, p})
+					open = append(open, openTransaction{t.ID, partition, p})
 				}
 			})
 			if err != nil {
@@ -114,7 +125,7 @@ func (t *Transaction) owns(c *catalog.Catalog, h *openTransaction) bool {
 		return false
 	}
 	for _, p := range t.Writes.Partitions {
-		if topic, _ := markedTopic(c, p.Table); topic != nil && topic.ID == h.topic.ID && p.Partition == h.partition {
+		if topic, _ := markedTopic(c, p.Table); topic != nil && topic.ID == h.Topic && p.Partition == h.Partition {
 			return true
 		}
 	}
@@ -123,11 +134,15 @@ func (t *Transaction) owns(c *catalog.Catalog, h *openTransaction) bool {
 
 // abortOpen aborts h. It has no effect on a later transaction of the producer.
 func (c *Coordinator) abortOpen(ctx context.Context, h *openTransaction) error {
-	marker := kafkarecord.PublishMarker(h.topic, h.partition, c.marker(Producer{h.ID, h.Epoch}, false))
+	topic := c.o.Materializer.Catalog().TableByID(h.Topic)
+	if topic == nil { // it was dropped in the meantime
+		return nil
+	}
+	marker := kafkarecord.PublishMarker(topic, h.Partition, c.marker(Producer{h.ID, h.Epoch}, false))
 	_, err := c.write(ctx, marker.WithOrigin(mutation.Origin{Transaction: h.Transaction}))
 	if err == nil {
 		c.o.Logger.Warn("kafka: a transaction was aborted that had ended everywhere else",
-			"topic", h.topic.QualifiedName(), "partition", h.partition, "producer", h.ID, "first_offset", h.First)
+			"topic", topic.QualifiedName(), "partition", h.Partition, "producer", h.ID, "first_offset", h.First)
 	}
 	if problem.Is(err, problem.UnknownTable) { // the topic was dropped in the meantime
 		return nil

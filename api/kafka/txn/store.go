@@ -98,7 +98,7 @@ func (c *Coordinator) Store(ctx context.Context, t *Transaction) error {
 	if err != nil {
 		return err
 	}
-	receipt, err := c.writeFor(ctx, t, m)
+	receipt, err := c.writeFor(ctx, t, 1, m)
 	if err == nil {
 		t.Version = int64(receipt.Applied[0].Offset)
 	}
@@ -140,10 +140,5 @@ func (c *Coordinator) unchanged(t *Transaction) (mutation.Mutation, error) {
 
 // write writes mutations atomically.
 func (c *Coordinator) write(ctx context.Context, mutations ...mutation.Mutation) (materializer.WriteReceipt, error) {
-	return c.o.Node.Write(ctx, &mutation.Batch{Mutations: mutations})
-}
-
-// writeFor is write for mutations that store the state or the outcome of t.
-func (c *Coordinator) writeFor(ctx context.Context, t *Transaction, mutations ...mutation.Mutation) (materializer.WriteReceipt, error) {
-	return c.o.Node.Write(ctx, &mutation.Batch{Mutations: mutations, Commits: t.State == PrepareCommit || t.State == CompleteCommit})
+	return c.o.Node.WriteAnywhere(ctx, &mutation.Batch{Mutations: mutations})
 }

@@ -38,6 +38,8 @@ type Transaction struct {
 	retirement
 	updated int64
 	Version int64 // the row version, or problem.NoVersion for a new ID
+
+	reached log.Position // in placed groups; not stored. See fences.go.
 }
 
 // Producer identifies one incarnation of a producer.

@@ -36,7 +36,7 @@ type Offset struct {
 	Table      *catalog.Table
 	Partition  int32
 	Offset     int64
-	Start, End int64 // of the partition
+	Start, End int64 // of the partition; -1 while its Raft group is unavailable
 	Updated    int64 // microseconds
 }
 

@@ -136,8 +136,8 @@ func (s *Claimant) isUnused(ctx context.Context, topic *catalog.Table) (bool, er
 		return false, err
 	}
 	for p := range int32(topic.Topic.Partitions) {
-		if s.Log.End(topic.BatchPartition(p)) > 0 {
-			return false, nil
+		if end, err := s.Materializer.End(topic.BatchPartition(p)); err != nil || end > 0 { // its group may be elsewhere
+			return false, err
 		}
 	}
 	readers, err := s.LiveQueriesOf(topic)
