@@ -73,7 +73,7 @@ func (r *restore) replay(ctx context.Context, l *log.Restoring) (err error) {
 func (r *restore) copyCurrentFiles(ctx context.Context) error {
 	files, err := manifest.InView(r.state, func(v *materializer.View) ([]manifest.File, error) {
 		r.backup.Position = v.Position().String()
-		return allFiles(v)
+		return filesOf(v, log.AllGroups)
 	})
 	if err != nil {
 		return err

@@ -43,9 +43,14 @@ func (c *Client) Fetch(ctx context.Context, dir string) (wire.Backup, error) {
 		fetch = c.fetchToBucket
 	}
 	repaired := map[log.TableID]int{}
-	for {
+	for regroupings := 0; ; {
 		b, err := fetch(ctx, dir)
 		abandoned, ok := errors.AsType[*abandonedError](err)
+		if ok && strings.Contains(abandoned.Error(), errRegrouped.Error()) && regroupings < maxRegroupings {
+			regroupings++
+			fmt.Fprintf(c.Out, "%v; beginning another backup\n", errRegrouped)
+			continue
+		}
 		if !ok || !manifest.IsDataFile(abandoned.part) {
 			return b, err
 		}
@@ -61,8 +66,11 @@ func (c *Client) Fetch(ctx context.Context, dir string) (wire.Backup, error) {
 // maxRestarts is how often a backup begins again for the data files of one table.
 const maxRestarts = 3
 
+// maxRegroupings is how often a backup begins again because a Raft group has moved or lost a node.
+const maxRegroupings = 10
+
 // abandonedError reports that the server ended a backup while a part was being fetched. It does so
-// after it has repaired a data file.
+// after it has repaired a data file, or when a Raft group has moved.
 type abandonedError struct {
 	error
 	part string

@@ -323,7 +323,8 @@ func dropSnapshots(v *materializer.View, batches []*mutation.Batch) error {
 	return err
 }
 
-// rename gives the cluster its new id, notes the first one that it had, and forgets its nodes.
+// rename gives the cluster its new id, notes the first one that it had, and forgets its nodes and
+// the placement of its groups.
 func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 	settings := v.Catalog().TableByID(catalog.SystemCluster)
 	m, err := settings.RowMutation(mutation.Upsert, []datum.Value{datum.TextOf(catalog.ClusterProperty), datum.TextOf(r.identity.Cluster)})
@@ -342,6 +343,14 @@ func (r *restore) rename(v *materializer.View) ([]mutation.Mutation, error) {
 			return nil, err
 		}
 		all = append(all, copied)
+	}
+	for g := 2; g <= v.Catalog().Groups(); g++ {
+		m, err := settings.KeyMutation(mutation.Remove, []datum.Value{datum.TextOf(catalog.AssignmentProperty(log.GroupID(g)))})
+		if err != nil {
+			return nil, err
+		}
+		m.Miss = mutation.Skip // it was not placed
+		all = append(all, m)
 	}
 	nodes := v.Catalog().TableByID(catalog.SystemNodes)
 	for row, err := range v.Scan(nodes, 0, storage.Range{}) {

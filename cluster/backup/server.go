@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/cluster/holders"
+	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -32,6 +32,7 @@ type Options struct {
 	Ensure func(ctx context.Context, files []manifest.File) error
 	// Repair restores or replaces a missing or damaged data file. It may be nil.
 	Repair  func(context.Context, manifest.File) error
+	Net     *peer.Net     // nil: the node is alone
 	Clock   clock.Clock   // default the machine's
 	Logger  *slog.Logger  // default discards
 	Idle    time.Duration // after which a backup that nobody fetches is given up, default 15 min
@@ -44,13 +45,14 @@ type Options struct {
 // of from being deleted: a view of the state, segments and data files. Safe for concurrent use.
 type Server struct {
 	o     Options
+	peers *holders.Peers
 	life  context.Context // ends with Close; kept because parts are sent from many requests
 	stop  context.CancelFunc
 	owned sync.WaitGroup
 
 	mu   sync.Mutex
 	open map[string]*session
-	lost map[string]bool // backups whose view the state gave up; bounded by maxLost
+	lost map[string]error // why backups were given up while they were read; bounded by maxLost
 }
 
 // maxOpen bounds the backups at one time: each keeps old versions of rows, and files, on disk.
@@ -61,9 +63,11 @@ func NewServer(o Options) *Server {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.System{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Idle = cmp.Or(o.Idle, 15*time.Minute)
-	b := &Server{o: o, open: map[string]*session{}, lost: map[string]bool{}}
+	b := &Server{o: o, peers: holders.New(o.Log, o.Net), open: map[string]*session{}, lost: map[string]error{}}
 	b.life, b.stop = context.WithCancel(context.Background())
 	b.owned.Go(b.expire)
+	holders.Handle(b.peers, callShare, b.serveShare)
+	holders.Handle(b.peers, callPart, b.servePart)
 	return b
 }
 
@@ -79,6 +83,7 @@ func (b *Server) Close() error {
 	for _, s := range all {
 		errs = append(errs, s.end())
 	}
+	b.peers.Close()
 	return errors.Join(errs...)
 }
 
@@ -94,10 +99,11 @@ func (b *Server) Begin(ctx context.Context, allowStale bool) (wire.Backup, error
 	if err != nil {
 		return wire.Backup{}, err
 	}
-	s, err := newSession(ctx, &b.o, uuid.NewString(), allowStale)
-	if err != nil {
+	c := &cut{server: b, allowStale: allowStale, stale: stale}
+	if err := c.take(ctx); err != nil {
 		return wire.Backup{}, err
 	}
+	s := c.join()
 	s.about.Created, s.about.Stale = requested, s.about.Stale || stale
 	if err := b.keep(s); err != nil {
 		return wire.Backup{}, errors.Join(err, s.end())
@@ -111,12 +117,9 @@ func (b *Server) Position(ctx context.Context) (log.Position, error) {
 	if err := b.o.Log.NewCatchUp().Wait(ctx); err != nil || b.o.Log.Groups() == 1 {
 		return b.o.Log.Position(), err
 	}
-	v, _, err := consistentView(ctx, b.o.State, false)
-	if err != nil {
-		return log.Position{}, err
-	}
-	defer v.Close()
-	return v.Position(), b.o.Log.Wait(ctx, v.Position())
+	c := &cut{server: b, probe: true}
+	err := c.take(ctx)
+	return c.at, err
 }
 
 func (b *Server) catchUp(ctx context.Context, allowStale bool) (stale bool, err error) {
@@ -143,8 +146,14 @@ func (b *Server) roomLocked() error {
 	if b.open == nil {
 		return errClosed()
 	}
-	if len(b.open) >= maxOpen {
-		return problem.New(problem.Overloaded, "%d backups are under way already", len(b.open)).
+	begun := 0
+	for _, s := range b.open {
+		if !s.shared {
+			begun++
+		}
+	}
+	if begun >= maxOpen {
+		return problem.New(problem.Overloaded, "%d backups are under way already", begun).
 			WithHint("wait until one has ended; one that is not fetched any more is given up after %s", b.o.Idle)
 	}
 	return nil
@@ -153,7 +162,7 @@ func (b *Server) roomLocked() error {
 func (b *Server) keep(s *session) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if err := b.roomLocked(); err != nil {
+	if err := b.roomLocked(); err != nil && (!s.shared || b.open == nil) { // the node that began it has counted it
 		return err
 	}
 	b.open[s.about.ID] = s
@@ -178,8 +187,8 @@ func (b *Server) End(id string) error {
 	lost := b.lost[id]
 	b.mu.Unlock()
 	switch {
-	case lost:
-		return errLost(id)
+	case lost != nil:
+		return lost
 	case s == nil:
 		return errUnknown(id)
 	}
@@ -187,20 +196,21 @@ func (b *Server) End(id string) error {
 	return s.end()
 }
 
-// lose ends a backup whose view the state gave up while it was read. A reply that has begun cannot
+// lose ends a backup that cannot be read any more, and returns why. A reply that has begun cannot
 // say so any more: whoever asks for the backup again is told.
-func (b *Server) lose(s *session) {
+func (b *Server) lose(s *session, why error) error {
 	b.mu.Lock()
 	delete(b.open, s.about.ID)
 	if len(b.lost) >= maxLost {
 		clear(b.lost)
 	}
-	b.lost[s.about.ID] = true
+	b.lost[s.about.ID] = why
 	b.mu.Unlock()
-	b.o.Logger.Warn("backup given up: too many rows were replaced while it was read", "id", s.about.ID)
+	b.o.Logger.Warn("backup given up", "id", s.about.ID, "reason", why)
 	if err := s.end(); err != nil {
 		b.o.Logger.Error("end backup", "error", err)
 	}
+	return why
 }
 
 // maxLost is how many lost backups are remembered.
@@ -215,8 +225,8 @@ func (b *Server) use(id string) (*session, error) {
 	}
 	s := b.open[id]
 	switch {
-	case b.lost[id]:
-		return nil, errLost(id)
+	case b.lost[id] != nil:
+		return nil, b.lost[id]
 	case s == nil:
 		return nil, errUnknown(id)
 	}
@@ -239,6 +249,10 @@ func errUnknown(id string) error {
 func errLost(id string) error {
 	return problem.New(problem.NotFound, "the backup %q was given up: more rows were replaced while it was read than storage.undo_bytes has room for", id).
 		WithHint("raise storage.undo_bytes, or begin another backup when less is written")
+}
+
+func errAbandoned(id string, why error) error {
+	return problem.New(problem.NotFound, "the backup %q was given up: %v", id, why).WithHint("begin another one")
 }
 
 func errClosed() error { return problem.New(problem.ShuttingDown, "the server is shutting down") }

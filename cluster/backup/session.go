@@ -30,17 +30,21 @@ import (
 
 // session is one backup under way.
 type session struct {
-	options *Options
-	about   wire.Backup
-	view    *materializer.View
-	runs    map[string]log.Run
-	states  map[string]log.GroupID
-	files   map[string]manifest.File
-	sending sync.RWMutex // held for reading while a part is sent: the view must not be closed then
-	ended   chan struct{}
-	once    sync.Once
-	closed  error
-	release []func() error // from the last on
+	options   *Options
+	about     wire.Backup
+	view      *materializer.View
+	groups    log.GroupSet                  // those that are read from view
+	replicas  map[log.GroupID]log.ReplicaID // see checkReplicas
+	elsewhere map[string]*share             // the parts that other nodes send
+	shared    bool                          // it is a share of another node's backup
+	runs      map[string]log.Run
+	states    map[string]log.GroupID
+	files     map[string]manifest.File
+	sending   sync.RWMutex // held for reading while a part is sent: the view must not be closed then
+	ended     chan struct{}
+	once      sync.Once
+	closed    error
+	release   []func() error // from the last on
 
 	users int       // guarded by Server.mu
 	used  time.Time // likewise: when there last was one
@@ -63,11 +67,12 @@ func statePartOf(group log.GroupID) string {
 // isState reports whether a part is the state of a group.
 func isState(name string) bool { return name == statePart || strings.HasPrefix(name, statePart+"-") }
 
-// newSession pins a backup at one position. What could be deleted is held first, so the view speaks
-// of nothing that is gone.
-func newSession(ctx context.Context, o *Options, id string, allowStale bool) (*session, error) {
+// newSession pins those of the groups that this node serves at one position. What could be deleted is
+// held first, so the view speaks of nothing that is gone.
+func newSession(ctx context.Context, o *Options, id string, groups log.GroupSet, allowStale bool) (*session, error) {
 	s := &session{
 		options: o, runs: map[string]log.Run{}, states: map[string]log.GroupID{}, files: map[string]manifest.File{}, used: o.Clock.Now(), ended: make(chan struct{}),
+		groups: groups, replicas: replicasOf(o.Log), elsewhere: map[string]*share{},
 		about: wire.Backup{
 			ID: id, Cluster: o.Cluster, Node: uint64(o.Node), Version: o.Version,
 		},
@@ -88,6 +93,7 @@ func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
 		return err
 	}
 	s.release = append(s.release, s.view.Close)
+	s.groups &= s.view.Served()
 	s.about.Position = s.view.Position().String()
 	s.about.FeatureVersion = uint32(s.view.FeatureVersion())
 	if c := s.view.Catalog(); c.Groups() > 1 {
@@ -102,8 +108,7 @@ func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
 			return err
 		}
 	}
-	for i := range s.view.Catalog().Groups() {
-		group := log.GroupID(i + 1)
+	for group := range s.groups.All() {
 		name := statePartOf(group)
 		s.states[name] = group
 		s.about.Parts = append(s.about.Parts, wire.BackupPart{Name: name})
@@ -114,6 +119,9 @@ func (s *session) pin(ctx context.Context, allowStale bool) (err error) {
 // addLog adds the changes of a table that are in the log.
 func (s *session) addLog(t *catalog.Table) error {
 	for _, id := range t.LogPartitions() {
+		if !s.groups.Has(s.view.Catalog().GroupOf(id)) {
+			continue
+		}
 		start, err := s.view.Start(id)
 		if err != nil {
 			return err
@@ -142,8 +150,11 @@ func runName(r log.Run) string {
 }
 
 // end releases what the session holds, once nothing of it is being sent; what is, breaks off. It is
-// idempotent.
+// idempotent, and does nothing if s is nil.
 func (s *session) end() error {
+	if s == nil {
+		return nil
+	}
 	s.once.Do(func() {
 		close(s.ended)
 		s.sending.Lock()
@@ -173,6 +184,10 @@ func (b *Server) Part(ctx context.Context, id, name string) (*Part, error) {
 		return nil, err
 	}
 	p := &Part{Name: name, server: b, session: s}
+	if err := s.checkReplicas(); err != nil {
+		p.Close()
+		return nil, b.lose(s, errAbandoned(id, err))
+	}
 	if err := p.find(ctx); err != nil {
 		p.Close()
 		return nil, err
@@ -192,7 +207,7 @@ func (p *Part) find(ctx context.Context) error {
 		return err
 	}
 	_, run := p.session.runs[p.Name]
-	if _, state := p.session.states[p.Name]; !run && !state {
+	if _, state := p.session.states[p.Name]; !run && !state && p.session.elsewhere[p.Name] == nil {
 		return problem.New(problem.NotFound, "the backup has no part %s", strconv.Quote(p.Name))
 	}
 	return nil
@@ -206,9 +221,12 @@ func (p *Part) Close() { p.server.leave(p.session) }
 // caller compares the checksum.
 func (p *Part) Send(ctx context.Context, w io.Writer) (sum string, err error) {
 	h := sha256.New()
-	if err = p.send(ctx, io.MultiWriter(w, h)); errors.Is(err, storage.ErrStale) {
-		p.server.lose(p.session)
-		return "", errLost(p.session.about.ID)
+	err = p.send(ctx, io.MultiWriter(w, h))
+	switch err = cmp.Or(p.session.checkReplicas(), err); {
+	case errors.Is(err, errRegrouped):
+		return "", p.server.lose(p.session, errAbandoned(p.session.about.ID, err))
+	case errors.Is(err, storage.ErrStale):
+		return "", p.server.lose(p.session, errLost(p.session.about.ID))
 	}
 	if f, ok := p.session.files[p.Name]; ok {
 		damaged := err == nil && !bytes.Equal(h.Sum(nil), f.Checksum)
@@ -237,6 +255,9 @@ func (p *Part) send(ctx context.Context, w io.Writer) error {
 	stop := make(chan struct{})
 	defer context.AfterFunc(ctx, func() { close(stop) })()
 	out := &stoppable{w: w, ctx: ctx, ended: s.ended}
+	if from := s.elsewhere[p.Name]; from != nil {
+		return p.server.sendShared(ctx, out, from, p.Name)
+	}
 	if r, ok := s.runs[p.Name]; ok {
 		return s.options.Log.SaveRun(out, r, stop)
 	}
@@ -291,7 +312,7 @@ const (
 	copyAttempts = 100
 )
 
-// consistentView opens a view in which no Raft group depends on an entry that another one lacks. If
+// consistentView opens a view in which no served Raft group depends on an entry that another one lacks. If
 // there is none and allowStale is set, it accepts unmet fences and reports the view as stale.
 func consistentView(ctx context.Context, state manifest.Viewer, allowStale bool) (_ *materializer.View, stale bool, _ error) {
 	for attempt := 1; ; attempt++ {
@@ -300,8 +321,10 @@ func consistentView(ctx context.Context, state manifest.Viewer, allowStale bool)
 			return nil, false, fmt.Errorf("open view: %w", err)
 		}
 		unmet, err := v.UnmetFences()
+		unmet = slices.DeleteFunc(unmet, func(f catalog.Fence) bool { return !v.Catalog().Served().Has(f.Needs.Group) })
+		lagging := slices.ContainsFunc(v.LaggingTables(), func(t catalog.LaggingTable) bool { return v.Serves(t.Table.ID) })
 		last, catalogLags := attempt == viewAttempts, len(v.NewerCopies()) > 0
-		copied := attempt > copyAttempts || len(v.LaggingTables())+len(v.PendingDrops()) == 0
+		copied := attempt > copyAttempts || !lagging && len(v.PendingDrops()) == 0
 		if err == nil && !catalogLags && copied && (len(unmet) == 0 || last && allowStale) {
 			return v, len(unmet) > 0, nil
 		}
@@ -329,10 +352,13 @@ func neededFiles(v *materializer.View, t log.TableID) ([]manifest.File, error) {
 	return manifest.Objects(v, t)
 }
 
-// allFiles returns the data files that any table needs.
-func allFiles(v *materializer.View) (all []manifest.File, _ error) {
-	tables, err := manifest.Tables(v)
+// filesOf returns the data files that the tables of some groups need. v must serve those.
+func filesOf(v *materializer.View, groups log.GroupSet) (all []manifest.File, _ error) {
+	tables, err := manifest.ServedTables(v)
 	for _, t := range tables {
+		if !groups.Has(v.Catalog().GroupOf(log.Partition{Table: t})) {
+			continue
+		}
 		files, err := neededFiles(v, t)
 		if err != nil {
 			return nil, err
@@ -346,9 +372,9 @@ func partOf(f manifest.File) wire.BackupPart {
 	return wire.BackupPart{Name: f.Path, Bytes: f.Bytes, Sha256: hex.EncodeToString(f.Checksum)}
 }
 
-// addFiles adds the data files of all tables.
+// addFiles adds the data files of the session's groups.
 func (s *session) addFiles() error {
-	files, err := allFiles(s.view)
+	files, err := filesOf(s.view, s.groups)
 	for _, f := range files {
 		s.files[f.Path] = f
 		s.about.Parts = append(s.about.Parts, partOf(f))

@@ -256,7 +256,7 @@ func (p *process) openStore() (err error) {
 	p.archive = archive.New(archive.Options{Log: p.log, State: p.state, Store: p.store, Ensure: ensure, Remote: p.store})
 	p.state.UseFiles(p.archive)
 	p.backups = backup.NewServer(backup.Options{
-		Log: p.log, State: p.state, Store: p.store, Ensure: ensure, Logger: p.logger, Cluster: p.cluster.ID(), Node: p.node.id,
+		Log: p.log, State: p.state, Store: p.store, Ensure: ensure, Net: p.net, Logger: p.logger, Cluster: p.cluster.ID(), Node: p.node.id,
 	})
 	p.onClose(p.backups.Close)
 	return nil
