@@ -21,6 +21,7 @@ func (s *Server) openBackups(context.Context) error {
 		Store:   s.store,
 		Ensure:  s.cluster.Files().Ensure,
 		Repair:  fileRepairs{s}.repairNow,
+		Net:     s.peers.net,
 		Clock:   s.clock,
 		Logger:  s.logger.With("part", "backup"),
 		Cluster: s.cluster.ID(),
@@ -52,7 +53,7 @@ func (s *Server) openArchiver(context.Context) error {
 		return fmt.Errorf("archive.url: %w", err)
 	}
 	s.archiver = archiving.Start(archiving.Options{
-		Archive: a, Log: s.core.log, State: s.core.materializer, Features: s.peers.features, Backups: s.backups,
+		Archive: a, Log: s.core.log, State: s.core.materializer, Features: s.peers.features, Backups: s.backups, Net: s.peers.net,
 		Files: s.store, Ensure: s.cluster.Files().Ensure, Lost: s.repairs.Report, Held: s.expiry.Holds,
 		Cluster: s.cluster.ID(), Lineage: lineage, Dir: s.config.Server.Data,
 		Interval: settings.Interval, BackupInterval: settings.BackupInterval, Retention: settings.Retention, ShutdownTimeout: settings.ShutdownTimeout,

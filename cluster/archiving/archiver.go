@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/cluster/backup"
+	"kalamlog.dev/kalam/cluster/holders"
 	"kalamlog.dev/kalam/internal/concurrent/leader"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/net/peer"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer"
@@ -19,13 +21,14 @@ import (
 	"kalamlog.dev/kalam/materializer/manifest"
 )
 
-// Options configures an Archiver. All fields are required.
+// Options configures an Archiver. All fields but Net are required.
 type Options struct {
 	Archive  *Archive
 	Log      *log.Log // opened with KeepBytes
 	State    *materializer.Materializer
 	Features *feature.State
 	Backups  *backup.Server
+	Net      *peer.Net                                    // nil: the node is alone
 	Files    *filestore.Store                             // with DelayDeletions
 	Ensure   func(context.Context, []manifest.File) error // fetches data files from other nodes
 	Lost     func(path string)                            // requests the repair of a data file
@@ -38,6 +41,8 @@ type Options struct {
 
 	Clock  clock.Clock
 	Logger *slog.Logger
+
+	peers *holders.Peers
 }
 
 // heartbeat is how often an idle leader advances the time of the archive.
@@ -71,6 +76,9 @@ type Archiver struct {
 func Start(o Options) *Archiver {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := &Archiver{o: o, cancel: cancel, knownHoles: map[string]bool{}}
+	a.o.peers = holders.New(o.Log, o.Net)
+	holders.Handle(a.o.peers, callEntries, a.o.serveEntries)
+	holders.Handle(a.o.peers, callFile, a.o.serveFile)
 	a.writer = writer{Options: &a.o, failed: a.report, foundHole: a.reportHole}
 	started := point{Time: clock.Micros(o.Clock)}
 	a.newest.Store(&run{To: started})
@@ -102,6 +110,7 @@ func (a *Archiver) Close() error {
 	}
 	a.saveStatus()
 	a.writer.reset()
+	a.o.peers.Close()
 	a.o.Archive.Close()
 	return nil
 }
@@ -145,7 +154,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 	}
 	a.listed = a.o.Clock.Now()
 	runs, err := a.o.Archive.runs(ctx, a.o.Cluster)
-	if i := slices.IndexFunc(runs, func(r run) bool { return r.damage == nil && !r.Expired && r.TimeReset == a.o.Log.ResetAt() }); i >= 0 {
+	if i := slices.IndexFunc(runs, func(r run) bool { return r.damage == nil && !r.Expired && a.o.followsReset(r) }); i >= 0 {
 		a.observe(runs[i])
 	}
 	return err

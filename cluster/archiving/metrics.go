@@ -28,7 +28,9 @@ func RegisterMetrics(r prometheus.Registerer, a *Archiver) {
 
 func (a *Archiver) lag() float64 {
 	p := a.restorable.Load()
-	if a.newest.Load().BaseTime != 0 && p.position().Covers(a.o.Log.Position()) {
+	// Of the groups that this node lacks, it only knows that the leader keeps advancing the time.
+	unknown := a.o.lacksGroups() && a.age() > 3*a.o.heartbeat()
+	if !unknown && a.newest.Load().BaseTime != 0 && p.position().Covers(a.o.Log.Position()) {
 		return 0
 	}
 	return a.o.Clock.Now().Sub(time.UnixMicro(p.Time)).Abs().Seconds()

@@ -76,12 +76,21 @@ func (o *Options) uploadFile(ctx context.Context, r run, f *manifest.File, by lo
 	if stored, err := o.Archive.has(ctx, r.partKey(sum)); err != nil || stored {
 		return err
 	}
-	content, err := o.openFile(ctx, f)
+	content, err := o.fetchFile(ctx, f)
 	if err != nil {
-		return cmp.Or(context.Cause(ctx), o.explainUnreadable(f, err))
+		return err
 	}
 	defer content.Close()
 	return o.Archive.put(ctx, r.partKey(sum), content, content.Size())
+}
+
+// openListed is openFile with the errors of explainUnreadable.
+func (o *Options) openListed(ctx context.Context, f *manifest.File) (objstore.Reader, error) {
+	content, err := o.openFile(ctx, f)
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), o.explainUnreadable(f, err))
+	}
+	return content, nil
 }
 
 // openFile opens a data file, and verifies it.

@@ -19,7 +19,7 @@ import (
 
 var (
 	// errUnreadable marks a failed read of local data, which causes a gap if it persists.
-	errUnreadable = errors.New("this node cannot read what the archive lacks")
+	errUnreadable = errors.New("the cluster cannot read what the archive lacks")
 	// errBroken reports that a run cannot be continued.
 	errBroken = errors.New("the archive cannot be continued")
 )
@@ -48,7 +48,12 @@ func (o *Options) resume(ctx context.Context) (*shipper, error) {
 		return nil, err
 	}
 	for _, h := range historiesOf(runs) {
-		if last := h.last(); o.canContinue(last) {
+		last := h.last()
+		ok, err := o.canContinue(ctx, last)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
 			if len(h.bases()) == 0 {
 				last.BaseTime = 0
 			}
@@ -58,28 +63,36 @@ func (o *Options) resume(ctx context.Context) (*shipper, error) {
 	return o.startAnew(ctx)
 }
 
-// canContinue reports whether r ends with entries of this node's log. A copy of the data directory
+// canContinue reports whether r ends with entries of this cluster's log. A copy of the data directory
 // has the same cluster ID, but other entries.
-func (o *Options) canContinue(r run) bool {
-	if r.damage != nil || len(r.To.Indexes) > o.Log.Groups() || r.TimeReset != o.Log.ResetAt() || !o.Log.Covers(r.To.position()) {
-		return false
+func (o *Options) canContinue(ctx context.Context, r run) (bool, error) {
+	if r.damage != nil || len(r.To.Indexes) > o.Log.Groups() || !o.followsReset(r) || !o.Log.Covers(r.To.position()) {
+		return false, nil
 	}
 	for i, sum := range r.LastEntries {
-		if sum != "" && sum != o.entrySum(log.GroupID(i+1), r.To.Indexes[i]) {
-			return false
+		if sum == "" {
+			continue
+		}
+		if found, err := o.entrySum(ctx, log.GroupID(i+1), r.To.Indexes[i]); err != nil || found != sum {
+			return false, err
 		}
 	}
-	return true
+	return true, nil
 }
 
-// entrySum returns the checksum of an entry, or "" if it cannot be read.
-func (o *Options) entrySum(g log.GroupID, index log.Index) string {
-	if index > 0 {
-		if entries, _, _ := o.Log.Entries(g, index-1, index); len(entries) > 0 {
-			return checksum(entries[0].Data)
-		}
+// entrySum returns the checksum of an entry, or "" if no node can read it.
+func (o *Options) entrySum(ctx context.Context, g log.GroupID, index log.Index) (string, error) {
+	if index == 0 {
+		return "", nil
 	}
-	return ""
+	batch, err := o.fetchEntries(ctx, g, entryRange{After: index - 1, To: index})
+	if errors.Is(err, errUnreadable) {
+		return "", nil
+	}
+	if err != nil || len(batch.Content) == 0 {
+		return "", err
+	}
+	return checksum(batch.Content[entryHeader:]), nil
 }
 
 // startAnew starts a run without a parent.
@@ -90,7 +103,11 @@ func (o *Options) startAnew(ctx context.Context) (*shipper, error) {
 	}
 	r := run{Cluster: o.Cluster, Origin: o.Lineage, To: now, TimeReset: o.Log.ResetAt()}
 	for i, index := range now.Indexes {
-		r.LastEntries = append(r.LastEntries, o.entrySum(log.GroupID(i+1), index))
+		sum, err := o.entrySum(ctx, log.GroupID(i+1), index)
+		if err != nil {
+			return nil, err
+		}
+		r.LastEntries = append(r.LastEntries, sum)
 	}
 	return o.startAfter(ctx, r)
 }
@@ -112,11 +129,12 @@ func (o *Options) startAfter(ctx context.Context, r run) (*shipper, error) {
 // ship extends the run to the present, and records a base backup unless it is nil. Without new entries,
 // it does nothing if the run was extended within the time idle.
 func (s *shipper) ship(ctx context.Context, based *point, idle time.Duration) error {
-	if based == nil && s.run.To.position().Covers(s.Log.Position()) && !clock.Elapsed(time.UnixMicro(s.run.To.Time), s.Clock.Now(), idle) {
+	recent := based == nil && !clock.Elapsed(time.UnixMicro(s.run.To.Time), s.Clock.Now(), idle)
+	if recent && !s.lacksGroups() && s.run.To.position().Covers(s.Log.Position()) {
 		return nil
 	}
 	to, err := s.present(ctx)
-	if err != nil {
+	if err != nil || recent && s.run.To.position().Covers(to.position()) {
 		return err
 	}
 	if err := s.checkRun(ctx); err != nil {
@@ -134,7 +152,7 @@ func (s *shipper) ship(ctx context.Context, based *point, idle time.Duration) er
 }
 
 func (s *shipper) checkRun(ctx context.Context) error {
-	if s.run.TimeReset != s.Log.ResetAt() {
+	if !s.followsReset(s.run) {
 		return fmt.Errorf("%w: the time of the log was reset", errBroken)
 	}
 	var stored run
@@ -147,53 +165,61 @@ func (s *shipper) checkRun(ctx context.Context) error {
 
 // shipObject uploads the next entries of a group, and their data files.
 func (s *shipper) shipObject(ctx context.Context, g log.GroupID, to log.Index) error {
-	var content []byte
 	after := s.sent[g-1]
-	last := after
-	for last < to && len(content) < logObjectBytes {
-		entries, read, err := s.Log.Entries(g, last, to)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errUnreadable, err)
-		}
-		for _, e := range entries {
-			content = appendEntry(content, e)
-		}
-		last = read
-	}
-	if err := s.shipFiles(ctx, g, after, last); err != nil {
-		return err
-	}
-	if err := s.Archive.write(ctx, s.run.logKey(g, after+1, last), content); err != nil {
-		return err
-	}
-	s.sent[g-1] = last
-	return nil
-}
-
-// shipFiles uploads the data files that a range of entries adds.
-func (s *shipper) shipFiles(ctx context.Context, g log.GroupID, after, last log.Index) error {
-	changes, err := s.fileChanges(g, after, last)
+	batch, err := s.fetchEntries(ctx, g, entryRange{After: after, To: to, WithFiles: true})
 	if err != nil {
-		return fmt.Errorf("%w: system.data_files: %w", errUnreadable, err)
+		return err
 	}
-	for _, c := range changes {
-		f, err := manifest.AddedFile(s.State.Catalog(), c)
-		if err == nil && f != nil {
-			err = s.uploadFile(ctx, s.run, f, log.Part{Group: g, Index: c.Index})
-		}
-		if err != nil {
+	for _, added := range batch.Files {
+		if err := s.uploadFile(ctx, s.run, added.File.file(), log.Part{Group: g, Index: added.Index}); err != nil {
 			return err
 		}
 	}
+	if err := s.Archive.write(ctx, s.run.logKey(g, after+1, batch.Last), batch.Content); err != nil {
+		return err
+	}
+	s.sent[g-1] = batch.Last
 	return nil
 }
 
+// readApplied returns the content of the next log object. This node has applied q.To.
+func (o *Options) readApplied(g log.GroupID, q entryRange) (entryBatch, error) {
+	batch := entryBatch{Last: q.After}
+	for batch.Last < q.To && len(batch.Content) < logObjectBytes {
+		entries, read, err := o.Log.Entries(g, batch.Last, q.To)
+		if err != nil {
+			return batch, fmt.Errorf("%w: %w", errUnreadable, err)
+		}
+		for _, e := range entries {
+			batch.Content = appendEntry(batch.Content, e)
+		}
+		batch.Last = read
+	}
+	if !q.WithFiles {
+		return batch, nil
+	}
+	changes, err := o.fileChanges(g, q.After, batch.Last)
+	if err != nil {
+		return batch, fmt.Errorf("%w: system.data_files: %w", errUnreadable, err)
+	}
+	for _, c := range changes {
+		f, err := manifest.AddedFile(o.State.Catalog(), c)
+		if err != nil {
+			return batch, err
+		}
+		if f != nil {
+			batch.Files = append(batch.Files, addedFile{wantedFile{Path: f.Path, Bytes: f.Bytes, Checksum: f.Checksum}, c.Index})
+		}
+	}
+	return batch, nil
+}
+
 // fileChanges returns the changes that a range of entries has made to system.data_files.
-func (s *shipper) fileChanges(g log.GroupID, after, last log.Index) (all []log.Record, _ error) {
+func (o *Options) fileChanges(g log.GroupID, after, last log.Index) (all []log.Record, _ error) {
 	p := log.Partition{Table: catalog.SystemDataFiles, ID: log.PartitionID(g - 1)}
-	from, errFrom := s.Log.OffsetBehind(p, after)
-	end, errEnd := s.Log.OffsetBehind(p, last)
-	start, err := manifest.InView(s.State, func(v *materializer.View) (logstart.Record, error) { return v.Start(p) })
+	from, errFrom := o.Log.OffsetBehind(p, after)
+	end, errEnd := o.Log.OffsetBehind(p, last)
+	start, err := manifest.InView(o.State, func(v *materializer.View) (logstart.Record, error) { return v.Start(p) })
 	if err := errors.Join(errFrom, errEnd, err); err != nil {
 		return nil, err
 	}
@@ -201,7 +227,7 @@ func (s *shipper) fileChanges(g log.GroupID, after, last log.Index) (all []log.R
 		return nil, errors.New("retention has removed its changes")
 	}
 	for from < end {
-		records, err := s.Log.Read(p, from, logObjectBytes)
+		records, err := o.Log.Read(p, from, logObjectBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -223,9 +249,14 @@ func (s *shipper) commit(ctx context.Context, to point, based *point) error {
 	for i, index := range to.Indexes {
 		g := log.GroupID(i + 1)
 		r.Term = max(r.Term, s.Log.LeaderOf(g).Term)
-		if index != s.run.To.index(g) {
-			r.LastEntries[i] = s.entrySum(g, index)
+		if index == s.run.To.index(g) {
+			continue
 		}
+		sum, err := s.entrySum(ctx, g, index)
+		if err != nil {
+			return err
+		}
+		r.LastEntries[i] = sum
 	}
 	if err := s.Archive.writeJSON(ctx, r.key(), r); err != nil {
 		return err
