@@ -39,6 +39,7 @@ type Verified struct {
 	Rows        int64
 	Position    log.Position
 	Differences []verify.Difference
+	Lacking     log.GroupSet // the placed groups that are on other nodes
 }
 
 // Verify opens the data directory of a stopped server, recomputes the state from the log, and
@@ -67,7 +68,7 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 	}
 	defer func() { err = errors.Join(err, store.Close(), os.RemoveAll(scratchCache(c))) }()
 	changes := history.New(view, core.log, store).PreferLog()
-	v.Position = view.Position()
+	v.Position, v.Lacking = view.Position(), (1<<view.Catalog().Groups()-1)&^view.Served()
 	v.Rows, v.Differences, err = verify.Tables(ctx, view, changes, progress)
 	if err == nil {
 		err = v.addContradictions(ctx, view, core.log, store)
@@ -83,6 +84,9 @@ func Verify(ctx context.Context, c config.Config, logger *slog.Logger, progress 
 
 func (v *Verified) addContradictions(ctx context.Context, view *materializer.View, l *log.Log, store objstore.Store) error {
 	for _, t := range view.Catalog().StoredTables() {
+		if slices.ContainsFunc(t.LogPartitions(), func(p log.Partition) bool { return v.Lacking.Has(l.GroupOf(p)) }) {
+			continue
+		}
 		found, err := history.Contradictions(ctx, view, l, store, t)
 		if err != nil {
 			return err
@@ -118,8 +122,10 @@ func openOffline(ctx context.Context, c config.Config, logger *slog.Logger, prog
 	p := &peers{identity: id, features: features, absent: true}
 	if unversioned {
 		fmt.Fprintln(progress, "the data directory is of an earlier release: it is verified as of its last checkpoint, and not upgraded")
-	} else if p.absent, err = hasOthers(ctx, c, id, logger); err != nil {
-		return nil, err
+	} else if len(id.Placed) == 0 { // Raft runs a placed group only with a network
+		if p.absent, err = hasOthers(ctx, c, id, logger); err != nil {
+			return nil, err
+		}
 	}
 	return openCore(ctx, c, p, clock.System{}, logger, nil)
 }
@@ -155,7 +161,52 @@ func (s *Server) openVerifier() clusterVerifier {
 		Logger: s.logger.With("part", "cluster"), Diverged: s.cluster.ReportDiverged, Disputed: s.disputed.Store,
 	})
 	s.stores.add(comparer.Close)
-	return clusterVerifier{s.core, comparer, s.cluster, s.store, &s.repairs}
+	v := clusterVerifier{s.core, comparer, s.cluster, s.store, &s.repairs}
+	s.core.log.Placement().Handle(callVerifyFiles, v.serveFiles)
+	return v
+}
+
+// callVerifyFiles checks the storages and the data files of a placed group on a node that serves it. Its
+// request is "1" if the replicas agree, and its reply has a line for each fault.
+const callVerifyFiles = "verify files"
+
+func (v clusterVerifier) serveFiles(ctx context.Context, g log.GroupID, request []byte) ([]byte, error) {
+	var faults []string
+	outcomes := v.repairs.During(ctx, func() { faults = v.checkFiles(ctx, log.GroupSet(0).With(g), len(request) > 0) })
+	if len(faults) == 0 {
+		return nil, v.core.log.Placement().Require(log.GroupSet(0).With(g)) // otherwise it may have seen no files
+	}
+	return []byte(strings.Join(append(faults, outcomes...), "\n")), nil
+}
+
+// checkFiles checks the storages, and compares the data files of some groups with the log. If the replicas
+// do not agree, this node's log may be the wrong one.
+func (v clusterVerifier) checkFiles(ctx context.Context, groups log.GroupSet, agreed bool) []string {
+	faults := v.store.Verify(ctx)
+	if agreed {
+		faults = append(faults, v.reportContradictions(ctx, groups)...)
+	}
+	return faults
+}
+
+// checkFilesElsewhere adds the faults that checkFiles finds on the nodes of some groups.
+func (v clusterVerifier) checkFilesElsewhere(ctx context.Context, groups log.GroupSet, agreed bool, faults []string) []string {
+	var request []byte
+	if agreed {
+		request = []byte("1")
+	}
+	for g := range groups.All() {
+		reply, err := v.core.log.Placement().Call(ctx, g, callVerifyFiles, request)
+		if err != nil {
+			reply = fmt.Appendf(nil, "the data files of Raft group %d were not checked: %v", g, err)
+		}
+		for line := range strings.Lines(string(reply)) {
+			if line = strings.TrimSpace(line); !slices.Contains(faults, line) {
+				faults = append(faults, line)
+			}
+		}
+	}
+	return faults
 }
 
 // Compare compares the replicas, and then checks the files on the nodes and in storages. It waits
@@ -166,13 +217,12 @@ func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 		return wire.Comparison{}, err
 	}
 	var faults []string
+	served, agreed := v.core.log.Placement().Served(), result.DifferenceCount == 0
 	outcomes := v.repairs.During(ctx, func() {
 		faults, err = v.cluster.CheckData(ctx, result.Nodes)
-		faults = append(faults, v.store.Verify(ctx)...)
-		if result.DifferenceCount == 0 { // otherwise this node's log may be the wrong one
-			faults = append(faults, v.reportContradictions(ctx)...)
-		}
+		faults = append(faults, v.checkFiles(ctx, served, agreed)...)
 	})
+	faults = v.checkFilesElsewhere(ctx, v.core.log.Placement().Placed()&^served, agreed, faults)
 	if len(faults) > 0 {
 		result.Problems = slices.Concat(result.Problems, faults, outcomes)
 	}
@@ -183,8 +233,11 @@ func (v clusterVerifier) Compare(ctx context.Context) (wire.Comparison, error) {
 // reportContradictions starts the repair of the data files that differ from the log, and describes
 // them. It skips what it cannot read: the other checks report damage, and files may be replaced
 // meanwhile.
-func (v clusterVerifier) reportContradictions(ctx context.Context) (faults []string) {
+func (v clusterVerifier) reportContradictions(ctx context.Context, groups log.GroupSet) (faults []string) {
 	for _, t := range v.core.materializer.Catalog().StoredTables() {
+		if !groups.Has(v.core.log.GroupOf(log.Partition{Table: t.ID})) {
+			continue
+		}
 		for _, c := range v.contradictions(ctx, t.ID) {
 			faults = append(faults, c.String())
 			v.repairs.Report(c.Path)

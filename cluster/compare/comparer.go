@@ -61,6 +61,7 @@ func New(o Options) *Comparer {
 		c.client = o.Net.Client()
 		o.Net.Route(pathDigests, handlerOf(c.send))
 		o.Net.Route(pathSegments, handlerOf(c.sendSpans))
+		o.Log.Placement().Handle(callCompare, c.serveCompare)
 		if o.Identity.Uncompared() {
 			c.running.Go(func() { c.audit(c.life) })
 		}
@@ -99,41 +100,63 @@ func (c *Comparer) Compare(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	defer leave()
-	return c.compare(ctx, func(log.Member) bool { return true })
-}
-
-// compare compares the chosen members, which include the voters.
-func (c *Comparer) compare(ctx context.Context, chosen func(log.Member) bool) (Result, error) {
-	members, err := c.o.Log.Members(ctx)
+	r, placed, err := c.compareUnplaced(ctx, func(log.Member) bool { return true })
 	if err != nil {
 		return Result{}, err
 	}
-	list := slices.DeleteFunc(members.List, func(m log.Member) bool { return !chosen(m) })
+	for g := range placed.All() {
+		one, err := c.askToCompare(ctx, g)
+		r.add(g, one, err)
+	}
+	c.noteDispute(r)
+	return r, context.Cause(ctx)
+}
+
+func (c *Comparer) noteDispute(r Result) {
+	if r.decided || r.disputed {
+		c.o.Disputed(r.disputed)
+	}
+}
+
+// compareUnplaced compares the chosen members, which include the voters, in the groups that are on all nodes.
+// It returns the other groups.
+func (c *Comparer) compareUnplaced(ctx context.Context, chosen func(log.Member) bool) (_ Result, placed log.GroupSet, _ error) {
+	members, err := c.o.Log.Members(ctx)
+	if err != nil {
+		return Result{}, 0, err
+	}
+	all := log.GroupSet(1)<<c.o.State.Catalog().Groups() - 1
+	placed = all & c.o.Log.Placement().Placed()
+	r, err := c.compareAmong(ctx, all&^placed, slices.DeleteFunc(members.List, func(m log.Member) bool { return !chosen(m) }))
+	return r, placed, err
+}
+
+// compareAmong compares groups that this node serves, and that have the same members.
+func (c *Comparer) compareAmong(ctx context.Context, groups log.GroupSet, list []log.Member) (Result, error) {
 	r := newReport(list, c.o.State.Catalog)
 	for _, m := range list {
 		if m.Partly {
 			r.exclude(m.Replica.Node(), errors.New(`its addition or removal has not finished; see "kalam cluster status"`))
 		}
 	}
-	for group := range c.o.State.Catalog().Groups() {
-		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, log.GroupID(group+1), r) }); err != nil {
+	for group := range groups.All() {
+		if err := repeatUnconfirmed(ctx, func() error { return c.compareGroup(ctx, group, r) }); err != nil {
 			return Result{}, err
 		}
 	}
 	if c.o.Features.Active() < feature.Conversions {
 		return Result{Comparison: r.finish()}, nil
 	}
-	if err := c.compareSegments(ctx, r); err != nil {
+	if err := c.compareSegments(ctx, groups, r); err != nil {
 		return Result{}, err
 	}
+	c.forgetCopies(groups, r)
 	diverged, decided := r.decide()
-	if decided {
-		c.o.Disputed(false)
-	} else if r.result.DifferenceCount > 0 {
-		c.o.Disputed(true)
+	disputed := !decided && r.result.DifferenceCount > 0
+	if disputed {
 		r.result.Problems = append(r.result.Problems, `the voters do not agree on which nodes are right: run "kalam verify --data" on each`)
 	}
-	return Result{Comparison: r.finish(), decided: decided, diverged: diverged}, nil
+	return Result{Comparison: r.finish(), decided: decided, disputed: disputed, diverged: diverged}, nil
 }
 
 // markAttempts is how often the marker of a group is written before the comparison fails.

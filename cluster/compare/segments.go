@@ -49,16 +49,19 @@ type spansReply struct {
 	Founder bool          `json:"founder"` // the replica is one of the cluster's first
 }
 
-// compareSegments compares all changes that this node keeps. They never change, so that needs no
-// marker.
-func (c *Comparer) compareSegments(ctx context.Context, r *report) error {
+// compareSegments compares all changes that this node keeps in some groups. They never change, so
+// that needs no marker.
+func (c *Comparer) compareSegments(ctx context.Context, groups log.GroupSet, r *report) error {
 	var q spansRequest
 	for _, table := range c.o.State.Catalog().StoredTables() {
 		for _, p := range table.LogPartitions() {
+			if !groups.Has(c.o.Log.GroupOf(p)) {
+				continue
+			}
 			segments, _ := c.o.Log.Segments(p) // like a nil digest
 			for _, s := range segments {
 				if len(q.Spans) >= requestSpans || q.bytes >= requestBytes {
-					c.compareSpans(ctx, q, r)
+					c.compareSpans(ctx, groups, q, r)
 					q = spansRequest{}
 				}
 				if ctx.Err() != nil {
@@ -70,15 +73,15 @@ func (c *Comparer) compareSegments(ctx context.Context, r *report) error {
 			}
 		}
 	}
-	c.compareSpans(ctx, q, r)
+	c.compareSpans(ctx, groups, q, r)
 	return context.Cause(ctx)
 }
 
 // compareSpans asks all members at the same time.
-func (c *Comparer) compareSpans(ctx context.Context, q spansRequest, r *report) {
+func (c *Comparer) compareSpans(ctx context.Context, groups log.GroupSet, q spansRequest, r *report) {
 	ctx, cancel := context.WithTimeout(ctx, 2*stallTimeout+time.Duration(q.bytes/slowestRead)*time.Second)
 	defer cancel()
-	q.Position = c.o.Log.Position().String()
+	q.Position = groups.Of(c.o.Log.Position()).String()
 	members := slices.Clone(r.members)
 	replies, errs := make([]spansReply, len(members)), make([]error, len(members))
 	var asking sync.WaitGroup

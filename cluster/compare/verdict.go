@@ -22,13 +22,15 @@ type Result struct {
 	wire.Comparison
 
 	decided  bool // the voters agree on which replicas are right
+	disputed bool // there are differences that they cannot decide
+	deferred bool // diverged omits the verdicts of some groups
 	diverged []divergedMember
 }
 
 type divergedMember struct {
 	log.Member
 
-	reason string
+	Reason string
 }
 
 // noteConflicts records which nodes differ in an entry, and which have no say in it.
@@ -92,10 +94,13 @@ func (r *report) prevails(candidate log.Member) bool {
 func (c *Comparer) Rebuild(ctx context.Context, r Result) (lines []string) {
 	for _, m := range r.diverged {
 		line := fmt.Sprintf("node %d has diverged, and is being rebuilt from the other nodes", m.Replica.Node())
-		if err := c.o.Diverged(ctx, m.Member, m.reason); err != nil {
+		if groups := c.dependingOn(m.Replica.Node()); groups != 0 {
+			line = fmt.Sprintf(`node %d has diverged, but is not rebuilt, because %s would have no majority: run "kalam cluster rebalance --without %[1]d", and verify again`,
+				m.Replica.Node(), groups)
+		} else if err := c.o.Diverged(ctx, m.Member, m.Reason); err != nil {
 			line = fmt.Sprintf("node %d has diverged, and could not be told: %v", m.Replica.Node(), err)
 		}
-		c.o.Logger.Error("a replica has diverged", "outcome", line, "reason", m.reason)
+		c.o.Logger.Error("a replica has diverged", "outcome", line, "reason", m.Reason)
 		lines = append(lines, line)
 	}
 	return lines
@@ -126,20 +131,30 @@ func (c *Comparer) audit(ctx context.Context) {
 
 func (c *Comparer) auditOnce(ctx context.Context) error {
 	self := c.o.Identity
-	r, err := c.compare(ctx, func(m log.Member) bool { return m.Voter || m.Replica == self.Replica })
+	chosen := func(m log.Member) bool { return m.Voter || m.Replica == self.Replica }
+	r, placed, err := c.compareUnplaced(ctx, chosen)
 	if err != nil {
 		return err
 	}
+	for g := range placed.All() {
+		if !c.isCopy(log.GroupSet(0).With(g), self.Node) { // only those can be from the earlier release
+			one, err := c.comparePlaced(ctx, g, chosen)
+			r.add(g, one, err)
+		}
+	}
+	c.noteDispute(r)
 	c.Rebuild(ctx, r)
 	switch {
 	case slices.ContainsFunc(r.diverged, func(m divergedMember) bool { return m.Replica == self.Replica }):
 		return nil
-	case !r.decided && r.DifferenceCount > 0:
+	case r.disputed:
 		c.o.Logger.Error(`the replicas differ, and the voters do not agree on which are right: run "kalam verify --url"`,
 			"differences", r.DifferenceCount)
 		return nil // the next start compares them again
 	case !r.decided || !slices.Contains(r.Nodes, uint64(self.Node)):
 		return errors.New(strings.Join(r.Problems, "; "))
+	case r.deferred:
+		return errors.New("replicas have diverged in several Raft groups")
 	}
 	c.o.Logger.Info("this replica has the same data as the voters", "entries", r.Entries)
 	return datadir.UpdateIdentity(vfs.Default, c.o.Dir, self, func(id *log.Identity) { id.Compared = true })

@@ -63,6 +63,9 @@ func runVerify(cmd *cobra.Command, _ []string) error {
 		}
 		fmt.Fprintf(out, "DIFFERS %s, partition %d%s: %s\n", d.Table, d.Partition, key, d.Why)
 	}
+	if found.Lacking != 0 {
+		fmt.Fprintf(out, "this directory does not have %s: verify those of other nodes too\n", found.Lacking)
+	}
 	fmt.Fprintf(out, "verified %d rows at position %s: %d differences\n", found.Rows, found.Position, len(found.Differences))
 	if len(found.Differences) > 0 {
 		return errSilent

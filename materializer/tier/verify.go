@@ -12,10 +12,10 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore"
 )
 
-// Verify reads all segments in v, and returns an error for the first one that is missing or damaged.
+// Verify reads all segments of the Raft groups that v serves, and returns an error for the first one that is missing or damaged.
 func Verify(ctx context.Context, v *materializer.View, store objstore.Store) error {
 	for _, t := range v.Catalog().Tables() {
-		if t.Topic == nil {
+		if t.Topic == nil || !v.Serves(t.ID) {
 			continue
 		}
 		files, err := manifest.Objects(v, t.ID)

@@ -43,10 +43,15 @@ const maxDifferences = 100
 // reports each difference (up to 100 a partition) and how many rows it checked, and writes a line
 // for each table to progress, unless that is nil. err reports what prevented the comparison.
 //
+// It omits the Raft groups that v does not serve.
+//
 // It needs no memory for rows, only a bit per change: ../DESIGN.md says how.
 func Tables(ctx context.Context, v *materializer.View, h History, progress io.Writer) (rows int64, diffs []Difference, err error) {
 	v = v.Physical()
 	for _, t := range v.Catalog().StoredTables() {
+		if !v.Serves(t.ID) {
+			continue
+		}
 		n, more, err := Table(ctx, v, h, t)
 		rows, diffs = rows+n, append(diffs, more...)
 		if err != nil {
@@ -73,6 +78,9 @@ func Tables(ctx context.Context, v *materializer.View, h History, progress io.Wr
 // Table is like Tables for one table, but does not recompute a materialized view.
 func Table(ctx context.Context, physical *materializer.View, h History, t *catalog.Table) (rows int64, diffs []Difference, _ error) {
 	for p := range t.Partitions {
+		if !physical.Served().Has(physical.Catalog().GroupOf(log.Partition{Table: t.ID, ID: log.PartitionID(p)})) {
+			continue
+		}
 		w := verifier{ctx: ctx, v: physical, h: h, t: t, p: log.PartitionID(p)}
 		if err := w.run(); err != nil {
 			return rows, diffs, fmt.Errorf("verify %s, partition %d: %w", t.QualifiedName(), p, err)

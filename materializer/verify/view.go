@@ -53,6 +53,9 @@ func (r viewVerifier) checkFed(in matview.Input, c matview.Cursor) error {
 	if in.Table == nil {
 		return lags
 	}
+	if !r.v.Serves(in.Table.ID) {
+		return recompute.SkippedError("a source is on other nodes")
+	}
 	ends, err := r.v.Ends(in.Table)
 	for p, next := range c.Next {
 		if err == nil && next > ends[p] {
