@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,7 @@ func (k checker) checkNodes(ctx context.Context, members log.Members, node log.N
 		}
 		return nil, errRunning(node)
 	}
-	if err := checkMajority(members, node, states); err != nil {
+	if err := checkMajority(members, k.cluster.o.Log.Placement().Placed(), node, states); err != nil {
 		return nil, err
 	}
 	if k.cluster.o.Log.DiskFull() {
@@ -62,12 +63,18 @@ func errFull(node log.NodeID) *problem.Error {
 }
 
 // checkMajority refuses to remove node if, in any Raft group, the voters that are ready and have
-// disk space would not be a majority of those that remain.
-func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]State) error {
-	for _, voters := range members.Voters() {
+// disk space would not be a majority of those that remain. A placed group removes the replica later,
+// without its vote, and therefore needs a majority of its present voters.
+func checkMajority(members log.Members, placed log.GroupSet, node log.NodeID, states map[log.NodeID]State) error {
+	for i, voters := range members.Voters() {
 		remaining := slices.DeleteFunc(slices.Clone(voters), func(r log.ReplicaID) bool { return r.Node() == node })
 		if len(remaining) == len(voters) {
 			continue
+		}
+		able := slices.DeleteFunc(slices.Clone(remaining), func(r log.ReplicaID) bool { return !states[r.Node()].Ready || states[r.Node()].DiskFull })
+		if g := log.GroupID(i + 1); placed.Has(g) && 2*len(able) <= len(voters) {
+			return problem.New(problem.BadRequest, "without node %d, Raft group %d would have no majority: %d of its %d voters could take writes", node, g, len(able), len(voters)).
+				WithHint(`start its nodes and move it with "kalam cluster move-group"; if they are lost, use "kalam cluster recover --with"`)
 		}
 		if len(remaining) == 0 {
 			return problem.New(problem.Unsupported, "node %d is the last one that votes: without it the cluster would be gone", node)
@@ -83,30 +90,30 @@ func checkMajority(members log.Members, node log.NodeID, states map[log.NodeID]S
 				hint = "free space on the full disks, or add a node first"
 			}
 		}
-		if able := len(remaining) - len(unable); 2*able <= len(remaining) {
+		if 2*len(able) <= len(remaining) {
 			return problem.New(problem.BadRequest, "removing node %d would leave the cluster without a majority: %d of the %d other voters can take writes (%s)",
-				node, able, len(remaining), strings.Join(unable, ", ")).WithHint("check the node's number; %s", hint)
+				node, len(able), len(remaining), strings.Join(unable, ", ")).WithHint("check the node's number; %s", hint)
 		}
 	}
 	return nil
 }
 
 // checkFiles refuses to remove node if none of the other voters that are ready has an intact copy
-// of a data file.
-func (k checker) checkFiles(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+// of a data file in some groups, which this node serves, and which have the same members.
+func (k checker) checkFiles(ctx context.Context, groups log.GroupSet, members []log.Member, node log.NodeID, states map[log.NodeID]State) error {
 	named, _, err := k.cluster.files.compare()
 	if err != nil {
 		return err
 	}
-	alone := filesOf(named)
-	for _, m := range members.List {
+	alone := slices.DeleteFunc(filesOf(named), func(f file) bool { return !groups.Has(groupOfFile(k.cluster.o.State.Catalog(), f.Path)) })
+	for _, m := range members {
 		if m.Voter && m.Replica.Node() != node && states[m.Replica.Node()].Ready {
 			if missing, err := k.cluster.files.missingOn(ctx, m, alone); err == nil {
 				alone = missing
 			}
 		}
 	}
-	if m, ok := members.Of(node); ok && states[node].Ready {
+	if m, ok := (log.Members{List: members}).Of(node); ok && states[node].Ready {
 		if missing, err := k.cluster.files.missingOn(ctx, m, alone); err == nil { // lost already
 			alone = slices.DeleteFunc(alone, among(missing))
 		}
@@ -183,6 +190,8 @@ func CheckStored(ctx context.Context, t Tables, check func(context.Context, log.
 // checkRequest is the question of serveCheck.
 type checkRequest struct {
 	DataFiles bool `json:"data_files,omitempty"` // check them too
+	// Placed has the groups that the node must serve. It checks all that it serves.
+	Placed log.GroupSet `json:"placed,omitempty"`
 }
 
 // serveCheck returns why this node's replica is not known to be complete and intact, or "".
@@ -192,12 +201,18 @@ func (k checker) serveCheck(ctx context.Context, q checkRequest) (string, error)
 	if _, err := k.cluster.o.Log.Barrier(within); err != nil {
 		return "it has not caught up: " + err.Error(), nil
 	}
+	if k.cluster.o.Log.Placement().Require(q.Placed) != nil {
+		return fmt.Sprintf("it does not serve %s", q.Placed&^k.cluster.o.Log.Placement().Served()), nil
+	}
 	err := k.cluster.o.Log.CheckRaftLog(ctx)
 	if err == nil {
 		err = CheckStored(ctx, k.cluster.o.State, k.cluster.o.Log.Check, k.cluster.o.Logger)
 	}
 	if q.DataFiles && ctx.Err() == nil {
 		err = errors.Join(err, k.cluster.files.checkAll(ctx))
+	}
+	if err == nil {
+		err = k.cluster.o.Log.Placement().Require(q.Placed) // otherwise the checks may have omitted one
 	}
 	if err == nil || ctx.Err() != nil {
 		return "", context.Cause(ctx)
@@ -206,26 +221,35 @@ func (k checker) serveCheck(ctx context.Context, q checkRequest) (string, error)
 	return strings.ReplaceAll(err.Error(), "\n", "; "), nil
 }
 
-// checkReplicas refuses to remove node unless one of the other voters has an intact replica. Parts
-// of several do not count, because a replica is sent whole.
+// checkReplicas refuses to remove node unless, for each of its groups, one of the other voters has an
+// intact replica. Parts of several do not count, because a replica is sent whole.
 func (k checker) checkReplicas(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
 	var faults []string
+	unproven := k.groupsOf(members, node, false) | log.CatalogGroup
 	for _, m := range members.List {
-		if !m.Voter || m.Replica.Node() == node || !states[m.Replica.Node()].Ready {
+		groups := unproven & k.groupsOf(members, m.Replica.Node(), true)
+		if !m.Voter || groups == 0 || m.Replica.Node() == node || !states[m.Replica.Node()].Ready {
 			continue
 		}
-		fault, err := k.faultOf(ctx, m, checkRequest{})
+		fault, err := k.faultOf(ctx, m, checkRequest{Placed: groups &^ log.CatalogGroup})
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil:
 			fault = withoutCall(err).Error()
-		case fault == "":
+		case fault == "" && groups == unproven:
 			return nil
+		case fault == "":
+			unproven &^= groups
+			continue
 		}
 		faults = append(faults, fmt.Sprintf("node %d: %s", m.Replica.Node(), fault))
 	}
-	return problem.New(problem.BadRequest, "node %d may have the only intact replica (%s)", node, strings.Join(faults, "; ")).
+	of := ""
+	if !unproven.Has(1) {
+		of = " of " + unproven.String()
+	}
+	return problem.New(problem.BadRequest, "node %d may have the only intact replica%s (%s)", node, of, cmp.Or(strings.Join(faults, "; "), "no other voter is ready")).
 		WithHint("keep node %d running, and replace or remove the damaged nodes first; if it is lost, --accept-data-loss gives up what is damaged", node)
 }
 
@@ -286,5 +310,5 @@ func (k checker) checkCopies(ctx context.Context, members log.Members, m log.Mem
 	if err := k.checkReplicas(ctx, members, node, states); err != nil {
 		return err
 	}
-	return k.checkFiles(ctx, members, node, states)
+	return k.checkAllFiles(ctx, members, node, states)
 }

@@ -194,6 +194,7 @@ func (c *Cluster) start(ctx, life context.Context) error {
 		if id := c.o.Identity; c.founded && c.o.Replicas > 0 && len(id.Members) > c.o.Replicas && id.InitialGroups() > 1 {
 			c.owned.Go(func() { c.Groups().placeInitial(life) })
 		}
+		c.o.Log.Placement().Handle(callCheckFiles, c.checker().serveCheckFiles)
 		c.o.Net.Handle(c.handler())
 		if !c.o.Identity.Voter {
 			c.startPromotion(ctx, life)
