@@ -95,9 +95,21 @@ func (m *Manager) current(ctx context.Context, v *materializer.View) (*layout, m
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &layout{cluster: m.o.Cluster, groups: v.Catalog().Groups(), nodes: nodes, placed: map[log.GroupID]*log.Assignment{}}
+	l := &layout{cluster: m.o.Cluster, groups: v.Catalog().Groups(), nodes: nodes}
 	l.members = func() (log.Members, error) { return m.o.Log.Members(ctx) }
-	versions := map[log.GroupID]log.Offset{}
+	var versions map[log.GroupID]log.Offset
+	l.placed, versions, err = readAssignments(v, l.cluster)
+	return l, versions, err
+}
+
+// Assignments returns the assignments in v that are valid in a cluster.
+func Assignments(v *materializer.View, cluster string) (map[log.GroupID]*log.Assignment, error) {
+	placed, _, err := readAssignments(v, cluster)
+	return placed, err
+}
+
+func readAssignments(v *materializer.View, cluster string) (map[log.GroupID]*log.Assignment, map[log.GroupID]log.Offset, error) {
+	placed, versions := map[log.GroupID]*log.Assignment{}, map[log.GroupID]log.Offset{}
 	for r, err := range v.Scan(v.Catalog().TableByID(catalog.SystemCluster), 0, storage.Range{}) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("read system.cluster: %w", err)
@@ -110,11 +122,11 @@ func (m *Manager) current(ctx context.Context, v *materializer.View) (*layout, m
 		if err := json.Unmarshal([]byte(r.Row.Column(1).Str()), a); err != nil {
 			return nil, nil, fmt.Errorf("read the assignment of group %d: %w", g, err)
 		}
-		if versions[g] = r.Version; a.Cluster == l.cluster {
-			l.placed[g] = a
+		if versions[g] = r.Version; a.Cluster == cluster {
+			placed[g] = a
 		}
 	}
-	return l, versions, nil
+	return placed, versions, nil
 }
 
 // changeAttempts bounds the repetitions of a change that others overtake.
