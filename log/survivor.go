@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -23,7 +24,10 @@ type Replayed struct {
 
 // Survivor is the log of a stopped node whose cluster has lost its majority. Not safe for
 // concurrent use.
-type Survivor struct{ log *Log }
+type Survivor struct {
+	log         *Log
+	substitutes map[GroupID]*Survivor // see Substitute
+}
 
 // OpenSurvivor locks and opens a data directory at its last checkpoint. Until Replay the node can
 // still return to its cluster.
@@ -67,6 +71,9 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 			return r, err
 		}
 		gap.To = max(gap.To, g.replica.MinIndex()) // an interrupted recovery may have written more entries
+		if first := r.groups[0].gap; gap.After == 0 && first.After >= restoreGap { // the lost group had that gap too
+			gap.To = max(gap.To, first.To)
+		}
 		r.groups[i] = restored{gap: gap, next: gap.To}
 	}
 	return r, nil
@@ -84,22 +91,34 @@ func (s *Survivor) mark(r datadir.Recovery) error {
 }
 
 func (s *Survivor) replay(dir string) error {
-	term, err := s.readTails(dir, func() error { return s.mark(datadir.Recovery{}) }, func(r *replica.Replica, entries []entry.Committed) error {
+	own := slices.DeleteFunc(s.log.groups().held(), func(g *group) bool { _, ok := s.substitutes[g.id]; return ok })
+	term, err := s.readTails(dir, own, func() error { return s.mark(datadir.Recovery{}) }, func(r *replica.Replica, entries []entry.Committed) error {
 		_, err := r.Apply(entries)
 		return err
 	})
-	if err == nil {
-		err = s.log.groups().each(func(g *group) error { return g.replica.Sync() })
-	}
 	if err != nil {
 		return err
 	}
+	for id, from := range s.substitutes {
+		seen, err := s.substitute(id, from)
+		if err != nil {
+			return fmt.Errorf("replace group %d: %w", id, err)
+		}
+		term = max(term, seen)
+	}
+	if lacking := s.log.groups().set() &^ s.log.placement.Served(); lacking != 0 {
+		return fmt.Errorf("this node lacks %s", lacking)
+	}
+	if err := s.log.groups().each(func(g *group) error { return g.replica.Sync() }); err != nil {
+		return err
+	}
+	s.log.options.Identity.Placed = nil // it has all groups now
 	return s.mark(datadir.Recovery{Replayed: true, Term: term})
 }
 
 // readTails calls begin once the Raft logs are known to be complete, and then apply with the entries
-// that each group's state lacks. It returns the highest term.
-func (s *Survivor) readTails(dir string, begin func() error, apply func(*replica.Replica, []entry.Committed) error) (term uint64, err error) {
+// that the states of the groups lack. It returns the highest term.
+func (s *Survivor) readTails(dir string, groups groups, begin func() error, apply func(*replica.Replica, []entry.Committed) error) (term uint64, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("it cannot be read: %s", raftstore.PanicText(r))
@@ -110,7 +129,6 @@ func (s *Survivor) readTails(dir string, begin func() error, apply func(*replica
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, logs.Close()) }()
-	groups := s.log.groups() // those that the entries add have no Raft log
 	tails := make([]raftstore.Tail, len(groups))
 	for i, g := range groups {
 		tails[i], err = logs.Tail(uint64(g.id), uint64(g.replica.Checkpoint().Index), uint64(g.replica.MinIndex()))
@@ -138,7 +156,7 @@ func (s *Survivor) Preview() error {
 		return nil
 	}
 	dir := filepath.Join(s.log.options.Dir, layout.RaftDir)
-	_, err := s.readTails(dir, func() error { return nil }, (*replica.Replica).Preview)
+	_, err := s.readTails(dir, s.log.groups().held(), func() error { return nil }, (*replica.Replica).Preview)
 	if err != nil {
 		return fmt.Errorf("read the raft log in %s: %w", dir, err)
 	}

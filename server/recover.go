@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/materializer"
+	"kalamlog.dev/kalam/materializer/manifest"
 	"kalamlog.dev/kalam/materializer/objstore"
 	"kalamlog.dev/kalam/materializer/storage"
 	"kalamlog.dev/kalam/materializer/storage/layered"
@@ -34,10 +36,9 @@ type Recovered struct {
 
 // Recover makes the stopped node configured by c the only member of a new cluster. It fails if
 // another node of the cluster is running, or if the node's data cannot form a cluster. Unless
-// acceptLoss is set, it returns an error that describes what would be lost. After any of these
-// errors, the node can still rejoin its cluster. warn receives the warnings before anything is
-// changed, because an interrupted recovery may not find them again.
-func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLoss bool, warn func([]string)) (done Recovered, err error) {
+// o.AcceptLoss is set, it returns an error that describes what would be lost. After any of these
+// errors, the node can still rejoin its cluster.
+func Recover(ctx context.Context, c config.Config, logger *slog.Logger, o RecoverOptions) (done Recovered, err error) {
 	if c, err = withAbsoluteData(c); err != nil {
 		return done, err
 	}
@@ -45,7 +46,10 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 	if err != nil {
 		return done, err
 	}
-	if !acceptLoss {
+	if err := found.gather(ctx, c, logger, o); err != nil {
+		return done, err
+	}
+	if !o.AcceptLoss {
 		return done, found.describeLoss()
 	}
 	s, err := openSurvivor(c, logger, false)
@@ -56,12 +60,24 @@ func Recover(ctx context.Context, c config.Config, logger *slog.Logger, acceptLo
 	if err := s.checkAlone(ctx); err != nil { // checking the files may have taken a long time
 		return done, err
 	}
-	warn(found.warnings)
-	replayed, err := s.log.Replay()
+	o.Warn(found.warnings)
+	replayed, err := s.replayWith(&found)
 	if err != nil {
 		return done, err
 	}
 	done.Node, done.MissingFiles = found.id.Node, found.missing
+	if found.placed != 0 { // only now are all groups in one state
+		warnings, err := manifest.InView(s.state, backup.Warnings)
+		if err != nil {
+			return done, err
+		}
+		o.Warn(slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(found.warnings, w) }))
+	}
+	if found.placed != 0 || len(o.With) > 0 {
+		if done.MissingFiles, err = s.collectFiles(ctx, o.With); err != nil {
+			return done, err
+		}
+	}
 	done.Restored, err = backup.Recover(ctx, c.Server.Data, s.id, replayed, s.state)
 	return done, err
 }
@@ -72,6 +88,10 @@ type survivorReport struct {
 	position log.Position
 	missing  string // describes the data files that are missing or damaged
 	warnings []string
+
+	tables                    map[log.GroupID][]string
+	placed, complete, givenUp log.GroupSet
+	sources                   map[log.GroupID]string // the data directories of the groups that are taken from other nodes
 }
 
 // checkSurvivor computes and checks, in memory, the state that Recover would store.
@@ -94,8 +114,11 @@ func checkSurvivor(ctx context.Context, c config.Config, logger *slog.Logger) (r
 	if err != nil {
 		return r, fmt.Errorf("open view: %w", err)
 	}
-	r = survivorReport{id: s.id, position: v.Position()}
-	if r.warnings, err = backup.Warnings(v); err != nil {
+	r = survivorReport{id: s.id, position: v.Position(), tables: tablesIn(v.Catalog())}
+	if r.placed, r.complete, err = s.groupsOf(v); err == nil && r.placed&^r.complete == 0 {
+		r.warnings, err = backup.Warnings(v)
+	}
+	if err != nil {
 		return r, errors.Join(unrecoverable(err), v.Close())
 	}
 	r.missing, err = cluster.MissingFiles(ctx, s.state, objstore.NewDir(vfs.Default, c.Server.Data))
@@ -106,11 +129,14 @@ func unrecoverable(cause error) error {
 	return fmt.Errorf("%w; nothing was changed: recover from another node, or restore a backup", cause)
 }
 
-// describeLoss returns the error that Recover reports if acceptLoss is not set.
+// describeLoss returns the error that Recover reports unless the loss is accepted.
 func (r *survivorReport) describeLoss() error {
 	loss := "the other nodes and the writes after position " + r.position.String()
 	if r.missing != "" {
 		loss += ", and " + r.missing + " of which it has no intact copy"
+	}
+	if r.givenUp != 0 {
+		loss += ", and all rows in " + r.describeGroups(r.givenUp)
 	}
 	advice := "start the other nodes if you can, or repeat the command with --accept-data-loss"
 	if r.id.Recovery != nil {

@@ -19,6 +19,7 @@ import (
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/server"
 )
 
@@ -298,13 +299,34 @@ func clusterRecoverCommand() *cobra.Command {
 		Long: `Run this on one surviving node, with that node's settings, while all nodes are stopped. The node
 keeps everything that it has received. Writes that reached only the other nodes are lost, and those
 nodes can return only with empty data directories. Without --accept-data-loss the command only checks
-and reports.`,
+and reports.
+
+A node may lack Raft groups that were placed on other nodes. Copy the data directories of those nodes
+to this machine, and name each with --with.`,
 		Args: cobra.NoArgs,
 		RunE: runRecover,
 	}
 	addQuietConfigFlags(cmd)
 	cmd.Flags().Bool(acceptLossFlag, false, "give up the writes and data files that only the other nodes have")
+	cmd.Flags().StringArray("with", nil, "take placed Raft groups and data files from this data directory of another node; can be repeated")
+	cmd.Flags().UintSlice("give-up-groups", nil, "continue without the rows of these Raft groups, of which no directory has a replica")
 	return cmd
+}
+
+func recoverOptions(cmd *cobra.Command) (server.RecoverOptions, error) {
+	o := server.RecoverOptions{AcceptLoss: boolFlag(cmd, acceptLossFlag), Warn: func(warnings []string) { printWarnings(cmd, warnings) }}
+	groups, err := cmd.Flags().GetUintSlice("give-up-groups")
+	if err != nil {
+		return o, err
+	}
+	for _, g := range groups {
+		if g < 2 || g > log.MaxGroups {
+			return o, fmt.Errorf("--give-up-groups takes numbers from 2 to %d, not %d", log.MaxGroups, g)
+		}
+		o.GiveUp = o.GiveUp.With(log.GroupID(g))
+	}
+	o.With, err = cmd.Flags().GetStringArray("with")
+	return o, err
 }
 
 func runRecover(cmd *cobra.Command, _ []string) error {
@@ -314,9 +336,12 @@ func runRecover(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	accept := boolFlag(cmd, acceptLossFlag)
+	o, err := recoverOptions(cmd)
+	if err != nil {
+		return err
+	}
 	defer announceCheck(cmd, "this node is checking its data")()
-	done, err := server.Recover(ctx, c, c.Log.Logger(cmd.ErrOrStderr()), accept, func(warnings []string) { printWarnings(cmd, warnings) })
+	done, err := server.Recover(ctx, c, c.Log.Logger(cmd.ErrOrStderr()), o)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 // OpenReader or any method to panic. A Reader is not safe for concurrent use.
 type Reader struct {
 	db      raftio.ILogDB
-	replica uint64
+	replica Replica
 }
 
 // OpenReader opens the Raft logs in dir, after the same steps as Prepare. The caller must hold the
@@ -41,7 +41,7 @@ func OpenReader(dir string, r Replica, logger *slog.Logger) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{db: db, replica: r.ID}, nil
+	return &Reader{db: db, replica: r}, nil
 }
 
 // openPlainTan opens tan in home, which is below dir, without a logDB around it.
@@ -64,11 +64,11 @@ type Tail struct {
 // Tail returns the part of a group's log after the index applied, including entries that are not
 // known to be committed. It fails if the log ends before minIndex.
 func (r *Reader) Tail(group, applied, minIndex uint64) (Tail, error) {
-	snapshot, err := r.db.GetSnapshot(group, r.replica)
+	snapshot, err := r.db.GetSnapshot(group, r.replica.In(group).ID)
 	if err != nil {
 		return Tail{}, err
 	}
-	state, err := r.db.ReadRaftState(group, r.replica, snapshot.Index)
+	state, err := r.db.ReadRaftState(group, r.replica.In(group).ID, snapshot.Index)
 	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
 		return Tail{}, err
 	}
@@ -89,7 +89,7 @@ func (r *Reader) Tail(group, applied, minIndex uint64) (Tail, error) {
 // that dragonboat would not pass to the state machine, and stops at the first error.
 func (r *Reader) ReadCommands(t Tail, apply func([]entry.Committed) error) error {
 	for next := t.first; next < t.end; {
-		entries, _, err := r.db.IterateEntries(nil, 0, t.group, r.replica, next, min(t.end, next+maxReadEntries), maxReadBytes)
+		entries, _, err := r.db.IterateEntries(nil, 0, t.group, r.replica.In(t.group).ID, next, min(t.end, next+maxReadEntries), maxReadBytes)
 		if err != nil {
 			return err
 		}
