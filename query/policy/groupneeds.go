@@ -36,6 +36,23 @@ func groupNeeds(c *catalog.Catalog) map[log.GroupID]log.GroupSet {
 		for _, s := range t.Sources() {
 			add(t.ID, s.Table)
 		}
+		for _, g := range t.Derived.Generations() {
+			if g.Refresh > 0 { // it has no Sources
+				eachUsedTable(c, g.Uses, map[*catalog.StoredView]bool{}, func(source log.TableID) { add(t.ID, source) })
+			}
+		}
 	}
 	return needs
+}
+
+// eachUsedTable visits the tables that a query reads directly or through plain views.
+func eachUsedTable(c *catalog.Catalog, uses []catalog.ViewUse, seen map[*catalog.StoredView]bool, visit func(log.TableID)) {
+	for _, u := range uses {
+		if t := c.TableNamed(u.Namespace, u.Name); t != nil {
+			visit(t.ID)
+		} else if v := c.StoredView(u.Namespace, u.Name); v != nil && !seen[v] {
+			seen[v] = true
+			eachUsedTable(c, v.Uses, seen, visit)
+		}
+	}
 }
