@@ -88,7 +88,7 @@ func (m *Materializer) isDropped(ctx context.Context, c *catalog.Catalog, name s
 	return !found, err
 }
 
-// hasRowsOf reports whether a user has a committed row in any user table.
+// hasRowsOf reports whether a user has a committed row in any user table that this node serves.
 func (m *Materializer) hasRowsOf(user string) (bool, error) {
 	prefix, err := row.AppendKeyColumn(nil, datum.TextOf(user))
 	if err != nil {
@@ -100,7 +100,7 @@ func (m *Materializer) hasRowsOf(user string) (bool, error) {
 	}
 	defer v.Close()
 	for _, t := range v.Catalog().Tables() {
-		if t.Kind != catalog.User || t.Derived != nil {
+		if t.Kind != catalog.User || t.Derived != nil || !v.Serves(t.ID) {
 			continue
 		}
 		for p := range t.Partitions {
