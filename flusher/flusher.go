@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -158,8 +159,13 @@ func (f *Flusher) Erase(ctx context.Context, e purge.Erasure) error { return f.p
 // GroupOfTable returns the Raft group whose leader runs the jobs of a table.
 func (f *Flusher) GroupOfTable(id log.TableID) log.GroupID { return f.node.Duties().Group(id) }
 
-// GroupOfJob returns the Raft group whose leader runs a job.
-func (f *Flusher) GroupOfJob(id string) log.GroupID { return f.GroupOfTable(job.TableOf(f.node, id)) }
+// GroupOfJob returns the Raft group whose leader can kill a job.
+func (f *Flusher) GroupOfJob(id string) log.GroupID {
+	if strings.HasPrefix(id, job.Purge) { // its row decides, and the table's group may lack a leader
+		return 1
+	}
+	return f.GroupOfTable(job.TableOf(f.node, id))
+}
 
 // Kill cancels a job; see job.Actor.Kill.
 func (f *Flusher) Kill(ctx context.Context, id string, restricted bool) error {

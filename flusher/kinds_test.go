@@ -262,7 +262,7 @@ func TestDroppedTableIsForgotten(t *testing.T) {
 		if s, err := flushAndWait(t, f, table); err != nil || s.State != job.Failed || !strings.Contains(s.Error, string(problem.UnknownTable)) {
 			t.Errorf("flush of a dropped table ended as %+v, %v", s, err)
 		}
-		if err := f.garbage.ForgetDropped(t.Context()); err != nil {
+		if err := f.garbage.ForgetDropped(t.Context(), log.AllGroups); err != nil {
 			t.Fatal(err)
 		}
 		if m := r.manifest(table); m.Flush != 0 || len(m.Files) != 0 || len(m.Superseded) != 0 {

@@ -37,6 +37,8 @@ type soloHost struct {
 	store   objstore.Store
 }
 
+func (*soloHost) Placement() *log.Placement { return nil }
+
 func (h *soloHost) Lost(log.Position) error { return h.lost }
 
 func (h *soloHost) EraseHere(ctx context.Context, _ purge.Erasure, dataFiles func() error) error {

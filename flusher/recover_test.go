@@ -114,7 +114,7 @@ func TestCommitAfterADropIsForgotten(t *testing.T) {
 		s.tick(t.Context()) // races with the second commit
 		s.tick(t.Context())
 	})
-	if paths, err := manifest.AllPaths(r.view()); err != nil || len(paths) > 0 {
+	if paths, err := manifest.ServedPaths(r.view()); err != nil || len(paths) > 0 {
 		t.Errorf("the files %v are still listed (%v)", paths, err)
 	}
 }

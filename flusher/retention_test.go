@@ -315,7 +315,7 @@ func TestDroppedTableForgetsItsStarts(t *testing.T) {
 		t.Fatalf("the log starts at %v", r.starts(table))
 	}
 	r.drop(table)
-	if err := r.f.garbage.ForgetDropped(t.Context()); err != nil {
+	if err := r.f.garbage.ForgetDropped(t.Context(), log.AllGroups); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := r.view().Start(log.Partition{Table: table.ID}); err != nil || s.Offset != 0 {

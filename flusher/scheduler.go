@@ -30,6 +30,7 @@ type scheduler struct {
 	pruned  time.Time                 // when they were, with the old entries of the audit log
 	waiting map[log.TableID]time.Time // since when a table has unflushed changes, as far as seen
 	catalog uint64                    // version at the last check
+	kept    log.GroupSet              // the Duties.Kept of the last check
 	commits log.Offset                // end of system.flushed at the last check
 
 	// where the logs of tables end that had no unflushed changes, all partitions together: as long as
@@ -95,7 +96,7 @@ func (s *scheduler) recoverOnce(life context.Context) bool {
 	err := s.recover(life)
 	if err == nil && !s.hasRecovered() {
 		close(s.flusher.recovered)
-	} else if err != nil && life.Err() == nil {
+	} else if err != nil && life.Err() == nil && !host.HasMoved(err) {
 		s.node.Logger.Error("recovery of the flusher failed, trying again", "error", err)
 	}
 	return err == nil
@@ -119,20 +120,20 @@ func (s *scheduler) recover(ctx context.Context) error {
 	return s.prune(ctx)
 }
 
-// forgetDropped, prune and expire do nothing unless this node leads the first Raft group.
 func (s *scheduler) forgetDropped(ctx context.Context) error {
-	if !s.node.Leads() {
+	kept := s.node.Duties().Kept()
+	if kept == 0 {
 		return nil
 	}
 	c := s.node.State.Catalog()
 	commits := s.end(c.TableByID(catalog.SystemFlushed)) // a flush can commit after its table was dropped
-	if c.Version() == s.catalog && commits == s.commits && s.hasRecovered() {
+	if c.Version() == s.catalog && commits == s.commits && kept == s.kept && s.hasRecovered() {
 		return nil
 	}
-	if err := s.flusher.garbage.ForgetDropped(ctx); err != nil {
+	if err := s.flusher.garbage.ForgetDropped(ctx, kept); err != nil {
 		return fmt.Errorf("forget dropped tables: %w", err)
 	}
-	s.catalog, s.commits = c.Version(), commits
+	s.catalog, s.commits, s.kept = c.Version(), commits, kept
 	return nil
 }
 
@@ -144,10 +145,11 @@ func (s *scheduler) prune(ctx context.Context) error {
 }
 
 func (s *scheduler) expire(ctx context.Context) error {
+	err := s.pruner.ExpireSnapshots(ctx)
 	if !s.node.Leads() {
-		return nil
+		return err
 	}
-	return errors.Join(s.pruner.ExpireSnapshots(ctx), s.retention.ExpireDropped(ctx), s.dropUnusedStaging(ctx))
+	return errors.Join(err, s.retention.ExpireDropped(ctx), s.dropUnusedStaging(ctx))
 }
 
 // stagingWait bounds how long an open migration, which locks the catalog, can delay the scheduler.
@@ -176,7 +178,7 @@ func (s *scheduler) hasRecovered() bool {
 
 // tick starts what is due.
 func (s *scheduler) tick(life context.Context) {
-	if err := errors.Join(s.expire(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil {
+	if err := errors.Join(s.expire(life), s.check(life), s.flusher.jobs.Redo(life)); err != nil && life.Err() == nil && !host.HasMoved(err) {
 		s.node.Logger.Error("check for tables to flush failed", "error", err)
 	}
 }

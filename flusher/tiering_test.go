@@ -144,7 +144,7 @@ func (r *tieredRig) checkSegments(t *catalog.Table) {
 
 func (r *tieredRig) checkNoOrphans() {
 	r.t.Helper()
-	named, err := host.Read(r.flusher.node, manifest.AllPaths)
+	named, err := host.Read(r.flusher.node, manifest.ServedPaths)
 	if err != nil {
 		r.t.Fatal(err)
 	}

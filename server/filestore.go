@@ -42,6 +42,7 @@ func (s *Server) openStore(context.Context) (err error) {
 	o.Deletion = &filestore.Deletion{
 		Clock:         s.clock,
 		Leads:         s.core.log.Leads,
+		Placement:     s.core.log.Placement(),
 		LeadsAny:      groupLeaders{s.core.log, s.core.writer}.leadsAny,
 		HeldElsewhere: s.cluster.BackupElsewhere,
 		Prepare:       s.core.log.PrepareRemoval,

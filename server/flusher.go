@@ -122,6 +122,9 @@ func (h *purgeHost) EraseHere(ctx context.Context, e purge.Erasure, dataFiles fu
 	if err := errors.Join(dataFiles(), h.server.uploader.Exclusively(ctx, eraseRemote)); err != nil {
 		return err
 	}
+	if e.Layout != 0 { // a position does not tell what a move has brought
+		h.store, h.raft = log.Position{}, log.Position{}
+	}
 	if err := h.eraseOnce(&h.store, at, func() error { return h.EraseStore(ctx) }); err != nil {
 		return err
 	}

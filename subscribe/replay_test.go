@@ -115,10 +115,10 @@ func (r *replayRig) trimFlushed(keep log.Offset) {
 
 // compact rewrites files, and deletes the old ones without a grace period.
 func (r *replayRig) compact() {
-	before, err := manifest.AllPaths(r.view())
+	before, err := manifest.ServedPaths(r.view())
 	r.must(err)
 	r.run(r.flusher.Compact)
-	after, err := manifest.AllPaths(r.view())
+	after, err := manifest.ServedPaths(r.view())
 	r.must(err)
 	deleted := 0
 	for path := range before {

@@ -124,7 +124,7 @@ const compactionRetry = 10 * time.Minute
 
 // Due returns the tables that need a compaction. An error of one table does not hide the others.
 func (c *Compactor) Due(ctx context.Context, v *materializer.View, s *Schedule) (due []*catalog.Table, err error) {
-	numbers, err := manifest.Versions(v)
+	numbers, err := manifest.ServedVersions(v)
 	before := s.checks
 	s.checks = make(map[log.TableID]compactionCheck, len(numbers))
 	duties := c.node.Duties()

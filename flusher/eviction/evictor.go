@@ -60,7 +60,7 @@ func (e *Evictor) step(ctx context.Context) (ok bool) {
 		}
 		if err := e.pass(ctx, t); err == nil {
 			e.passed[t.ID] = now
-		} else if ok = false; ctx.Err() == nil {
+		} else if ok = false; ctx.Err() == nil && !host.HasMoved(err) {
 			e.node.Logger.Warn("the eviction of events will be retried", "table", t.QualifiedName(), "error", err)
 		}
 	}

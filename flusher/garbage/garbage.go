@@ -76,18 +76,43 @@ func (g *Collector) takeDue() (due []string, _ error) {
 	if len(g.obsolete) == 0 || !clock.Elapsed(g.obsolete[0].since, now, grace) {
 		return nil, nil
 	}
-	pinned, err := host.Read(g.node, manifest.Pinned)
+	pins, err := host.Read(g.node, readPins)
 	if err != nil {
 		return nil, fmt.Errorf("read the files of snapshots: %w", err)
 	}
 	g.obsolete = slices.DeleteFunc(g.obsolete, func(o obsoleteFile) bool {
-		if _, ok := pinned[o.path]; ok || !clock.Elapsed(o.since, now, grace) {
+		if !pins.knows(o.path) { // the nodes of its group find it again
+			return true
+		}
+		if pins.mayNeed(o.path) || !clock.Elapsed(o.since, now, grace) {
 			return false
 		}
 		due = append(due, o.path)
 		return true
 	})
 	return due, nil
+}
+
+// pins has the files that snapshots need, as of one view.
+type pins struct {
+	catalog *catalog.Catalog
+	paths   map[string]struct{}
+}
+
+func readPins(v *materializer.View) (pins, error) {
+	paths, err := manifest.ServedPinned(v)
+	return pins{v.Catalog(), paths}, err
+}
+
+// knows reports whether the view has served the Raft group of a file.
+func (p pins) knows(path string) bool {
+	id, _ := manifest.ParsePath(path)
+	return p.catalog.Serves(id)
+}
+
+func (p pins) mayNeed(path string) bool {
+	_, pinned := p.paths[path]
+	return pinned || !p.knows(path)
 }
 
 // errNotDeleted marks the error of files whose deletion will be retried.
@@ -109,15 +134,18 @@ func (g *Collector) delete(paths []string) (first error) {
 
 // deferPinned marks the files that snapshots need as obsolete, and returns the others.
 func (g *Collector) deferPinned(paths []string) (others []string, err error) {
-	pinned, err := host.Read(g.node, manifest.Pinned)
+	pins, err := host.Read(g.node, readPins)
+	if err != nil {
+		return nil, err
+	}
 	for _, path := range paths {
-		if _, ok := pinned[path]; ok {
+		if pins.mayNeed(path) {
 			g.MarkObsolete([]manifest.File{{Path: path}})
 		} else {
 			others = append(others, path)
 		}
 	}
-	return others, err
+	return others, nil
 }
 
 // RemoveOrphans deletes the data files that no manifest names. A commit that an earlier run has
@@ -180,14 +208,14 @@ func (g *Collector) Remove(ctx context.Context, paths []string) error {
 // orphansAmong returns the data files that no manifest names. It omits those of tables whose creation
 // this node has not applied yet, because these cannot be fenced.
 func orphansAmong(v *materializer.View, paths []string) (orphans []string, err error) {
-	named, err := manifest.AllPaths(v)
+	named, err := manifest.ServedPaths(v)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range paths {
 		id, _ := manifest.ParsePath(p)
 		created := v.Catalog().StoredTable(id) != nil || v.Catalog().WasDropped(id)
-		if _, ok := named[p]; !ok && created && manifest.IsDataFile(p) {
+		if _, ok := named[p]; !ok && created && v.Serves(id) && manifest.IsDataFile(p) {
 			orphans = append(orphans, p)
 		}
 	}
@@ -250,11 +278,11 @@ func (g *Collector) DropUnusedStaging(ctx context.Context) error {
 	return nil
 }
 
-// ForgetDropped removes the manifests of tables that are gone, then their files.
-func (g *Collector) ForgetDropped(ctx context.Context) error {
+// ForgetDropped removes the manifests of the tables in some Raft groups that are gone, then their files.
+func (g *Collector) ForgetDropped(ctx context.Context, groups log.GroupSet) error {
 	var paths []string
 	batches, err := host.Read(g.node, func(v *materializer.View) (batches []*mutation.Batch, err error) {
-		batches, paths, err = dropped(v)
+		batches, paths, err = dropped(v, groups)
 		return batches, err
 	})
 	if err != nil {
@@ -268,13 +296,13 @@ func (g *Collector) ForgetDropped(ctx context.Context) error {
 	return g.Remove(ctx, paths)
 }
 
-func dropped(v *materializer.View) (batches []*mutation.Batch, paths []string, err error) {
-	tables, err := manifest.Tables(v)
+func dropped(v *materializer.View, groups log.GroupSet) (batches []*mutation.Batch, paths []string, err error) {
+	tables, err := manifest.ServedTables(v)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, id := range tables {
-		if !v.Catalog().WasDropped(id) {
+		if !v.Catalog().WasDropped(id) || !groups.Has(v.Catalog().GroupOf(log.Partition{Table: id})) {
 			continue
 		}
 		files, err := manifest.Objects(v, id)

@@ -259,7 +259,7 @@ func (r *Run) WriteAll(ctx context.Context, batches []*mutation.Batch) (sure boo
 	for i, b := range batches {
 		b.IdempotencyKey = fmt.Sprintf("flusher/%s/%d", r.Status.ID, r.batches)
 		r.batches++
-		if sure, err = r.actor.write(ctx, b); err != nil {
+		if sure, err = r.actor.write(ctx, r.Table, b); err != nil {
 			return sure || i < len(batches)-1, err
 		}
 	}
@@ -273,7 +273,7 @@ const attempts = 10
 // same key gives the answer of the first time. A job that is killed meanwhile does not stop it, but
 // the end of the Actor does. sure reports that after an error b is certainly not applied and never
 // will be.
-func (a *Actor) write(ctx context.Context, b *mutation.Batch) (sure bool, err error) {
+func (a *Actor) write(ctx context.Context, table log.TableID, b *mutation.Batch) (sure bool, err error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(a.life, cancel)()
@@ -284,6 +284,9 @@ func (a *Actor) write(ctx context.Context, b *mutation.Batch) (sure bool, err er
 			return err != nil, err
 		}
 		doubt = doubt || !problem.Is(err, problem.DiskFull)
+		if !a.node.State.Catalog().Serves(table) { // the job must not keep its slot from the other groups
+			break
+		}
 		a.node.Logger.Warn("commit of a flush has no answer yet", "error", err)
 		if ctx.Err() != nil {
 			break

@@ -1,6 +1,7 @@
 package purge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,33 +27,52 @@ type Erasure struct {
 	Position string `json:"position"`
 	// Before has the offset of each partition below which no segment may remain.
 	Before map[log.TableID]map[log.PartitionID]log.Offset `json:"before,omitempty"`
+	// Layout identifies the placement of the groups, and is 0 if none is placed. A move can bring old data to
+	// a node that has erased its files, so the erasure is repeated for each layout.
+	Layout uint64 `json:"layout,omitempty"`
 }
 
 // eraseNodes is the last step. A node answers with a VersionConflict if a file that it has to erase is
 // still in use. Segments end at different offsets on each node, so the leader cannot foresee that.
 func (p *purge) eraseNodes(ctx context.Context) error {
+	if len(p.Pending) > 0 { // another node has begun to cut the logs again
+		if err := p.eachPending(ctx, p.cutAgain); err != nil {
+			return err
+		}
+		if err := p.save(ctx); err != nil {
+			return err
+		}
+	}
 	if err := p.clearIfDropped(ctx); err != nil {
 		return err
 	}
 	if err := p.options.Garbage.DropUnusedStaging(ctx); err != nil {
 		return err
 	}
-	if err := p.options.Garbage.ForgetDropped(ctx); err != nil {
+	if err := p.forgetDropped(ctx); err != nil {
 		return err
 	}
-	p.Job = p.status.ID
+	p.Job, p.Layout = p.status.ID, p.layout()
 	err := p.options.Cluster.EraseEverywhere(ctx, p.Erasure)
+	if err == nil && p.options.Cluster.Placement() != nil {
+		if _, err = p.options.Cluster.Barrier(ctx); err == nil && p.layout() != p.Layout {
+			err = errMoving
+		}
+	}
 	if !problem.Is(err, problem.VersionConflict) {
 		return err
 	}
-	for id := range p.Before {
-		if t := p.lookUp(id); t != nil {
-			if err := p.cut(ctx, t); err != nil {
-				return p.about(id, err)
-			}
-		}
+	p.Pending = p.affected()
+	return cmp.Or(p.eachPending(ctx, p.cutAgain), err)
+}
+
+var errMoving = errors.New("the replicas of a Raft group are changing")
+
+func (p *purge) cutAgain(ctx context.Context, id log.TableID) error {
+	if t := p.lookUp(id); t != nil {
+		return p.cut(ctx, t)
 	}
-	return err
+	return nil
 }
 
 // clearIfDropped makes a drop of the purged table final, because the other steps skip such a table.
@@ -108,7 +128,8 @@ func (all *erasures) start(e Erasure, unfinished map[string]log.TableID) *erasur
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	maps.DeleteFunc(all.runs, func(job string, _ *erasureRun) bool { return job != e.Job && unfinished[job] == 0 })
-	if all.runs[e.Job] == nil {
+	if last := all.runs[e.Job]; last == nil || last.Layout != e.Layout {
+		delete(all.runs, e.Job)
 		run := &erasureRun{Erasure: e, done: make(chan struct{})}
 		select {
 		case all.queue <- run:
@@ -125,9 +146,25 @@ func (pg *Purger) runErasures(life context.Context) {
 		case <-life.Done():
 			return
 		case run := <-pg.erasures.queue:
-			run.err = pg.options.Cluster.EraseHere(life, run.Erasure, func() error { return pg.eraseDataFiles(life, run.Erasure) })
+			run.err = pg.eraseHere(life, run.Erasure)
 			close(run.done)
 		}
+	}
+}
+
+// eraseHere fails if this node begins or ceases to serve a group meanwhile, because each part of the erasure
+// skips the groups that are not served.
+func (pg *Purger) eraseHere(ctx context.Context, e Erasure) error {
+	var changed <-chan struct{}
+	if e.Layout != 0 {
+		changed = pg.placement().Changed()
+	}
+	err := pg.options.Cluster.EraseHere(ctx, e, func() error { return pg.eraseDataFiles(ctx, e) })
+	select {
+	case <-changed:
+		return errMoving
+	default:
+		return err
 	}
 }
 
@@ -141,7 +178,11 @@ func (pg *Purger) eraseDataFiles(ctx context.Context, e Erasure) error {
 	if _, err := pg.options.Cluster.Barrier(ctx); err != nil {
 		return err
 	}
-	unused, err := host.Read(pg.node, func(v *materializer.View) ([]string, error) { return e.unusedOf(v, paths) })
+	held := log.AllGroups
+	if e.Layout != 0 {
+		held = pg.placement().Held()
+	}
+	unused, err := host.Read(pg.node, func(v *materializer.View) ([]string, error) { return e.unusedOf(v, held, paths) })
 	if err == nil {
 		err = pg.options.Garbage.Remove(ctx, unused)
 	}
@@ -160,23 +201,26 @@ func (pg *Purger) eraseDataFiles(ctx context.Context, e Erasure) error {
 var firstReleaseFile = regexp.MustCompile(`^[^/]+/\w*\.\w*-\d+/\d+/[^/]+\.parquet$`)
 
 // unusedOf returns the paths to erase. A file with a higher number than its manifest may yet be
-// committed, and has no removed changes.
-func (e *Erasure) unusedOf(v *materializer.View, paths []string) ([]string, error) {
-	listed, err := manifest.AllPaths(v)
+// committed, and has no removed changes. No file of a group is in use unless this node holds a replica.
+func (e *Erasure) unusedOf(v *materializer.View, held log.GroupSet, paths []string) ([]string, error) {
+	listed, err := manifest.ServedPaths(v)
 	if err != nil {
 		return nil, err
 	}
-	pinned, err := manifest.Pinned(v) // by snapshots that follow the rewrite
+	pinned, err := manifest.ServedPinned(v) // by snapshots that follow the rewrite
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(listed, pinned)
-	numbers, err := manifest.Versions(v)
+	numbers, err := manifest.ServedVersions(v)
 	return slices.DeleteFunc(paths, func(path string) bool {
 		id, number := manifest.ParsePath(path)
 		_, used := listed[path]
 		dropped := v.Catalog().StoredTable(id) == nil
 		own := manifest.IsDataFile(path) || e.Before[id] != nil && firstReleaseFile.MatchString(path)
+		if !v.Serves(id) {
+			return !own || held.Has(v.Catalog().GroupOf(log.Partition{Table: id}))
+		}
 		return used || !own || !dropped && (e.Before[id] == nil || number > numbers[id])
 	}), err
 }

@@ -32,6 +32,8 @@ type Cluster interface {
 	Barrier(ctx context.Context) (log.Position, error)
 	// Lost returns an error if a restore or a recovery has lost a position.
 	Lost(at log.Position) error
+	// Placement may return nil if no group can be placed.
+	Placement() *log.Placement
 	Catalog() *catalog.Catalog
 	Readiness() *readable.Tracker
 	// EraseEverywhere calls Purger.Erase on every node. Its error names those that have not finished.
@@ -62,10 +64,14 @@ type Purger struct {
 
 // New returns a Purger. The caller calls its Run.
 func New(n *host.Node, o Options) *Purger {
-	return &Purger{
+	pg := &Purger{
 		node: n, options: o, changed: make(chan struct{}, 1),
 		erasures: erasures{queue: make(chan *erasureRun, o.Queue), runs: map[string]*erasureRun{}},
 	}
+	if o.Cluster != nil && pg.placement() != nil {
+		pg.serveGroups(pg.placement())
+	}
+	return pg
 }
 
 // Start selects versions of rows, and records a job that erases them. The leader runs the job, but any
@@ -123,7 +129,7 @@ func (pg *Purger) Kill(ctx context.Context, id string) error {
 }
 
 // Run serves Erase until life ends. Once recovered is closed, it also keeps one goroutine for each row
-// of system.purges while this node leads.
+// of system.purges while this node has its turn.
 func (pg *Purger) Run(life context.Context, recovered <-chan struct{}) {
 	var owned sync.WaitGroup
 	defer owned.Wait()
@@ -140,22 +146,23 @@ func (pg *Purger) Run(life context.Context, recovered <-chan struct{}) {
 		case <-pg.changed:
 		case <-tick.C:
 		}
-		var due map[string]log.TableID
-		if recovered == nil && pg.node.Leads() {
-			due, _ = job.Purges(pg.node) // no purge can run while the state is unreadable
-		}
-		cause := job.ErrKilled // a purge that has ended otherwise waits for nothing
-		if due == nil {
-			cause = context.Canceled
+		var all map[string]log.TableID
+		if recovered == nil {
+			all, _ = job.Purges(pg.node) // no purge can run while the state is unreadable
 		}
 		for id, cancel := range running {
-			if due[id] == 0 {
-				cancel(cause)
-				delete(running, id)
+			switch {
+			case all != nil && all[id] == 0: // a purge that has ended otherwise waits for nothing
+				cancel(job.ErrKilled)
+			case all == nil || !pg.hasTurn(id):
+				cancel(context.Canceled)
+			default:
+				continue
 			}
+			delete(running, id)
 		}
-		for id := range due {
-			if running[id] == nil {
+		for id := range all {
+			if running[id] == nil && pg.hasTurn(id) {
 				ctx, cancel := context.WithCancelCause(life)
 				running[id] = cancel
 				owned.Go(func() {
@@ -208,13 +215,19 @@ func (p *purge) run(ctx context.Context, id string) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if r, failed := p.loadPurge(id); failed == nil && !errors.Is(err, errJobCancelled) && r.status.Error != describeObstacle(err) && p.node.Leads() {
-			r.status.Error = describeObstacle(err)
-			p.node.Logger.Info("a purge has to wait", "job", id, "step", r.step, "cause", errors.Join(err, p.savePurge(ctx, r)))
+		if !errors.Is(err, errJobCancelled) && !errors.Is(err, errHandedOver) && p.hasTurn(id) {
+			p.showObstacle(ctx, id, err)
 		}
 		if !clock.Sleep(ctx, pause) {
 			return
 		}
+	}
+}
+
+func (p *purge) showObstacle(ctx context.Context, id string, err error) {
+	if r, failed := p.loadPurge(id); failed == nil && r.status.Error != describeObstacle(err) {
+		r.status.Error = describeObstacle(err)
+		p.node.Logger.Info("a purge has to wait", "job", id, "step", r.step, "cause", errors.Join(err, p.savePurge(ctx, r)))
 	}
 }
 
@@ -252,13 +265,18 @@ func (p *purge) resume(ctx context.Context, id string) (err error) {
 	if p.record, err = p.loadPurge(id); err != nil {
 		return err
 	}
+	if p.Turn != 0 && !p.node.Duties().Has(p.Turn) {
+		return errHandedOver
+	}
 	steps := purgeSteps()
 	first := slices.IndexFunc(steps, func(s purgeAction) bool { return s.name == p.step })
 	at, err := log.ParsePosition(p.Position)
 	if err != nil || first < 0 {
 		return fmt.Errorf("this release does not understand the step %q at %q", p.step, p.Position)
 	}
-	if p.options.Cluster.Lost(at) != nil { // the offsets may now be those of other rows
+	if lost, err := p.isLost(ctx, at); err != nil {
+		return err
+	} else if lost { // the offsets may now be those of other rows
 		return p.end(ctx, job.Failed, "a restore or recovery has lost a part of the purge; run the statement again")
 	}
 	for i := first; i < len(steps); i++ {
@@ -281,7 +299,7 @@ func (p *purge) resume(ctx context.Context, id string) (err error) {
 
 // save records the progress, with a position that includes it.
 func (p *purge) save(ctx context.Context) error {
-	at, err := p.options.Cluster.Barrier(ctx)
+	at, err := p.position(ctx)
 	if err != nil {
 		return err
 	}

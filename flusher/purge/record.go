@@ -37,6 +37,10 @@ type record struct {
 	// Views has the traced views that are not clean yet. Other views lose all of their history.
 	Views    map[log.TableID]*viewTrace `json:"views,omitempty"`
 	PastOnly bool                       `json:"past_only,omitempty"` // see manifest.PurgeRequest
+	// Turn is the table whose maintainer runs the purge, or 0 for the purged table.
+	Turn log.TableID `json:"turn,omitempty"`
+	// Pending has the tables of Before that the current step has yet to rewrite, or to cut again.
+	Pending []log.TableID `json:"pending,omitempty"`
 	Erasure
 }
 

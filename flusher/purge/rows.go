@@ -183,11 +183,11 @@ func (p *purge) removeOffsets(ctx context.Context, t *catalog.Table, offsets man
 }
 
 // writePlanned writes the batches that plan builds from a new view. It skips empty ones.
-func (p *purge) writePlanned(ctx context.Context, id log.TableID, plan host.Plan) error {
-	batches, err := host.ReadTable(p.node, id, plan)
+func (pg *Purger) writePlanned(ctx context.Context, id log.TableID, plan host.Plan) error {
+	batches, err := host.ReadTable(pg.node, id, plan)
 	for _, b := range batches {
 		if err == nil && b != nil && len(b.Mutations) > 0 {
-			_, err = p.node.Writer.Write(ctx, b)
+			_, err = pg.node.Writer.Write(ctx, b)
 		}
 	}
 	return err
@@ -202,7 +202,11 @@ func (p *purge) cutAndNote(ctx context.Context, t *catalog.Table) error {
 	if p.Before == nil {
 		p.Before = map[log.TableID]map[log.PartitionID]log.Offset{}
 	}
-	p.Before[t.ID] = p.endsOf(t)
+	ends, err := p.endsOf(t)
+	if err != nil {
+		return err
+	}
+	p.Before[t.ID] = ends
 	if err := p.cut(ctx, t); err != nil {
 		return err
 	}
@@ -211,42 +215,76 @@ func (p *purge) cutAndNote(ctx context.Context, t *catalog.Table) error {
 
 // cutCopies is cutAndNote for a system table into whose log routines may have copied rows.
 func (p *purge) cutCopies(ctx context.Context, id log.TableID) error {
-	t := p.lookUp(id)
-	ends := p.endsOf(t)
-	if len(ends) == 0 {
-		return nil
+	ends, err := p.cutUnflushed(ctx, id)
+	if len(ends) > 0 {
+		p.Before[id] = ends
 	}
-	p.Before[t.ID] = ends
-	return p.cut(ctx, t)
+	return err
 }
 
-// cutUnflushed is cut for a table without data files, whose partitions may be in several Raft groups.
-func (p *purge) cutUnflushed(ctx context.Context, t *catalog.Table) error {
-	for id, end := range p.endsOf(t) {
-		if err := p.writePlanned(ctx, t.ID, p.options.Retention.PlanCut(map[log.PartitionID]log.Offset{id: end})); err != nil {
-			return err
+// cutUnflushed is cut for a system table that has a partition in each Raft group. It returns the new starts.
+func (p *purge) cutUnflushed(ctx context.Context, id log.TableID) (_ map[log.PartitionID]log.Offset, err error) {
+	c, ends := p.options.Cluster.Catalog(), map[log.PartitionID]log.Offset{}
+	for _, part := range c.TableByID(id).LogPartitions() {
+		var end log.Offset
+		if g := c.GroupOf(part); c.Placed().Has(g) {
+			end, err = callCut.Call(ctx, p.placement(), g, id)
+		} else {
+			end, err = p.cutPartition(ctx, g, id)
 		}
-	}
-	return nil
-}
-
-func (p *purge) endsOf(t *catalog.Table) map[log.PartitionID]log.Offset {
-	ends := map[log.PartitionID]log.Offset{}
-	for _, part := range t.LogPartitions() {
-		if end := p.node.Log.End(part); end > t.FirstOffset {
+		if err != nil {
+			return nil, err
+		}
+		if end > 0 {
 			ends[part.ID] = end
 		}
 	}
-	return ends
+	return ends, nil
+}
+
+// cutPartition empties the log of a system table in one group, and returns its end.
+func (pg *Purger) cutPartition(ctx context.Context, g log.GroupID, id log.TableID) (end log.Offset, err error) {
+	part := log.Partition{Table: id, ID: log.PartitionID(g - 1)}
+	if end, err = pg.endOf(part); err != nil || end == 0 {
+		return 0, err
+	}
+	return end, pg.writePlanned(ctx, id, pg.options.Retention.PlanCut(map[log.PartitionID]log.Offset{part.ID: end}))
+}
+
+// endOf returns the end of a partition in the log, which reports 0 for a group that is not served.
+func (pg *Purger) endOf(part log.Partition) (log.Offset, error) {
+	if end := pg.node.Log.End(part); end > 0 || pg.options.Cluster.Catalog().Placed() == 0 {
+		return end, nil
+	}
+	return host.Read(pg.node, func(v *materializer.View) (log.Offset, error) { return v.End(part) })
+}
+
+// endsOf returns the ends of the partitions of a user's table that have had changes.
+func (p *purge) endsOf(t *catalog.Table) (map[log.PartitionID]log.Offset, error) {
+	ends := map[log.PartitionID]log.Offset{}
+	for _, part := range t.LogPartitions() {
+		end, err := p.endOf(part)
+		if err != nil {
+			return nil, err
+		}
+		if end > t.FirstOffset {
+			ends[part.ID] = end
+		}
+	}
+	return ends, nil
 }
 
 // cut flushes t and moves the start of its log to the present end. The topic in which Kafka
 // transactions stage rows is cut only up to the first open transaction.
 func (p *purge) cut(ctx context.Context, t *catalog.Table) error {
 	if !catalog.KeepsLog(t.ID) {
-		return p.cutUnflushed(ctx, t)
+		_, err := p.cutUnflushed(ctx, t.ID)
+		return err
 	}
-	ends := p.endsOf(t)
+	ends, err := p.endsOf(t)
+	if err != nil {
+		return err
+	}
 	if t.Topic != nil {
 		return p.options.Retention.TrimBatches(ctx, t)
 	}
@@ -279,25 +317,27 @@ func (p *purge) flushTo(ctx context.Context, t *catalog.Table, ends map[log.Part
 // rewriteFiles replaces the data files that contain removed changes, or the values of a dropped or
 // converted column.
 func (p *purge) rewriteFiles(ctx context.Context) error {
-	for id := range p.Before {
-		if !catalog.KeepsLog(id) {
-			continue
+	if len(p.Pending) == 0 {
+		p.Pending = slices.DeleteFunc(p.affected(), func(id log.TableID) bool { return !catalog.KeepsLog(id) })
+	}
+	if err := p.eachPending(ctx, p.rewriteTable); err != nil {
+		return err
+	}
+	return p.clearIfDropped(ctx) // before the position of the erasure is taken
+}
+
+func (p *purge) rewriteTable(ctx context.Context, id log.TableID) error {
+	// The first compaction may have begun before the removal. The second cannot have.
+	for i := 0; i < 2 && p.lookUp(id) != nil; i++ {
+		files, err := host.ReadTable(p.node, id, history.Read)
+		if err == nil && holdErased(files) {
+			err = p.runJob(ctx, files.Definition, job.Compact)
 		}
-		// The first compaction may have begun before the removal. The second cannot have.
-		for i := 0; i < 2 && p.lookUp(id) != nil; i++ {
-			files, err := host.ReadTable(p.node, id, history.Read)
-			if err == nil && holdErased(files) {
-				err = p.runJob(ctx, files.Definition, job.Compact)
-			}
-			if err != nil {
-				return p.about(id, err)
-			}
-		}
-		if err := p.unpin(ctx, id); err != nil {
+		if err != nil {
 			return err
 		}
 	}
-	return p.clearIfDropped(ctx) // before the position of the erasure is taken
+	return p.unpin(ctx, id)
 }
 
 func holdErased(t *history.Table) bool {

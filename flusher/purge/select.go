@@ -128,9 +128,12 @@ func (pg *Purger) scanPartitions(ctx context.Context, t *catalog.Table, read fun
 // selectRows returns a record with the offsets of the versions to erase.
 func (pg *Purger) selectRows(ctx context.Context, q manifest.PurgeRequest, earlier earlierMatches) (r *record, warnings []string, err error) {
 	t := q.Table
-	upgraded, err := host.ReadTable(pg.node, t.ID, func(v *materializer.View, t *catalog.Table) (bool, error) {
-		return v.FeatureVersion() >= feature.Safeguards, checkPurgeable(v, t)
+	upgraded, err := host.ReadTable(pg.node, t.ID, func(v *materializer.View, _ *catalog.Table) (bool, error) {
+		return v.FeatureVersion() >= feature.Safeguards, nil
 	})
+	if err == nil {
+		err = pg.checkPurgeable(ctx, t)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -63,13 +63,13 @@ func (p *purge) traceViews(ctx context.Context) error {
 	return nil
 }
 
-// hashPurged fills copyPath.purged, and adds the timestamps of the selected changes to times. It returns
+// hashPurged fills copyPath.Purged, and adds the timestamps of the selected changes to times. It returns
 // false if another purge has removed selected versions.
 func (p *purge) hashPurged(ctx context.Context, t *catalog.Table, paths map[log.TableID][]copyPath, times map[int64]bool) (complete bool, err error) {
 	var all []copyPath
 	for _, some := range paths {
 		for i := range some {
-			some[i].purged = map[uint64]bool{}
+			some[i].Purged = map[uint64]bool{}
 		}
 		all = append(all, some...)
 	}
@@ -93,7 +93,7 @@ func (p *purge) hashPurged(ctx context.Context, t *catalog.Table, paths map[log.
 				return err
 			}
 			for _, path := range all {
-				path.purged[hashColumns(&r, path.from)] = true
+				path.Purged[hashColumns(&r, path.from)] = true
 			}
 			return nil
 		})
@@ -102,16 +102,27 @@ func (p *purge) hashPurged(ctx context.Context, t *catalog.Table, paths map[log.
 }
 
 func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copyPath, times map[int64]bool) (*viewTrace, error) {
-	if err := p.awaitDerived(ctx, d); err != nil {
+	q := traceRequest{
+		View: d.ID, Schema: d.Schema().Version, Paths: paths, Times: times, PastOnly: p.PastOnly, Created: p.status.Created,
+		Shared: slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.from, t) }),
+	}
+	if g, elsewhere := p.elsewhere(d.ID); elsewhere {
+		return callTrace.Call(ctx, p.placement(), g, q)
+	}
+	if err := p.awaitHere(ctx, d); err != nil {
 		return nil, err
 	}
+	return p.traceHere(ctx, d, q)
+}
+
+func (pg *Purger) traceHere(ctx context.Context, d *catalog.Table, q traceRequest) (*viewTrace, error) {
 	trace := &viewTrace{Changes: purgedOffsets{}, Deletions: map[log.PartitionID]int64{}}
-	shared := slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.from, t) })
-	keyIsCopied := !slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.to, d) })
+	paths, shared := q.Paths, q.Shared
+	keyIsCopied := !slices.ContainsFunc(paths, func(c copyPath) bool { return !hasKey(c.To, d) })
 	match := func(r datum.Row) (bool, error) {
-		return slices.ContainsFunc(paths, func(c copyPath) bool { return c.purged[hashColumns(r, c.to)] }), nil
+		return slices.ContainsFunc(paths, func(c copyPath) bool { return c.Purged[hashColumns(r, c.To)] }), nil
 	}
-	return trace, p.scanPartitions(ctx, d, func(scan *changeScan, part log.PartitionID) error {
+	return trace, pg.scanPartitions(ctx, d, func(scan *changeScan, part log.PartitionID) error {
 		s := newSelection(manifest.PurgeRequest{Table: d, Match: match, PastOnly: true}, nil)
 		err := s.search(ctx, scan, part)
 		trace.Changes[part] = s.offsets
@@ -119,8 +130,8 @@ func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copy
 		inherited := len(s.incomplete) > 0
 		trace.Shared = trace.Shared || shared || inherited
 		for at, c := range s.counterparts {
-			byJob := !p.PastOnly && c.timestamp >= p.status.Created
-			own := !inherited && (!shared && (byJob || times[c.timestamp]) || keyIsCopied && byJob)
+			byJob := !q.PastOnly && c.timestamp >= q.Created
+			own := !inherited && (!shared && (byJob || q.Times[c.timestamp]) || keyIsCopied && byJob)
 			if c.op == row.Inserted && !own { // the counterpart of a deletion
 				trace.Deletions[part] = max(trace.Deletions[part], int64(at))
 			}
@@ -130,11 +141,11 @@ func (p *purge) traceView(ctx context.Context, d, t *catalog.Table, paths []copy
 }
 
 // copyPath is one way in which the rows of the purged table reach a view. A row of the view that has
-// received anything from a row of the table in this way has the same values in the columns to as that
+// received anything from a row of the table in this way has the same values in the columns To as that
 // row has in the columns from.
 type copyPath struct {
-	from, to []int
-	purged   map[uint64]bool // hashes of the values in the purged versions
+	from, To []int
+	Purged   map[uint64]bool // hashes of the values in the purged versions
 }
 
 // traces returns all paths to the table and to each view whose rows can be attributed to those of the
@@ -150,7 +161,7 @@ func (l *lineage) traces() map[log.TableID][]copyPath {
 			columns = append(columns, i)
 		}
 	}
-	paths := map[log.TableID][]copyPath{t.ID: {{from: columns, to: columns}}}
+	paths := map[log.TableID][]copyPath{t.ID: {{from: columns, To: columns}}}
 	for _, d := range l.tables() {
 		if d.IsMaterialized() && !l.replaced[d.ID] {
 			paths[d.ID] = l.pathsTo(d, paths)
@@ -173,13 +184,13 @@ func (l *lineage) pathsTo(d *catalog.Table, known map[log.TableID][]copyPath) (p
 		}
 		for _, path := range known[s.Table] {
 			var next copyPath
-			for i, place := range path.to {
+			for i, place := range path.To {
 				column := l.catalog.TableByID(s.Table).Schema().Columns[place]
 				for _, to := range copiesIn(d, program, port, column) {
-					next.from, next.to = append(next.from, path.from[i]), append(next.to, to)
+					next.from, next.To = append(next.from, path.from[i]), append(next.To, to)
 				}
 			}
-			if next.to == nil || len(paths) == maxPaths {
+			if next.To == nil || len(paths) == maxPaths {
 				return nil
 			}
 			paths = append(paths, next)

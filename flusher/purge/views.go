@@ -24,14 +24,14 @@ import (
 )
 
 // checkPurgeable returns an error if rows of t, or their copies in derived tables, cannot be erased.
-func checkPurgeable(v *materializer.View, t *catalog.Table) error {
+func (pg *Purger) checkPurgeable(ctx context.Context, t *catalog.Table) error {
 	if t.Topic != nil {
 		return problem.New(problem.Unsupported, "%s is a topic: its records cannot be purged", t.QualifiedName()).
 			WithHint("topics store the producers' batches unchanged; copy the other records to a new topic, drop this one with all views that ever read it, " +
 				"and run PURGE FROM any_table WHERE false to erase its files")
 	}
-	for _, d := range v.Catalog().DerivedFrom(t) {
-		if err := checkDerived(v, d, t); err != nil {
+	for _, d := range pg.options.Cluster.Catalog().DerivedFrom(t) {
+		if err := pg.check(ctx, viewCheck{View: d.ID, Purged: t.ID}); err != nil {
 			return err
 		}
 	}
@@ -56,8 +56,7 @@ func (pg *Purger) checkLineage(ctx context.Context, r *record) error {
 		if !keeps(d) {
 			continue
 		}
-		check := func(v *materializer.View, d *catalog.Table) (any, error) { return nil, checkFinalRows(v, d) }
-		if _, err := host.ReadTable(pg.node, d.ID, check); err != nil {
+		if err := pg.check(ctx, viewCheck{View: d.ID}); err != nil {
 			return err
 		}
 	}
@@ -168,14 +167,22 @@ func (p *purge) awaitReaders(ctx context.Context, t *catalog.Table) error {
 	return nil
 }
 
-func (p *purge) awaitDerived(ctx context.Context, d *catalog.Table) error {
+func (pg *Purger) awaitDerived(ctx context.Context, d *catalog.Table) error {
+	if g, elsewhere := pg.elsewhere(d.ID); elsewhere {
+		_, err := callAwait.Call(ctx, pg.placement(), g, d.ID)
+		return err
+	}
+	return pg.awaitHere(ctx, d)
+}
+
+func (pg *Purger) awaitHere(ctx context.Context, d *catalog.Table) error {
 	if d.Derived.IsSwitching() {
 		return errBuilding(d)
 	}
 	if d.Derived.Next == nil {
-		return p.options.Cluster.Readiness().AwaitView(ctx, d)
+		return pg.options.Cluster.Readiness().AwaitView(ctx, d)
 	}
-	stopped, _ := host.ReadTable(p.node, d.ID, func(v *materializer.View, _ *catalog.Table) (bool, error) {
+	stopped, _ := host.ReadTable(pg.node, d.ID, func(v *materializer.View, _ *catalog.Table) (bool, error) {
 		s, err := v.ViewStatus(d, d.Derived.Next)
 		return err == nil && s.Stopped, err
 	})
@@ -206,6 +213,9 @@ func (p *purge) cleanViews(ctx context.Context) error {
 		left := slices.DeleteFunc(l.tables(), func(d *catalog.Table) bool { return p.Before[d.ID] != nil })
 		if len(left) == 0 {
 			return nil
+		}
+		if err := p.takeTurn(ctx, left[0].ID); err != nil {
+			return err
 		}
 		if err := p.settle(ctx, left[0], t); err != nil {
 			return p.about(left[0].ID, err)
@@ -331,7 +341,10 @@ func (p *purge) removeReplaced(ctx context.Context, d *catalog.Table) (err error
 		if _, err := p.options.Cluster.Barrier(ctx); err != nil {
 			return err
 		}
-		s = &settledView{ends: p.endsOf(d)}
+		s = new(settledView)
+		if s.ends, err = p.endsOf(d); err != nil {
+			return err
+		}
 		if s.deletions, err = p.unreadDeletions(ctx, d); err != nil {
 			return err
 		}
@@ -406,6 +419,9 @@ func warnOfConsumers(v *materializer.View, t *catalog.Table, needed map[log.Part
 			return nil, err
 		}
 		for p, at := range groups {
+			if !v.Serves(d.ID) { // its consumers may lag
+				return append(warnings, fmt.Sprintf(text, "the views of "+t.QualifiedName())), nil
+			}
 			if end, err := v.End(log.Partition{Table: d.ID, ID: p}); err != nil || deletes || at < int64(end) {
 				return append(warnings, fmt.Sprintf(text, "the views of "+t.QualifiedName())), err
 			}

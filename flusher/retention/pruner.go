@@ -38,8 +38,8 @@ type Pruner struct {
 // ExpireSnapshots removes the expired Iceberg snapshots that package lake has published. On a full disk,
 // it also removes those that may pin replaced files, so that readers never keep writers waiting.
 func (p *Pruner) ExpireSnapshots(ctx context.Context) error {
-	now, full := p.Node.Clock.Now(), p.Node.Full()
-	if !full && !clock.Elapsed(p.checked, now, p.pause) {
+	now, full, kept := p.Node.Clock.Now(), p.Node.Full(), p.Node.Duties().Kept()
+	if kept == 0 || !full && !clock.Elapsed(p.checked, now, p.pause) {
 		return nil
 	}
 	var next int64
@@ -50,7 +50,10 @@ func (p *Pruner) ExpireSnapshots(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, b := range batches {
+	for id, b := range batches {
+		if !kept.Has(p.Node.State.Catalog().GroupOf(log.Partition{Table: id})) {
+			continue
+		}
 		if err := p.Node.Attempt(ctx, b); err != nil {
 			return fmt.Errorf("expire snapshots: %w", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"kalamlog.dev/kalam/flusher/garbage"
@@ -118,8 +119,12 @@ func (r *Enforcer) PlanCut(ends map[log.PartitionID]log.Offset) host.Plan {
 // trimmedTables lists the due tables whose logs this node trims.
 func (r *Enforcer) trimmedTables() ([]*catalog.Table, error) {
 	duties := r.node.Duties()
+	kept := duties.Kept()
 	return r.tables(func(t *catalog.Table) bool {
-		return (t.ID >= catalog.FirstUserTable || !catalog.KeepsLog(t.ID)) && duties.Has(t.ID)
+		if t.ID < catalog.FirstUserTable { // one with several partitions has one in each group
+			return !catalog.KeepsLog(t.ID) && (kept.Has(1) || t.Partitions > 1 && kept != 0)
+		}
+		return duties.Has(t.ID)
 	})
 }
 
@@ -259,6 +264,10 @@ func (r *Enforcer) write(ctx context.Context, t *catalog.Table, plan planner) er
 // limitedLogs returns the logs of t with the offsets at which they are to begin.
 func (r *Enforcer) limitedLogs(v *materializer.View, t *catalog.Table) ([]*partitionLog, error) {
 	logs, err := r.logs(v, t)
+	if t.ID < catalog.FirstUserTable {
+		kept := r.node.Duties().Kept()
+		logs = slices.DeleteFunc(logs, func(l *partitionLog) bool { return !kept.Has(v.Catalog().GroupOf(l.id)) })
+	}
 	if err == nil {
 		err = r.applyLimits(t, logs, r.limits(t))
 	}
@@ -344,6 +353,7 @@ type partitionLog struct {
 	from, to, flushed log.Offset
 }
 
+// logs omits the partitions of a system table that this node does not serve.
 func (r *Enforcer) logs(v *materializer.View, t *catalog.Table) ([]*partitionLog, error) {
 	ends, err := manifest.Ends(v, t)
 	if err != nil {
@@ -352,6 +362,9 @@ func (r *Enforcer) logs(v *materializer.View, t *catalog.Table) ([]*partitionLog
 	var logs []*partitionLog
 	for i := range t.Partitions {
 		id := log.Partition{Table: t.ID, ID: log.PartitionID(i)}
+		if t.ID < catalog.FirstUserTable && !v.Catalog().Served().Has(v.Catalog().GroupOf(id)) {
+			continue
+		}
 		start, err := v.Start(id)
 		if err != nil {
 			return nil, err

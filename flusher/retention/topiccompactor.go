@@ -80,7 +80,7 @@ func (r *TopicCompactor) Run(life context.Context, interval time.Duration) {
 		for err == nil && r.backlogs.exist() {
 			err = r.CompactDue(life)
 		}
-		if err != nil && life.Err() == nil {
+		if err != nil && life.Err() == nil && !host.HasMoved(err) {
 			r.node.Logger.Error("topics are not compacted, trying again", "error", err)
 		}
 	}
@@ -89,7 +89,8 @@ func (r *TopicCompactor) Run(life context.Context, interval time.Duration) {
 // CompactDue makes one pass over the partitions that are due. A topic that needs another one is due
 // again at once.
 func (r *TopicCompactor) CompactDue(ctx context.Context) error {
-	due, err := r.retention.tables(isCompacted)
+	c := r.node.State.Catalog()
+	due, err := r.retention.tables(func(t *catalog.Table) bool { return isCompacted(t) && c.Serves(t.ID) })
 	behind := map[log.TableID]bool{}
 	for _, t := range due {
 		if r.node.Held(t.Created) {

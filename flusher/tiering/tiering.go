@@ -87,7 +87,7 @@ func (m *Manager) round(ctx context.Context) (changed bool) {
 }
 
 func isOvertaken(err error) bool {
-	return errors.Is(err, host.ErrDropped) || slices.ContainsFunc([]problem.Code{problem.VersionConflict, problem.DuplicateKey, problem.Trimmed},
+	return errors.Is(err, host.ErrDropped) || host.HasMoved(err) || slices.ContainsFunc([]problem.Code{problem.VersionConflict, problem.DuplicateKey, problem.Trimmed},
 		func(code problem.Code) bool { return problem.Is(err, code) })
 }
 

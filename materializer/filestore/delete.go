@@ -15,6 +15,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/groupcall"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
@@ -23,10 +24,12 @@ import (
 	"kalamlog.dev/kalam/materializer/objstore/bucket"
 )
 
-// Deletion is what a Store needs to delete files from storages. All but Interval are required.
+// Deletion is what a Store needs to delete files from storages. All but Placement and Interval are required.
 type Deletion struct {
 	Clock clock.Clock
-	Leads func() bool
+	Leads func() bool // the first Raft group
+	// Placement lets the leaders of placed groups collect their garbage.
+	Placement *log.Placement
 	// LeadsAny reports whether this node leads any Raft group, and so deletes the files that its own jobs
 	// release. It may be nil.
 	LeadsAny func() bool
@@ -73,7 +76,7 @@ func (s *Store) maintainOne(ctx context.Context, r *remote, interval time.Durati
 	defer r.garbage.busy.Store(false)
 	var err error
 	switch d := s.o.Deletion; {
-	case d.Leads():
+	case d.Leads(), d.Placement != nil && d.Placement.Led() != 0:
 		err = s.collect(ctx, r)
 	case d.LeadsAny != nil && d.LeadsAny():
 		r.garbage.listed = time.Time{}
@@ -100,7 +103,7 @@ func (s *Store) collect(ctx context.Context, r *remote) error {
 		if empty, listing = s.findGarbage(ctx, r); listing == nil {
 			r.garbage.listed = now
 		}
-		if age := now.Sub(time.UnixMicro(r.def.Dropped)); r.def.Dropped != 0 && empty && age >= manifest.Grace {
+		if age := now.Sub(time.UnixMicro(r.def.Dropped)); r.def.Dropped != 0 && empty && age >= manifest.Grace && s.o.Deletion.Leads() {
 			listing = s.forget(ctx, r.def)
 		}
 	}
@@ -155,15 +158,26 @@ func (s *Store) delete(ctx context.Context, r *remote, entries []bucket.Entry) e
 	})
 }
 
+// callNeeded asks whether a group needs a file in the storage with an ID.
+const callNeeded groupcall.Name[string, bool] = "is a storage needed"
+
+func (s *Store) serveNeeded(_ context.Context, g log.GroupID, storage string) (bool, error) {
+	refs, err := manifest.InView(s.o.State, readReferences)
+	return err != nil || !refs.catalog.Served().Has(g) || refs.isIn(storage), err
+}
+
 // forget removes the definition of a dropped storage, unless one of its files is needed.
 func (s *Store) forget(ctx context.Context, def *catalog.Storage) error {
 	refs, err := manifest.InView(s.o.State, readReferences)
 	if err != nil {
 		return err
 	}
-	for path := range refs.needed {
-		if in := manifest.StorageOf(refs.catalog, path); in != nil && in.ID == def.ID {
-			return nil
+	if refs.isIn(def.ID) {
+		return nil
+	}
+	for g := range (^refs.catalog.Served()).All() {
+		if needed, err := callNeeded.Call(ctx, s.o.Deletion.Placement, g, def.ID); needed || err != nil {
+			return err
 		}
 	}
 	ms, err := ddl.Edit(refs.catalog).ForgetStorage(def).Result()
@@ -180,15 +194,24 @@ func (s *Store) cleanCache(selected func(path string) bool) error {
 		return err
 	}
 	for _, path := range s.cache.paths() {
-		if selected(path) && refs.isSettled(path) && !refs.needs(path) && !s.cache.remove(path) {
+		unused := refs.isSettled(path) && !refs.needs(path) || s.hasLeft(refs.catalog, path)
+		if unused && selected(path) && !s.cache.remove(path) {
 			err = fmt.Errorf("the cached copy of %s is in use", path)
 		}
 	}
 	return err
 }
 
+// hasLeft reports whether a file belongs to a placed group of which this node has no replica.
+func (s *Store) hasLeft(c *catalog.Catalog, path string) bool {
+	table, _ := manifest.ParsePath(path)
+	d := s.o.Deletion
+	return !c.Serves(table) && d != nil && d.Placement != nil && !d.Placement.Held().Has(c.GroupOf(log.Partition{Table: table}))
+}
+
 // Erase removes the remote files of tables that will never be needed, from all storages and from
 // this node's cache, without a grace period. Any node may call it. It fails if a file may remain.
+// In the storages, it leaves the files of a placed group to the nodes that serve it.
 func (s *Store) Erase(ctx context.Context, selected func(log.TableID) bool) error {
 	ofTable := func(path string) bool {
 		id, _ := manifest.ParsePath(path)
@@ -223,7 +246,8 @@ func (s *Store) eraseIn(ctx context.Context, def *catalog.Storage, keep func(buc
 	return s.delete(ctx, r, slices.DeleteFunc(entries, keep))
 }
 
-// references describes which data files are needed as of one view.
+// references describes which data files are needed as of one view. All files of the Raft groups that the
+// view does not serve count as needed.
 type references struct {
 	catalog   *catalog.Catalog
 	needed    map[string]struct{}
@@ -233,15 +257,15 @@ type references struct {
 
 func readReferences(v *materializer.View) (r *references, err error) {
 	r = &references{catalog: v.Catalog()}
-	if r.needed, err = manifest.AllPaths(v); err != nil {
+	if r.needed, err = manifest.ServedPaths(v); err != nil {
 		return nil, err
 	}
-	pinned, err := manifest.Pinned(v)
+	pinned, err := manifest.ServedPinned(v)
 	if err != nil {
 		return nil, err
 	}
 	maps.Copy(r.needed, pinned)
-	if r.versions, err = manifest.Versions(v); err == nil {
+	if r.versions, err = manifest.ServedVersions(v); err == nil {
 		r.snapshots, err = icebergSnapshots(v, r.versions)
 	}
 	return r, err
@@ -249,14 +273,25 @@ func readReferences(v *materializer.View) (r *references, err error) {
 
 func (r *references) needs(path string) bool {
 	_, ok := r.needed[path]
-	return ok
+	table, _ := manifest.ParsePath(path)
+	return ok || !r.catalog.Serves(table)
+}
+
+// isIn reports whether a storage has a needed file of a served group.
+func (r *references) isIn(storage string) bool {
+	for path := range r.needed {
+		if in := manifest.StorageOf(r.catalog, path); in != nil && in.ID == storage {
+			return true
+		}
+	}
+	return false
 }
 
 // isSettled reports whether no future commit can list a file, because its table is gone or a commit
 // has taken its number. If this is true in any view, however old, it remains true.
 func (r *references) isSettled(path string) bool {
 	table, number := manifest.ParsePath(path)
-	return path != "" && (number <= r.versions[table] || r.catalog.WasDropped(table))
+	return path != "" && r.catalog.Serves(table) && (number <= r.versions[table] || r.catalog.WasDropped(table))
 }
 
 // mayDelete checks an entry again that was found to be garbage.

@@ -48,6 +48,9 @@ func icebergSnapshots(v *materializer.View, versions map[log.TableID]int64) (map
 // not older than the manifest may yet be published, and a table that the catalog lacks may be new.
 func (r *references) isEndedMetadata(key string) bool {
 	id, snapshot := manifest.ParseIcebergKey(key)
+	if !r.catalog.Serves(id) {
+		return false
+	}
 	t := r.catalog.TableByID(id)
 	if id == 0 || t == nil {
 		return id != 0 && r.catalog.WasAssigned(id)

@@ -104,7 +104,7 @@ type Status struct {
 	Endpoint string
 	Dropped  bool
 	Folder   string // URL under which this cluster's files have their paths
-	Bytes    int64  // of the files that manifests list, negative if unknown
+	Bytes    int64  // of the files that this node's manifests list, negative if unknown
 	Failure  string // error of this node's last request
 }
 

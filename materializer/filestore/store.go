@@ -91,6 +91,9 @@ func Open(o Options) (_ *Store, err error) {
 	s.metrics = newMetrics(o.Registerer, s.cache)
 	s.life, s.stop = context.WithCancel(context.Background())
 	if o.Deletion != nil {
+		if p := o.Deletion.Placement; p != nil {
+			callNeeded.Handle(p, s.serveNeeded)
+		}
 		s.owned.Go(func() { s.maintain(s.life) })
 	}
 	return s, nil

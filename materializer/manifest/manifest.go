@@ -170,14 +170,6 @@ func scan(v *materializer.View, system, t log.TableID, each func(materializer.Ke
 	return scanRange(v, system, storage.Range{Start: prefix, End: end}, each)
 }
 
-// requireAll returns the error of log.Elsewhere unless v serves all Raft groups.
-func requireAll(v *materializer.View) error {
-	if missing := ^v.Catalog().Served(); missing != 0 {
-		return log.Elsewhere(missing)
-	}
-	return nil
-}
-
 // scanRange omits the Raft groups that v does not serve.
 func scanRange(v *materializer.View, system log.TableID, keys storage.Range, each func(materializer.KeyedRow) error) error {
 	table := v.Catalog().TableByID(system)
@@ -231,11 +223,9 @@ func own(r row.Row, column int) string { return string([]byte(r.Column(column).S
 func bigint(i int64) datum.Value  { return datum.IntOf(datum.BigInt, i) }
 func integer(i int64) datum.Value { return datum.IntOf(datum.Integer, i) }
 
-// AllPaths returns the paths of all data files that any manifest names.
-func AllPaths(v *materializer.View) (map[string]struct{}, error) {
-	if err := requireAll(v); err != nil {
-		return nil, err
-	}
+// ServedPaths returns the paths of the data files that the manifests in the served Raft groups name. The
+// absence of a path means nothing unless v serves its table.
+func ServedPaths(v *materializer.View) (map[string]struct{}, error) {
 	paths := map[string]struct{}{}
 	err := scanRange(v, catalog.SystemDataFiles, storage.Range{}, func(r materializer.KeyedRow) error {
 		paths[own(r.Row, filePath)] = struct{}{}
@@ -244,27 +234,23 @@ func AllPaths(v *materializer.View) (map[string]struct{}, error) {
 	return paths, err
 }
 
-// Tables returns the ids of the tables that have a manifest, ascending, dropped ones too.
+// Tables returns the ids of the tables that have a manifest, ascending, dropped ones too. It fails unless v
+// serves all Raft groups.
 func Tables(v *materializer.View) ([]log.TableID, error) {
-	numbers, err := Versions(v)
-	return slices.Sorted(maps.Keys(numbers)), err
+	if missing := ^v.Catalog().Served(); missing != 0 {
+		return nil, log.Elsewhere(missing)
+	}
+	return ServedTables(v)
 }
 
 // ServedTables is Tables for the Raft groups that v serves.
 func ServedTables(v *materializer.View) ([]log.TableID, error) {
-	numbers, err := servedVersions(v)
+	numbers, err := ServedVersions(v)
 	return slices.Sorted(maps.Keys(numbers)), err
 }
 
-// Versions returns the Version of each of the Tables.
-func Versions(v *materializer.View) (map[log.TableID]int64, error) {
-	if err := requireAll(v); err != nil {
-		return nil, err
-	}
-	return servedVersions(v)
-}
-
-func servedVersions(v *materializer.View) (map[log.TableID]int64, error) {
+// ServedVersions returns the Version of each of the ServedTables.
+func ServedVersions(v *materializer.View) (map[log.TableID]int64, error) {
 	numbers := map[log.TableID]int64{}
 	err := scanRange(v, catalog.SystemFlushed, storage.Range{}, func(r materializer.KeyedRow) error {
 		numbers[log.TableID(r.Row.Column(0).Int())] = r.Row.Column(flushedFlush).Int()

@@ -107,9 +107,9 @@ func Checksum(v *materializer.View, path string) ([]byte, error) {
 	return []byte(r.Row.Column(fileChecksum).Str()), nil
 }
 
-// FilesIn returns the files in s that manifests list.
+// FilesIn returns the files in s that the manifests in the served Raft groups list.
 func FilesIn(v *materializer.View, s *catalog.Storage) (found []File, err error) {
-	tables, err := Tables(v)
+	tables, err := ServedTables(v)
 	for _, t := range tables {
 		files, err := Objects(v, t)
 		if err != nil {

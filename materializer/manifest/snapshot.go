@@ -71,16 +71,8 @@ func Snapshots(v *materializer.View, t log.TableID) (all []*Snapshot, err error)
 	return all, err
 }
 
-// Pinned returns the paths of the files that snapshots need. A file that is neither pinned nor in a
-// manifest in the same view is never pinned again.
-func Pinned(v *materializer.View) (map[string]struct{}, error) {
-	if err := requireAll(v); err != nil {
-		return nil, err
-	}
-	return ServedPinned(v)
-}
-
-// ServedPinned is Pinned for the Raft groups that v serves.
+// ServedPinned returns the paths of the files that snapshots in the served Raft groups need. A file of a
+// served table that is neither pinned nor in a manifest in the same view is never pinned again.
 func ServedPinned(v *materializer.View) (map[string]struct{}, error) {
 	paths := map[string]struct{}{}
 	err := scanRange(v, catalog.SystemLakeSnapshots, storage.Range{}, func(r materializer.KeyedRow) error {

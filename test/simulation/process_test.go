@@ -245,7 +245,7 @@ func (p *process) openStore() (err error) {
 		State: p.state, Local: p.local, Cache: objstore.NewDir(p.disk, filepath.Join(p.dir, filestore.CacheFolder)),
 		Cluster: p.cluster.ID(), Logger: p.logger,
 		Deletion: &filestore.Deletion{
-			Clock: clock.System{}, Leads: p.log.Leads, HeldElsewhere: p.cluster.BackupElsewhere,
+			Clock: clock.System{}, Leads: p.log.Leads, Placement: p.log.Placement(), HeldElsewhere: p.cluster.BackupElsewhere,
 			Prepare: p.log.PrepareRemoval, Write: p.writer.Write,
 		},
 	})

@@ -76,7 +76,7 @@ func (u *Uploader) step(ctx context.Context) bool {
 		return true
 	}
 	for _, t := range c.Tables() {
-		if !t.Options.Iceberg || !u.o.Leads(c.GroupOf(log.Partition{Table: t.ID})) {
+		if !t.Options.Iceberg || !c.Serves(t.ID) || !u.o.Leads(c.GroupOf(log.Partition{Table: t.ID})) {
 			continue
 		}
 		p := before[t.ID]
@@ -90,7 +90,7 @@ func (u *Uploader) step(ctx context.Context) bool {
 		if errors.Is(err, lake.ErrNeedsCompaction) {
 			_, err = u.o.Compact(ctx, t)
 		}
-		if err == nil || lake.IsRace(err) || ctx.Err() != nil {
+		if _, moved := log.GroupsElsewhere(err); err == nil || moved || lake.IsRace(err) || ctx.Err() != nil {
 			continue
 		}
 		if p.failed = u.o.Clock.Now(); !p.warned && !errors.Is(err, lake.ErrElsewhere) {
