@@ -22,6 +22,7 @@ import (
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
+	"kalamlog.dev/kalam/query/userrows"
 	"kalamlog.dev/kalam/query/write"
 )
 
@@ -77,6 +78,10 @@ func New(o Options) *Engine {
 		Materializer: o.Materializer, Writer: o.Writer,
 		Partitions: o.Partitions, History: o.History, Retention: o.Retention, CheckSharding: o.CheckSharding,
 	}
+	userrows.Serve(o.Log.Placement(), o.Materializer)
+	callTablesIn.Handle(o.Log.Placement(), func(_ context.Context, g log.GroupID, storage string) ([]log.TableID, error) {
+		return e.tablesIn(storage, log.GroupSet(0).With(g))
+	})
 	e.builder, e.sweeper = newIndexBuilder(e), newSweeper(e)
 	return e
 }

@@ -29,10 +29,10 @@ const (
 // while an index remains to be built.
 const buildPause = time.Second
 
-// indexBuilder adds the rows that existed before an index to it, on the node that leads. Each range
-// goes through the log, so that every replica does the same, and how far it has come is part of the
-// state: whoever leads after a crash goes on from there. Two that both believe to lead do the same
-// work twice and no harm.
+// indexBuilder adds the rows that existed before an index to it, on the node that has the duties of its
+// Raft group. Each range goes through the log, so that every replica does the same, and the progress is
+// part of the state: the next leader continues from there. Two that both believe to lead do the same work
+// twice and no harm.
 type indexBuilder struct {
 	*Engine
 	stop func() // ends the loop and waits for it
@@ -49,7 +49,7 @@ func newIndexBuilder(e *Engine) *indexBuilder {
 		close(b.changed)
 		b.changed = make(chan struct{})
 	})
-	loop := leader.Loop{Await: b.awaitUnbuilt, Leads: e.Log.Leads, Step: b.step, RetryInterval: buildPause}
+	loop := leader.Loop{Await: b.awaitUnbuilt, Leads: b.hasWork, Step: b.step, RetryInterval: buildPause}
 	b.stop = loop.Start(context.Background())
 	return b
 }
@@ -65,7 +65,7 @@ func (b *indexBuilder) change() <-chan struct{} {
 func (b *indexBuilder) awaitUnbuilt(ctx context.Context) {
 	for {
 		changed := b.change()
-		if _, ix := unbuilt(b.Materializer.Catalog()); ix != nil {
+		if _, ix := unbuilt(b.Materializer.Catalog(), log.AllGroups); ix != nil {
 			return
 		}
 		select {
@@ -76,10 +76,16 @@ func (b *indexBuilder) awaitUnbuilt(ctx context.Context) {
 	}
 }
 
+// hasWork reports whether this node has to build an index.
+func (b *indexBuilder) hasWork() bool {
+	_, ix := unbuilt(b.Materializer.Catalog(), b.Log.Placement().Duties())
+	return ix != nil
+}
+
 // step builds one index, if there is one to build. It returns false if the build fails, or must
 // wait for the upgrade of other nodes.
 func (b *indexBuilder) step(ctx context.Context) (ok bool) {
-	t, ix := unbuilt(b.Materializer.Catalog())
+	t, ix := unbuilt(b.Materializer.Catalog(), b.Log.Placement().Duties())
 	if ix == nil {
 		return true
 	}
@@ -92,18 +98,18 @@ func (b *indexBuilder) step(ctx context.Context) (ok bool) {
 	default:
 		return false
 	}
-	if err != nil && ctx.Err() == nil && !materializer.IsCommittingError(err) {
+	if _, moved := log.GroupsElsewhere(err); err != nil && ctx.Err() == nil && !moved && !materializer.IsCommittingError(err) {
 		b.Logger.Warn("an index is not built yet", "index", ix.Name, "table", t.QualifiedName(), "error", err)
 	}
 	return err == nil
 }
 
-// unbuilt returns an index that readers cannot use yet, nil if there is none. Dormant indexes come last.
-func unbuilt(c *catalog.Catalog) (of *catalog.Table, dormant *catalog.Index) {
+// unbuilt returns an index in some groups that readers cannot use yet, or nil. Dormant indexes come last.
+func unbuilt(c *catalog.Catalog, groups log.GroupSet) (of *catalog.Table, dormant *catalog.Index) {
 	for _, t := range c.Unfinished() {
 		for _, ix := range t.Indexes {
 			switch {
-			case t.FilledBy != 0:
+			case t.FilledBy != 0, !groups.Has(c.GroupOf(log.Partition{Table: t.ID})):
 			case !ix.Ready:
 				return t, ix
 			case t.IsDormant(ix):

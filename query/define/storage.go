@@ -12,6 +12,8 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/groupcall"
+	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -79,7 +81,7 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 	return s.Drop(ctx, func(c *catalog.Catalog) ([]mutation.Mutation, error) {
 		old, err := c.Storage(st.Name)
 		if dropped := droppedStorage(c, st.Name); st.Force && dropped != nil {
-			return ddl.Edit(c).Add(s.vacate(c, dropped)).ForgetStorage(dropped).Result()
+			return ddl.Edit(c).Add(s.vacate(ctx, c, dropped)).ForgetStorage(dropped).Result()
 		}
 		if st.Force && old != nil {
 			return nil, problem.New(problem.InvalidDefinition, "FORCE applies only to a storage that is already dropped")
@@ -92,7 +94,7 @@ func (e *Engine) DropStorage(ctx context.Context, of call.Statement, once write.
 		}
 		def := *old
 		def.Dropped = s.Now
-		return ddl.Edit(c).Add(s.vacate(c, old)).PutStorage(def).Result()
+		return ddl.Edit(c).Add(s.vacate(ctx, c, old)).PutStorage(def).Result()
 	})
 }
 
@@ -109,23 +111,40 @@ func droppedStorage(c *catalog.Catalog, name string) *catalog.Storage {
 // vacate returns the mutations that delete the dropped tables with files in a storage.
 // It fails if a table that has left a storage still has files there. Apply checks the
 // tables that have not left it.
-func (s *statement) vacate(c *catalog.Catalog, def *catalog.Storage) ([]mutation.Mutation, error) {
-	v, err := s.Materializer.View()
-	if err != nil {
-		return nil, err
+func (s *statement) vacate(ctx context.Context, c *catalog.Catalog, def *catalog.Storage) ([]mutation.Mutation, error) {
+	ids, err := s.engine.tablesIn(def.ID, c.Served()&c.Placed())
+	for g := range (^c.Served()).All() {
+		some, failed := callTablesIn.Call(ctx, s.Log.Placement(), g, def.ID)
+		ids, err = append(ids, some...), cmp.Or(err, failed)
 	}
-	defer v.Close()
-	files, err := manifest.FilesIn(v, def)
 	users := map[log.TableID]bool{}
-	for i := range files {
-		id, _ := manifest.ParsePath(files[i].Path)
+	for _, id := range ids {
 		users[id] = true
-		if t := v.Catalog().TableByID(id); t != nil && (t.Options.Storage != def.Name || def.Dropped != 0) {
+		if t := c.TableByID(id); t != nil && (t.Options.Storage != def.Name || def.Dropped != 0) {
 			return nil, problem.New(problem.DependentObjects, "%s still has files in storage %q", t.QualifiedName(), def.Name).
 				WithHint("wait for the compaction that moves them, which system.jobs shows")
 		}
 	}
 	return ddl.Edit(c).Add(nil, err).ClearDropped(func(t *catalog.Table) bool { return users[t.ID] || t.Options.Storage == def.Name && def.Dropped == 0 }).Result()
+}
+
+// callTablesIn is Engine.tablesIn for one group.
+const callTablesIn groupcall.Name[string, []log.TableID] = "tables in a storage"
+
+// tablesIn returns the served tables that have files in the storage with an ID. It fails unless they include
+// those of the required groups.
+func (e *Engine) tablesIn(storage string, required log.GroupSet) ([]log.TableID, error) {
+	return manifest.InView(e.Materializer, func(v *materializer.View) (ids []log.TableID, _ error) {
+		if missing := required &^ v.Served(); missing != 0 {
+			return nil, log.Elsewhere(missing)
+		}
+		files, err := manifest.FilesIn(v, &catalog.Storage{ID: storage})
+		for i := range files {
+			id, _ := manifest.ParsePath(files[i].Path)
+			ids = append(ids, id)
+		}
+		return slices.Compact(ids), err
+	})
 }
 
 var (

@@ -86,9 +86,10 @@ func (u *sweeper) step(ctx context.Context) bool {
 }
 
 // publish completes a CREATE TABLE AS that may have been interrupted before it told the table's Raft
-// group that the table is filled.
+// group that the table is filled. The leader of a placed group also completes other changes, because the
+// node that made them may have failed to reach it.
 func (u *sweeper) publish(ctx context.Context) error {
-	if !slices.ContainsFunc(u.Materializer.Catalog().Unfinished(), (*catalog.Table).AwaitsRows) {
+	if !slices.ContainsFunc(u.Materializer.Catalog().Unfinished(), (*catalog.Table).AwaitsRows) && u.Log.Placement().Led() == 0 {
 		return nil
 	}
 	return u.Writer.CopyDefinitions(ctx)

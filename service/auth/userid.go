@@ -13,8 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/plan/predicate"
-	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/userrows"
 )
 
 const (
@@ -78,11 +77,11 @@ func (s *Service) accountName(name string) string {
 func (s *Service) newUserID(ctx context.Context, name string) (string, error) {
 	id, used, err := name, true, error(nil)
 	if isPlain(name) {
-		used, err = s.wasUsed(name)
+		used, err = s.wasUsed(ctx, name)
 	}
 	for n := 1; err == nil && used && isAddress(name); n++ {
 		id = rights.IDPrefix(name) + strconv.Itoa(n)
-		used, err = s.wasUsed(id)
+		used, err = s.wasUsed(ctx, id)
 	}
 	switch {
 	case err != nil:
@@ -108,24 +107,12 @@ func (s *Service) isTaken(name string) bool {
 }
 
 // wasUsed reports whether an ID is that of a dropped role, or has rows in a user table.
-func (s *Service) wasUsed(id string) (bool, error) {
+func (s *Service) wasUsed(ctx context.Context, id string) (bool, error) {
 	if dropped, _, err := s.materializer.Credential(ddl.DroppedRoleKey(id)); err != nil || dropped != "" {
 		return true, err
 	}
-	view, err := s.materializer.View()
-	if err != nil {
-		return true, err
-	}
-	defer view.Close()
-	for _, t := range s.materializer.Catalog().StoredTables() {
-		if t.Kind != catalog.User {
-			continue
-		}
-		for _, err := range access.To(predicate.Of(t, nil, id), nil).Rows(view, false) {
-			return true, err
-		}
-	}
-	return false, nil
+	t, err := userrows.Find(ctx, s.log.Placement(), s.materializer, s.materializer.Catalog().StoredTables(), id)
+	return t != nil || err != nil, err
 }
 
 func (s *Service) hasReservedPrefix(name string) bool {

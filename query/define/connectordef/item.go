@@ -125,11 +125,14 @@ func (i Item) patch(c *catalog.Catalog, turn int64) (mutation.Mutation, error) {
 	return m, err
 }
 
-// Items yields the rows of all connectors.
+// Items yields the rows of all connectors in the Raft groups that v serves.
 func Items(v *materializer.View) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		t := v.Catalog().TableByID(catalog.SystemProgress)
 		for p := range log.PartitionID(t.Partitions) {
+			if !v.Served().Has(log.GroupID(p + 1)) {
+				continue
+			}
 			for r, err := range v.Scan(t, p, storage.Range{}) {
 				var i Item
 				if err == nil {

@@ -21,8 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/plan/predicate"
-	"kalamlog.dev/kalam/query/read/access"
+	"kalamlog.dev/kalam/query/userrows"
 )
 
 // Definer runs one statement.
@@ -56,7 +55,7 @@ func (s *Definer) CreateRole(ctx context.Context, st parse.CreateRole) (result.S
 		d := ddl.Edit(c).Roles().CreateRole(role)
 		err := d.Err()
 		if err == nil {
-			warnings, err = s.checkInheritedRows(c, role)
+			warnings, err = s.checkInheritedRows(ctx, c, role)
 		}
 		if err != nil {
 			return nil, err
@@ -82,8 +81,8 @@ func optionWarnings(o parse.RoleOptions) []string {
 
 // checkInheritedRows concerns the rows that a user of an identity provider has under the name of a
 // new role. A new user gets them, with a warning. Any other role would only lock their owner out.
-func (s *Definer) checkInheritedRows(c *catalog.Catalog, r *rights.Role) (warnings []string, err error) {
-	t, err := s.tableWithRowsOf(c, r.Name)
+func (s *Definer) checkInheritedRows(ctx context.Context, c *catalog.Catalog, r *rights.Role) (warnings []string, err error) {
+	t, err := userrows.Find(ctx, s.Log.Placement(), s.Materializer, c.Tables(), r.Name)
 	switch {
 	case t == nil:
 		return nil, err
@@ -257,7 +256,7 @@ func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summa
 			if err := d.Roles().DropRole(name).Err(); err != nil {
 				return nil, err
 			}
-			d.Add(s.leave(c, name))
+			d.Add(s.leave(ctx, c, name))
 		}
 		return withdrawal(d)
 	})
@@ -265,8 +264,8 @@ func (s *Definer) DropRole(ctx context.Context, st parse.DropRole) (result.Summa
 
 // leave returns the mutations that remove the live queries of a user who is dropped. It refuses to
 // leave rows behind in user tables: the next user of that name would have them.
-func (s *Definer) leave(c *catalog.Catalog, user string) ([]mutation.Mutation, error) {
-	t, err := s.tableWithRowsOf(c, user)
+func (s *Definer) leave(ctx context.Context, c *catalog.Catalog, user string) ([]mutation.Mutation, error) {
+	t, err := userrows.Find(ctx, s.Log.Placement(), s.Materializer, c.Tables(), user)
 	if err != nil {
 		return nil, err
 	}
@@ -280,25 +279,4 @@ func (s *Definer) leave(c *catalog.Catalog, user string) ([]mutation.Mutation, e
 		return nil, err
 	}
 	return proposal.RemoveLiveQueries(c, queries, true)
-}
-
-// tableWithRowsOf returns a user table in which a user has rows, nil if there is none.
-func (s *Definer) tableWithRowsOf(c *catalog.Catalog, user string) (*catalog.Table, error) {
-	v, err := s.Materializer.View()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	for _, t := range c.Tables() {
-		if t.Kind != catalog.User {
-			continue
-		}
-		for _, err := range access.To(predicate.Of(t, nil, user), nil).Rows(v, false) {
-			if err != nil {
-				return nil, err
-			}
-			return t, nil
-		}
-	}
-	return nil, nil
 }

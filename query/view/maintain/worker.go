@@ -80,7 +80,8 @@ func (w *worker) step(ctx context.Context) bool {
 		err = r.run(ctx)
 	}
 	if err = errors.Join(err, v.Close()); err != nil || r.generation == nil {
-		outdated := problem.Is(err, problem.VersionConflict) || errors.Is(err, restart.ErrCatalogChanged)
+		_, unserved := log.GroupsElsewhere(err) // a group is moving, or this node has yet to get a replica of a source
+		outdated := unserved || problem.Is(err, problem.VersionConflict) || errors.Is(err, restart.ErrCatalogChanged)
 		if err != nil && ctx.Err() == nil && !outdated && err.Error() != w.failure {
 			w.failure = err.Error()
 			w.Logger.Warn("the maintenance of a materialized view or queue will be retried", "table_id", w.id.table, "error", err)
