@@ -20,7 +20,7 @@ import (
 
 const superviseInterval = 200 * time.Millisecond
 
-// Service runs the active connectors while this node leads the first Raft group. It is safe for
+// Service runs the active connectors of the Raft groups whose duties this node has. It is safe for
 // concurrent use.
 type Service struct {
 	*Node
@@ -31,7 +31,8 @@ type Service struct {
 
 	// These belong to the goroutine of the loop.
 	workers map[uint32]*Worker
-	known   []uint32 // the connectors at the last sweep
+	known   []uint32     // the connectors at the last sweep
+	swept   log.GroupSet // the duties at that time
 }
 
 // New returns a service that has yet to be started. r may be nil.
@@ -65,21 +66,30 @@ func (s *Service) await(ctx context.Context) {
 func (s *Service) step(ctx context.Context) bool {
 	maps.DeleteFunc(s.workers, func(_ uint32, w *Worker) bool { return w.ended.Load() })
 	s.tidy()
-	if !s.Log.Leads() {
+	duties := s.Log.Placement().Duties()
+	if duties == 0 {
 		for _, w := range s.workers {
 			w.cancel()
 		}
 		s.known = nil
 		return true
 	}
-	err := s.lead(ctx)
+	err := s.lead(ctx, duties)
 	if err != nil && ctx.Err() == nil {
 		s.Logger.Warn("cannot supervise the connectors", "error", err)
 	}
 	return err == nil
 }
 
-func (s *Service) lead(ctx context.Context) error {
+// groupOf returns the Raft group that has the tables of a connector. Those of a subscription are in the first.
+func (s *Service) groupOf(c *connectordef.Connector) log.GroupID {
+	if c.Kind == catalog.SubscriptionObject || len(c.Uses) == 0 {
+		return 1
+	}
+	return s.Log.GroupOf(log.Partition{Table: c.Uses[0].Table})
+}
+
+func (s *Service) lead(ctx context.Context, duties log.GroupSet) error {
 	v, err := s.Materializer.View()
 	if err != nil {
 		return err
@@ -89,23 +99,24 @@ func (s *Service) lead(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	due := func(c *connectordef.Connector) bool { return c.IsActive() && duties.Has(s.groupOf(c)) }
 	for id, w := range s.workers {
-		if !slices.ContainsFunc(all, func(c *connectordef.Connector) bool { return c.ID == id && c.Epoch == w.Epoch && c.IsActive() }) {
+		if !slices.ContainsFunc(all, func(c *connectordef.Connector) bool { return c.ID == id && c.Epoch == w.Epoch && due(c) }) {
 			w.cancel()
 		}
 	}
 	var ids []uint32
 	for _, c := range all {
-		if s.workers[c.ID] == nil && c.IsActive() {
+		if s.workers[c.ID] == nil && due(c) {
 			s.start(ctx, c)
 		}
 		ids = append(ids, c.ID)
 	}
-	if ids = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(ids, maps.Keys(s.workers))))); slices.Equal(ids, s.known) {
+	if ids = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(ids, maps.Keys(s.workers))))); slices.Equal(ids, s.known) && duties == s.swept {
 		return nil
 	}
 	if err = s.sweep(ctx, v, ids); err == nil {
-		s.known = ids
+		s.known, s.swept = ids, duties
 	}
 	return err
 }
@@ -124,6 +135,11 @@ func (s *Service) start(ctx context.Context, c *connectordef.Connector) {
 
 // sweep removes the progress of the connectors that no longer exist or run.
 func (s *Service) sweep(ctx context.Context, v *materializer.View, kept []uint32) error {
+	if v.Catalog().Placed() != 0 { // this node may not lead the first group
+		if err := s.Log.CatchUpWith(ctx, log.CatalogGroup); err != nil {
+			return err
+		}
+	}
 	byGroup := map[log.PartitionID][]mutation.Mutation{}
 	for item, err := range connectordef.Items(v) {
 		if err != nil {

@@ -165,6 +165,10 @@ func (w *Worker) run(ctx context.Context, kind Kind) {
 		if o := w.Materializer.Catalog().Objects().ByID(w.ID); err == nil || ctx.Err() != nil || o == nil || epochOf(o) != w.Epoch {
 			return
 		}
+		if _, moved := log.GroupsElsewhere(err); moved && pause < longestPause { // the Service is about to cancel the run
+			clock.Sleep(ctx, pause)
+			continue
+		}
 		w.NoteError(err)
 		stopped = IsFinal(err)
 		w.Report(func(s *connectordef.Status) {

@@ -13,6 +13,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/query/call/result"
@@ -99,6 +100,9 @@ func create(ctx context.Context, c *connector.Change, s *source) error {
 func checkTopic(c *connector.Change, t *catalog.Table) error {
 	if t.Topic == nil {
 		return problem.New(problem.Unsupported, "%s is a table, not a topic", t.QualifiedName())
+	}
+	if err := c.Log.Placement().Require(log.CatalogGroup.With(c.Log.GroupOf(log.Partition{Table: t.ID}))); err != nil {
+		return err
 	}
 	for p := range int32(t.Topic.Partitions) {
 		if c.Option("start") != "latest" && c.Log.End(t.BatchPartition(p)) > 0 {
