@@ -62,10 +62,16 @@ func Start(ctx context.Context, o Options) *Control {
 	if r, err := readRecord(o.State); err == nil && r.isPaused() {
 		o.Logger.Warn(`expiry is paused, so no data is deleted because of its age: "kalam cluster status" shows until when`)
 		if r.mode == restored {
-			c.step(ctx)
+			c.step(ctx, log.AllGroups)
 		}
 	}
-	c.stop = leader.Loop{Leads: o.Log.Leads, Step: c.step, Interval: checkInterval}.Start(context.Background())
+	p := o.Log.Placement()
+	callUpdate.Handle(p, c.serveUpdate)
+	c.stop = leader.Loop{
+		Leads:    func() bool { return p.Duties() != 0 },
+		Step:     func(ctx context.Context) bool { return c.step(ctx, p.Duties()) },
+		Interval: checkInterval,
+	}.Start(context.Background())
 	return c
 }
 
@@ -152,7 +158,7 @@ func (c *Control) set(ctx context.Context, to mode) error {
 	if err := c.write(ctx, m); err != nil {
 		return err
 	}
-	return c.updateViews(ctx, to == paused)
+	return c.updateAllViews(ctx, to == paused)
 }
 
 // write is also accepted on a full disk, which only expiry may be able to free.
@@ -163,15 +169,18 @@ func (c *Control) write(ctx context.Context, m mutation.Mutation) error {
 	return err
 }
 
-// step does the leader's work, and logs the first of consecutive failures.
-func (c *Control) step(life context.Context) bool {
+// step does the leader's work in some groups, and logs the first of consecutive failures.
+func (c *Control) step(life context.Context, groups log.GroupSet) bool {
 	ctx, cancel := context.WithTimeout(life, stepTimeout)
 	defer cancel()
 	r, err := readRecord(c.o.State)
 	if err == nil {
-		err = errors.Join(c.updateViews(ctx, r.isPaused()), c.advance(ctx, r))
+		err = c.updateViews(ctx, groups, r.isPaused())
+		if groups.Has(1) {
+			err = errors.Join(err, c.advance(ctx, r))
+		}
 	}
-	if err != nil && !c.failing && life.Err() == nil {
+	if _, moved := log.GroupsElsewhere(err); err != nil && !moved && !c.failing && life.Err() == nil {
 		c.o.Logger.Warn("the pause of expiry was not updated, and will be retried", "error", err)
 	}
 	c.failing = err != nil

@@ -9,5 +9,5 @@
 //
 // Background work asks [Control.Holds] before it deletes anything. The ttl of a materialized view
 // is enforced during apply, which cannot read the row from another Raft group. The leader therefore
-// copies the pause to the status of each such view.
+// copies the pause to the status of each such view, and the leader of a placed group does so for its own.
 package expiry

@@ -2,6 +2,7 @@ package timekeeper
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -17,6 +18,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/groupcall"
 )
 
 const (
@@ -92,7 +94,10 @@ func (k *Keeper) Start(ctx context.Context, l *log.Log) error {
 	if err := k.settle(ctx); err != nil {
 		return err
 	}
-	if err := k.resetLogTime(ctx); err != nil {
+	callReset.Handle(l.Placement(), func(ctx context.Context, _ log.GroupID, date string) (none groupcall.None, _ error) {
+		return none, k.resetLogTime(ctx, date)
+	})
+	if err := k.resetLogTime(ctx, k.o.Confirmed); err != nil {
 		return err
 	}
 	k.report()
@@ -115,7 +120,7 @@ func (k *Keeper) watch(life context.Context) {
 			k.compare(life)
 		}
 		if window.Err() == nil {
-			if err := k.resetLogTime(window); err != nil && life.Err() == nil {
+			if err := errors.Join(k.resetLogTime(window, k.o.Confirmed), k.resetElsewhere(window)); err != nil && life.Err() == nil {
 				k.o.Logger.Warn("the log's time is not reset", "error", err)
 			}
 		}
@@ -157,7 +162,7 @@ func (k *Keeper) settle(ctx context.Context) error {
 		}
 	}
 	now := k.o.System.Now()
-	if k.confirmed(now) {
+	if isDateOf(k.o.Confirmed, now) {
 		k.latest = now
 	}
 	if err := k.checkLateStart(now); err != nil {
@@ -211,20 +216,36 @@ func (k *Keeper) compare(ctx context.Context) bool {
 	return true
 }
 
-// confirmed reports whether the operator has stated the date of now, in some time zone.
-func (k *Keeper) confirmed(now time.Time) bool {
-	day, err := time.Parse(time.DateOnly, k.o.Confirmed)
+// isDateOf reports whether an operator's date is that of now, in some time zone.
+func isDateOf(date string, now time.Time) bool {
+	day, err := time.Parse(time.DateOnly, date)
 	return err == nil && now.Sub(day.Add(12*time.Hour)).Abs() <= 26*time.Hour
 }
 
-// resetLogTime resets a log whose time is in the future, if the date is confirmed.
-func (k *Keeper) resetLogTime(ctx context.Context) error {
+// resetLogTime resets the served groups whose time is in the future, if the confirmed date is today.
+func (k *Keeper) resetLogTime(ctx context.Context, confirmed string) error {
 	ahead := k.logAhead()
-	if ahead == 0 || !k.confirmed(k.clock.Now()) {
+	if ahead == 0 || !isDateOf(confirmed, k.clock.Now()) {
 		return nil
 	}
 	k.o.Logger.Warn("taking the log's time back to the clock", "ahead_by", ahead)
 	return k.log.Load().ResetTime(ctx)
+}
+
+// callReset runs resetLogTime with a date.
+const callReset groupcall.Name[string, groupcall.None] = "reset the time"
+
+// resetElsewhere passes a confirmed date to the nodes of the groups that this one does not serve.
+func (k *Keeper) resetElsewhere(ctx context.Context) (err error) {
+	if !isDateOf(k.o.Confirmed, k.clock.Now()) {
+		return nil
+	}
+	p := k.log.Load().Placement()
+	for g := range (p.Placed() &^ p.Served()).All() {
+		_, failed := callReset.Call(ctx, p, g, k.o.Confirmed)
+		err = errors.Join(err, failed)
+	}
+	return err
 }
 
 // record keeps the file with the time of the last run up to date.

@@ -25,7 +25,7 @@ func (k *Keeper) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 func (k *Keeper) reading() reading {
 	settled := k.settled.Load() // first: Used must not be from before
 	now := k.o.System.Now()
-	return reading{System: now.UnixMicro(), Used: clock.Micros(k.clock), Settled: settled, Confirmed: k.confirmed(now)}
+	return reading{System: now.UnixMicro(), Used: clock.Micros(k.clock), Settled: settled, Confirmed: isDateOf(k.o.Confirmed, now)}
 }
 
 // refreshVoters updates k.voters. Without a majority it keeps the last known ones.

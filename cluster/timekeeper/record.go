@@ -63,7 +63,7 @@ func (k *Keeper) isHeld(now time.Time) bool {
 func (k *Keeper) checkLateStart(now time.Time) error {
 	k.late = readRecord(k.o.Dir, lateFile)
 	switch {
-	case k.o.MaxJump == 0 || k.confirmed(now):
+	case k.o.MaxJump == 0 || isDateOf(k.o.Confirmed, now):
 		k.late = time.Time{}
 	case !k.latest.IsZero() && now.Sub(k.latest) > k.o.MaxJump:
 		k.late = now.Round(0)
