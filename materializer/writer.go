@@ -108,8 +108,8 @@ type WriteReceipt struct {
 	outcome.Outcome
 }
 
-// Write proposes b, whose mutations belong to tables of one Raft group: others are refused with
-// NotAtomic. A refused batch is a *problem.Error (DuplicateKey, KeyNotFound, VersionConflict,
+// Write proposes b, whose mutations belong to one Raft group, the catalog and temporary tables: others
+// are refused with NotAtomic. A refused batch is a *problem.Error (DuplicateKey, KeyNotFound, VersionConflict,
 // NotNull, IdempotencyMismatch, an expression's error) and nothing of it was applied; errors.As
 // finds its *Refusal.
 //
@@ -126,6 +126,11 @@ func (w *Writer) Write(ctx context.Context, b *mutation.Batch) (WriteReceipt, er
 	}
 	if err := w.checkKnown(ctx, b); err != nil {
 		return WriteReceipt{}, err
+	}
+	if mixed, err := w.mixed(b); err != nil {
+		return WriteReceipt{}, err
+	} else if mixed != nil {
+		return mixed.write(ctx)
 	}
 	group, err := w.admit(ctx, b)
 	if err == nil && !AssumptionOf(ctx).isCheckedBy(group, b) {
@@ -157,6 +162,18 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 		return WriteReceipt{}, err
 	}
 	defer pass.Done(ctx)
+	var out WriteReceipt
+	err = onPremises(ctx, group, b, func(checked *mutation.Batch) (err error) {
+		if out, err = w.writeLocked(ctx, group, checked); err == nil && checked != b {
+			out.Applied = out.Applied[:len(b.Mutations)]
+		}
+		return err
+	})
+	return out, err
+}
+
+// writeLocked is writeTo after the wait for locks.
+func (w *Writer) writeLocked(ctx context.Context, group log.GroupID, b *mutation.Batch) (WriteReceipt, error) {
 	fenced, err := w.withCommitFence(b, group)
 	if err != nil {
 		return WriteReceipt{}, err

@@ -60,7 +60,7 @@ func (x *Interactive) commit(ctx context.Context, c *call.Call, once Once) (rece
 	p, err := changes.Preview()
 	unchanged := changes.IsEmpty() || !x.isLarge() && len(p.Changes()) == 0 && !x.reply.isDue()
 	// A repetition of a write that has found no rows may find some, so its key must be remembered.
-	remembers := once.Key != "" && (x.tx.target != 0 || x.tx.writesView || ctx.Value(followedKey{}) != nil)
+	remembers := once.MayBeRepeated() && (x.tx.target != 0 || x.tx.writesView || ctx.Value(followedKey{}) != nil)
 	if err != nil || unchanged && !remembers && x.notifications.Size() == 0 && x.attached == nil {
 		return receipt, err
 	}
@@ -114,7 +114,7 @@ func (x *Interactive) keeping(once Once, unchanged bool) ([]mutation.Mutation, e
 func (x *Interactive) writeEntry(ctx context.Context, b mutation.Batch) (receipt materializer.WriteReceipt, err error) {
 	changes, last := x.tx.changes, x.reply.appendTo(x.tx.changes, b.Mutations)
 	changes.Seal()
-	err = x.decide(ctx, changes.Batch.Mutations[0].Partition, func(ctx context.Context, checks []mutation.Mutation) error {
+	err = x.decide(ctx, changes.Partition(), func(ctx context.Context, checks []mutation.Mutation) error {
 		b.Mutations = slices.Concat(checks, changes.Batch.Mutations, last)
 		changes.Batch.Mutations = b.Mutations[len(checks) : len(b.Mutations)-len(last)] // frees the other copy
 		return x.engine.Materializer.PastFences(ctx, func(ctx context.Context) (err error) {
@@ -143,7 +143,7 @@ func (x *Interactive) writeStaged(ctx context.Context, header mutation.Batch) (r
 	if err != nil {
 		return receipt, rejection.Redact(x.Catalog(), x.tx.caller, &header, err)
 	}
-	tx.Header, tx.Rows = header, x.rows
+	tx.Header, tx.Rows, tx.Group = header, x.rows, x.engine.Log.GroupOf(in)
 	if rows := x.engine.chunkRows(); rows < maxChunkRows {
 		tx.ChunkRows = rows
 	}
@@ -190,7 +190,7 @@ func (x *Interactive) authorize(ctx context.Context, defines bool) error {
 // preconditions returns the checks that protect the rows that are locked but not changed.
 func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, error) {
 	checks := x.tx.changes.Expected()
-	epoch, err := x.Locks.Epoch(ctx)
+	epoch, err := x.Locks.Epoch(ctx, x.engine.Log.GroupOf(x.tx.changes.Partition()))
 	if err != nil {
 		return nil, err
 	}
