@@ -109,7 +109,6 @@ func TestFilesOfPlacedGroupsAreMaintained(t *testing.T) {
 	c.eventually("the scheduler has flushed both groups", func() bool { return objectsOf("g2.remote") == 1 && objectsOf("g3.remote") == 1 })
 	c.wantSQLError(c.first, "KILL JOB "+strings.Trim(c.rows(c.first, "SELECT '''' || min(id) || '''' FROM system.jobs"), `[]"`), "no active job")
 
-	// Only the node of group 3 knows that the storage has files of this table.
 	c.sql(c.first, "DROP TABLE g2.remote")
 	c.sql(c.first, "CLEAR DROPPED")
 	c.eventually("the files of the dropped table are deleted", func() bool { return objectsOf("g2.remote") == 0 })
@@ -166,15 +165,29 @@ func TestDefinitionsAndConnectorsWorkInPlacedGroups(t *testing.T) {
 	c.sql(c.first, "CREATE WEBHOOK hook ON g2.q WITH (url = '"+receiver.URL+"', secret = 'whsec_cmVwbGFjZS10aGlzLWV4YW1wbGUtc2VjcmV0LW5vdyE=')")
 	deliver(c.two, "7001")
 
-	// Each view needs a read replica that its node does not have yet.
+	c.sql(c.first, "CREATE TOPIC origin WITH (group = 1, partitions = 1)")
+	c.sql(c.first, "CREATE TOPIC copied WITH (group = 2, partitions = 1)")
+	c.sql(c.first, "CREATE MIRROR copied WITH (brokers = '"+c.kafka[c.first]+"', topic = 'origin')")
+	mirror := func(node, records int) {
+		c.sql(node, "INSERT INTO kafka.origin (value) VALUES ('a')")
+		c.awaitQuery(node, "SELECT count(*) FROM kafka.copied", fmt.Sprintf("[[%d]]", records))
+	}
+	mirror(c.two, 1)
+
+	c.postgres(c.first).MustExec("SELECT cron.schedule('tick', '1 second', 'UPDATE g2.items SET n = 7 WHERE id = 8')")
+	c.awaitQuery(c.two, "SELECT count(*) FROM g2.items WHERE n = 7", "[[51]]")
+	c.postgres(c.first).MustExec("SELECT cron.unschedule('tick')")
+
+	// Each view needs a read replica that its node does not have yet. A join is in the group of its first source.
 	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.typical WITH (refresh = '1 second') AS SELECT median(n) AS n FROM g2.items")
 	c.awaitQuery(c.three, "SELECT n FROM g3.typical", "[[49.5]]")
-	c.sql(c.two, "CREATE MATERIALIZED VIEW g2.total AS SELECT count(*) AS n FROM g3.t")
+	c.sql(c.two, "CREATE MATERIALIZED VIEW g2.total AS SELECT count(*) AS n FROM g2.items i JOIN g3.t t ON t.id = i.id")
 	c.awaitQuery(c.two, "SELECT n FROM g2.total", "[[10]]")
 	c.wantNoWarnings()
 
 	c.move(2, c.two, c.first)
 	deliver(c.first, "7002")
+	mirror(c.first, 2)
 	c.sql(c.three, "INSERT INTO g3.t VALUES (10)")
 	c.awaitQuery(c.first, "SELECT n FROM g2.total", "[[11]]")
 	c.sql(c.two, "DROP WEBHOOK hook")
@@ -187,13 +200,12 @@ func TestPurgeErasesPlacedGroupsAndTheirFormerNodes(t *testing.T) {
 	spare := 10 - c.first - c.two - c.three
 	c.sql(c.two, "CREATE TABLE g2.notes (id INT PRIMARY KEY, note TEXT)")
 	c.sql(c.two, fmt.Sprintf("INSERT INTO g2.notes VALUES (1, '%s'), (2, '%s'), (3, '%s')", early, late, kept))
-	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.copy AS SELECT id, note FROM g2.notes")
+	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.copy AS SELECT n.id, note FROM g3.t t JOIN g2.notes n ON n.id = t.id")
 	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.latest WITH (refresh = '1 hour') AS SELECT note FROM g2.notes")
 	for _, view := range []string{"g3.copy", "g3.latest"} {
 		c.awaitQuery(c.three, "SELECT count(*) FROM "+view, "[[3]]")
 		c.runJob(c.first, "FLUSH TABLE "+view)
 	}
-	c.sql(c.three, "UPDATE g3.t SET id = 10 WHERE id = 9")
 	c.runJob(c.first, "FLUSH TABLE g2.notes")
 	c.wantQuery(c.two, "SELECT count(DISTINCT note) FROM g2.notes", "[[3]]")
 	wantErased := func(text string, rows int) {
@@ -210,7 +222,8 @@ func TestPurgeErasesPlacedGroupsAndTheirFormerNodes(t *testing.T) {
 	}
 
 	c.sql(c.two, "CREATE TABLE g2.clicks (id INT) WITH (type = 'stream')")
-	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.feed WITH (type = 'stream') AS SELECT id FROM g2.clicks")
+	c.sql(c.three, "CREATE TABLE g3.clicks (id INT) WITH (type = 'stream')")
+	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.feed AS SELECT id FROM g3.clicks UNION ALL SELECT id FROM g2.clicks")
 	c.wantSQLError(c.two, "PURGE FROM g2.clicks WHERE id = 1", "g3.feed would keep purged rows")
 
 	c.move(2, c.two, spare)
