@@ -107,7 +107,7 @@ func (s *Server) openSubscriptions(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.proxy = cluster.OpenProxy(s.cluster, func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) })
+	s.proxy = cluster.OpenProxy(s.cluster, s.core.log, func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) })
 	if s.proxy != nil {
 		s.stores.add(s.proxy.Close)
 	}

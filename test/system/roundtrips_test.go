@@ -137,8 +137,8 @@ func TestDeposedLeaderUsesNoStaleData(t *testing.T) {
 		conns[i] = c.postgres(old)
 		conns[i].MustExec("BEGIN; SELECT count(*) FROM t")
 	}
-	links[old].held.Lock()
-	release := sync.OnceFunc(links[old].held.Unlock)
+	links[old].Held.Lock()
+	release := sync.OnceFunc(links[old].Held.Unlock)
 	defer release()
 	c.servers[old].Signal(syscall.SIGSTOP)
 	other := old%3 + 1
@@ -205,8 +205,8 @@ func TestWritesThroughALaggingNode(t *testing.T) {
 				behind.MustExec("SET search_path = first, second; " + named(test.before))
 				written := make(chan error, 1)
 				func() {
-					links[lagging].held.Lock()
-					defer links[lagging].held.Unlock()
+					links[lagging].Held.Lock()
+					defer links[lagging].Held.Unlock()
 					for sql := range strings.SplitSeq(named(test.change), "; ") {
 						ahead.MustExec(sql)
 					}
