@@ -231,8 +231,8 @@ func (w *walk) relation(schema, name string) {
 		w.seen[v] = true
 		w.query(v.Query, v.Home, v.Uses)
 	}
-	if w.catalog.Sequence(schema, name) != nil {
-		w.groups |= log.CatalogGroup // it has the counter
+	if q := w.catalog.Sequence(schema, name); q != nil {
+		w.groups = w.groups.With(q.Counter.Group())
 	}
 	if schema == catalog.SystemNamespace { // its tables and views describe all groups
 		w.groups = log.AllGroups
