@@ -121,7 +121,7 @@ func (c *clusterRig) checkSocketOrder(node int) {
 	}
 	const writes = 30
 	for i := range writes {
-		const write = `{"type": "rows", "id": "%d", "namespace": "g2", "table": "kv", "body": {"k": "order", "v": "%[1]d"}}`
+		const write = `{"type": "rows", "id": "%d", "mode": "upsert", "namespace": "g2", "table": "kv", "body": {"k": "order", "v": "%[1]d"}}`
 		must(c.t, conn.Write(c.ctx, websocket.MessageText, fmt.Appendf(nil, write, i)))
 	}
 	for range writes {
