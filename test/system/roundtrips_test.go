@@ -33,17 +33,17 @@ var roundTrips = []struct {
 }{
 	{"INSERT INTO t VALUES (ID, 0)", 1, 2, 1},
 	{"INSERT INTO t VALUES ($1, 0)", 1, 4, 1},
-	{"INSERT INTO numbered (n) VALUES (0)", 1, 4, 3},
+	{"INSERT INTO numbered (n) VALUES (0)", 1, 2, 1},
 	{"INSERT INTO t VALUES (0, 0) ON CONFLICT (id) DO UPDATE SET n = t.n + 1", 1, 2, 1},
 	{"UPDATE t SET n = n + 1 WHERE id = 0 RETURNING n", 1, 2, 1},
 	{"DELETE FROM t WHERE id = ID", 1, 2, 1},
 	{"SELECT n FROM t WHERE id = $1", 1, 4, 1},
-	{"SELECT nextval('s')", 1, 4, 4},
-	{"INSERT INTO fires VALUES (ID)", 2, 9, 6},
-	{"BEGIN; INSERT INTO locked VALUES (ID, 0); UPDATE locked SET n = n + 1 WHERE id = 0; SELECT n FROM locked WHERE id = 0; COMMIT", 3, 14, 7},
+	{"SELECT nextval('s')", 1, 2, 1},
+	{"INSERT INTO fires VALUES (ID)", 2, 4, 2},
+	{"BEGIN; INSERT INTO locked VALUES (ID, 0); UPDATE locked SET n = n + 1 WHERE id = 0; SELECT n FROM locked WHERE id = 0; COMMIT", 3, 9, 3},
 	{ // pgbench's TPC-B
 		"BEGIN; UPDATE locked SET n = n + $1 WHERE id = 0; SELECT n FROM locked WHERE id = 0; UPDATE locked SET n = n + $1 WHERE id = -1; " +
-			"UPDATE locked SET n = n + $1 WHERE id = -2; INSERT INTO locked VALUES ($1, 0); COMMIT", 3, 29, 9,
+			"UPDATE locked SET n = n + $1 WHERE id = -2; INSERT INTO locked VALUES ($1, 0); COMMIT", 3, 16, 3,
 	},
 }
 
