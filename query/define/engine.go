@@ -78,6 +78,7 @@ func New(o Options) *Engine {
 		Materializer: o.Materializer, Writer: o.Writer,
 		Partitions: o.Partitions, History: o.History, Retention: o.Retention, CheckSharding: o.CheckSharding,
 	}
+	derived.ServeBuilds(o.Log.Placement(), o.Materializer)
 	userrows.Serve(o.Log.Placement(), o.Materializer)
 	callTablesIn.Handle(o.Log.Placement(), func(_ context.Context, g log.GroupID, storage string) ([]log.TableID, error) {
 		return e.tablesIn(storage, log.GroupSet(0).With(g))

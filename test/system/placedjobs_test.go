@@ -79,11 +79,12 @@ func (c *clusterRig) move(group, from, to int) {
 	c.mustCommand(to, "move-group", fmt.Sprint(group), "--from", fmt.Sprint(from), "--to", fmt.Sprint(to))
 }
 
-// wantNoWarnings fails if a running node has logged a warning or an error.
+// wantNoWarnings fails if a running node has logged a warning or an error since it became ready.
 func (c *clusterRig) wantNoWarnings() {
 	c.t.Helper()
 	for n, s := range c.servers {
-		for line := range strings.Lines(s.Output()) {
+		_, output, _ := strings.Cut(s.Output(), "kalam ready ") // founders warn while they wait for each other
+		for line := range strings.Lines(output) {
 			if strings.Contains(line, "WARN") || strings.Contains(line, "ERROR") {
 				c.t.Errorf("node %d: %s", n, line)
 			}
@@ -110,7 +111,7 @@ func TestFilesOfPlacedGroupsAreMaintained(t *testing.T) {
 	c.wantSQLError(c.first, "KILL JOB "+strings.Trim(c.rows(c.first, "SELECT '''' || min(id) || '''' FROM system.jobs"), `[]"`), "no active job")
 
 	c.sql(c.first, "DROP TABLE g2.remote")
-	c.sql(c.first, "CLEAR DROPPED")
+	c.sql(c.first, "CLEAR DROPPED TABLE g2.remote")
 	c.eventually("the files of the dropped table are deleted", func() bool { return objectsOf("g2.remote") == 0 })
 	c.sql(c.first, "DROP TABLE g3.remote")
 	c.runJob(c.first, "FLUSH TABLE g3.t")
@@ -122,9 +123,9 @@ func TestFilesOfPlacedGroupsAreMaintained(t *testing.T) {
 	c.eventually("the dropped storage is empty", func() bool { return objectsOf("g3.remote") == 0 })
 	c.wantNoWarnings()
 
+	c.sql(c.first, "ALTER TABLE g2.t SET (flush_rows = 1, retention = '1 second')")
 	c.move(2, c.two, c.first)
 	c.kill(c.three)
-	c.sql(c.first, "ALTER TABLE g2.t SET (flush_rows = 1, retention = '1 second')")
 	c.sql(c.first, "INSERT INTO g2.t VALUES (10)")
 	c.awaitQuery(c.two, `SELECT count(*) FROM system.jobs WHERE kind = 'flush' AND state = 'completed' AND rows = 1 AND "table" = 't'`, "[[1]]")
 	c.runJob(c.two, "COMPACT TABLE g2.t")
@@ -200,6 +201,7 @@ func TestPurgeErasesPlacedGroupsAndTheirFormerNodes(t *testing.T) {
 	spare := 10 - c.first - c.two - c.three
 	c.sql(c.two, "CREATE TABLE g2.notes (id INT PRIMARY KEY, note TEXT)")
 	c.sql(c.two, fmt.Sprintf("INSERT INTO g2.notes VALUES (1, '%s'), (2, '%s'), (3, '%s')", early, late, kept))
+	c.mustCommand(c.three, "move-group", "2", "--to", fmt.Sprint(c.three), "--read-replica")
 	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.copy AS SELECT n.id, note FROM g3.t t JOIN g2.notes n ON n.id = t.id")
 	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.latest WITH (refresh = '1 hour') AS SELECT note FROM g2.notes")
 	for _, view := range []string{"g3.copy", "g3.latest"} {
@@ -227,7 +229,7 @@ func TestPurgeErasesPlacedGroupsAndTheirFormerNodes(t *testing.T) {
 	c.wantSQLError(c.two, "PURGE FROM g2.clicks WHERE id = 1", "g3.feed would keep purged rows")
 
 	c.move(2, c.two, spare)
-	c.runJob(spare, "PURGE FROM g2.notes WHERE id = 1")
+	c.runJob(c.first, "PURGE FROM g2.notes WHERE id = 1")
 	wantErased(early, 2)
 
 	// The purge cannot end while a node is down, so the group moves during it.

@@ -11,7 +11,6 @@ import (
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
-	"kalamlog.dev/kalam/materializer/matview"
 	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
@@ -94,7 +93,7 @@ func (s *Definer) awaitAll(ctx context.Context, tables []*catalog.Table) (warnin
 
 // awaitGeneration waits for the newest generation of t. The error is InvalidDefinition if it has stopped.
 func (s *Definer) awaitGeneration(ctx context.Context, t *catalog.Table) (warnings []string, _ error) {
-	var status matview.Status
+	var state buildState
 	number, built := t.Derived.Last, false
 	awaited := t.Derived.Generation(number)
 	err := s.awaitView(ctx, t.ID, func(t *catalog.Table) (_ bool, err error) {
@@ -107,25 +106,23 @@ func (s *Definer) awaitGeneration(ctx context.Context, t *catalog.Table) (warnin
 		if g == nil {
 			return true, nil
 		}
-		if status, err = s.Materializer.Readiness().ViewStatus(t, g); err != nil || status.Stopped {
-			return true, cmp.Or(err, s.buildFailure(t, g, &status))
+		if state, err = s.buildStateOf(ctx, t, g); err != nil || state.Stopped {
+			return true, cmp.Or(err, s.buildFailure(t, g, state.Cause))
 		}
-		busy, err := s.Materializer.Readiness().IsRescheduling(t)
-		built = status.Serves() && !t.Derived.IsSwitching() && !busy
-		return built, err
+		built = state.Serves && !t.Derived.IsSwitching()
+		return built, nil
 	})
 	if !built {
 		return nil, cmp.Or(err, errBuildCancelled(t.QualifiedName()))
 	}
-	if status.Errors > 0 {
+	if state.HasErrors {
 		warnings = []string{"rows are left out because of errors; see system.view_errors"}
 	}
 	return warnings, err
 }
 
-func (s *Definer) buildFailure(t *catalog.Table, g *catalog.Generation, status *matview.Status) error {
+func (s *Definer) buildFailure(t *catalog.Table, g *catalog.Generation, cause string) error {
 	owner := s.Materializer.Catalog().OwnerOf(t.Object())
-	cause := status.Cause(g, owner)
 	if g.Refresh > 0 && s.mayRefreshAs(owner) != nil {
 		cause = hiddenCause // it can quote source rows
 	}
