@@ -35,6 +35,7 @@ type group struct {
 	window   *admission.Window // admits the batches of clients to proposer
 	proposer *proposer
 	leader   leadership
+	reigns   reigns
 	started  chan struct{} // closed when Raft runs the replica
 	removed  atomic.Bool   // the group has removed this replica
 	retired  atomic.Bool   // the Log has replaced this object, or is about to

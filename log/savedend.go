@@ -113,6 +113,7 @@ func (l savedFirstLink) SendMessageBatch(b raftpb.MessageBatch) error {
 	for i := range b.Requests {
 		m := &b.Requests[i]
 		g := l.groups()[m.ShardID-1]
+		g.reigns.observe(m, true)
 		if m.Type != raftpb.Replicate || ReplicaID(m.From) != g.self {
 			continue
 		}

@@ -68,6 +68,7 @@ func (t filteringTransport) filter(m *raftpb.Message) (admit bool, before *raftp
 		return false, nil
 	}
 	g.observeLeader(m)
+	g.reigns.observe(m, false)
 	if !g.admits(m) {
 		return false, nil
 	}

@@ -17,8 +17,7 @@ import (
 )
 
 // Assumption lets a write be planned without a read barrier. It assumes that this node's catalog is the
-// newest. Apply checks that for a batch in the first Raft group, and a barrier does so in any other case.
-// It is safe for concurrent use.
+// newest. Apply checks that for a batch, and a barrier does so in any other case. It is safe for concurrent use.
 type Assumption struct {
 	catchUp *log.CatchUp
 	changes uint64 // of the assumed catalog
@@ -79,9 +78,10 @@ func (a *Assumption) Verify(ctx context.Context) error {
 	return ErrAssumption
 }
 
-// isCheckedBy reports whether apply can decide a when it gets a batch in a group.
-func (a *Assumption) isCheckedBy(group log.GroupID, b *mutation.Batch) bool {
-	return a != nil && group == 1 && b.Authorize != nil && !a.isDecided()
+// canCheck reports whether apply can decide a when it gets a batch in a group. Without a leader, a barrier
+// is better: its failure leaves no doubt about the outcome.
+func (w *Writer) canCheck(a *Assumption, group log.GroupID, b *mutation.Batch) bool {
+	return a != nil && b.Authorize != nil && !a.isDecided() && w.fences != nil && w.fences.HasLeader(group)
 }
 
 // verifyAssumption precedes a write of b that does not pass through proposeAssuming, or that apply
@@ -97,16 +97,23 @@ func verifyAssumption(ctx context.Context, b *mutation.Batch) error {
 }
 
 // proposeAssuming proposes a batch that is applied only if a holds.
-func (w *Writer) proposeAssuming(ctx context.Context, a *Assumption, b *mutation.Batch, at log.Index) (WriteReceipt, error) {
-	assuming := *b
+func (w *Writer) proposeAssuming(ctx context.Context, a *Assumption, group log.GroupID, b *mutation.Batch, at log.Index) (WriteReceipt, error) {
+	assuming, revision := *b, w.revisions.Applied()
+	if w.revisions.CatalogChanges() != a.changes { // otherwise the assumed catalog is that of revision
+		a.decide(false)
+		return WriteReceipt{}, ErrAssumption
+	}
 	assuming.CatalogChanges = a.changes
+	if group != 1 {
+		assuming.CatalogChanges = uint64(revision)
+	}
 	if b.IdempotencyKey == "" { // no barrier has waited for an election, so the first proposal may be lost
 		assuming.IdempotencyKey = "assumed " + rand.Text()
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, assumedWriteTimeout)
 		defer cancel()
 	}
-	out, err := decodeReceipt(w.propose(ctx, 1, &assuming, at))
+	out, err := decodeReceipt(w.propose(ctx, group, &assuming, at))
 	out.Replayed = out.Replayed && b.IdempotencyKey != ""
 	_, refused := errors.AsType[*rejection.Refusal](err)
 	switch {
@@ -114,9 +121,6 @@ func (w *Writer) proposeAssuming(ctx context.Context, a *Assumption, b *mutation
 		a.decide(true)
 	case !errors.Is(err, outcome.ErrStale):
 		a.uncertain.Store(true)
-	case w.revisions.CatalogChanges() != a.changes:
-		a.decide(false)
-		return out, ErrAssumption
 	}
 	return out, err
 }

@@ -49,7 +49,6 @@ func (s *Server) openEngine(context.Context) (err error) {
 		TransactionMemory: s.config.Limits.Memory / 4,
 		IdleTransaction:   s.config.Limits.IdleTransaction,
 		SQLPeers:          cluster.SQLPeers(s.cluster),
-		Renew:             func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) },
 		SequencePeers:     s.cluster.SequencePeers(),
 		LockPeers:         s.cluster.LockPeers(s.core.materializer.Locks()),
 		MemoryLimit:       fmt.Sprintf("%dKiB", s.config.Limits.QueryMemory>>10),
@@ -108,7 +107,13 @@ func (s *Server) openSubscriptions(context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.proxy = cluster.OpenProxy(s.cluster, s.core.log, func(c identity.Caller) (identity.Caller, error) { return s.auth.Renew(c) })
+	if s.proxy != nil {
+		s.stores.add(s.proxy.Close)
+	}
 	s.registry = subscribe.New(subscribe.Options{
+		Proxy:        s.proxy,
+		Positions:    s.engine.Positions(),
 		Clock:        s.clock,
 		Log:          s.core.log,
 		Materializer: s.core.materializer,

@@ -37,6 +37,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/system/metric"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/proxy"
 	"kalamlog.dev/kalam/materializer/archive"
 	"kalamlog.dev/kalam/materializer/audit"
 	"kalamlog.dev/kalam/materializer/callers"
@@ -85,6 +86,7 @@ type Server struct {
 	disputed    atomic.Bool // see compare.Options.Disputed
 	jobs        *cluster.Jobs
 	registry    *subscribe.Registry
+	proxy       *proxy.Proxy                    // nil on a single node
 	callers     atomic.Pointer[callers.Watcher] // from registry; issuers use it once it is set
 	issuers     *jwt.Verifier
 	auth        *auth.Service
@@ -208,6 +210,7 @@ func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 func (s *Server) serve() {
 	s.engine.AcceptForwarded()
 	s.doors.Go(func() { s.failed <- s.http.Serve(s.httpPort.borrow()) })
+	s.http.AcceptForwarded()
 	if s.kafka != nil {
 		s.doors.Go(func() { s.failed <- s.kafka.Serve(s.listeners.kafka) })
 	}
@@ -362,7 +365,7 @@ type Options struct {
 	Hooks Hooks
 }
 
-// Hooks are the fields of materializer.Options with which tests hold a commit. They may be nil.
+// Hooks let tests hold a commit, as the fields of materializer.Options do. They may be nil.
 type Hooks struct {
 	BeforeLargeStep func(ctx context.Context, done, total int)
 	BeforeCommit    func(log.GroupID)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/internal/testkit/suite"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/query"
 	"kalamlog.dev/kalam/server"
 	"kalamlog.dev/kalam/test/fixture"
 )
@@ -33,10 +35,16 @@ type groupedNode struct {
 	server  *server.Server
 	options server.Options
 	gates   []sync.RWMutex // by group, from 1
+	blocked atomic.Int32   // the commits that wait at a gate
 }
 
 // startGrouped starts three nodes. The schema gN has the table t, which is in group N.
-func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*groupedNode) {
+func startGrouped(t *testing.T, groups int, settings map[string]any) []*groupedNode {
+	return startGroupedWith(t, groups, settings, func(int, *query.Options) {})
+}
+
+// startGroupedWith is startGrouped with a function that can change the SQL engine of each node.
+func startGroupedWith(t *testing.T, groups int, settings map[string]any, engine func(node int, o *query.Options)) (nodes []*groupedNode) {
 	peers := fmt.Sprintf("1=%s,2=%s,3=%s", fixture.FreeAddress(t), fixture.FreeAddress(t), fixture.FreeAddress(t))
 	var starts errgroup.Group
 	for id := range 3 {
@@ -54,7 +62,10 @@ func startGrouped(t *testing.T, groups int, settings map[string]any) (nodes []*g
 		nodes = append(nodes, n)
 		n.options = server.Options{
 			Config: c, Strategies: strategies, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Version: "test",
-			Hooks: server.Hooks{BeforeCommit: func(g log.GroupID) { n.gates[g].RLock(); defer n.gates[g].RUnlock() }},
+			Hooks: server.Hooks{
+				BeforeCommit: n.passGate,
+				Engine:       func(o *query.Options) { engine(id+1, o) },
+			},
 		}
 		starts.Go(n.start)
 	}
@@ -81,6 +92,15 @@ func (n *groupedNode) start() error {
 func (n *groupedNode) settle(groups int) {
 	n.await(`SELECT count(*) = 3 AND max(n) - min(n) <= 1 AND sum(n) = `+strconv.Itoa(groups)+`
 		FROM (SELECT count(*) AS n FROM system.raft_groups WHERE leader > 0 GROUP BY leader)`, "true")
+}
+
+func (n *groupedNode) passGate(g log.GroupID) {
+	if !n.gates[g].TryRLock() {
+		n.blocked.Add(1)
+		defer n.blocked.Add(-1)
+		n.gates[g].RLock()
+	}
+	n.gates[g].RUnlock()
 }
 
 // block makes the next commit of a group wait until the result is called.

@@ -60,7 +60,7 @@ func (j *routing) request() *request {
 	}
 	q.Options = options{
 		Caller: callerOf(c.Caller), Now: c.Now, Namespace: c.Namespace, AtLeast: j.AtLeast.String(), Token: j.Token,
-		Describe: c.Describe, Postgres: c.Postgres, Steps: j.Terms.Steps, Repeats: j.Repeats, Renews: j.Renews, TakesNotices: c.OnNotice != nil,
+		Describe: c.Describe, Postgres: c.Postgres, Steps: j.Terms.Steps, Repeats: j.Repeats, Renews: c.Renewed != nil, TakesNotices: c.OnNotice != nil,
 		Timeout: c.Timeout, Quota: c.Quota, UserMemory: c.UserMemory, ParamTypes: c.ParamTypes,
 	}
 	if c.LiteralStyle != nil {
@@ -154,7 +154,6 @@ func (r *remote) follow(ctx context.Context, a *reply, hadTransaction bool) erro
 		r.block.Conclude(ctx, a.Failed)
 		return nil
 	}
-	r.block.SetRemote(nil, false)
 	return r.block.TakeOver(ctx, r.call, a.Transaction)
 }
 
