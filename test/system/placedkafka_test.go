@@ -91,7 +91,7 @@ func (c *clusterRig) watchEpochs(topic string) (stop func()) {
 // refusesPartitions checks that a node serves neither the topic far nor the table g2.t.
 func (c *clusterRig) refusesPartitions(node int) {
 	c.t.Helper()
-	steps := []string{"DeleteRecords v2 Topic=far Offset=1"}
+	steps := []string{"until Fetch v12 Topic=far FetchOffset=1", "DeleteRecords v2 Topic=far Offset=1"}
 	for _, request := range []string{
 		`Produce v9 Topic=@ Records={Values="{\"id\":77}"}`, "Fetch v12 Topic=@ FetchOffset=0", "Fetch v12 Topic=@ FetchOffset=2",
 		"ListOffsets v7 Topic=@ Timestamp=-1", "ListOffsets v7 Topic=@ Timestamp=-2", "OffsetForLeaderEpoch v4 Topic=@ LeaderEpoch=1",
@@ -197,14 +197,14 @@ ElectLeaders v2 Topic=spare Partitions=1 -> Error=ELECTION_NOT_NEEDED`)
 	c.kill(int(nodes[2]))
 	c.eventually("the topic has no leader", func() bool {
 		p, ok := partitionAt(c.ctx, client, 1, "far")
-		return ok && p.Leader == -1 && strings.Contains(c.lags(1), "far <nil>")
+		return ok && p.Leader == -1 && strings.Contains(c.lags(1), "far null")
 	})
 	c.refusesPartitions(1)
 	transactional := c.kafkaClient(kgo.TransactionalID("near"))
 	must(t, transactional.BeginTransaction())
 	must(t, transactional.ProduceSync(c.ctx, &kgo.Record{Topic: "near"}).FirstErr())
 	must(t, transactional.EndTransaction(c.ctx, kgo.TryCommit))
-	c.wantLags(1, "far <nil> <nil> <nil>, near 0 4 3")
+	c.wantLags(1, "far null null null, near 0 4 3")
 	c.start(int(nodes[2]))
 	produce("far", 1)
 	c.eventually("the lag is known again", func() bool { return c.lags(leader) == "far 1 7 6, near 0 4 3" })
@@ -215,9 +215,9 @@ func (c *clusterRig) lags(node int) string {
 	c.t.Helper()
 	var all []string
 	for _, r := range c.sql(node, "SHOW CONSUMER GROUPS")[0].Rows {
-		all = append(all, fmt.Sprintf("%v %v %v %v", r[2], r[5], r[6], r[7]))
+		all = append(all, fmt.Sprintf("%s %s %s %s", r[2], r[5], r[6], r[7]))
 	}
-	return strings.Join(all, ", ")
+	return strings.ReplaceAll(strings.Join(all, ", "), `"`, "")
 }
 
 func (c *clusterRig) wantLags(node int, want string) {

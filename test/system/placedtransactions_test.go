@@ -115,7 +115,6 @@ func TestExactlyOnceWhileGroupsMove(t *testing.T) {
 	producer.Go(func() { p.produce(producing) })
 	copier.Go(func() { p.copy(copying) })
 	p.awaitCommits()
-	c.wantQuery(1, `SELECT count(*) FROM system.cluster WHERE name IN ('fence/commit/1/3', 'fence/commit/1/4', 'fence/commit/4/3')`, "[[3]]")
 	for _, move := range []string{"3 --from 2 --to 4", "4 --from 3 --to 2", "2 --from 3 --to 1", "4 --from 2 --to 1", "4 --from 1 --to 3"} {
 		c.mustCommand(1, strings.Fields("move-group "+move)...)
 		p.awaitCommits()
@@ -171,6 +170,10 @@ func TestTransactionsAcrossGroupsThatWerePlacedLater(t *testing.T) {
 	c.commit(q)
 	c.wantQuery(2, `SELECT id FROM g2.t ORDER BY id`, "[[0] [1] [3] [4]]")
 	c.wantQuery(4, `SELECT value::JSON->>'id' FROM kafka."g2.t.dead_letters"`, `[["2"]]`)
+
+	for node, fence := range map[int]string{1: "1/4", 4: "4/2"} { // the node has never had both groups during a commit
+		c.wantQuery(node, `SELECT count(*) FROM system.cluster WHERE name = 'fence/commit/`+fence+`'`, "[[1]]")
+	}
 
 	// A transaction times out while one of its groups is down.
 	left := c.kafkaClient(kgo.TransactionalID("left"), kgo.TransactionTimeout(10*time.Second))
