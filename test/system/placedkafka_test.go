@@ -100,7 +100,7 @@ func (c *clusterRig) refusesPartitions(node int) {
 		steps = append(steps, strings.ReplaceAll(request, "@", "far"), strings.ReplaceAll(request, "@", "g2.t"))
 	}
 	for _, step := range steps {
-		c.kafkaScript(node, step+" -> Error=NOT_LEADER_OR_FOLLOWER")
+		c.kafkaScript(node, step+" -> Error=NOT_LEADER_FOR_PARTITION")
 	}
 }
 
