@@ -178,7 +178,7 @@ func (s *survey) sequence(name string) {
 	}
 	for _, schema := range slices.Backward(schemas) {
 		if q := s.catalog.Sequence(schema, parts[len(parts)-1]); q != nil {
-			s.home = s.catalog.GroupOf(log.Partition{Table: q.Table})
+			s.home = q.Counter.Group()
 		}
 	}
 }
