@@ -91,7 +91,8 @@ func EncodeCaller(c identity.Caller) string {
 	return Encode(&f)
 }
 
-func decodeCaller(text string) (identity.Caller, error) {
+// DecodeCaller is the inverse of EncodeCaller.
+func DecodeCaller(text string) (identity.Caller, error) {
 	var f caller
 	if err := Decode(text, &f); err != nil {
 		return identity.Caller{}, err

@@ -13,7 +13,7 @@ func TestCallerKeepsItsRoleAndSettings(t *testing.T) {
 		Settings: identity.NewSettings(map[string]string{"app.tenant": "7"}),
 	}}
 	sent := user.As("clerk", identity.Origin{SessionUser: "bob"})
-	got, err := decodeCaller(EncodeCaller(sent))
+	got, err := DecodeCaller(EncodeCaller(sent))
 	if err != nil || got.Login.Session() != sent.Login.Session() {
 		t.Fatalf("the caller is %+v, %v", got, err)
 	}

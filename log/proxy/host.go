@@ -134,7 +134,7 @@ func (p *Proxy) admit(r *http.Request) (identity.Caller, error) {
 	if l := p.options.Log; l.Isolated() != nil || l.Wait(ctx, at) != nil {
 		return identity.Caller{}, log.Elsewhere(0)
 	}
-	caller, err := decodeCaller(r.Header.Get(callerHeader))
+	caller, err := DecodeCaller(r.Header.Get(callerHeader))
 	if err != nil || caller.Login == (identity.Login{}) { // the server's own work
 		return caller, err
 	}

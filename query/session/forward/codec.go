@@ -2,10 +2,10 @@ package forward
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
+
+	"kalamlog.dev/kalam/log/proxy"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
@@ -54,54 +54,12 @@ func (f *failure) err() error {
 	return p
 }
 
-// caller stands for an identity.Caller. It is JSON, which includes every exported field.
+// caller stands for an identity.Caller.
 type caller string
 
-type callerFields struct {
-	identity.Caller
-	SignedIn *identity.Caller // nil unless the caller has assumed a role
-	Origin   identity.Origin
-	KeyID    string
-	Settings map[string]string
-}
+func callerOf(c identity.Caller) caller { return caller(proxy.EncodeCaller(c)) }
 
-// checkedKey is an identity.Key that the front checks before each request.
-type checkedKey string
-
-func (k checkedKey) ID() string    { return string(k) }
-func (checkedKey) Withdrawn() bool { return false }
-
-func callerOf(c identity.Caller) caller {
-	f := callerFields{Origin: c.Login.Origin(), Settings: c.Login.Settings.Values()}
-	if c.Login.Key != nil {
-		f.KeyID = c.Login.Key.ID()
-	}
-	c.Login.Key, c.Login.Settings = nil, nil
-	if f.Caller = c; c.Login.Assumed() {
-		f.SignedIn = new(c.SignedIn())
-	}
-	text, _ := json.Marshal(f) // it has only plain values
-	return caller(text)
-}
-
-func (c caller) decode() (identity.Caller, error) {
-	var f callerFields
-	if err := json.Unmarshal([]byte(c), &f); err != nil {
-		return identity.Caller{}, fmt.Errorf("decode caller: %w", err)
-	}
-	if f.SignedIn != nil {
-		assumed := f.Login
-		f.Login = f.SignedIn.As(f.Name, f.Origin).Login
-		f.Login.Since, f.Login.Epoch = assumed.Since, assumed.Epoch
-	}
-	if f.KeyID != "" {
-		f.Login.Key = checkedKey(f.KeyID)
-	}
-	if f.Settings != nil {
-		f.Login.Settings = identity.NewSettings(f.Settings)
-	}
-	return f.Caller, nil
-}
+func (c caller) decode() (identity.Caller, error) { return proxy.DecodeCaller(string(c)) }
 
 func (r *rows) add(values []datum.Value) {
 	start := len(r.Data)
