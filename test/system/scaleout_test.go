@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,9 +17,12 @@ import (
 // The groups with rows in TestClusterGrowsFromThreeToSixNodes. The first one has only the catalog.
 const firstLoaded, lastLoaded = 2, 7
 
-// storedBytes returns the size of a node's segments and data files.
-func (c *clusterRig) storedBytes(node int) (sum float64) {
+// storedBytes returns the size of a node's segments and data files, without the segments of some tables.
+func (c *clusterRig) storedBytes(node int, except []string) (sum float64) {
 	_ = filepath.WalkDir(c.data(node), func(path string, d fs.DirEntry, err error) error { // files come and go
+		if err == nil && d.IsDir() && slices.Contains(except, d.Name()) {
+			return fs.SkipDir
+		}
 		if err == nil && (strings.Contains(path, "/segments/") || strings.HasSuffix(path, ".parquet")) {
 			if info, err := d.Info(); err == nil && !d.IsDir() {
 				sum += float64(info.Size())
@@ -73,7 +78,8 @@ func TestClusterGrowsFromThreeToSixNodes(t *testing.T) {
 		c.start(n)
 	}
 	c.eventually("the version rises", func() bool { return c.status(1).FeatureVersion == uint32(feature.Latest) })
-	stored := c.storedBytes(1)
+	growing := regexp.MustCompile(`\d+`).FindAllString(c.rows(1, "SELECT id FROM system.tables WHERE name = 't'"), -1)
+	stored := c.storedBytes(1, growing)
 	stops := map[int]func() int{}
 	for g := firstLoaded; g <= lastLoaded; g += 2 {
 		stops[g] = c.writeRows(g%3+1, g, 10)
@@ -91,8 +97,8 @@ func TestClusterGrowsFromThreeToSixNodes(t *testing.T) {
 	}
 
 	for n := 1; n <= 6; n++ {
-		c.eventually(fmt.Sprintf("node %d stores at most 0.6 of %.0f bytes", n, stored), func() bool { return c.storedBytes(n) <= 0.6*stored })
-		t.Logf("node %d stores %.2f", n, c.storedBytes(n)/stored)
+		c.eventually(fmt.Sprintf("node %d stores at most 0.6 of %.0f bytes", n, stored), func() bool { return c.storedBytes(n, growing) <= 0.6*stored })
+		t.Logf("node %d stores %.2f", n, c.storedBytes(n, growing)/stored)
 	}
 	for n, now := range c.appliedChanges(6, "UPDATE g%d.bulk SET v = 'new'") {
 		if t.Logf("node %d applies %.2f", n, now/applied); now > 0.6*applied || now < 0.4*applied {
