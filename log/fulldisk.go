@@ -2,6 +2,7 @@ package log
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"time"
@@ -95,5 +96,5 @@ func (m *maintenance) yieldIfFull(ctx context.Context, g *group) {
 		return
 	}
 	g.sinceYield = 0
-	m.done.Go(func() { g.yield(ctx, "the disk is full") })
+	m.done.Go(func() { g.yield(ctx, slog.LevelWarn, "the disk is full") })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -65,14 +66,14 @@ func (g *group) handOver(ctx context.Context, u failedSend) {
 }
 
 // yield asks the best successor to lead g. If that fails, the next attempt prefers another one.
-func (g *group) yield(ctx context.Context, reason string) {
+func (g *group) yield(ctx context.Context, level slog.Level, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, yieldPause)
 	defer cancel()
 	able, err := g.successors(ctx, 0)
 	if err != nil || len(able) == 0 {
 		return
 	}
-	g.log.options.Logger.Warn("another node is asked to lead", "reason", reason, "group", g.id, "leader", able[0].Node())
+	g.log.options.Logger.Log(ctx, level, "another node is asked to lead", "reason", reason, "group", g.id, "leader", able[0].Node())
 	g.lastAsked.Store(uint64(able[0]))
 	if g.log.membership.TransferLeader(ctx, g.id, able[0]) == nil {
 		g.lastAsked.Store(0)

@@ -3,6 +3,7 @@ package log
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -154,7 +155,7 @@ func (m *monitor) checkIsolation() {
 func (m *monitor) yieldIfLeaving(ctx context.Context) {
 	for _, g := range m.log.groups() {
 		if m.log.membership.isLeaving.Load() && g.leads() {
-			g.yield(ctx, "this node is being removed")
+			g.yield(ctx, slog.LevelWarn, "this node is being removed")
 		}
 	}
 }

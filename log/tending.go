@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"sync"
 	"time"
@@ -194,7 +195,7 @@ func (p *Placement) adjustService(ctx context.Context, g *group, a Assignment) {
 	switch {
 	case g.self == 0:
 	case leaving && g.leads():
-		g.yield(ctx, "its replica is leaving this node")
+		g.yield(ctx, slog.LevelInfo, "its replica is leaving this node")
 	case leaving, g.removed.Load(), g.silentTicks.Load() >= isolationTicks:
 		p.setUse(g, false, false)
 	case !p.serves(g.id):

@@ -159,7 +159,7 @@ func (w *Writer) writeTo(ctx context.Context, group log.GroupID, b *mutation.Bat
 	defer pass.Done(ctx)
 	var out WriteReceipt
 	err = onPremises(ctx, group, b, func(checked *mutation.Batch) (err error) {
-		if out, err = w.writeLocked(ctx, group, checked); err == nil && checked != b {
+		if out, err = w.writeLocked(ctx, group, checked); err == nil && checked != b && !out.Replayed {
 			out.Applied = out.Applied[:len(b.Mutations)]
 		}
 		return err

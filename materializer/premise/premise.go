@@ -106,7 +106,7 @@ func (s *Set) settle(all []Premise, err error) error {
 }
 
 // Write calls write with b, or with a copy that ends with the checks of the premises. It confirms them
-// first if the batch cannot carry them. The outcome that is stored for an idempotency key must not have them.
+// first if the batch cannot carry them.
 func (s *Set) Write(ctx context.Context, b *mutation.Batch, in log.GroupID, write func(*mutation.Batch) error) error {
 	all := s.take()
 	if len(all) == 0 {
@@ -116,7 +116,7 @@ func (s *Set) Write(ctx context.Context, b *mutation.Batch, in log.GroupID, writ
 	checked.Mutations = slices.Clip(b.Mutations)
 	for _, p := range all {
 		m, ok := p.Check(in)
-		if !ok || b.IdempotencyKey != "" {
+		if !ok {
 			if err := confirm(ctx, all); err != nil {
 				return s.settle(all, err)
 			}

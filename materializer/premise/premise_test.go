@@ -43,7 +43,7 @@ func TestBatchCarriesItsPremisesOrWaitsForThem(t *testing.T) {
 		"a row fails first": {group: 2, outcome: own, want: own, sent: 2, kept: 1},
 		"another group":     {group: 1, holds: true, sent: 1, asked: 1},
 		"refuted before":    {group: 1, want: ErrRefuted, asked: 1},
-		"with a key":        {group: 2, key: "k", holds: true, sent: 1, asked: 1},
+		"with a key":        {group: 2, key: "k", sent: 2},
 	} {
 		ctx, s := Collect(t.Context())
 		p, sent := &belief{holds: test.holds}, 0

@@ -2,16 +2,13 @@ package system
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"kalamlog.dev/kalam/internal/testkit/pgtest"
 	"kalamlog.dev/kalam/internal/testkit/suite"
-	"kalamlog.dev/kalam/test/fixture"
 )
 
 const forwardedTables = `CREATE TABLE numbered (id serial PRIMARY KEY, n int); CREATE SEQUENCE s;
@@ -19,38 +16,6 @@ const forwardedTables = `CREATE TABLE numbered (id serial PRIMARY KEY, n int); C
 	CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NEW; END';
 	CREATE TRIGGER record AFTER INSERT ON fires FOR EACH ROW EXECUTE FUNCTION record();
 	CREATE TABLE accounts (id int PRIMARY KEY, n int); INSERT INTO accounts SELECT i, 0 FROM generate_series(0, 9) i`
-
-// A follower needs one round trip more than the leader for each message that it forwards.
-func TestRoundTripsOfForwardedStatements(t *testing.T) {
-	suite.Long(t)
-	t.Parallel()
-	const rtt = 120 * time.Millisecond
-	c, _ := newDistantCluster(t, 1, rtt)
-	c.postgres(1).MustExec(forwardedTables)
-	conns, id := map[int]*pgtest.Conn{1: c.postgres(1), 2: c.postgres(2), 3: c.postgres(3)}, 0
-	for statements, forwarded := range map[string]int{
-		"INSERT INTO numbered (n) VALUES (ID) RETURNING id": 1,
-		"INSERT INTO fires VALUES (ID)":                     1,
-		"SELECT nextval('s')":                               1,
-		"BEGIN; UPDATE accounts SET n = n + 1 WHERE id = 0; SELECT n FROM accounts WHERE id = 0; UPDATE accounts SET n = n + 1 WHERE id = 1; " +
-			"UPDATE accounts SET n = n + 1 WHERE id = 2; INSERT INTO audit VALUES (ID); COMMIT": 6,
-	} {
-		// A busy machine can only add time, so the quickest attempt bounds the round trips.
-		fewest := [2]int{1000, 1000} // at the leader and at a follower
-		for n, first := 0, time.Now(); n < 6 || fewest[1] > fewest[0]+forwarded && time.Since(first) < fixture.Patience; n++ {
-			id++
-			conn := conns[(c.leader(1)-1+n%2)%3+1]
-			began := time.Now()
-			for sql := range strings.SplitSeq(strings.ReplaceAll(statements, "ID", strconv.Itoa(id)), "; ") {
-				conn.MustExec(sql)
-			}
-			fewest[n%2] = min(fewest[n%2], int(time.Since(began)/rtt))
-		}
-		if t.Log(statements, fewest); fewest[1] > fewest[0]+forwarded {
-			t.Errorf("%s takes %d round trips at a follower, want %d and %d for the messages", statements, fewest[1], fewest[0], forwarded)
-		}
-	}
-}
 
 // The death of the leader leaves no outcome unknown. Only open transactions fail.
 func TestForwardedWritesWhileTheLeaderDies(t *testing.T) {

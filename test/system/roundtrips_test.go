@@ -33,7 +33,7 @@ var roundTrips = []struct {
 }{
 	{"INSERT INTO t VALUES (ID, 0)", 1, 2, 1},
 	{"INSERT INTO t VALUES ($1, 0)", 1, 4, 1},
-	{"INSERT INTO numbered (n) VALUES (0)", 1, 2, 1},
+	{"INSERT INTO numbered (n) VALUES (0) RETURNING id", 1, 2, 1},
 	{"INSERT INTO t VALUES (0, 0) ON CONFLICT (id) DO UPDATE SET n = t.n + 1", 1, 2, 1},
 	{"UPDATE t SET n = n + 1 WHERE id = 0 RETURNING n", 1, 2, 1},
 	{"DELETE FROM t WHERE id = ID", 1, 2, 1},
