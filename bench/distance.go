@@ -111,7 +111,7 @@ func (b *bench) echo(ctx context.Context) (none timing, _ error) {
 	if err != nil {
 		return none, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	one := make([]byte, 1)
 	return closedLoop(ctx, 1, b.each, func(int, int) error {
 		if _, err := conn.Write(one); err != nil {

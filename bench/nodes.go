@@ -12,11 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"kalamlog.dev/kalam/internal/testkit/distant"
-
 	"golang.org/x/sync/errgroup"
 
 	"kalamlog.dev/kalam/api/wire"
+	"kalamlog.dev/kalam/internal/testkit/distant"
 	"kalamlog.dev/kalam/internal/testkit/port"
 	"kalamlog.dev/kalam/test/process"
 )

@@ -173,8 +173,9 @@ func groupsDefinedBy(c *catalog.Catalog, b *mutation.Batch) (groups log.GroupSet
 // callCopy asks a node that serves a group to write its copies, once it has reached a position.
 const callCopy = "copy definitions"
 
-// ServeCopies lets other nodes have w write the copies of the groups that they do not serve.
-func (w *Writer) ServeCopies() {
+// ServePeers lets other nodes have w write copies and look up idempotency keys in the groups that they do not serve.
+func (w *Writer) ServePeers() {
+	w.serveRecalls()
 	w.placement.Handle(callCopy, func(ctx context.Context, id log.GroupID, request []byte) ([]byte, error) {
 		at, err := log.ParsePosition(string(request))
 		if err == nil {

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -189,7 +190,7 @@ func TestCrashAtEachStepOfAMigration(t *testing.T) {
 	inMemoryAndOnDisk(t, func(t *testing.T, spillRows int) {
 		outcomes := map[string]bool{}
 		for steps, completed := int64(0), false; !completed; steps++ {
-			t.Run(fmt.Sprint(steps), func(t *testing.T) {
+			t.Run(strconv.FormatInt(steps, 10), func(t *testing.T) {
 				s, l := openFar(t, spillRows)
 				a := &migrator{s, s.OpenSession(), "root"}
 				a.script(farMigration + farTemporary)

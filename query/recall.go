@@ -49,7 +49,7 @@ func (e recaller) answerAgain(ctx context.Context, c *call.Call, piece parse.Pie
 	if !refused {
 		return failed
 	}
-	sum, found := e.writes.FirstAnswer(ctx, c, once, parsed.Statement)
+	sum, found := e.writes.FirstAnswer(ctx, c, once, parsed.Statement, failed)
 	if !found {
 		return failed
 	}
@@ -118,7 +118,7 @@ func (e recaller) recall(ctx context.Context, c *call.Call, sql string, pieces [
 			if statement.Place == once.Progress.Answered {
 				return failed
 			}
-			r, found, err := e.writes.Recall(statement, c.Now)
+			r, found, err := statement.RecallRefused(ctx, e.Writer, c.Now, failed)
 			if err != nil {
 				return err
 			}
@@ -196,7 +196,7 @@ func (e recaller) answerCallAgain(ctx context.Context, c *call.Call, once write.
 	if err := c.CatchUp.Wait(ctx); err != nil {
 		return call.AsProblem(ctx, err)
 	}
-	r, found, err := e.writes.Recall(once, c.Now)
+	r, found, err := once.RecallRefused(ctx, e.Writer, c.Now, failed)
 	if !found {
 		return cmp.Or(err, failed)
 	}

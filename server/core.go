@@ -110,7 +110,7 @@ func openCore(ctx context.Context, settings config.Config, p *peers, now clock.C
 	if o.Offline {
 		return c, nil
 	}
-	writer.ServeCopies()
+	writer.ServePeers()
 	if err := c.followDrops(logger); err != nil {
 		return nil, errors.Join(err, c.close())
 	}

@@ -243,7 +243,7 @@ func (s *movingSet) followStandIns() {
 // take passes the events of a part on.
 func (s *movingSet) take(p *setPart, events []event.Event) {
 	for i := 0; i < len(events) && s.parts != nil && s.ctx.Err() == nil; i++ {
-		switch e := &events[i]; e.Type { //nolint:exhaustive // the others belong to one member
+		switch e := &events[i]; e.Type {
 		case event.Failed:
 			s.failPart(p, e.Problem)
 		case event.Consistent:

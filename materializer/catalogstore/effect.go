@@ -28,7 +28,10 @@ func EffectOf(c *catalog.Catalog, mutations []mutation.Mutation, sessionPrefix s
 	for i := range mutations {
 		m := &mutations[i]
 		id := m.Partition.Table
-		if id >= catalog.FirstUserTable || m.Op == mutation.Check || !catalog.IsCatalogTable(id) && id != catalog.SystemCredentials || isTemporaryRow(c, id, m.Key) {
+		if m.Op == mutation.Check || m.Op == mutation.Redefine { // they write no row
+			continue
+		}
+		if id >= catalog.FirstUserTable || !catalog.IsCatalogTable(id) && id != catalog.SystemCredentials || isTemporaryRow(c, id, m.Key) {
 			continue
 		}
 		key, err := row.DecodeKey(c.TableByID(id).Schema(), m.Key)

@@ -32,7 +32,7 @@ type posting struct {
 // NewBoard returns an empty Board.
 func NewBoard() *Board {
 	b := new(Board)
-	b.current.Store(&posting{records: map[log.GroupID]*Record{}, replaced: make(chan struct{})})
+	b.current.Store(&posting{records: make(map[log.GroupID]*Record), replaced: make(chan struct{})})
 	return b
 }
 

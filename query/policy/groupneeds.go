@@ -24,7 +24,7 @@ func GroupNeeds(current func() *catalog.Catalog) func() map[log.GroupID]log.Grou
 }
 
 func groupNeeds(c *catalog.Catalog) map[log.GroupID]log.GroupSet {
-	needs := map[log.GroupID]log.GroupSet{}
+	needs := make(map[log.GroupID]log.GroupSet)
 	add := func(reader, source log.TableID) {
 		g := c.GroupOf(log.Partition{Table: reader})
 		needs[g] = needs[g].With(c.GroupOf(log.Partition{Table: source}))

@@ -48,7 +48,7 @@ func Find(ctx context.Context, p *log.Placement, m *materializer.Materializer, t
 		return nil, err
 	}
 	defer v.Close()
-	elsewhere := map[log.GroupID][]log.TableID{}
+	elsewhere := make(map[log.GroupID][]log.TableID)
 	for _, t := range tables {
 		if t.Kind != catalog.User {
 			continue

@@ -38,7 +38,17 @@ func (o Once) HasReceipt() bool { return o.Progress != nil && o.Progress.noted =
 // Recall returns the batch that an earlier request has applied for the statement, if there is one.
 func (e *Engine) Recall(o Once, now int64) (materializer.Remembered, bool, error) {
 	r, found, err := e.Materializer.Recall(o.key(), now, e.Writer.IdempotencyLimits().Age)
-	return r, found && (r.Fingerprint == o.Fingerprint || r.Fingerprint == o.Part().Fingerprint), err
+	return r, found && o.matches(&r), err
+}
+
+// RecallRefused is Engine.Recall for a statement that has failed; see Writer.RecallRefused.
+func (o Once) RecallRefused(ctx context.Context, w *materializer.Writer, now int64, failed error) (materializer.Remembered, bool, error) {
+	r, found, err := w.RecallRefused(ctx, o.key(), now, failed)
+	return r, found && o.matches(&r), err
+}
+
+func (o Once) matches(r *materializer.Remembered) bool {
+	return r.Fingerprint == o.Fingerprint || r.Fingerprint == o.Part().Fingerprint
 }
 
 // Part returns the Once for a commit within a procedure. It takes the key, but does not prove that the
@@ -71,8 +81,8 @@ func AnswersWithCount(st parse.Statement) bool {
 
 // FirstAnswer returns the result that an earlier request has got for a statement, for which
 // AnswersWithCount holds. It reports false if there was none, or if the rows cannot be counted.
-func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse.Statement) (result.Summary, bool) {
-	r, found, err := e.Recall(o, c.Now)
+func (e *Engine) FirstAnswer(ctx context.Context, c *call.Call, o Once, st parse.Statement, failed error) (result.Summary, bool) {
+	r, found, err := o.RecallRefused(ctx, e.Writer, c.Now, failed)
 	if err != nil || !found || e.Log.Reach(ctx, r.Position) != nil {
 		return result.Summary{}, false
 	}

@@ -208,7 +208,7 @@ func (c *recordingConn) run(sql string) string {
 	c.text.Reset()
 	ctx, cancel := context.WithTimeout(c.t.Context(), fixture.Patience)
 	defer cancel()
-	sql = strings.ReplaceAll(sql, "PID", fmt.Sprint(c.PID()))
+	sql = strings.ReplaceAll(sql, "PID", strconv.FormatUint(uint64(c.PID()), 10))
 	var results []*pgconn.Result
 	var err error
 	switch sql, data, copies := strings.Cut(sql, "<<"); {

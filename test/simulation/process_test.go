@@ -196,7 +196,7 @@ func (p *process) openLog() (err error) {
 	if p.net != nil {
 		p.writer = p.writer.WithFences(policy.FenceOptions(p.state, p.log))
 	}
-	p.writer.ServeCopies()
+	p.writer.ServePeers()
 	ctx, cancel := context.WithTimeout(p.life, 2*time.Second)
 	defer cancel()
 	_ = p.writer.CopyDefinitions(ctx) // a server only warns

@@ -1,7 +1,7 @@
 package system
 
 import (
-	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -39,7 +39,7 @@ func TestForwardedWritesWhileTheLeaderDies(t *testing.T) {
 			conn, kind := c.postgres((leader+i%2)%3+1), i%len(work)
 			writers.Go(func() {
 				for !stop.Load() {
-					switch err := execEach(conn, strings.ReplaceAll(work[kind].statements, "ID", fmt.Sprint(id.Add(1)))); {
+					switch err := execEach(conn, strings.ReplaceAll(work[kind].statements, "ID", strconv.FormatInt(id.Add(1), 10))); {
 					case err == nil:
 						acknowledged[kind].Add(1)
 					case pgtest.SQLState(err) == "40001" && kind == 2:
@@ -65,7 +65,7 @@ func TestForwardedWritesWhileTheLeaderDies(t *testing.T) {
 		c.start(leader)
 	}
 	for i, w := range work {
-		if got, want := *c.postgres(1).MustExec(w.count).Rows[0][0], fmt.Sprint(acknowledged[i].Load()); got != want {
+		if got, want := *c.postgres(1).MustExec(w.count).Rows[0][0], strconv.FormatInt(acknowledged[i].Load(), 10); got != want {
 			t.Errorf("%s was applied %s times, and acknowledged %s times", w.statements, got, want)
 		}
 	}

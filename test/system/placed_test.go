@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -42,7 +43,7 @@ func (c *clusterRig) replicas(node, group int) string {
 	c.t.Helper()
 	var all []string
 	for _, r := range c.status(node).Groups[group-1].Replicas {
-		text := fmt.Sprint(r.Node)
+		text := strconv.FormatUint(r.Node, 10)
 		if r.ReadReplica {
 			text += "r"
 		}
@@ -138,6 +139,12 @@ func TestPlacedGroupMovesUnderWrites(t *testing.T) {
 		return len(left)+len(files) == 0 && !strings.Contains(c.stores(3, secret), "/data/")
 	})
 	c.wantQuery(1, "SELECT note FROM g2.notes", `[["`+secret+`"]]`)
+	insert, key := wire.SQLRequest{SQL: "INSERT INTO g2.notes VALUES (2, 'a'), (3, 'b')"}, http.Header{"Idempotency-Key": {"notes"}}
+	c.request(1, insert, key)
+	c.sql(1, "DROP TABLE g2.notes")
+	if got := c.request(3, insert, key)[0].RowCount; got != 2 { // only other nodes remember the key
+		t.Errorf("the repeated INSERT counts %d rows", got)
+	}
 
 	c.mustCommand(4, "move-group", "2", "--from", "4", "--to", "3") // back to a node that had it
 	rows := stop()
@@ -160,7 +167,7 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 	c.placeTable(1, 2)
 	stop := c.writeRows(1, 2, 10)
 	for _, step := range []struct{ from, to, killed int }{{3, 4, 4}, {4, 3, 4}, {2, 4, 3}} {
-		c.mustCommand(1, "move-group", "2", "--from", fmt.Sprint(step.from), "--to", fmt.Sprint(step.to), "--no-wait")
+		c.mustCommand(1, "move-group", "2", "--from", strconv.Itoa(step.from), "--to", strconv.Itoa(step.to), "--no-wait")
 		c.eventually("the move has begun", func() bool { return !strings.Contains(c.replicas(1, 2), "planned") })
 		c.kill(step.killed)
 		c.start(step.killed)

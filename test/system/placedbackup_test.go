@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -114,7 +115,7 @@ func TestBackupOfPlacedGroups(t *testing.T) {
 
 	for _, step := range []struct{ through, from, to int }{{1, 1, 2}, {4, 2, 3}} { // its own replica leaves, and then another node's
 		dir, out := c.backUpAround(step.through, "/log/", func() {
-			c.mustCommand(1, "move-group", "3", "--from", fmt.Sprint(step.from), "--to", fmt.Sprint(step.to))
+			c.mustCommand(1, "move-group", "3", "--from", strconv.Itoa(step.from), "--to", strconv.Itoa(step.to))
 			c.eventually("the replica is removed", func() bool { return c.identityOf(step.from).Placed[3].Replica == 0 })
 		})
 		if !strings.Contains(out, "beginning another backup") {
@@ -193,7 +194,7 @@ func (c *clusterRig) changeFirstFrame(node, group int) {
 	c.t.Helper()
 	must(c.t, c.servers[node].Stop(c.ctx))
 	delete(c.servers, node)
-	segments := filepath.Join(c.data(node), "groups", fmt.Sprint(group), "segments")
+	segments := filepath.Join(c.data(node), "groups", strconv.Itoa(group), "segments")
 	paths, _ := filepath.Glob(filepath.Join(segments, "?????????", "*", "00000000000000000000.log"))
 	var table uint32
 	var id uint16

@@ -33,7 +33,7 @@ func (c *clusterRig) stream(node int, request map[string]any, header ...string) 
 	if header != nil {
 		r.Header.Set(header[0], header[1])
 	}
-	reply, err := http.DefaultClient.Do(r) //nolint:bodyclose // in the cleanup
+	reply, err := http.DefaultClient.Do(r)
 	must(c.t, err)
 	s := &eventReader{t: c.t, name: fmt.Sprintf("%s on node %d", body, node)}
 	var stop func()

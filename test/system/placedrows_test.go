@@ -109,7 +109,7 @@ func TestNodeWithoutTheGroupTakesRows(t *testing.T) {
 // checkSocketOrder sends writes of one row without waiting for their answers, and reads the row.
 func (c *clusterRig) checkSocketOrder(node int) {
 	c.t.Helper()
-	conn, _, err := websocket.Dial(c.ctx, c.servers[node].URL+"/v1/ws", nil) //nolint:bodyclose // the library closes it
+	conn, _, err := websocket.Dial(c.ctx, c.servers[node].URL+"/v1/ws", nil)
 	must(c.t, err)
 	defer func() { _ = conn.CloseNow() }()
 	answer := func() string {

@@ -100,6 +100,7 @@ func objectOf(change string, q wire.ClusterChange) string {
 	case "pause-expiry", "resume-expiry":
 		object = "all data"
 	}
+	parts := []string{object}
 	for _, detail := range []struct {
 		applies bool
 		text    string
@@ -111,10 +112,10 @@ func objectOf(change string, q wire.ClusterChange) string {
 		{q.AcceptDataLoss, ", accepting data loss"},
 	} {
 		if detail.applies {
-			object += detail.text
+			parts = append(parts, detail.text)
 		}
 	}
-	return object
+	return strings.Join(parts, "")
 }
 
 func (s *Handler) change(ctx context.Context, change string, q wire.ClusterChange) error {

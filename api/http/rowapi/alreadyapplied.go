@@ -66,7 +66,7 @@ func (s *Handler) checkAlreadyApplied(ctx context.Context, w failedWrite, failed
 	rows, refusal := before.Rows, problem.As(failed)
 	isTarget := map[log.TableID]bool{}
 	for n := before.Batches; ; n++ {
-		r, found, err := s.Materializer.Recall(ingest.ChunkKey(key, n, scope), clock.Micros(s.Clock), s.Writer.IdempotencyLimits().Age)
+		r, found, err := s.Writer.RecallRefused(ctx, ingest.ChunkKey(key, n, scope), clock.Micros(s.Clock), failed)
 		if err != nil {
 			return err
 		}

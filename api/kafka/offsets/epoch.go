@@ -58,7 +58,7 @@ func (s *Service) epochEnd(
 		return
 	}
 	var end log.Offset
-	r.ErrorCode = s.readServed(t, q.Partition, "kafka: the end of an epoch cannot be found", func(at log.Partition) (err error) {
+	r.ErrorCode = s.readServed(t, q.Partition, "the end of an epoch", func(at log.Partition) (err error) {
 		end, err = s.endOf(t, at, q.LeaderEpoch)
 		return err
 	})

@@ -81,7 +81,7 @@ func (s *Service) listOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 		return r
 	}
 	var offset, millis int64
-	r.ErrorCode = s.readServed(t, q.Partition, "kafka: list offsets failed", func(at log.Partition) (err error) {
+	r.ErrorCode = s.readServed(t, q.Partition, "an offset", func(at log.Partition) (err error) {
 		offset, millis, err = s.AtTime(t, at, q.Timestamp, committed)
 		return err
 	})
@@ -100,13 +100,13 @@ func (s *Service) listOffset(t *topic.Topic, q *kmsg.ListOffsetsRequestTopicPart
 }
 
 // readServed calls read for a partition that this node serves, and returns the code for the client. It logs
-// other errors with a message.
-func (s *Service) readServed(t *topic.Topic, partition int32, message string, read func(log.Partition) error) errcode.Code {
+// other errors.
+func (s *Service) readServed(t *topic.Topic, partition int32, wanted string, read func(log.Partition) error) errcode.Code {
 	switch err := s.o.Node.WhileServed(t.Table.ID, func() error { return read(t.Partition(partition)) }); {
 	case node.IsElsewhere(err):
 		return errcode.NotLeaderOrFollower
 	case err != nil:
-		s.o.Logger.Error(message, "topic", t.Name, "partition", partition, "error", err)
+		s.o.Logger.Error("kafka: a partition cannot be searched", "for", wanted, "topic", t.Name, "partition", partition, "error", err)
 		return errcode.Storage
 	}
 	return errcode.None

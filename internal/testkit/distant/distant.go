@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // Link forwards connections to one address.
@@ -49,7 +51,7 @@ func (l *Link) Close() {
 }
 
 func (l *Link) serve(ctx context.Context, from net.Conn, target string) {
-	defer from.Close()
+	defer func() { _ = from.Close() }()
 	to, err := new(net.Dialer).DialContext(ctx, "tcp", target)
 	if err != nil {
 		return
@@ -72,7 +74,7 @@ func (l *Link) pass(to io.WriteCloser, from io.ReadCloser) {
 		defer close(packets)
 		buffer := make([]byte, 64<<10)
 		for n, err := from.Read(buffer); err == nil; n, err = from.Read(buffer) {
-			packets <- packet{slices.Clone(buffer[:n]), time.Now().Add(l.delay)}
+			packets <- packet{slices.Clone(buffer[:n]), clock.System{}.Now().Add(l.delay)}
 		}
 	}()
 	closeBoth := func() { _ = errors.Join(to.Close(), from.Close()) }
@@ -90,7 +92,7 @@ func (l *Link) pass(to io.WriteCloser, from io.ReadCloser) {
 
 // sleepUntil avoids Go's timers for the last part, because an idle process rounds them up to a millisecond.
 func sleepUntil(due time.Time) {
-	time.Sleep(time.Until(due) - 2*time.Millisecond)
+	clock.Sleep(context.Background(), time.Until(due)-2*time.Millisecond)
 	for rest := time.Until(due); rest > 0; rest = time.Until(due) {
 		_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(rest))), nil) // a signal may end it early
 	}
