@@ -14,11 +14,12 @@ random: compiler postgres ## run the random tests with new seeds, for MINUTES=5 
 	internal/testkit/seed/random.sh $(MINUTES)
 
 # SEED= is that of the first round, by default a new one. REPEAT=1 gives it to all rounds.
+# PLACED=1 runs only the rounds with placed groups.
 .PHONY: simulate
 simulate: DURATION = 10m
 simulate: compiler ## search simulated clusters for lost writes and wrong events, for DURATION=10m or until a round fails
 	KALAM_SEED=$(or $(filter-out 0,$(SEED)),random) $(GO) test ./test/simulation -vet=off -run '^TestSearch$$' -count 1 -v -timeout 0 \
-	  -duration $(DURATION) $(if $(REPEAT),-repeat)
+	  -duration $(DURATION) $(if $(REPEAT),-repeat) $(if $(PLACED),-placed)
 
 # SEED= repeats a run. ONLY=trigger selects combinations, and FLAGS='-migrations enum' kinds of
 # migrations. Each of the RUNS has its own servers, and a new seed unless SEED is set.

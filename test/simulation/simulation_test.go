@@ -22,6 +22,7 @@ import (
 var (
 	duration = flag.Duration("duration", 110*time.Second, "how long TestSearch begins new rounds")
 	repeat   = flag.Bool("repeat", false, "give every round the same seed")
+	placed   = flag.Bool("placed", false, "skip the seeds whose groups are on all nodes")
 )
 
 // briefRounds is the number of rounds in make test and make race.
@@ -50,7 +51,10 @@ func simulate(t *testing.T, more func(done int) bool) {
 	total, rounds := map[string]int{}, 0
 	inBubble(t, func(t *testing.T, ticks *atomic.Int64) {
 		for ; more(rounds) && !t.Failed(); rounds++ {
-			r := newRound(t, first, drawLayout(rand.New(rand.NewPCG(first, 0))), ticks)
+			for *placed && !layoutOf(first).placed {
+				first++
+			}
+			r := newRound(t, first, layoutOf(first), ticks)
 			// This bypasses t, whose output is lost in a panic.
 			fmt.Fprintf(os.Stdout, "round %d, SEED=%d: %s\n", rounds+1, r.seed, r.layout)
 			if err := r.run(r.search); err != nil {
@@ -71,6 +75,8 @@ func simulate(t *testing.T, more func(done int) bool) {
 	}
 	t.Logf("%d rounds in %s\n%s", rounds, time.Since(began).Round(time.Second), strings.Join(counts, "\n"))
 }
+
+func layoutOf(seed uint64) layout { return drawLayout(rand.New(rand.NewPCG(seed, 0))) }
 
 // play runs one round with a fixed scenario.
 func play(t *testing.T, l layout, scenario func(*round)) {
