@@ -32,6 +32,8 @@ func (l *ledLog) Leaders() (all []log.Leader) {
 	return all
 }
 
+func (*ledLog) Placement() *log.Placement { return new(log.Placement) }
+
 func (l *ledLog) Members(context.Context) (log.Members, error) {
 	return log.Members{List: []log.Member{{Replica: 1, Voter: true}, {Replica: 2, Voter: true}, {Replica: 3, Voter: true}}}, nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"kalamlog.dev/kalam/flusher/host"
 	"kalamlog.dev/kalam/internal/problem"
@@ -153,14 +152,14 @@ func (pg *Purger) layout() (sum uint64) {
 type viewCheck struct{ View, Purged log.TableID }
 
 // refusal carries an error of catalog.StoredView.Prevents, so that the view's name can still be hidden.
-type refusal struct{ View, Prefix, Message, Hint string }
+type refusal struct{ View, Message, Bare, Hint string }
 
 func refusalOf(err error) (*refusal, error) {
 	p := problem.As(err)
 	if p == nil || p.Code != problem.DependentObjects {
 		return nil, err
 	}
-	return &refusal{p.Subject, strings.TrimSuffix(p.Message, p.BareMessage()), p.BareMessage(), p.Hint}, nil
+	return &refusal{p.Subject, p.Message, p.BareMessage(), p.Hint}, nil
 }
 
 // check runs q on a node that serves the view.
@@ -173,7 +172,9 @@ func (pg *Purger) check(ctx context.Context, q viewCheck) error {
 	if r == nil {
 		return err
 	}
-	return problem.New(problem.DependentObjects, "%s", r.Message).WithPrefix(r.Prefix).About(r.View).WithHint("%s", r.Hint)
+	p := problem.New(problem.DependentObjects, "%s", r.Bare).WithPrefix("").About(r.View).WithHint("%s", r.Hint)
+	p.Message = r.Message
+	return p
 }
 
 func (pg *Purger) checkHere(q viewCheck) error {

@@ -22,7 +22,7 @@ import (
 	"kalamlog.dev/kalam/query/define/undo"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/read"
-	"kalamlog.dev/kalam/query/userrows"
+	"kalamlog.dev/kalam/query/read/userrows"
 	"kalamlog.dev/kalam/query/write"
 )
 

@@ -13,7 +13,7 @@ import (
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/ddl"
 	"kalamlog.dev/kalam/materializer/rights"
-	"kalamlog.dev/kalam/query/userrows"
+	"kalamlog.dev/kalam/query/read/userrows"
 )
 
 const (

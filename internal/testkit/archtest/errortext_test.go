@@ -41,6 +41,9 @@ var readsErrorText = map[string]string{
 	"cmd/internal/shell.send":                 "a server of any release",
 	"cmd/internal/shell.hadNoEffect":          "a server of any release",
 
+	// HTTP does not carry the Reason.
+	"cluster/backup.Fetch": "the server that makes a backup",
+
 	// These only shorten what is logged or printed.
 	"api/http/response.Describe": "any error",
 	"query/view/maintain.step":   "any error",

@@ -21,7 +21,7 @@ import (
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/define/proposal"
 	"kalamlog.dev/kalam/query/parse"
-	"kalamlog.dev/kalam/query/userrows"
+	"kalamlog.dev/kalam/query/read/userrows"
 )
 
 // Definer runs one statement.
