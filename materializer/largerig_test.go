@@ -43,9 +43,9 @@ func newLargeRig(t *testing.T) *largeRig {
 	return r
 }
 
-func (r *largeRig) Node() log.NodeID   { return 1 }
-func (r *largeRig) Leads() bool        { return true }
-func (r *largeRig) HasRoom(int64) bool { return !r.full }
+func (r *largeRig) Node() log.NodeID            { return 1 }
+func (r *largeRig) LeadsGroup(log.GroupID) bool { return true }
+func (r *largeRig) HasRoom(int64) bool          { return !r.full }
 
 func (r *largeRig) ProposeTo(ctx context.Context, _ log.GroupID, batch []byte, o log.ProposeOptions) (log.Receipt, error) {
 	if open := r.m.UnfinishedLarge(); r.tight && open.Reserved() > 0 && open[0].Decided != 0 && !o.UsesReserved {
