@@ -79,6 +79,9 @@ func (f *followTwins) alter(sql string, widens bool) {
 	f.both("UPDATE @.orders SET n = n + 1") // it leaves a backlog
 	orders := func() [2]uint64 {
 		t := f.state.Catalog().TableNamed("altered", "orders")
+		if t == nil { // its group has committed the migration before the catalog
+			return [2]uint64{}
+		}
 		return [2]uint64{uint64(t.ID), uint64(t.Schema().Version)}
 	}
 	before, done := orders(), make(chan error, 1)
