@@ -12,6 +12,7 @@ import (
 
 // barrier is what CatchUp needs of the log.
 type barrier interface {
+	Progress
 	BarrierOf(ctx context.Context, s log.GroupSet) (log.Position, error)
 }
 
@@ -33,6 +34,7 @@ func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
 		return false
 	}
 	_, _ = l.BarrierOf(ctx, m.OutdatedGroups()) // the name may be in a group that does answer
+	_ = m.migrations.AwaitWhole(ctx, l)         // a replaced table has no name between the halves of a migration
 	return m.Catalog().Version() != before
 }
 
