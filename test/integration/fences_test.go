@@ -50,6 +50,7 @@ func TestMigrationNeedsNoOtherGroup(t *testing.T) {
 	s, root := nodes[0], nodes[0].connect("root")
 	execEach(t, root, `CREATE USER ann PASSWORD 'secret'`, `GRANT SELECT ON g2.t TO ann`, `BEGIN; UPDATE g2.t SET n = 0; COMMIT`)
 	ann := nodes[1].connect("ann")
+	s.startSession("signup", "amy") // the first session stores the signing key, which concerns all groups
 	stall(t, nodes, 3)
 	execEach(t, root,
 		`ALTER TABLE g2.t ADD COLUMN note text`,

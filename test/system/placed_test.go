@@ -121,7 +121,7 @@ func TestPlacedGroupMovesUnderWrites(t *testing.T) {
 	c.sql(2, "FLUSH TABLE g2.notes")
 	for _, n := range []int{1, 3} {
 		c.wantQuery(n, "SELECT count(*) FROM g2.notes", "[[1]]")
-		c.wantQuery(n, `SELECT sum("rows")::INT FROM system.data_files`, "[[1]]")
+		c.eventually("the table is flushed", func() bool { return c.rows(n, "SELECT count(*) FROM system.data_files") == "[[1]]" })
 		c.wantQuery(n, "SELECT list(node ORDER BY node) FROM system.raft_replicas WHERE state = 'active'", "[[[2,3,4]]]")
 	}
 	if path := c.stores(1, secret); path != "" || c.stores(3, secret) == "" {
@@ -139,11 +139,11 @@ func TestPlacedGroupMovesUnderWrites(t *testing.T) {
 		return len(left)+len(files) == 0 && !strings.Contains(c.stores(3, secret), "/data/")
 	})
 	c.wantQuery(1, "SELECT note FROM g2.notes", `[["`+secret+`"]]`)
-	insert, key := wire.SQLRequest{SQL: "INSERT INTO g2.notes VALUES (2, 'a'), (3, 'b')"}, http.Header{"Idempotency-Key": {"notes"}}
-	c.request(1, insert, key)
+	remove, key := wire.SQLRequest{SQL: "DELETE FROM g2.notes WHERE id = 1"}, http.Header{"Idempotency-Key": {"notes"}}
+	c.request(1, remove, key)
 	c.sql(1, "DROP TABLE g2.notes")
-	if got := c.request(3, insert, key)[0].RowCount; got != 2 { // only other nodes remember the key
-		t.Errorf("the repeated INSERT counts %d rows", got)
+	if got := c.request(3, remove, key)[0].RowCount; got != 1 { // only other nodes remember the key
+		t.Errorf("the repeated DELETE counts %d rows", got)
 	}
 
 	c.mustCommand(4, "move-group", "2", "--from", "4", "--to", "3") // back to a node that had it

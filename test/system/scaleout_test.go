@@ -71,6 +71,8 @@ func TestClusterGrowsFromThreeToSixNodes(t *testing.T) {
 	for g := firstLoaded; g <= lastLoaded; g++ {
 		c.sql(1, fmt.Sprintf("FLUSH TABLE g%d.bulk", g))
 	}
+	const flushed = "SELECT count(DISTINCT table_id) FROM system.data_files"
+	c.eventually("the tables are flushed", func() bool { return c.rows(1, flushed) == "[[6]]" })
 
 	settings = []string{"KALAM_CLUSTER_REPLICAS=3"}
 	for n := 1; n <= 3; n++ {
@@ -106,5 +108,5 @@ func TestClusterGrowsFromThreeToSixNodes(t *testing.T) {
 		}
 	}
 	c.wantQuery(6, "SELECT count(*), count(DISTINCT (group_id, node % 3)) FROM system.raft_replicas", "[[18 18]]") // in three zones
-	c.wantQuery(6, "SELECT count(DISTINCT table_id) FROM system.data_files", "[[6]]")
+	c.wantQuery(6, flushed, "[[6]]")
 }
