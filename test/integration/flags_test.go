@@ -149,7 +149,11 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 		"kalam health --url":   {[]string{"health", "--url", s.URL}, "GET /health"},
 		"kalam health --ready": {[]string{"health", "--url", s.URL, "--ready"}, "GET /ready"},
 	}
-	for verb, arg := range map[string]string{"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "promote": "4", "transfer": "4", "drain": "4", "undrain": "4", "add-group": "1", "pause-expiry": "", "resume-expiry": ""} {
+	maps.Copy(cases, placementFlags(t, s.URL))
+	for verb, arg := range map[string]string{
+		"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "promote": "4", "transfer": "4", "drain": "4", "undrain": "4",
+		"add-group": "1", "move-group": "2", "rebalance": "", "pause-expiry": "", "resume-expiry": "",
+	} {
 		args := []string{"cluster", verb}
 		if arg != "" {
 			args = append(args, arg)
@@ -229,6 +233,28 @@ func serveFlags(t *testing.T) map[string]bool {
 	}
 }
 
+// placementFlags asks a server that echoes requests, and one whose move never ends.
+func placementFlags(t *testing.T, echo string) map[string]flagCase {
+	t.Helper()
+	moving := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"groups":[{"group":2,"replicas":[{"node":4,"state":"copying"}]}]}`)
+	}))
+	t.Cleanup(moving.Close)
+	ask := func(url, line, want string) flagCase {
+		return flagCase{append(strings.Fields(line), "--url", url, "--json"), want}
+	}
+	return map[string]flagCase{
+		"kalam cluster add-group --nodes":         ask(echo, "cluster add-group --nodes 3,4", `nodes\":[3,4]`),
+		"kalam cluster move-group --from":         ask(echo, "cluster move-group 2 --from 3", `from\":3`),
+		"kalam cluster move-group --to":           ask(echo, "cluster move-group 2 --to 4", `to\":4`),
+		"kalam cluster move-group --read-replica": ask(echo, "cluster move-group 2 --to 4 --read-replica", `read_replica\":true`),
+		"kalam cluster move-group --no-wait":      ask(moving.URL, "cluster move-group 2 --to 4 --no-wait", "copying"),
+		"kalam cluster rebalance --replicas":      ask(echo, "cluster rebalance --replicas 5", `replicas\":5`),
+		"kalam cluster rebalance --without":       ask(echo, "cluster rebalance --without 3", `without\":[3]`),
+		"kalam cluster rebalance --no-wait":       ask(moving.URL, "cluster rebalance --no-wait", "copying"),
+	}
+}
+
 // localClusterFlags restores a backup, to recover from it.
 func localClusterFlags(t *testing.T, backup string) map[string]flagCase {
 	t.Helper()
@@ -244,6 +270,8 @@ func localClusterFlags(t *testing.T, backup string) map[string]flagCase {
 		"kalam cluster recover --data":             {[]string{"cluster", "recover", "--data", data}, "recovering from node 1 gives up"},
 		"kalam cluster recover --config":           {[]string{"cluster", "recover", "--config", file}, empty + " is not a data directory"},
 		"kalam cluster recover --log-level":        {[]string{"cluster", "recover", "--data", data, "--log-level", "loud"}, "log.level"},
+		"kalam cluster recover --with":             {[]string{"cluster", "recover", "--data", data, "--with", empty}, empty + " is not a data directory"},
+		"kalam cluster recover --give-up-groups":   {[]string{"cluster", "recover", "--data", data, "--give-up-groups", "1"}, "takes numbers from 2"},
 		"kalam cluster recover --accept-data-loss": {[]string{"cluster", "recover", "--data", data, "--accept-data-loss"}, "recovered position"},
 	}
 }

@@ -318,7 +318,7 @@ func forEverybody() []string {
 
 func forWatchers() []string {
 	return []string{
-		"system.settings", "system.storages", "system.segments", "system.raft_groups", "system.caches", "system.schema_history",
+		"system.settings", "system.storages", "system.segments", "system.raft_groups", "system.raft_replicas", "system.caches", "system.schema_history",
 		"system.consumer_groups", "system.pending_offsets", "system.group_members", "system.transactions", "system.data_files", "system.flushed",
 		"system.superseded", "system.removed", "system.lake_snapshots", "system.log_starts", "system.nodes",
 		"system.cluster", "system.policies", "system.audit_log", "system.schemas", "system.schema_versions", "system.schema_settings",

@@ -75,7 +75,7 @@ func TestSettings(t *testing.T) {
 		},
 		"transactions": transactionSettings(), "idle": idleSettings(), "expiry": expirySettings(t), "backlog": backlogSettings(t),
 
-		"init": initSettings(t), "read replica": readReplicaSettings(t),
+		"init": initSettings(t), "read replica": readReplicaSettings(t), "placed": placementSettings(t),
 		"patience": append(patienceSettings(), diskSettings(t)...),
 	}
 	shown := map[string]bool{}

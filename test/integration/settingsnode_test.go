@@ -193,3 +193,13 @@ func readReplicaSettings(t *testing.T) []setting {
 		s.want(s.cell(`SELECT state FROM system.nodes WHERE node_id = 2`), "running read replica")
 	}})
 }
+
+func placementSettings(t *testing.T) []setting {
+	settings := slices.DeleteFunc(joinSettings(t), func(s setting) bool { return s.check != nil })
+	return append(settings, setting{"cluster.join", "true", nil}, setting{"cluster.replicas", "1", func(s *served) {
+		s.until("the group is added", func() bool {
+			return strings.Contains(s.body(http.MethodPost, "/v1/cluster/add-group", `{"group": 2}`), `"group":2`)
+		})
+		s.await(`SELECT count(*) FROM system.raft_replicas WHERE group_id = 2`, "1")
+	}})
+}
