@@ -127,6 +127,8 @@ linters:
     rules:
       - path: _test\.go
         linters: [exhaustive]
+      - text: 'missing keys in map literal: types\.FirstGroup$' # ignore-types misses the alias log.GroupID
+        linters: [exhaustive]
       - path: _test\.go|^(bench|cmd|test)/|^internal/(system/clock|net/peer)/|^log/simraft/
         linters: [forbidigo]
         text: time\.(Now|Sleep)

@@ -66,8 +66,8 @@ func (o *Options) resume(ctx context.Context) (*shipper, error) {
 // canContinue reports whether r ends with entries of this cluster's log. A copy of the data directory
 // has the same cluster ID, but other entries.
 func (o *Options) canContinue(ctx context.Context, r run) (bool, error) {
-	if damaged := r.damage != nil; damaged || len(r.To.Indexes) > o.Log.Groups() || !o.followsReset(r) || !o.Log.Covers(r.To.position()) {
-		return false, nil
+	if r.damage != nil || len(r.To.Indexes) > o.Log.Groups() || !o.followsReset(r) || !o.Log.Covers(r.To.position()) {
+		return false, nil //nolint:nilerr // a damaged run is replaced by a new one
 	}
 	for i, sum := range r.LastEntries {
 		if sum == "" {

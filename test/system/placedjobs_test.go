@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -28,7 +29,7 @@ func newApartCluster(t *testing.T, nodes int) apartCluster {
 	c.first = c.leader(1)
 	c.two, c.three = c.first%nodes+1, (c.first+1)%nodes+1
 	for group, node := range []int{c.two, c.three} {
-		c.mustCommand(c.first, "add-group", fmt.Sprint(group+2), "--nodes", fmt.Sprint(node))
+		c.mustCommand(c.first, "add-group", strconv.Itoa(group+2), "--nodes", strconv.Itoa(node))
 		c.placeTable(node, group+2)
 	}
 	t.Cleanup(func() {
@@ -76,7 +77,7 @@ func (c *clusterRig) wantSQLError(node int, sql, want string) {
 
 func (c *clusterRig) move(group, from, to int) {
 	c.t.Helper()
-	c.mustCommand(to, "move-group", fmt.Sprint(group), "--from", fmt.Sprint(from), "--to", fmt.Sprint(to))
+	c.mustCommand(to, "move-group", strconv.Itoa(group), "--from", strconv.Itoa(from), "--to", strconv.Itoa(to))
 }
 
 // wantNoWarnings fails if a running node has logged a warning or an error since it became ready.
@@ -201,7 +202,7 @@ func TestPurgeErasesPlacedGroupsAndTheirFormerNodes(t *testing.T) {
 	spare := 10 - c.first - c.two - c.three
 	c.sql(c.two, "CREATE TABLE g2.notes (id INT PRIMARY KEY, note TEXT)")
 	c.sql(c.two, fmt.Sprintf("INSERT INTO g2.notes VALUES (1, '%s'), (2, '%s'), (3, '%s')", early, late, kept))
-	c.mustCommand(c.three, "move-group", "2", "--to", fmt.Sprint(c.three), "--read-replica")
+	c.mustCommand(c.three, "move-group", "2", "--to", strconv.Itoa(c.three), "--read-replica")
 	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.copy AS SELECT n.id, note FROM g3.t t JOIN g2.notes n ON n.id = t.id")
 	c.sql(c.three, "CREATE MATERIALIZED VIEW g3.latest WITH (refresh = '1 hour') AS SELECT note FROM g2.notes")
 	for _, view := range []string{"g3.copy", "g3.latest"} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -184,13 +185,13 @@ ElectLeaders v2 Topic=spare Partitions=1 -> Error=ELECTION_NOT_NEEDED`)
 	c.kafkaScript(1, "CreateTopics v7 Topic=made NumPartitions=1 ReplicationFactor=4 -> ReplicationFactor=3")
 
 	stop, departed := c.watchEpochs("far"), c.awaitDeparture(leader, 5)
-	c.mustCommand(1, "move-group", "2", "--from", fmt.Sprint(leader), "--to", "1")
+	c.mustCommand(1, "move-group", "2", "--from", strconv.Itoa(leader), "--to", "1")
 	departed()
 	nodes := slices.DeleteFunc([]int32{1, 2, 3, 4}, func(n int32) bool { return int(n) == leader })
 	c.awaitMetadata(client, "far", nodes...)
 	c.refusesPartitions(leader)
 	produce("far", 1)
-	c.mustCommand(1, "move-group", "2", "--from", fmt.Sprint(nodes[1]))
+	c.mustCommand(1, "move-group", "2", "--from", strconv.Itoa(nodes[1]))
 	stop()
 
 	// The group loses its majority, and the first one keeps its own.

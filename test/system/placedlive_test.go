@@ -201,8 +201,8 @@ func TestLiveQueriesFollowTheirGroup(t *testing.T) {
 	c.kill(host)
 	c.start(host)
 	c.awaitReplicas(1, 2, "2 3 4")
-	c.mustCommand(1, "move-group", "2", "--from", fmt.Sprint(loser))
-	c.eventually("the node has lost the group", func() bool { return !strings.Contains(c.replicas(loser, 2), fmt.Sprint(loser)) })
+	c.mustCommand(1, "move-group", "2", "--from", strconv.Itoa(loser))
+	c.eventually("the node has lost the group", func() bool { return !strings.Contains(c.replicas(loser, 2), strconv.Itoa(loser)) })
 	total := stop() + 1
 	c.sql(host, fmt.Sprintf("INSERT INTO g2.t VALUES (%d)", total-1))
 	for _, check := range checks {

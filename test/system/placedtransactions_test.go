@@ -153,7 +153,7 @@ func TestTransactionsAcrossGroupsThatWerePlacedLater(t *testing.T) {
 	for group := 2; group <= 4; group++ {
 		for node := 1; node <= 4; node++ {
 			if node != group {
-				c.mustCommand(1, "move-group", fmt.Sprint(group), "--from", fmt.Sprint(node))
+				c.mustCommand(1, "move-group", strconv.Itoa(group), "--from", strconv.Itoa(node))
 			}
 		}
 	}
