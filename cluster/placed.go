@@ -3,11 +3,10 @@ package cluster
 import (
 	"context"
 
-	"kalamlog.dev/kalam/internal/problem"
-
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster/placement"
 	"kalamlog.dev/kalam/internal/feature"
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 )

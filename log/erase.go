@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
-
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/fileio"

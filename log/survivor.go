@@ -70,7 +70,7 @@ func (s *Survivor) Replay() (r Replayed, err error) {
 		if gap.To, err = afterRestore(gap.After); err != nil {
 			return r, err
 		}
-		gap.To = max(gap.To, g.replica.MinIndex()) // an interrupted recovery may have written more entries
+		gap.To = max(gap.To, g.replica.MinIndex())                                 // an interrupted recovery may have written more entries
 		if first := r.groups[0].gap; gap.After == 0 && first.After >= restoreGap { // the lost group had that gap too
 			gap.To = max(gap.To, first.To)
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/concurrent/longlock"
-
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log/datadir"
 	"kalamlog.dev/kalam/log/internal/types"

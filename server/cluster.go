@@ -6,13 +6,12 @@ import (
 	"net"
 	"strings"
 
-	"kalamlog.dev/kalam/query/policy"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kalamlog.dev/kalam/cluster"
 	"kalamlog.dev/kalam/internal/config"
 	"kalamlog.dev/kalam/materializer/objstore"
+	"kalamlog.dev/kalam/query/policy"
 )
 
 func (s *Server) openCluster(ctx context.Context) (err error) {

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"kalamlog.dev/kalam/materializer/authorize"
-
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
+	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/query/call/hosted"
 )

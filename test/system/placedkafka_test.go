@@ -191,7 +191,7 @@ ElectLeaders v2 Topic=spare Partitions=1 -> Error=ELECTION_NOT_NEEDED`)
 	c.awaitMetadata(client, "far", nodes...)
 	c.refusesPartitions(leader)
 	produce("far", 1)
-	c.mustCommand(1, "move-group", "2", "--from", strconv.Itoa(nodes[1]))
+	c.mustCommand(1, "move-group", "2", "--from", strconv.Itoa(int(nodes[1])))
 	stop()
 
 	// The group loses its majority, and the first one keeps its own.

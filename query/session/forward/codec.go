@@ -5,12 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"kalamlog.dev/kalam/log/proxy"
-
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/proxy"
 	"kalamlog.dev/kalam/query/call/errorclass"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/session"
