@@ -2,10 +2,13 @@ package faults
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kalamlog.dev/kalam/api/wire"
 )
@@ -61,6 +64,15 @@ func (x *round) startMoves(ctx context.Context) (finish func()) {
 			x.result.violate("moves end", "%v after the fault, the groups are %+v", movesTime, last)
 		}
 	}
+}
+
+// fromHolder calls read for the index of a node. If that lacks the topic's group, it uses the next node.
+func fromHolder[T any](r *run, node int, read func(node int) (T, error)) (T, error) {
+	result, err := read(node)
+	for i := 1; i < r.Nodes && r.Placed && errors.Is(err, kerr.NotLeaderForPartition); i++ {
+		result, err = read((node + i) % r.Nodes)
+	}
+	return result, err
 }
 
 func isMoving(g wire.RaftGroup) bool {

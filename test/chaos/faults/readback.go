@@ -88,7 +88,9 @@ func (x *round) readBack(ctx context.Context) (*end, error) {
 	for node := range x.run.cluster.Nodes() {
 		logs := map[string]history.Log{}
 		for _, table := range load.Tables() {
-			if logs[table], err = x.load.ReadTopic(ctx, node, table, e.ends[table]); err != nil {
+			if logs[table], err = fromHolder(x.run, node, func(node int) (history.Log, error) {
+				return x.load.ReadTopic(ctx, node, table, e.ends[table])
+			}); err != nil {
 				return nil, err
 			}
 		}
@@ -117,7 +119,9 @@ func (x *round) readBack(ctx context.Context) (*end, error) {
 func (x *round) readTopics(ctx context.Context, node int, e *end) (err error) {
 	records, rows := map[string]history.Records{}, map[string]history.Records{}
 	for _, topic := range load.Topics() {
-		if records[topic], err = x.load.ReadRecords(ctx, node, topic); err != nil {
+		if records[topic], err = fromHolder(x.run, node, func(node int) (history.Records, error) {
+			return x.load.ReadRecords(ctx, node, topic)
+		}); err != nil {
 			return err
 		}
 		if rows[topic], err = x.load.ReadTopicRows(ctx, node, topic); err != nil {
