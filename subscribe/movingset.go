@@ -145,7 +145,8 @@ func (s *movingSet) closeParts() {
 func (s *movingSet) Next(ctx context.Context) (*event.Delivery, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.out.Reset(); s.out.Memory() > s.registry.options.BufferBytes/16 {
+	s.out.Reset()
+	if s.out.Memory() > s.registry.options.BufferBytes/16 {
 		s.out = event.Batch{}
 	}
 	for s.out.Len() == 0 {

@@ -81,7 +81,8 @@ func (e *effects) addTable(id log.TableID) {
 	if catalog.IsTemporaryID(id) || e.subjects[s] {
 		return
 	}
-	if e.add(s); e.c.StoredTable(id) != nil {
+	e.add(s)
+	if e.c.StoredTable(id) != nil {
 		e.Tables = append(e.Tables, id)
 	}
 }

@@ -96,7 +96,8 @@ func (s *statement) changeSequence(ctx context.Context, d *ddl.Editor, old catal
 	}
 	// No other transaction can use the counter, so a copy can continue it. A savepoint keeps the original.
 	at, err := s.engine.Writes.Sequences.Position(ctx, &old)
-	if q.Restart(at.Value, group); err == nil && at.Called {
+	q.Restart(at.Value, group)
+	if err == nil && at.Called {
 		err = s.engine.Writes.Sequences.Set(ctx, &q, at)
 	}
 	return cmp.Or(err, d.PutSequence(q))

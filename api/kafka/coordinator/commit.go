@@ -99,7 +99,8 @@ func (c *Coordinator) checkOffset(ctx context.Context, t *topic.Topic, requested
 		return o, errcode.None
 	}
 	at := offsets.Lookup{Topic: t, Partition: requested.partition, Millis: &requested.offset}
-	if c.o.Offsets.Locate(ctx, &at); at.Err != nil {
+	c.o.Offsets.Locate(ctx, &at)
+	if at.Err != nil {
 		c.o.Logger.Warn("kafka: the offset of a commit cannot be looked up", "topic", t.Name, "error", at.Err)
 		return o, errcode.CoordinatorNotAvailable
 	}

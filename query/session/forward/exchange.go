@@ -152,7 +152,8 @@ func (x *exchange) consume(ctx, serving context.Context, f *frame) {
 		x.resume()
 		x.waiting, x.resume = ctx, func() {}
 	}
-	if x.emit(f.Output); x.failure != nil {
+	x.emit(f.Output)
+	if x.failure != nil {
 		x.stop()
 	}
 	if f.Callback != nil {

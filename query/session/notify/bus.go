@@ -117,7 +117,8 @@ func (b *Bus) predecessors(ctx context.Context) (datum.Value, error) {
 			asking.Go(func() { b.refresh(ctx, g) })
 		}
 		err := b.log.NewCatchUp().Wait(ctx)
-		if asking.Wait(); err != nil {
+		asking.Wait()
+		if err != nil {
 			return datum.Value{}, err
 		}
 		for _, end := range b.ends() {
