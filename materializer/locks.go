@@ -7,7 +7,6 @@ import (
 
 	"kalamlog.dev/kalam/internal/feature"
 	"kalamlog.dev/kalam/internal/problem"
-	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/internal/system/clock"
@@ -25,7 +24,7 @@ func (m *Materializer) Locks() *lock.Manager { return &m.locks }
 // StartLocks starts the lock manager. peers is nil on a node that cannot have any.
 func (m *Materializer) StartLocks(l *log.Log, w *Writer, peers lock.Peers) (stop func()) {
 	return m.locks.Start(lock.Options{
-		Log: l, Peers: peers, Epochs: lockEpochs{m, w},
+		Log: l, Peers: peers, Epochs: lockEpochs{m, w}, Witnesses: lockEpochs{m, w},
 		Related: func(id log.TableID) bool { return m.Catalog().HasForeignKeys(id) },
 		Enabled: func() bool { return peers == nil || m.features.Active() >= feature.Transactions },
 		Spread:  func() bool { return peers != nil && m.features.Active() >= feature.Conversions },
@@ -199,77 +198,4 @@ func (s *step) claimRow(t *catalog.Table, m *mutation.Raw, e rowop.Effect) {
 // mayHaveSeenCommit reports whether a preview may have read a table between the steps of a large transaction.
 func (s *step) mayHaveSeenCommit(id log.TableID) bool {
 	return s.m.all.board.MayHaveApplied(id, s.since)
-}
-
-// lockEpochs implements lock.Epochs.
-type lockEpochs struct {
-	state  *Materializer
-	writer *Writer
-}
-
-func (e lockEpochs) Store(ctx context.Context, in log.GroupSet, epoch string) error {
-	for g := range in.All() {
-		if in == log.AllGroups && int(g) > e.state.Catalog().Groups() { // the first write may reveal further groups
-			break
-		}
-		if err := e.write(ctx, mutation.Upsert, g, epoch); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (e lockEpochs) Extend(ctx context.Context, epoch string) error {
-	for _, g := range e.state.Catalog().AddedGroups() {
-		if _, err := e.read(g.ID); problem.Is(err, problem.KeyNotFound) {
-			if err := e.write(ctx, mutation.Insert, g.ID, epoch); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (e lockEpochs) Is(in log.GroupSet, epoch string) bool {
-	c := e.state.Catalog()
-	for g := 1; g <= c.Groups(); g++ {
-		if !in.Has(log.GroupID(g)) {
-			continue
-		}
-		stored, err := e.read(log.GroupID(g))
-		if stored != epoch && (g <= c.InitialGroups() || !problem.Is(err, problem.KeyNotFound)) {
-			return false
-		}
-	}
-	return true
-}
-
-func (e lockEpochs) Of(g log.GroupID) string {
-	epoch, _ := e.read(g) // a group that has none, or is unreadable, has ""
-	return epoch
-}
-
-func (e lockEpochs) write(ctx context.Context, op mutation.Op, g log.GroupID, epoch string) error {
-	c := e.state.Catalog()
-	if int(g) > c.Groups() {
-		return log.Elsewhere(log.GroupSet(0).With(g))
-	}
-	m, err := catalog.LockEpoch(c, op, g, epoch)
-	if err == nil {
-		_, err = e.writer.Write(ctx, &mutation.Batch{Caller: identity.Root.Name, Mutations: []mutation.Mutation{m}, Propose: log.ProposeOptions{FreesSpace: true}})
-	}
-	return err
-}
-
-func (e lockEpochs) read(g log.GroupID) (string, error) {
-	c := e.state.Catalog()
-	m, err := catalog.LockEpoch(c, mutation.Check, g, "")
-	if err != nil {
-		return "", err
-	}
-	r, _, err := e.state.Row(c.TableByID(catalog.SystemCluster), m.Partition.ID, m.Key)
-	if err != nil {
-		return "", err
-	}
-	return r.Row.Column(1).Str(), nil
 }

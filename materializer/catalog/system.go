@@ -2,13 +2,10 @@ package catalog
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"kalamlog.dev/kalam/internal/sql/datum"
-	"kalamlog.dev/kalam/internal/sql/expr"
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/materializer/row"
 )
 
@@ -304,9 +301,8 @@ func partitionOfProperty(name string) log.PartitionID {
 	if f, ok := parseFenceName(name); ok {
 		return log.PartitionID(f.Group - 1)
 	}
-	if group, ok := strings.CutPrefix(name, lockEpochProperty); ok {
-		n, _ := strconv.Atoi(group)
-		return log.PartitionID(max(n-1, 0))
+	if p, ok := partitionOfLockProperty(name); ok {
+		return p
 	}
 	at, ok := strings.CutPrefix(name, RestoredProperty)
 	if p, err := log.ParsePosition(at); ok && err == nil && len(p.Parts()) == 1 {
@@ -326,22 +322,3 @@ var RightsTables = []log.TableID{SystemRoles, SystemRoleMembers, SystemGrants, S
 
 // IsRightsTable reports whether t is one of RightsTables.
 func IsRightsTable(t log.TableID) bool { return slices.Contains(RightsTables, t) }
-
-// lockEpochProperty, followed by a Raft group, names the row of system.cluster with the group's lock
-// epoch; see lock/DESIGN.md.
-const lockEpochProperty = "locks/"
-
-// LockEpoch returns the Upsert that stores an epoch, or the Check that expects it.
-func LockEpoch(c *Catalog, op mutation.Op, group log.GroupID, epoch string) (mutation.Mutation, error) {
-	t, name, value := c.TableByID(SystemCluster), datum.TextOf(lockEpochProperty+strconv.Itoa(int(group))), datum.TextOf(epoch)
-	if op != mutation.Check {
-		m, err := t.RowMutation(op, []datum.Value{name, value})
-		if op == mutation.Insert {
-			m.Miss = mutation.Skip
-		}
-		return m, err
-	}
-	m, err := t.KeyMutation(op, []datum.Value{name})
-	m.Where, m.Miss = expr.Binary{Op: "=", L: expr.Column{Name: "value"}, R: expr.Literal{Value: value}}, mutation.Refuse
-	return m, err
-}

@@ -8,67 +8,109 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/mutation"
 )
+
+// Expectation is what apply must find for a commit that relies on locks. The zero value expects nothing.
+type Expectation struct {
+	Epoch     string // of the group of the commit, or ""
+	Witnesses []catalog.Witness
+}
+
+// Checks returns the mutations that reject a commit to a group if e is not met.
+func (e Expectation) Checks(c *catalog.Catalog, group log.GroupID) (checks []mutation.Mutation, _ error) {
+	for _, w := range e.Witnesses {
+		m, err := w.Mutation(c, mutation.Check)
+		if err != nil {
+			return nil, err
+		}
+		checks = append(checks, m)
+	}
+	if e.Epoch == "" {
+		return checks, nil
+	}
+	m, err := catalog.LockEpoch(c, mutation.Check, group, e.Epoch)
+	return append(checks, m), err
+}
 
 // Confirm checks that the servers still have the locks of the owner. It returns the epoch of the first
 // group's server, or "".
 func (o *Owner) Confirm(ctx context.Context) (epoch string, err error) {
-	return o.confirm(firstGroup, func(g log.GroupID) (Reply, error) { return o.askConfirm(ctx, g, false) })
+	epochs, err := o.confirm(func(g log.GroupID) (Reply, error) { return o.askConfirm(ctx, g, false) })
+	return epochs[firstGroup], err
 }
 
-// ConfirmCommit is Confirm before a commit to a group. It returns the epoch that the commit must expect, or
-// "" if it need not expect one. Apply cannot check the epochs of other groups, so their servers prove with
-// a barrier that they have not been replaced.
-func (o *Owner) ConfirmCommit(ctx context.Context, to log.GroupID) (epoch string, err error) {
-	if options := o.manager.options.Load(); !options.Spread() {
-		fresh := options.Peers != nil && o.central && o.homes != log.GroupSet(0).With(to) // the locks may have spread
-		return o.confirm(firstGroup, func(g log.GroupID) (Reply, error) { return o.askConfirm(ctx, g, fresh) })
-	}
-	return o.confirm(to, func(g log.GroupID) (Reply, error) {
+// ConfirmCommit is Confirm before a commit to a group. It adds what that must expect to e.
+func (o *Owner) ConfirmCommit(ctx context.Context, to log.GroupID, e *Expectation) error {
+	options := o.manager.options.Load()
+	spread := options.Spread()
+	epochs, err := o.confirm(func(g log.GroupID) (Reply, error) {
+		if !spread { // the locks may have spread meanwhile
+			return o.askConfirm(ctx, g, options.Peers != nil && o.central && o.homes != log.GroupSet(0).With(to))
+		}
 		// Any epoch of a grant is safe. An old one may have been replaced because of another owner.
-		if s := o.stakes[g]; g == to && s.epoch != "" && s.leader == o.manager.leader(g) && time.Since(s.asked) < renewInterval {
+		if s := o.stakes[g]; s.epoch != "" && s.leader == o.manager.leader(g) && time.Since(s.asked) < renewInterval {
 			return Reply{Epoch: s.epoch}, nil
 		}
-		return o.askConfirm(ctx, g, g != to)
+		return o.askConfirm(ctx, g, false)
 	})
+	if !spread {
+		e.Epoch = cmp.Or(e.Epoch, epochs[firstGroup])
+		return err
+	}
+	for _, home := range slices.Sorted(maps.Keys(epochs)) {
+		if err == nil {
+			err = o.manager.expect(ctx, home, epochs[home], to, e)
+		}
+	}
+	return err
 }
 
-// confirm asks each server at which the owner has locks, and returns the epoch of one of them.
-func (o *Owner) confirm(of log.GroupID, ask func(log.GroupID) (Reply, error)) (epoch string, _ error) {
+// confirm asks each server at which the owner has locks, and returns their epochs.
+func (o *Owner) confirm(ask func(log.GroupID) (Reply, error)) (map[log.GroupID]string, error) {
 	if o.lost || o.central && o.manager.options.Load().Spread() {
-		return "", ErrLost
+		return nil, ErrLost
 	}
 	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(o.stakes)), func(g log.GroupID) bool { return o.stakes[g].granted == 0 })
-	errs := make([]error, len(groups))
-	concurrently(groups, func(i int, g log.GroupID) {
-		reply, err := ask(g)
-		if errs[i] = err; g == of {
-			epoch = reply.Epoch
-		}
-	})
-	return epoch, cmp.Or(errs...)
+	replies, errs := make([]Reply, len(groups)), make([]error, len(groups))
+	concurrently(groups, func(i int, g log.GroupID) { replies[i], errs[i] = ask(g) })
+	epochs := make(map[log.GroupID]string, len(groups))
+	for i, g := range groups {
+		epochs[g] = replies[i].Epoch
+	}
+	return epochs, cmp.Or(errs...)
 }
 
 func (o *Owner) askConfirm(ctx context.Context, g log.GroupID, fresh bool) (Reply, error) {
 	return o.manager.ask(ctx, Request{Op: opConfirm, Owner: o.identity, Group: g, Central: o.central, Fresh: fresh})
 }
 
-// AdvisoryEpoch takes a result of Advisory.Confirm, and returns the epoch that a commit to a group must
-// expect, or "". If that group does not store the epoch, it checks it after a barrier instead.
-func (m *Manager) AdvisoryEpoch(ctx context.Context, epoch string, to log.GroupID) (string, error) {
-	o := m.options.Load()
-	if epoch == "" || to == firstGroup || !o.Spread() {
-		return epoch, nil
+// ExpectAdvisory takes a result of Advisory.Confirm, and adds what a commit to a group must expect to e.
+func (m *Manager) ExpectAdvisory(ctx context.Context, epoch string, to log.GroupID, e *Expectation) error {
+	return m.expect(ctx, firstGroup, epoch, to, e)
+}
+
+// expect makes a commit to a group depend on an epoch of the server of home.
+func (m *Manager) expect(ctx context.Context, home log.GroupID, epoch string, to log.GroupID, e *Expectation) error {
+	if epoch == "" {
+		return nil
 	}
-	if err := m.barrier(ctx, firstGroup); err != nil || o.Epochs.Is(log.CatalogGroup, epoch) {
-		return "", err
+	if home == to || !m.options.Load().Spread() {
+		e.Epoch = cmp.Or(e.Epoch, epoch)
+		return nil
 	}
-	return "", ErrLost
+	w, err := m.witness(ctx, home, epoch, to)
+	if err == nil && !slices.Contains(e.Witnesses, w) {
+		e.Witnesses = append(e.Witnesses, w)
+	}
+	return err
 }
 
 // Settled reports whether some groups have the same epochs as when an earlier result settle was obtained
-// and then called. A commit can outlast its locks at the server of another group. The caller waits for
-// such commits before it calls settle, and need not do so again until a server has lost locks.
+// and then called. A commit can outlast its locks at the server of another group, if that server cannot
+// reach its witness. The caller waits for such commits before it calls settle, and need not do so again
+// until a server has lost locks.
 func (m *Manager) Settled(groups log.GroupSet) (settled bool, settle func()) {
 	o := m.options.Load()
 	if !o.Spread() {

@@ -31,9 +31,15 @@ func (c *cluster) lockIn(ctx context.Context, o *Owner, claims ...Claim) chan er
 
 func (c *cluster) wantLost(o *Owner, to log.GroupID) {
 	c.Helper()
-	if epoch, err := o.ConfirmCommit(c.Context(), to); !errors.Is(err, ErrLost) {
+	if epoch, err := c.confirmCommit(o, to); !errors.Is(err, ErrLost) {
 		c.Errorf("a commit to group %d is confirmed with %q, %v", to, epoch, err)
 	}
+}
+
+func (c *cluster) confirmCommit(o *Owner, to log.GroupID) (epoch string, _ error) {
+	var e Expectation
+	err := o.ConfirmCommit(c.Context(), to, &e)
+	return e.Epoch, err
 }
 
 func TestLeaderOfAGroupMakesNoCall(t *testing.T) {
@@ -46,7 +52,7 @@ func TestLeaderOfAGroupMakesNoCall(t *testing.T) {
 		a.Release(c.Context())
 		before := c.calls.Load()
 		c.expect("granted", c.lock(a, rowIn(2, "x", Update), sequence, OnGroup(2, KeyShare)))
-		epoch, err := a.ConfirmCommit(c.Context(), 2)
+		epoch, err := c.confirmCommit(a, 2)
 		a.Release(c.Context())
 		if calls := c.calls.Load() - before; err != nil || epoch == "" || epoch != c.Of(2) || c.Of(1)+c.Of(3) != "" || calls != 0 {
 			c.Errorf("%d calls, epoch %q of %v, error %v", calls, epoch, &c.epochs, err)
@@ -70,7 +76,7 @@ func TestFailoverCostsOnlyTheLocksOfItsGroup(t *testing.T) {
 		c.expect("waits", c.lock(c.begin(3), x))
 		c.wantLost(lost, 2)
 		c.expect("granted", c.lock(kept, rowIn(3, "z", Update)))
-		if epoch, err := kept.ConfirmCommit(c.Context(), 2); err != nil || epoch != c.Of(2) {
+		if epoch, err := c.confirmCommit(kept, 2); err != nil || epoch != c.Of(2) {
 			c.Errorf("the other owner gets %q, %v", epoch, err)
 		}
 	})
@@ -92,7 +98,7 @@ func TestDeposedServerConfirmsNoCommitToAnotherGroup(t *testing.T) {
 		if err != nil {
 			c.Fatal(err)
 		}
-		if _, err := c.managers[1].AdvisoryEpoch(c.Context(), epoch, 2); !errors.Is(err, ErrLost) {
+		if err := c.managers[1].ExpectAdvisory(c.Context(), epoch, 2, new(Expectation)); !errors.Is(err, ErrLost) {
 			c.Errorf("a commit under the advisory lock gets %v", err)
 		}
 	})
@@ -227,7 +233,7 @@ func TestRecentGrantReplacesConfirmation(t *testing.T) {
 		a := c.begin(1)
 		c.expect("granted", c.lock(a, rowIn(2, "x", Update)))
 		before := c.calls.Load()
-		if epoch, err := a.ConfirmCommit(c.Context(), 2); err != nil || epoch != c.Of(2) || c.calls.Load() != before {
+		if epoch, err := c.confirmCommit(a, 2); err != nil || epoch != c.Of(2) || c.calls.Load() != before {
 			c.Errorf("epoch %q after %d calls: %v", epoch, c.calls.Load()-before, err)
 		}
 		c.leaders[2].Store(3)
@@ -286,7 +292,7 @@ func TestLocksSpreadWhileTransactionsAreOpen(t *testing.T) {
 		old, first, x := c.begin(3), c.begin(3), rowIn(2, "x", Update)
 		c.expect("granted", c.lock(old, x))
 		c.expect("granted", c.lock(first, rowIn(1, "x", Update)))
-		epoch, err := old.ConfirmCommit(c.Context(), 2)
+		epoch, err := c.confirmCommit(old, 2)
 		if err != nil || epoch != c.Of(2) || c.managers[2].servers[2] != nil {
 			c.Fatalf("before the change, the epoch is %q: %v", epoch, err)
 		}
@@ -300,7 +306,7 @@ func TestLocksSpreadWhileTransactionsAreOpen(t *testing.T) {
 		c.central[3].Store(false)
 		c.wantLost(old, 2)
 		synctest.Wait()
-		if epoch, err := first.ConfirmCommit(c.Context(), 1); err != nil || epoch != c.Of(1) {
+		if epoch, err := c.confirmCommit(first, 1); err != nil || epoch != c.Of(1) {
 			c.Errorf("an owner within the first group gets %q, %v", epoch, err)
 		}
 	})

@@ -28,6 +28,7 @@ type cluster struct {
 	central     [4]atomic.Bool  // the locks have not spread
 	stale       [4]atomic.Int64 // a group that the node believes to lead
 	lacks       [4]atomic.Int64 // a group that it does not serve
+	witnesses   witnessRows
 	calls       atomic.Int64
 	onCall      atomic.Pointer[func(to log.NodeID, r Request)]
 }
@@ -110,13 +111,15 @@ func inCluster(t *testing.T, test func(*cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{T: t}
+		c.witnesses.cluster = c
 		c.leader.Store(1)
 		c.leaders[2].Store(2)
 		c.leaders[3].Store(3)
 		for id := log.NodeID(1); id <= 3; id++ {
 			n := node{c, id}
 			t.Cleanup(c.managers[id].Start(Options{
-				Log: n, Peers: n, Epochs: n, Related: func(log.TableID) bool { return c.related[id].Load() }, Enabled: func() bool { return true },
+				Log: n, Peers: n, Epochs: n, Witnesses: &c.witnesses,
+				Related: func(log.TableID) bool { return c.related[id].Load() }, Enabled: func() bool { return true },
 				Spread: func() bool { return !c.central[id].Load() }, Groups: func() int { return 3 },
 				Serves: func(node log.NodeID, g log.GroupID) bool { return c.lacks[node].Load() != int64(g) },
 			}))

@@ -45,6 +45,8 @@ type Options struct {
 	Log    Log
 	Peers  Peers // nil if there can be no other nodes
 	Epochs Epochs
+	// Witnesses is used only while Spread holds.
+	Witnesses Witnesses
 	// Related reports whether a table is on either side of a foreign key.
 	Related func(log.TableID) bool
 	// Enabled reports whether all nodes support locks.
@@ -65,6 +67,8 @@ type Manager struct {
 	gate    gate
 	pauses  pauses
 	settled atomic.Pointer[[]string] // see Settled
+
+	witnesses witnessCache
 
 	mu       sync.Mutex
 	owners   map[int64]bool          // those of this node that may have locks
@@ -145,6 +149,7 @@ func (m *Manager) currentServer(o *Options, g log.GroupID) *server {
 	m.servers[g] = s
 	m.watchers.Go(func() { s.watch(ctx) })
 	m.watchers.Go(func() { s.watchSpanning(ctx) })
+	m.watchers.Go(func() { s.watchExcluded(ctx) })
 	return s
 }
 

@@ -2,8 +2,8 @@ package lock
 
 import (
 	"context"
-	"crypto/rand"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kalamlog.dev/kalam/internal/concurrent/longlock"
@@ -23,6 +23,8 @@ type server struct {
 
 	epochMu longlock.Mutex // held while the epoch is written
 	epoch   string
+
+	excluded atomic.Uint64 // the groups in which witnesses of earlier epochs may remain
 
 	mu       sync.Mutex
 	guarded  map[log.TableID]*guardedTable
@@ -145,14 +147,26 @@ func (s *server) newEpoch(ctx context.Context) error {
 	if s.Peers == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
-	defer cancel()
-	epoch := rand.Text()
-	if err := s.Epochs.Store(ctx, s.epochGroups(), epoch); err != nil {
+	epoch, err := s.storeEpoch(ctx)
+	if err == nil && s.Spread() {
+		var silent log.GroupSet
+		if silent, err = s.removeWitnesses(ctx, log.AllGroups); silent != 0 && err == nil {
+			s.excluded.Or(uint64(silent))
+			epoch, err = s.storeEpoch(ctx)
+		}
+	}
+	if err != nil {
 		return errNotLeader.Because(err)
 	}
 	s.epoch = epoch
 	return nil
+}
+
+func (s *server) storeEpoch(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	epoch := newEpochExcluding(log.GroupSet(s.excluded.Load()))
+	return epoch, s.Epochs.Store(ctx, s.epochGroups(), epoch)
 }
 
 // confirm returns the epoch if an owner still has its locks.

@@ -189,17 +189,8 @@ func (x *Interactive) authorize(ctx context.Context, defines bool) error {
 
 // preconditions returns the checks that protect the rows that are locked but not changed.
 func (x *Interactive) preconditions(ctx context.Context) ([]mutation.Mutation, error) {
-	checks := x.tx.changes.Expected()
-	epoch, err := x.Locks.Epoch(ctx, x.engine.Log.GroupOf(x.tx.changes.Partition()))
-	if err != nil {
-		return nil, err
-	}
-	if epoch == "" {
-		return checks, nil
-	}
-	c := x.engine.Materializer.Catalog()
-	m, err := catalog.LockEpoch(c, mutation.Check, c.GroupOf(x.tx.changes.Partition()), epoch)
-	return append(checks, m), err
+	checks, err := x.Locks.Checks(ctx, x.engine.Log.GroupOf(x.tx.changes.Partition()))
+	return append(x.tx.changes.Expected(), checks...), err
 }
 
 // explain converts the error of a batch that began with some checks.

@@ -70,7 +70,10 @@ func TestLocksOfSeveralGroups(t *testing.T) {
 		a, b = b, a
 	}
 
-	// The leader of the third group fails.
+	// The leader of the third group fails. A commit to the second group has relied on its locks.
+	const witnesses = `SELECT count(*) FROM system.cluster WHERE name LIKE 'locks/2/from/3/%' OR name LIKE 'locks/3/to/2/%'`
+	wantSQLState(t, a, `BEGIN; UPDATE g2.t SET n = 0; SELECT * FROM g3.t FOR UPDATE; COMMIT`, "")
+	nodes[0].await(witnesses, "2")
 	failing := nodes[0].leaderOf(3)
 	s := nodes[failing%3]
 	kept, lost, other := s.connect("root"), s.connect("root"), s.connect("root")
@@ -79,6 +82,7 @@ func TestLocksOfSeveralGroups(t *testing.T) {
 	must(t, nodes[failing-1].server.Close())
 	s.await(fmt.Sprint(`SELECT count(*) FROM system.raft_groups WHERE leader NOT IN (0, `, failing, `)`), "3")
 	wantSQLState(t, other, `BEGIN; SELECT * FROM g3.t WHERE id = 1 FOR UPDATE NOWAIT; SELECT * FROM g2.t WHERE id = 1 FOR UPDATE NOWAIT`, "55P03")
+	s.await(witnesses, "0")
 	wantSQLState(t, lost, `COMMIT`, "40001")
 	wantSQLState(t, kept, `UPDATE g2.t SET n = -2 WHERE id = 2; COMMIT`, "")
 }

@@ -2,7 +2,6 @@
 package txlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -122,15 +121,18 @@ func (s *Set) Blocked(ctx context.Context) context.Context {
 // ExpectEpoch makes the commit fail if the advisory locks that were confirmed with an epoch may have been lost.
 func (s *Set) ExpectEpoch(epoch string) { s.epoch = epoch }
 
-// Epoch confirms the locks on which a commit to a group relies. It returns the epoch that the commit must
-// check, or "".
-func (s *Set) Epoch(ctx context.Context, to log.GroupID) (string, error) {
-	advisory, err := s.tx.Materializer.Locks().AdvisoryEpoch(ctx, s.epoch, to)
-	if err != nil || !s.Relies {
-		return advisory, err
+// Checks confirms the locks on which a commit to a group relies. It returns the mutations that reject the
+// commit if they are lost afterwards.
+func (s *Set) Checks(ctx context.Context, to log.GroupID) ([]mutation.Mutation, error) {
+	var e lock.Expectation
+	err := s.tx.Materializer.Locks().ExpectAdvisory(ctx, s.epoch, to, &e)
+	if err == nil && s.Relies {
+		err = s.ConfirmCommit(ctx, to, &e)
 	}
-	own, err := s.ConfirmCommit(ctx, to)
-	return cmp.Or(advisory, own), err
+	if err != nil {
+		return nil, err
+	}
+	return e.Checks(s.tx.Materializer.Catalog(), to)
 }
 
 // LockTable locks t. The error is restart.ErrCatalogChanged if t was altered or dropped during the wait.
