@@ -199,6 +199,9 @@ func (c *controlPlane) secret(name, key string) string {
 
 var fieldLabel = regexp.MustCompile(`^metadata\.labels\['(.+)'\]$`)
 
+// zoneField is empty in clusters without zones, such as that of the tests.
+const zoneField = "metadata.labels['topology.kubernetes.io/zone']"
+
 // env returns the variables of a pod's container, as a kubelet sets them: each may name those before
 // it.
 func (c *controlPlane) env(p pod) map[string]string {
@@ -222,7 +225,7 @@ func (c *controlPlane) env(p pod) map[string]string {
 		case secret.Name != "":
 			value = c.secret(secret.Name, secret.Key)
 		}
-		if value == "" || strings.Contains(value, "$(") {
+		if value == "" && field != zoneField || strings.Contains(value, "$(") {
 			c.t.Errorf("%s has the value %q", v.Name, value)
 		}
 		env[v.Name] = value
