@@ -25,6 +25,11 @@ func (s trackedState) Group(table log.TableID) log.GroupID {
 	return s.groupOf(log.Partition{Table: table}).id
 }
 
+// Require implements readable.State.
+func (s trackedState) Require(table log.TableID) error {
+	return s.groupOf(log.Partition{Table: table}).require()
+}
+
 // Backend implements readable.State.
 func (s trackedState) Backend(table log.TableID) (storage.Backend, error) {
 	backend, _, err := s.groupOf(log.Partition{Table: table}).now()

@@ -74,10 +74,14 @@ func (r *Tracker) Committed(id log.TableID, at log.Position) log.Position {
 	return r.entryOf(id, s.From-1).Max(log.PositionOf(others...)).WithTag(at.Tag())
 }
 
-// NextWhole returns at, or waits for the end of the span within which it lies and returns that.
+// NextWhole returns at, or waits for the end of the span within which it lies and returns that. It fails
+// if the group of the table has left this node, whose log would then never reach the result.
 func (r *Tracker) NextWhole(ctx context.Context, id log.TableID, at log.Position) (log.Position, error) {
 	for {
 		changed := r.ViewChanged(id)
+		if err := r.state.Require(id); err != nil {
+			return at, err
+		}
 		switch s, within, err := r.spanAt(id, at); {
 		case !within:
 			return at, err

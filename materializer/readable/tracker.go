@@ -21,6 +21,8 @@ type State interface {
 	Catalog() *catalog.Catalog
 	VisibleEnd(p log.Partition) (log.Offset, error)
 	Group(table log.TableID) log.GroupID
+	// Require fails unless this node serves the group of a table.
+	Require(table log.TableID) error
 	Backend(table log.TableID) (storage.Backend, error)
 	Spans(table log.TableID) *tablespan.Set
 }

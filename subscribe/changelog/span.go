@@ -42,9 +42,6 @@ func (r *Reader) release(ctx context.Context) error {
 	if err == nil {
 		err = r.log.Wait(ctx, end)
 	}
-	if err == nil && r.log.Position().Part(r.group).Index == 0 { // Wait ignores a group that has left this node
-		err = log.Elsewhere(log.GroupSet(0).With(r.group))
-	}
 	if err == nil {
 		r.Pending, r.gate.held = r.gate.held, nil
 	}
