@@ -24,6 +24,7 @@ type heartbeats struct {
 	received map[uint64]heartbeat // by sender
 
 	lastSent, lastReceived moment
+	readTerm               uint64 // the last in which a heartbeat has asked for the confirmation of a read
 
 	round int64 // at the last call of due
 	debt  int64 // stallCost for each round of a stall, less 1 for each other round
@@ -75,6 +76,16 @@ func (h *heartbeats) record(m *raftpb.Message, link *sharedLink, now moment) {
 	} else {
 		h.sent[m.To], h.lastSent = b, now
 	}
+	if link != nil && m.Type == raftpb.Heartbeat && m.Hint != 0 {
+		h.readTerm = m.Term
+	}
+}
+
+// hasCeased reports whether a leader that has asked other voters to confirm reads has sent no heartbeat since a time.
+func (h *heartbeats) hasCeased(term uint64, since time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.readTerm == term && h.lastSent.time.Before(since)
 }
 
 // due returns the messages to repeat now. It must be called at least once per round.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -234,6 +235,40 @@ func TestRemovedWhileRunning(t *testing.T) {
 	}
 	writeTo(t, stays, 5)
 	closeNodes(t, logs...)
+}
+
+// Reads are pending when the second voter is removed, and nobody confirms them any more.
+func TestLearnerOfTheLastVoterGetsHeartbeats(t *testing.T) {
+	suite.Long(t)
+	t.Parallel()
+	w := newNetwork(t, 3)
+	logs := openNodes(t, w.options(t.TempDir(), datadir.FirstIdentity(1, 1, 2)), w.options(t.TempDir(), datadir.FirstIdentity(2, 1, 2)))
+	leader := leaderOf(t, logs)
+	stays, members := logs[leader], membersOf(t, logs[leader])
+	var readers sync.WaitGroup
+	var removed atomic.Bool
+	for range 4 {
+		readers.Go(func() {
+			for ; !removed.Load(); time.Sleep(20 * time.Microsecond) {
+				_, _ = stays.host.ReadIndex(uint64(firstGroup), time.Second)
+			}
+		})
+	}
+	err := stays.Membership().RemoveMember(testContext(t), members, ReplicaID(2-leader))
+	removed.Store(true)
+	readers.Wait()
+	if err := errors.Join(err, stays.Membership().AddMember(testContext(t), membersOf(t, stays), 3)); err != nil {
+		t.Fatal(err)
+	}
+	learner := openNodes(t, w.options(t.TempDir(), datadir.JoiningIdentity(3, "")))[0]
+	waitFor(t, func() bool {
+		h := &learner.groups()[0].heartbeats
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return len(h.received) > 0
+	})
+	_ = logs[1-leader].Close() // it may have learned of its removal
+	closeNodes(t, stays, learner)
 }
 
 func TestLastVoterStays(t *testing.T) {

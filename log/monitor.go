@@ -10,6 +10,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/internal/system/clock"
 )
 
 // monitor reports why this node lags behind its leaders, including while Open waits for them.
@@ -35,6 +36,7 @@ func (m *monitor) start() (stop func()) {
 			m.reportStart()
 			m.checkIsolation()
 			m.yieldIfLeaving(ctx)
+			m.resumeHeartbeats(ctx)
 			m.reportDropping(ctx)
 			m.reportExhaustion()
 		}
@@ -156,6 +158,26 @@ func (m *monitor) yieldIfLeaving(ctx context.Context) {
 	for _, g := range m.log.groups() {
 		if m.log.membership.isLeaving.Load() && g.leads() {
 			g.yield(ctx, slog.LevelWarn, "this node is being removed")
+		}
+	}
+}
+
+// resumeHeartbeats begins a new term in each group whose only voter has stopped sending heartbeats to its
+// learners. dragonboat omits them while a read is pending, and a read that was pending when the last other
+// voter was removed remains so until the term ends.
+func (m *monitor) resumeHeartbeats(ctx context.Context) {
+	for _, g := range m.log.groups().held() {
+		leader := g.leader.now()
+		if !g.leads() || !g.heartbeats.hasCeased(leader.Term, clock.System{}.Now().Add(-electionTicks*m.log.options.RTT)) {
+			continue
+		}
+		asking, cancel := context.WithTimeout(ctx, 3*m.log.options.RTT)
+		s, err := g.readMembers(asking)
+		if cancel(); err != nil || len(s.Nodes) > 1 || len(s.NonVotings) == 0 {
+			continue
+		}
+		for _, kind := range []raftpb.MessageType{raftpb.NoOP, raftpb.TimeoutNow} { // step down, and campaign at once
+			m.log.inbox.deliver(raftpb.Message{Type: kind, ShardID: uint64(g.id), From: uint64(g.self), To: uint64(g.self), Term: leader.Term + 1})
 		}
 	}
 }
