@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"kalamlog.dev/kalam/cluster/placement"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/manifest"
@@ -221,14 +222,14 @@ func (k checker) serveCheck(ctx context.Context, q checkRequest) (string, error)
 	return strings.ReplaceAll(err.Error(), "\n", "; "), nil
 }
 
-// checkReplicas refuses to remove node unless, for each of its groups, one of the other voters has an
+// checkReplicas refuses to remove leavers unless, for each of their groups, one of the other voters has an
 // intact replica. Parts of several do not count, because a replica is sent whole.
-func (k checker) checkReplicas(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
+func (k checker) checkReplicas(ctx context.Context, members log.Members, leavers placement.Leavers, states map[log.NodeID]State) error {
 	var faults []string
-	unproven := k.groupsOf(members, node, false) | log.CatalogGroup
+	unproven, everywhere := groupsOfLeavers(leavers), ^k.cluster.o.Log.Placement().Placed()
 	for _, m := range members.List {
-		groups := unproven & k.groupsOf(members, m.Replica.Node(), true)
-		if !m.Voter || groups == 0 || m.Replica.Node() == node || !states[m.Replica.Node()].Ready {
+		groups := unproven & (k.groupsOf(members, m.Replica.Node(), true) | everywhere) &^ leavers[m.Replica.Node()]
+		if !m.Voter || groups == 0 || !states[m.Replica.Node()].Ready {
 			continue
 		}
 		fault, err := k.faultOf(ctx, m, checkRequest{Placed: groups &^ log.CatalogGroup})
@@ -245,7 +246,7 @@ func (k checker) checkReplicas(ctx context.Context, members log.Members, node lo
 		}
 		faults = append(faults, fmt.Sprintf("node %d: %s", m.Replica.Node(), fault))
 	}
-	of := ""
+	node, of := leaversOf(leavers, unproven)[0], ""
 	if !unproven.Has(1) {
 		of = " of " + unproven.String()
 	}
@@ -307,8 +308,12 @@ func (k checker) checkCopies(ctx context.Context, members log.Members, m log.Mem
 	if _, hasData := states[node]; !hasData && k.isEmpty(ctx, m) {
 		return nil
 	}
-	if err := k.checkReplicas(ctx, members, node, states); err != nil {
+	placed := k.groupsOf(members, node, false) &^ log.CatalogGroup
+	if err := k.checkReplicas(ctx, members, placement.Leavers{node: placed | log.CatalogGroup}, states); err != nil {
 		return err
 	}
-	return k.checkAllFiles(ctx, members, node, states)
+	if err := k.checkFiles(ctx, ^k.cluster.o.Log.Placement().Placed(), members.List, node, states); err != nil {
+		return err
+	}
+	return k.checkFilesOf(ctx, placement.Leavers{node: placed})
 }

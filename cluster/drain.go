@@ -39,11 +39,16 @@ func (c *Cluster) Drain(ctx context.Context, node log.NodeID) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(members.List, func(m log.Member) bool {
-		return m.Voter && m.Replica.Node() != node && !c.isDrained(m.Replica.Node())
-	}) {
+	succeeds := func(m log.Member) bool { return m.Voter && m.Replica.Node() != node && !c.isDrained(m.Replica.Node()) }
+	if !slices.ContainsFunc(members.List, succeeds) {
 		return problem.New(problem.BadRequest, "node %d cannot be drained, because no other node could lead", node).
 			WithHint("undrain or add another voter first")
+	}
+	for g := range c.checker().groupsOf(members, node, true).All() {
+		if !slices.ContainsFunc(members.In(g), succeeds) {
+			return problem.New(problem.BadRequest, "node %d cannot be drained, because no other node could lead Raft group %d", node, g).
+				WithHint(`undrain another of its voters, or add one with "kalam cluster move-group %d --to"`, g)
+		}
 	}
 	if err := c.Require(ctx, feature.Conversions, "draining a node"); err != nil {
 		return leaderless(err)

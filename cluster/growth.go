@@ -31,6 +31,11 @@ func (c *Cluster) AddGroups(ctx context.Context, last uint64, nodes ...uint64) e
 	if last > log.MaxGroups {
 		return problem.New(problem.BadRequest, "a cluster has at most %d Raft groups", log.MaxGroups)
 	}
+	if last <= have {
+		if err := c.Groups().manager().CheckNodes(log.GroupID(last), nodes); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := finishing(ctx)
 	defer cancel()
 	var err error

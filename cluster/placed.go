@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 
 	"kalamlog.dev/kalam/api/wire"
 	"kalamlog.dev/kalam/cluster/placement"
@@ -79,21 +80,41 @@ func (g Groups) command(ctx context.Context, change func(context.Context, *place
 
 // Move is placement.Manager.Move. It returns before the move has ended.
 func (g Groups) Move(ctx context.Context, q wire.ClusterChange) error {
-	return g.command(ctx, func(ctx context.Context, m *placement.Manager) error { return m.Move(ctx, q) })
+	return g.shrink(ctx, q, (*placement.Manager).Move)
 }
 
 // Rebalance is placement.Manager.Rebalance. It returns before the moves have ended.
 func (g Groups) Rebalance(ctx context.Context, q wire.ClusterChange) error {
-	return g.command(ctx, func(ctx context.Context, m *placement.Manager) error { return m.Rebalance(ctx, q) })
+	return g.shrink(ctx, q, (*placement.Manager).Rebalance)
+}
+
+// shrink is command for a change that can remove voters. It first has the remaining ones check their data.
+func (g Groups) shrink(ctx context.Context, q wire.ClusterChange, change func(*placement.Manager, context.Context, wire.ClusterChange, placement.Leavers) error) error {
+	for checked := (placement.Leavers{}); ; {
+		var unchecked *placement.UncheckedError
+		err := g.command(ctx, func(ctx context.Context, m *placement.Manager) error {
+			if err := change(m, ctx, q, checked); !errors.As(err, &unchecked) {
+				return err
+			}
+			return nil
+		})
+		if unchecked == nil {
+			return err
+		}
+		checked = unchecked.Leavers
+		if err := g.cluster.checker().checkLeavers(ctx, checked); err != nil {
+			return err
+		}
+	}
 }
 
 // placeInitial applies cluster.replicas to the groups of a cluster that this node has just founded. It waits
-// until all founders are up, so that it knows their zones.
+// until all founders are up, so that it knows their zones. Their replicas are new, and need no check.
 func (g Groups) placeInitial(ctx context.Context) {
 	c := g.cluster
 	for clock.Sleep(ctx, leaderPoll) && c.o.State.Catalog().Placed() == 0 {
 		if answered := c.answered.Load(); answered != nil && len(*answered) >= len(c.o.Identity.Members) && c.o.Log.Leads() {
-			if err := g.Rebalance(ctx, wire.ClusterChange{}); err != nil {
+			if err := g.Rebalance(ctx, wire.ClusterChange{AcceptDataLoss: true}); err != nil {
 				clock.Sleep(ctx, watchEvery)
 			}
 		}

@@ -3,14 +3,15 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"maps"
 	"slices"
 
+	"kalamlog.dev/kalam/cluster/placement"
 	"kalamlog.dev/kalam/log"
 )
 
-// callCheckFiles runs checkFiles for a placed group on a node that serves it. Its request is the node that is
-// about to be removed, as JSON.
+// callCheckFiles runs checkFiles for a placed group on a node that serves it. Its request has the nodes that
+// are about to lose it, as JSON.
 const callCheckFiles = "check files"
 
 // groupsOf returns the first group, which stands for all that are on every node, and the placed groups of
@@ -24,23 +25,47 @@ func (k checker) groupsOf(members log.Members, node log.NodeID, voting bool) (gr
 	return groups
 }
 
-// checkAllFiles is checkFiles for every group of a node.
-func (k checker) checkAllFiles(ctx context.Context, members log.Members, node log.NodeID, states map[log.NodeID]State) error {
-	p := k.cluster.o.Log.Placement()
-	if err := k.checkFiles(ctx, ^p.Placed(), members.List, node, states); err != nil {
+// checkLeavers refuses to remove some voters of groups if they may have the only intact copy of anything.
+func (k checker) checkLeavers(ctx context.Context, leavers placement.Leavers) error {
+	members, err := k.cluster.o.Log.Members(ctx)
+	if err != nil {
 		return err
 	}
-	for g := range (k.groupsOf(members, node, false) &^ log.CatalogGroup).All() {
-		if _, err := p.Call(ctx, g, callCheckFiles, fmt.Append(nil, uint64(node))); err != nil {
+	if err := k.checkReplicas(ctx, members, leavers, k.cluster.answering(ctx, members)); err != nil {
+		return err
+	}
+	return k.checkFilesOf(ctx, leavers)
+}
+
+// checkFilesOf runs checkFiles for each group of leavers, on a node that serves it.
+func (k checker) checkFilesOf(ctx context.Context, leavers placement.Leavers) error {
+	for g := range groupsOfLeavers(leavers).All() {
+		request, err := json.Marshal(leaversOf(leavers, log.GroupSet(0).With(g)))
+		if err == nil {
+			_, err = k.cluster.o.Log.Placement().Call(ctx, g, callCheckFiles, request)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+func groupsOfLeavers(leavers placement.Leavers) (all log.GroupSet) {
+	for _, groups := range leavers {
+		all |= groups
+	}
+	return all
+}
+
+// leaversOf returns the nodes that leave one of some groups, in ascending order.
+func leaversOf(leavers placement.Leavers, groups log.GroupSet) []log.NodeID {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(leavers)), func(node log.NodeID) bool { return leavers[node]&groups == 0 })
+}
+
 func (k checker) serveCheckFiles(ctx context.Context, g log.GroupID, request []byte) ([]byte, error) {
-	var node log.NodeID
-	if err := json.Unmarshal(request, &node); err != nil {
+	var leaving []log.NodeID
+	if err := json.Unmarshal(request, &leaving); err != nil {
 		return nil, err
 	}
 	l, group := k.cluster.o.Log, log.GroupSet(0).With(g)
@@ -53,8 +78,14 @@ func (k checker) serveCheckFiles(ctx context.Context, g log.GroupID, request []b
 	if _, err := l.BarrierOf(within, group); err != nil {
 		return nil, errNoMajority(err)
 	}
-	if err := k.checkFiles(ctx, group, members.In(g), node, k.cluster.answering(ctx, members)); err != nil {
-		return nil, err
+	holders, states := members.In(g), k.cluster.answering(ctx, members)
+	for i, m := range holders {
+		holders[i].Voter = m.Voter && !slices.Contains(leaving, m.Replica.Node())
+	}
+	for _, node := range leaving {
+		if err := k.checkFiles(ctx, group, holders, node, states); err != nil {
+			return nil, err
+		}
 	}
 	return nil, l.Placement().Require(group) // otherwise it may have seen no files
 }

@@ -89,7 +89,7 @@ func (p *Placement) Call(ctx context.Context, id GroupID, name string, request [
 			break
 		}
 	}
-	return nil, errUnavailable(group, cmp.Or(context.Cause(ctx), failure))
+	return nil, Unavailable(group, cmp.Or(context.Cause(ctx), failure))
 }
 
 func isDialError(err error) bool {

@@ -67,7 +67,9 @@ func (l *Log) Leaders() []Leader {
 	groups := l.groups()
 	leaders := make([]Leader, len(groups))
 	for i, g := range groups {
-		leaders[i] = g.leader.now()
+		if g.self == 0 || g.hasLeader() || !l.placement.Placed().Has(g.id) { // a learner holds no election, and forgets no leader
+			leaders[i] = g.leader.now()
+		}
 	}
 	return leaders
 }

@@ -170,6 +170,27 @@ func (p *Placement) ReportOf(node NodeID, id GroupID) (r Report, responds bool) 
 	return r, responds
 }
 
+// Down returns the placed groups of which too few voters respond to form a majority.
+func (p *Placement) Down() (down GroupSet) {
+	for id := range p.Placed().All() {
+		a, _ := p.Assignment(id)
+		lead := 0
+		for _, r := range a.Replicas {
+			switch _, responds := p.ReportOf(r.Node(), id); {
+			case !r.Votes():
+			case responds:
+				lead++
+			default:
+				lead--
+			}
+		}
+		if lead <= 0 {
+			down = down.With(id)
+		}
+	}
+	return down
+}
+
 // NodesWith returns the nodes that have all groups of s, the most suitable first: the leader of the last
 // group precedes the other nodes that serve them. It can include this node, and nodes that are down. If
 // there is no such node, the error names the remedy.
@@ -231,13 +252,15 @@ func errApart(groups GroupSet, has map[NodeID]GroupSet) error {
 		}
 	}
 	if best == 0 || groups.Len() == 1 {
-		return errUnavailable(groups, nil)
+		return Unavailable(groups, nil)
 	}
 	return problem.New(problem.Unsupported, "no node has %s together", groups).NothingWritten().
 		WithHint("an administrator can give a node a copy of each: %s", (groups &^ has[best]).copyCommands(best))
 }
 
-func errUnavailable(groups GroupSet, cause error) error {
+// Unavailable returns the error for work that has found no node for some groups.
+func Unavailable(groups GroupSet, cause error) error {
+	groups = cmp.Or(groups&^CatalogGroup, CatalogGroup)
 	return problem.New(problem.Overloaded, "no node that responds serves %s", groups).NothingWritten().
 		WithHint(`a majority of its nodes must be up and reachable; "kalam cluster status" shows them`).Because(cause)
 }

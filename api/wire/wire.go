@@ -220,7 +220,7 @@ type ClusterChange struct {
 	Without  []uint64 `json:"without,omitempty"`  // of rebalance: the nodes that lose their voters
 
 	ReadReplica    bool `json:"read_replica,omitempty"`     // of add and move-group: the node or the replica does not vote
-	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // of remove and replace: give up data that only this node has
+	AcceptDataLoss bool `json:"accept_data_loss,omitempty"` // give up data that only the replicas which are removed have
 }
 
 // Backup answers POST /v1/backup and GET /v1/backup/{id}: what a backup at one position consists

@@ -111,9 +111,9 @@ func (l *layout) rebalance(replicas int, without []log.NodeID) error {
 				nodes = b.drop(nodes, node)
 			}
 		}
-		if wanted[g] = b.resize(nodes, count); len(wanted[g]) < min(count, len(voters(l.placed[g])), countVoters(l.nodes)-len(without)) || len(wanted[g]) == 0 {
-			return problem.New(problem.BadRequest, "too few nodes can take the replicas of Raft group %d", g).
-				WithHint("start the nodes that are down, free space on full disks, or add a node")
+		if wanted[g] = b.resize(nodes, count); len(wanted[g]) < count {
+			return problem.New(problem.BadRequest, "too few nodes can take the replicas of Raft group %d: it would have %d voters instead of %d", g, len(wanted[g]), count).
+				WithHint("start the nodes that are down, free space on full disks, add a node, or ask for fewer with --replicas")
 		}
 	}
 	for more := true; more; {
@@ -147,6 +147,9 @@ func (l *layout) moveTo(g log.GroupID, nodes []log.NodeID) error {
 	for _, node := range nodes {
 		if slices.Contains(before, node) {
 			continue
+		}
+		if err := l.checkMajority(g); err != nil {
+			return err
 		}
 		var from log.NodeID
 		if len(former) > 0 {

@@ -87,12 +87,16 @@ func (l *layout) found(c *catalog.Catalog, g log.GroupID, nodes []log.NodeID) er
 
 // Move plans a replica of q.Group on the node q.To, which replaces the one on q.From. Without q.From it only
 // adds one, and without q.To it only removes one. It does nothing if that is done or planned already.
-func (m *Manager) Move(ctx context.Context, q wire.ClusterChange) error {
+// The error can be an *UncheckedError.
+func (m *Manager) Move(ctx context.Context, q wire.ClusterChange, checked Leavers) error {
 	g, from, to := log.GroupID(q.Group), log.NodeID(q.From), log.NodeID(q.To)
 	if from == to {
 		return problem.New(problem.BadRequest, "a move needs --from, --to, or two different nodes for both")
 	}
-	return m.command(ctx, func(l *layout) error {
+	if q.ReadReplica && to == 0 {
+		return problem.New(problem.BadRequest, "--read-replica needs --to").WithHint("to demote a voter, remove its replica and add a read replica")
+	}
+	return m.shrink(ctx, checked, q.AcceptDataLoss, func(l *layout) error {
 		a, err := l.pin(g)
 		if err != nil {
 			return err
@@ -101,10 +105,11 @@ func (m *Manager) Move(ctx context.Context, q wire.ClusterChange) error {
 			return errNoNode(from)
 		}
 		old := a.On(from)
-		switch {
+		switch present := a.On(to); {
+		case old != nil && old.Implied && present != nil && !present.Implied: // the move has ended
 		case old != nil && old.Implied:
 			return problem.New(problem.BadRequest, "node %d has a copy of Raft group %d because a view or a policy in another of its groups reads it", from, g).
-				WithHint("move that group instead")
+				WithHint("move that group instead, or recreate the view in this group; system.table_groups shows the groups of the views")
 		case to != 0:
 			return l.move(g, from, to, q.ReadReplica)
 		case old != nil:
@@ -133,7 +138,7 @@ func (l *layout) move(g log.GroupID, from, to log.NodeID, readOnly bool) error {
 		return problem.New(problem.BadRequest, "the replica of Raft group %d on node %d is being moved", g, from).
 			WithHint("wait for that move, or cancel it with --from and the node that it goes to")
 	}
-	if err := l.checkTaker(to, !readOnly); err != nil {
+	if err := cmp.Or(l.checkMajority(g), l.checkTaker(to, !readOnly)); err != nil {
 		return err
 	}
 	l.add(g, to, from, readOnly)
@@ -142,13 +147,13 @@ func (l *layout) move(g log.GroupID, from, to log.NodeID, readOnly bool) error {
 
 // Rebalance plans the moves that spread the voters evenly over the nodes and their zones, except for the
 // nodes q.Without. With q.Replicas or cluster.replicas, it gives every group but the first that many voters.
-// It leaves alone the groups that are being moved.
-func (m *Manager) Rebalance(ctx context.Context, q wire.ClusterChange) error {
+// It leaves alone the groups that are being moved. The error can be an *UncheckedError.
+func (m *Manager) Rebalance(ctx context.Context, q wire.ClusterChange, checked Leavers) error {
 	replicas := cmp.Or(q.Replicas, m.o.Replicas)
 	if replicas < 0 {
 		return problem.New(problem.BadRequest, "a Raft group cannot have %d replicas", replicas)
 	}
-	return m.command(ctx, func(l *layout) error {
+	return m.shrink(ctx, checked, q.AcceptDataLoss, func(l *layout) error {
 		var without []log.NodeID
 		for _, n := range q.Without {
 			if _, known := l.nodes[log.NodeID(n)]; !known {
@@ -156,7 +161,11 @@ func (m *Manager) Rebalance(ctx context.Context, q wire.ClusterChange) error {
 			}
 			without = append(without, log.NodeID(n))
 		}
-		if replicas > 0 && countVoters(l.nodes) > replicas {
+		available := countVoters(l.nodes)
+		if q.Replicas > available {
+			return problem.New(problem.BadRequest, "a Raft group cannot have %d voters in a cluster with %d", replicas, available)
+		}
+		if replicas > 0 && available > replicas {
 			if err := l.pinAll(); err != nil {
 				return err
 			}
@@ -182,6 +191,16 @@ func (m *Manager) BeforeAdding(ctx context.Context) error {
 		return err
 	}
 	return m.command(ctx, (*layout).pinAll)
+}
+
+// CheckNodes refuses to take the addition of a group that exists for a repetition, unless it is on some nodes.
+func (m *Manager) CheckNodes(g log.GroupID, nodes []uint64) error {
+	a, _ := m.o.Log.Placement().Assignment(g)
+	on := voters(&a)
+	if len(nodes) == 0 || len(on) == len(nodes) && !slices.ContainsFunc(nodes, func(n uint64) bool { return !slices.Contains(on, log.NodeID(n)) }) {
+		return nil
+	}
+	return problem.New(problem.BadRequest, "Raft group %d exists, and is on other nodes", g).WithHint(`use "kalam cluster move-group" to move it`)
 }
 
 // CheckRemovable refuses the removal of a node that votes in a placed group.

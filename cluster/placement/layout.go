@@ -107,14 +107,28 @@ func (l *layout) remove(g log.GroupID, node log.NodeID) error {
 		}
 	}
 	switch {
-	case !r.Votes() || up > len(down):
+	case !r.Votes():
 		leave(a, r.ID)
 		return nil
+	case up > len(down):
+		err := l.checkMajority(g)
+		l.leavers[node] = l.leavers[node].With(g)
+		leave(a, r.ID)
+		return err
 	case len(down) == 0:
 		return problem.New(problem.BadRequest, "node %d has the last voter of Raft group %d", node, g).WithHint("name its next node with --to")
 	}
 	return problem.New(problem.BadRequest, "without node %d, Raft group %d would have no majority: node %s is down", node, g, strings.Join(down, " and node ")).
 		WithHint("start the nodes that are down, or move their replicas first")
+}
+
+// checkMajority refuses a change of the members of a group that could not commit it.
+func (l *layout) checkMajority(g log.GroupID) error {
+	if l.hasMajority(l.placed[g]) {
+		return nil
+	}
+	return problem.New(problem.BadRequest, "Raft group %d cannot move, because too many of its nodes are down", g).
+		WithHint(`start them; if they are lost, use "kalam cluster recover --with"`)
 }
 
 // leave begins the removal of a replica. One that is only planned disappears at once.

@@ -13,7 +13,7 @@ import (
 
 // newLayout returns nodes with the given zones, and a placed group from 2 on for each list of nodes.
 func newLayout(zones []string, groups ...[]log.NodeID) *layout {
-	l := &layout{groups: len(groups) + 1, nodes: map[log.NodeID]Node{}, placed: map[log.GroupID]*log.Assignment{}}
+	l := &layout{groups: len(groups) + 1, nodes: map[log.NodeID]Node{}, placed: map[log.GroupID]*log.Assignment{}, leavers: Leavers{}}
 	for i, zone := range zones {
 		l.nodes[log.NodeID(i+1)] = Node{Replica: log.ReplicaID(i + 1), Target: datadir.TargetOf(log.NodeID(i + 1)), Zone: zone}
 	}
@@ -138,6 +138,32 @@ func TestRebalanceAvoidsNodesThatCannotTakeReplicas(t *testing.T) {
 	}
 	if err := l.rebalance(0, []log.NodeID{1, 2}); err == nil {
 		t.Errorf("the groups lose a voter because node 5 is down: %s", l)
+	}
+}
+
+func TestRebalanceKeepsTheNumberOfVoters(t *testing.T) {
+	l := newLayout(make([]string, 5), []log.NodeID{3, 4, 5})
+	if err := l.rebalance(3, []log.NodeID{1, 2, 3}); err == nil || !strings.Contains(err.Error(), "2 voters instead of 3") {
+		t.Errorf("the group is on %s: %v", l, err)
+	}
+	if err := l.rebalance(2, []log.NodeID{1, 2, 3}); err != nil || len(l.leavers) != 1 || !l.leavers[3].Has(2) {
+		t.Errorf("a request for two voters has the leavers %v: %v", l.leavers, err)
+	}
+}
+
+func TestGroupWithoutMajorityCannotMove(t *testing.T) {
+	for name, change := range map[string]func(*layout) error{
+		"move":      func(l *layout) error { return l.move(2, 4, 2, false) },
+		"add":       func(l *layout) error { return l.move(2, 0, 2, true) },
+		"remove":    func(l *layout) error { return l.remove(2, 4) },
+		"rebalance": func(l *layout) error { return l.rebalance(3, []log.NodeID{4, 5}) },
+	} {
+		l := newLayout(make([]string, 5), []log.NodeID{1, 4, 5})
+		l.setDown(4)
+		l.setDown(5)
+		if err := change(l); err == nil || !strings.Contains(err.Error(), "down") {
+			t.Errorf("%s gives %s: %v", name, l, err)
+		}
 	}
 }
 

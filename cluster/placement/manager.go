@@ -87,6 +87,7 @@ type layout struct {
 
 	members func() (log.Members, error) // asks the groups, and is called only to place one
 	also    []mutation.Mutation         // is written with the changes
+	leavers Leavers                     // the voters that remove has taken away
 }
 
 // current returns the layout that this node has applied, and the versions of its rows.
@@ -95,7 +96,7 @@ func (m *Manager) current(ctx context.Context, v *materializer.View) (*layout, m
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &layout{cluster: m.o.Cluster, groups: v.Catalog().Groups(), nodes: nodes}
+	l := &layout{cluster: m.o.Cluster, groups: v.Catalog().Groups(), nodes: nodes, leavers: Leavers{}}
 	l.members = func() (log.Members, error) { return m.o.Log.Members(ctx) }
 	var versions map[log.GroupID]log.Offset
 	l.placed, versions, err = readAssignments(v, l.cluster)

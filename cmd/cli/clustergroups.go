@@ -37,7 +37,7 @@ the node. The nodes complete a move even if this command ends.`,
 		q.Group = named.Group
 		return moveGroups(cmd, "/move-group", q, false)
 	}
-	addMoveFlags(cmd)
+	addMoveFlags(cmd, &q)
 	return cmd
 }
 
@@ -58,12 +58,13 @@ on all nodes stays there. The nodes complete the moves even if this command ends
 		q.Without = nodeNumbers(without)
 		return moveGroups(cmd, "/rebalance", q, true)
 	}
-	addMoveFlags(cmd)
+	addMoveFlags(cmd, &q)
 	return cmd
 }
 
-func addMoveFlags(cmd *cobra.Command) {
+func addMoveFlags(cmd *cobra.Command, q *wire.ClusterChange) {
 	addServerFlags(cmd)
+	cmd.Flags().BoolVar(&q.AcceptDataLoss, acceptLossFlag, false, "skip the check of the other copies before a voter leaves without a replacement")
 	cmd.Flags().Bool("json", false, "print the server's last reply as JSON")
 	cmd.Flags().Bool("no-wait", false, `return when the moves are planned; "kalam cluster status" shows their progress`)
 }
@@ -82,11 +83,15 @@ const (
 	movePatience = 120
 )
 
+const slowShrink = "waiting for the cluster; if a group loses a voter, its other nodes first read and check their data"
+
 // moveGroups sends a change and waits for its moves. With again, it repeats both until there are none,
 // because a rebalance leaves out the groups that were being moved.
 func moveGroups(cmd *cobra.Command, path string, q wire.ClusterChange, again bool) error {
 	for {
+		stop := announce(cmd, slowShrink)
 		reply, err := changeCluster(cmd, path, q)
+		stop()
 		if err != nil {
 			return err
 		}

@@ -150,6 +150,7 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 		"kalam health --ready": {[]string{"health", "--url", s.URL, "--ready"}, "GET /ready"},
 	}
 	maps.Copy(cases, placementFlags(t, s.URL))
+	const loss = "accept-data-loss"
 	for verb, arg := range map[string]string{
 		"status": "", "add": "4=127.0.0.1:1", "remove": "4", "replace": "4", "promote": "4", "transfer": "4", "drain": "4", "undrain": "4",
 		"add-group": "1", "move-group": "2", "rebalance": "", "pause-expiry": "", "resume-expiry": "",
@@ -163,7 +164,7 @@ func clusterFlags(t *testing.T) map[string]flagCase {
 		cases["kalam cluster "+verb+" --url"], cases["kalam cluster "+verb+" --json"] = asked, asked
 		by := strings.Replace(s.URL, "://", "://ann:x@", 1)
 		cases["kalam cluster "+verb+" --user"] = flagCase{append(args, "--url", by, "--user", "bob", "--json"), `"by":"bob"`}
-		if flag := map[string]string{"add": "read-replica", "remove": "accept-data-loss", "replace": "accept-data-loss"}[verb]; flag != "" {
+		if flag := map[string]string{"add": "read-replica", "remove": loss, "replace": loss, "move-group": loss, "rebalance": loss}[verb]; flag != "" {
 			cases["kalam cluster "+verb+" --"+flag] = flagCase{append(args, "--url", s.URL, "--json", "--"+flag), strings.ReplaceAll(flag, "-", "_") + `\":true`}
 		}
 	}
