@@ -44,16 +44,17 @@ func (m *Manager) NewAdvisory(user string) *Advisory {
 func (a *Advisory) Active() bool { return a != nil && len(a.held) > 0 }
 
 // Lasting reports whether a lock would outlast the transaction.
-func (a *Advisory) Lasting() bool {
+func (a *Advisory) Lasting() bool { return a.SessionUses() > 0 }
+
+// SessionUses returns the number of unlocks that release all such locks.
+func (a *Advisory) SessionUses() (n int) {
 	if a == nil {
-		return false
+		return 0
 	}
 	for _, use := range a.held {
-		if use.session > 0 {
-			return true
-		}
+		n += use.session
 	}
-	return false
+	return n
 }
 
 // ID returns the argument for WithPartner.

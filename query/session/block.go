@@ -24,6 +24,9 @@ import (
 
 // Block is the state of an interactive transaction from BEGIN to its end, as SQL defines it.
 type Block struct {
+	// Journal belongs to package forward, which repeats a transaction on another node.
+	Journal any
+
 	manager *Manager
 	local   *call.Local
 	cancel  context.CancelFunc // of the connection's running statement, or nil

@@ -38,8 +38,14 @@ var ErrPartlyCommitted = errors.New("session: the procedure has committed a part
 
 // Final returns the error of b's statement. After a commit, no error may make it run again.
 func (b *Block) Final(err error) error {
-	if _, elsewhere := log.GroupsElsewhere(err); b.hasCommitted() && (elsewhere || isolation.IsConflict(err)) {
-		return problem.As(err).Because(ErrPartlyCommitted).WithHint("the earlier transactions of the procedure remain committed")
+	const hint = "the earlier transactions of the procedure remain committed"
+	switch groups, elsewhere := log.GroupsElsewhere(err); {
+	case !b.hasCommitted():
+	case elsewhere:
+		return problem.New(problem.Unsupported, "the procedure runs on node %d, which does not have %s", b.manager.Log.Node(), groups).Because(ErrPartlyCommitted).
+			WithHint(hint + `; "kalam cluster move-group --read-replica" can give a node all of its groups`)
+	case isolation.IsConflict(err):
+		return problem.As(err).Because(ErrPartlyCommitted).WithHint(hint)
 	}
 	return err
 }

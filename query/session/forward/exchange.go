@@ -83,6 +83,9 @@ func (x *exchange) run(ctx context.Context, q *request) error {
 func (x *exchange) finish(ctx context.Context, last *frame) error {
 	x.router.note(x.position)
 	err := x.reply.Failure.err()
+	if needs := x.reply.Misplaced; needs != 0 {
+		err = problem.As(err).Because(misplacedError{needs})
+	}
 	if !x.reply.Stays {
 		if lag := x.router.reach(context.WithoutCancel(ctx), x.position); lag != nil && err == nil {
 			return problem.New(problem.Timeout, "the statement has succeeded on node %d, but this node has not applied its changes in time", x.node).

@@ -146,6 +146,7 @@ type reply struct {
 	Failure   *failure
 	Refused   bool         // the host has done nothing
 	Elsewhere log.GroupSet // it lacks these groups, and has discarded what arrived with the request
+	Misplaced log.GroupSet // of the cause of Failure; the transaction has not failed yet
 	State     *state       // nil: unchanged
 
 	// The transaction stays at the host, or returns as Transaction, or has ended.

@@ -23,6 +23,7 @@ type outlook struct {
 	writes  bool         // it probably writes or locks
 	plain   bool         // it is a write that needs a leader only for its proposal, unless it fires triggers
 	dynamic bool         // it may run statements that are not in any text
+	resets  bool         // it may call setval
 }
 
 // maxOutlookBytes bounds the texts in outlooks, which is emptied when it is full.
@@ -140,7 +141,7 @@ func (s *survey) text(sql string, statements bool) {
 		case t.IsSymbol("("):
 			s.routines(s.schemas, last[0].Name())
 		case last[0].IsSymbol("(") && (last[1].Is("nextval") || last[1].Is("setval")):
-			s.writes = true
+			s.writes, s.resets = true, s.resets || last[1].Is("setval")
 			s.sequence(contentOf(t))
 		case !statements:
 		case t.Is("execute"):

@@ -82,13 +82,14 @@ type Options struct {
 // Router chooses the nodes for the statements of this node's clients, and is the host for those of other
 // nodes. It is safe for concurrent use.
 type Router struct {
-	o        Options
-	pool     pool
-	outlooks outlooks
-	life     context.Context // of all links
-	stop     context.CancelFunc
-	serving  context.Context // ends with Drain
-	drain    context.CancelFunc
+	o          Options
+	pool       pool
+	outlooks   outlooks
+	affinities affinities
+	life       context.Context // of all links
+	stop       context.CancelFunc
+	serving    context.Context // ends with Drain
+	drain      context.CancelFunc
 
 	forwarded *prometheus.CounterVec // by reason
 	lost      prometheus.Counter
@@ -103,7 +104,7 @@ type Router struct {
 // New returns a Router. Close it before the engine.
 func New(o Options) *Router {
 	r := &Router{
-		o: o, pool: pool{peers: o.Peers, idle: map[log.NodeID][]*link{}, failed: map[log.NodeID]*time.Timer{}},
+		o: o, pool: pool{peers: o.Peers, nodes: map[log.NodeID]*nodeLinks{}},
 		forwarded: o.Metrics.Counters("forwarded_total", "Statements that this node has sent to another one, by reason.", "reason"),
 		lost:      o.Metrics.Counter("forwarded_lost_total", "Forwarded statements whose node has failed before it replied."),
 	}
@@ -175,7 +176,12 @@ func (r *Router) Run(ctx context.Context, u Unit) error {
 	}
 	j := &routing{router: r, Unit: u, sink: guardedSink{Sink: u.Out}}
 	j.Out = &j.sink
-	err := j.run(ctx)
+	var err error
+	if n := j.openJournal(); n != nil {
+		err = j.runRecorded(ctx, n)
+	} else {
+		err = j.run(ctx)
+	}
 	if p := problem.As(err); p != nil && p.Statement == 0 {
 		return parse.InStatement(err, u.First+1)
 	}

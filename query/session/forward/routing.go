@@ -1,15 +1,19 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
+	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/drafting"
+	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/call/result"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/parse/classify"
@@ -19,8 +23,13 @@ import (
 	"kalamlog.dev/kalam/query/write/keptresult"
 )
 
-// maxAttempts bounds the nodes that are tried for a unit.
-const maxAttempts = 8
+const (
+	// maxAttempts bounds how often a transaction is repeated for one unit.
+	maxAttempts = 4
+	// A unit looks for a node for patience, which allows for an election, and pauses after it has tried all.
+	patience    = 10 * time.Second
+	searchPause = 100 * time.Millisecond
+)
 
 // routing finds the node for one unit.
 type routing struct {
@@ -30,10 +39,12 @@ type routing struct {
 
 	predicted *outlook     // see predict
 	needs     log.GroupSet // that some node has lacked
+	wanted    log.GroupSet // that later statements of the transaction may need
 	tried     []log.NodeID
-	aside     bool // it runs apart from its transaction
-	affected  bool // a callback has had an effect that a repetition would have again
-	uncertain bool // a host has failed, and may have committed it
+	deadline  time.Time // of the search; zero before the first failure
+	aside     bool      // it runs apart from its transaction
+	affected  bool      // a callback has had an effect that a repetition would have again
+	uncertain bool      // a host has failed, and may have committed it
 }
 
 func (j *routing) run(ctx context.Context) error {
@@ -71,12 +82,12 @@ func (j *routing) predict() *outlook {
 // firstNode returns the node for the first attempt.
 func (j *routing) firstNode() log.NodeID {
 	r, self := j.router, j.router.o.Log.Node()
-	if j.Call.Describe {
+	if j.Call.Describe && (j.Block.Transaction() == nil || !j.Call.Local.Settings.Modes().Repeatable()) { // it takes no snapshot
 		return self
 	}
-	if missing := r.missing(); missing != 0 && j.predict().groups&missing != 0 {
-		node, _ := j.nextNode() // this node is a candidate, because no error is known
-		return node
+	if missing := r.missing(); j.needs|j.wanted != 0 || missing != 0 && j.predict().groups&missing != 0 {
+		node, _ := j.nextNode()
+		return cmp.Or(node, self)
 	}
 	leader := j.leader()
 	if j.Yields = leader != self && j.predict().plain && j.Block.Transaction() == nil; j.Yields {
@@ -108,9 +119,10 @@ func (j *routing) isQuery() bool {
 }
 
 // search tries one node after another, until one has run the unit or it cannot be repeated.
-func (j *routing) search(ctx context.Context, node log.NodeID) (err error) {
-	for range maxAttempts {
-		if err = j.attempt(ctx, node); j.Yields && errors.Is(err, ErrInteractive) {
+func (j *routing) search(ctx context.Context, node log.NodeID) error {
+	for {
+		err := j.attempt(ctx, node)
+		if j.Yields && errors.Is(err, ErrInteractive) {
 			j.Yields, node = false, j.leader()
 			continue
 		}
@@ -118,22 +130,39 @@ func (j *routing) search(ctx context.Context, node log.NodeID) (err error) {
 		if !elsewhere && !isUnavailable(err) || !j.canRepeat(ctx) {
 			return err
 		}
-		j.needs, j.tried, j.Yields = j.needs|groups, append(j.tried, node), false
-		var remedy error
-		if node, remedy = j.nextNode(); remedy != nil {
-			return remedy
-		} else if node == 0 {
+		j.needs, j.tried, j.Yields, j.sink.resumes = j.needs|groups, append(j.tried, node), false, j.sink.begun
+		if node, err = j.awaitNode(ctx); err != nil {
 			return err
 		}
-		j.sink.resumes = j.sink.begun
 	}
-	return err
+}
+
+// awaitNode is nextNode, but begins again when all nodes have been tried, unless a group is down.
+func (j *routing) awaitNode(ctx context.Context) (log.NodeID, error) {
+	if j.deadline.IsZero() {
+		j.deadline = clock.System{}.Now().Add(patience)
+	}
+	for {
+		node, remedy := j.nextNode()
+		if node != 0 || problem.Is(remedy, problem.Unsupported) {
+			return node, remedy
+		}
+		if j.router.o.Log.Placement().Down()&j.needs != 0 || time.Until(j.deadline) <= 0 {
+			return 0, log.Unavailable(j.needs, nil)
+		}
+		if !clock.Sleep(ctx, searchPause) {
+			return 0, call.AsProblem(ctx, ctx.Err())
+		}
+		if j.tried = nil; j.aside {
+			j.tried = append(j.tried, j.router.o.Log.Node())
+		}
+	}
 }
 
 // nextNode returns the best node that has not been tried, or 0. It prefers those with the predicted groups.
 func (j *routing) nextNode() (_ log.NodeID, remedy error) {
 	r, self := j.router, j.router.o.Log.Node()
-	for _, groups := range []log.GroupSet{j.needs | j.predict().groups, j.needs} {
+	for _, groups := range []log.GroupSet{j.needs | j.predict().groups | j.wanted, j.needs | j.predict().groups, j.needs} {
 		if groups&r.missing() == 0 && !slices.Contains(j.tried, self) {
 			return self, nil
 		}
@@ -192,7 +221,7 @@ func (j *routing) attemptAt(ctx context.Context, node log.NodeID) error {
 		q.Transaction = j.Block.Handover()
 	}
 	reason := "leader"
-	if j.needs|q.Groups&j.router.missing() != 0 {
+	if j.needs|(q.Groups|j.wanted)&j.router.missing() != 0 {
 		reason = "placement"
 	}
 	j.router.forwarded.WithLabelValues(reason).Inc()
@@ -234,28 +263,23 @@ func (j *routing) generateKey() {
 }
 
 // runPinned runs a statement in a transaction that cannot move. A query that needs other groups runs aside,
-// in a read-only transaction on another node, if the changes and the snapshot cannot affect it.
+// in a read-only transaction on another node, if the changes and the snapshot cannot affect it. Other such
+// statements fail with a misplacedError.
 func (j *routing) runPinned(ctx context.Context, tx *write.Interactive) error {
-	changed, repeatable := tx.ChangedGroups(), j.Call.Local.Settings.Modes().Repeatable()
+	changed, committed, repeatable := tx.ChangedGroups(), tx.CommitGroups(), j.Call.Local.Settings.Modes().Repeatable()
 	err := j.Here(ctx, &j.Unit)
 	groups, elsewhere := log.GroupsElsewhere(err)
 	if !elsewhere {
 		return err
 	}
-	if changed != log.AllGroups && changed&groups != 0 {
-		return problem.New(problem.Serialization, "%s has moved to another node during the transaction", changed&groups).WithHint("run the transaction again")
-	}
-	refusal := problem.New(problem.Unsupported, "this transaction runs on node %d, which does not have %s", j.router.o.Log.Node(), groups).
-		WithHint("a transaction stays on the node of its first change, lock or snapshot; use separate transactions, or give one node all of their groups")
+	refusal := errMisplaced(j.router.o.Log.Node(), groups, committed)
 	o := j.predict()
-	if j.mayWrite() && !j.Call.Describe || repeatable || o.dynamic || o.groups&changed != 0 || changed == log.AllGroups || !j.canRepeat(ctx) {
+	if j.mayWrite() && !j.Call.Describe || repeatable || o.dynamic || (o.groups|groups)&changed != 0 || !j.canRepeat(ctx) {
 		return refusal
 	}
 	j.aside, j.needs, j.tried, j.sink.resumes = true, groups, []log.NodeID{j.router.o.Log.Node()}, j.sink.begun
-	node, remedy := j.nextNode()
-	if remedy != nil {
-		return remedy
-	} else if node != 0 {
+	node, err := j.awaitNode(ctx)
+	if err == nil {
 		err = j.search(ctx, node)
 	}
 	if _, elsewhere = log.GroupsElsewhere(err); elsewhere || problem.Is(err, problem.ReadOnlyTransaction) {
@@ -289,6 +313,7 @@ func (j *routing) continueAt(ctx context.Context, r *remote) error {
 // guardedSink records whether a unit has sent anything that its repetition would send again.
 type guardedSink struct {
 	result.Sink
+	digest  *digest // may be nil
 	begun   bool
 	sent    bool // more than the columns
 	resumes bool // the next call of Begin repeats the last one
@@ -306,12 +331,16 @@ func (s *guardedSink) Begin(columns []result.Column) error {
 
 // Row implements result.Sink.
 func (s *guardedSink) Row(values []datum.Value) error {
-	s.sent = true
+	if s.sent = true; s.digest != nil {
+		s.digest.add(values)
+	}
 	return s.Sink.Row(values)
 }
 
 // End implements result.Sink.
 func (s *guardedSink) End(sum result.Summary) error {
-	s.sent = true
+	if s.sent = true; s.digest != nil {
+		s.digest.count = sum.RowCount
+	}
 	return s.Sink.End(sum)
 }
