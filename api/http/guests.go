@@ -6,6 +6,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/rowapi"
 	"kalamlog.dev/kalam/api/iceberg"
 	"kalamlog.dev/kalam/subscribe"
@@ -46,9 +47,12 @@ func (s *Server) AcceptForwarded() {
 		return
 	}
 	s.options.Proxy.Handle(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == subscribe.HostPath {
+		switch r.URL.Path {
+		case subscribe.HostPath:
 			s.options.Registry.Host(w, r)
-		} else {
+		case rowapi.RunPath:
+			s.rows.HostRun(w, r.WithContext(&request.Context{Context: r.Context(), ID: s.takeRequestID(r), Logger: s.options.Logger}))
+		default:
 			s.guests.ServeHTTP(w, r)
 		}
 	}))

@@ -220,7 +220,7 @@ func (s *Server) createHandlers() {
 	s.forwarder = &forward.Forwarder{Proxy: o.Proxy, Log: o.Log, Materializer: o.Materializer, Reader: s.reader, ClientTimeout: timeout}
 	s.guests = s.newGuests()
 	s.rows = &rowapi.Handler{
-		Engine: o.Engine, Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
+		Engine: o.Engine, Log: o.Log, Proxy: o.Proxy, Materializer: o.Materializer, Writer: o.Writer, IDs: o.IDs, Quotas: s.quotas, Slots: s.slots,
 		Files: &fileprogram.Runner{Program: o.Files, MaxRow: o.Limits.Row}, Reader: s.reader, Metrics: s.metrics,
 		Clock: o.Clock, ClientTimeout: timeout, MaxBody: o.Limits.RowsBody, MaxRow: o.Limits.Row,
 	}

@@ -16,6 +16,9 @@ import (
 // catchUpTimeout is how long a host may take to reach the position of a front.
 const catchUpTimeout = 5 * time.Second
 
+// flushTimeout is how long a host that stops may take to send the responses of the handlers that have ended.
+const flushTimeout = 500 * time.Millisecond
+
 // host serves the connections of fronts. It is their net.Listener.
 type host struct {
 	server   http.Server
@@ -85,6 +88,9 @@ func (h *host) enter() http.Handler {
 
 func (h *host) close() error {
 	h.setHandler(nil)
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+	defer cancel()
+	_ = h.server.Shutdown(ctx) // Close ends the rest
 	err := h.server.Close()
 	h.serving.Wait()
 	h.running.Wait()

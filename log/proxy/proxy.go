@@ -9,6 +9,7 @@
 package proxy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -84,6 +85,9 @@ type Request struct {
 	New func() (*http.Request, error)
 	// Repeatable allows another attempt after a host has failed without responding.
 	Repeatable bool
+	// Whole makes Do read the response, so that one which is cut off counts as missing. Do always reads
+	// short ones.
+	Whole bool
 }
 
 // Do sends a request as the caller in ctx, and returns the response of the first host that accepts it.
@@ -134,6 +138,9 @@ func (s *search) round(ctx context.Context) (_ *http.Response, again bool, _ err
 			return nil, false, errUnavailable(q.Groups, errors.Join(failure, err))
 		}
 		reply, err := conn.RoundTrip(s.proxy.address(ctx, r, q.Groups))
+		if err == nil && (q.Whole || reply.ContentLength > 0 && reply.ContentLength <= Window) {
+			err = readBody(reply)
+		}
 		if failure = err; err != nil {
 			if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != MethodStream {
 				s.uncertain = err
@@ -156,16 +163,22 @@ func (s *search) round(ctx context.Context) (_ *http.Response, again bool, _ err
 	return nil, true, errUnavailable(q.Groups, failure)
 }
 
+// readBody replaces the body of a response with a copy in memory.
+func readBody(reply *http.Response) error {
+	body, err := io.ReadAll(reply.Body)
+	_ = reply.Body.Close() // it has ended
+	reply.Body = io.NopCloser(bytes.NewReader(body))
+	return err
+}
+
 // MethodStream is the method of a request that has a body, but changes nothing.
 const MethodStream = "STREAM"
 
 func errUnavailable(groups log.GroupSet, cause error) error {
-	p := problem.New(problem.Overloaded, "no node that responds serves %s", groups).
-		WithHint(`a majority of its nodes must be up and reachable; "kalam cluster status" shows them`)
 	if cause != nil {
-		p.Err = errors.New(cause.Error()) // a refusal must not cause another search
+		cause = errors.New(cause.Error()) // a refusal must not cause another search
 	}
-	return p
+	return log.Unavailable(groups, cause)
 }
 
 // address returns r with the caller, and with the position that makes the host see what the client has seen.

@@ -21,6 +21,7 @@ import (
 	"kalamlog.dev/kalam/internal/security/identity"
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/proxy"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/drafting"
@@ -36,6 +37,7 @@ import (
 type Handler struct {
 	Engine        *query.Engine
 	Log           *log.Log
+	Proxy         *proxy.Proxy // nil without peers
 	Materializer  *materializer.Materializer
 	Writer        *materializer.Writer
 	IDs           *drafting.IDs
@@ -113,7 +115,7 @@ func (k *Socket) Write(ctx context.Context, m *wire.SocketRequest, size int) (*w
 		return new(k.order.ForAllTables()), nil
 	}
 	guarded := k.underPolicy(ctx, m)
-	if isShort(m) && !guarded && !k.IsElsewhere(m) {
+	if _, known := k.handler.missingGroups(m.Namespace, m.Table); known && isShort(m) && !guarded {
 		return nil, k.join(ctx, m, size)
 	}
 	t := k.order.ForTable(strings.ToLower(tablePath(m)))
@@ -121,15 +123,26 @@ func (k *Socket) Write(ctx context.Context, m *wire.SocketRequest, size int) (*w
 	return &t, nil
 }
 
-// IsElsewhere reports whether m must go through its route, which may pass it to another node. It is also
-// true for an unknown table, because this node may not have heard of it yet.
+// IsElsewhere reports whether m needs another node. It is also true for an unknown table, because this node
+// may not have heard of it yet.
 func (k *Socket) IsElsewhere(m *wire.SocketRequest) bool {
-	placement := k.handler.Log.Placement()
+	missing, known := k.handler.missingGroups(m.Namespace, m.Table)
+	return missing != 0 || !known
+}
+
+// missingGroups returns the Raft groups that this node lacks to use a table. known is false if that depends
+// on a table that it does not know.
+func (s *Handler) missingGroups(namespace, table string) (missing log.GroupSet, known bool) {
+	placement := s.Log.Placement()
 	if placement.Require(log.AllGroups) == nil {
-		return false
+		return 0, true
 	}
-	t, err := k.handler.Materializer.Catalog().Table(cmp.Or(m.Namespace, catalog.DefaultNamespace), m.Table)
-	return err != nil || placement.Require(groupscope.OfTables(k.handler.Materializer, t.ID)()) != nil
+	t, err := s.Materializer.Catalog().Table(cmp.Or(namespace, catalog.DefaultNamespace), table)
+	if err != nil {
+		return 0, false
+	}
+	missing, _ = log.GroupsElsewhere(placement.Require(groupscope.OfTables(s.Materializer, t.ID)()))
+	return missing, true
 }
 
 // Denied returns the error for a write whose caller lacks the access.

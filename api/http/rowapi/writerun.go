@@ -6,7 +6,6 @@ import (
 	"context"
 	"net/http"
 	"strings"
-	"time"
 
 	"kalamlog.dev/kalam/api/http/request"
 	"kalamlog.dev/kalam/api/http/response"
@@ -15,6 +14,7 @@ import (
 	"kalamlog.dev/kalam/internal/format/tabular"
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/security/identity"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/mutation"
@@ -47,6 +47,7 @@ type runWrite struct {
 	rows    *ingest.Loader // nil if the request was rejected before its rows were read
 	err     error
 	answer  []byte
+	status  int
 }
 
 // accepts reports whether a write may join the run.
@@ -96,18 +97,19 @@ func (k *Socket) do(r *writeRun) {
 	s := k.handler
 	began := s.Clock.Now()
 	s.Metrics.InFlight.Add(float64(len(r.writes)))
-	if err := s.write(r); err != nil {
-		for i := range r.writes {
-			r.writes[i].err = err
-		}
-	}
+	s.attempt(r)
+	k.forward(r)
+	r.ticket.Done()
 	catchUp := s.Log.NewCatchUp()
 	for i := range r.writes {
 		w := &r.writes[i]
-		if w.err != nil {
-			w.err = s.checkAlreadyApplied(r.ctx, failedMessage(w.request, w.rows, catchUp), k.conn.Explain(w.err))
+		if w.answer == nil {
+			if w.err != nil {
+				w.err = k.conn.Explain(w.err)
+			}
+			s.answer(r.ctx, k.opened, w, catchUp)
 		}
-		k.answer(r.ctx, w, began)
+		s.Metrics.Observe(http.MethodPost, WriteRoute, w.status, s.Clock.Now().Sub(began))
 	}
 	s.Metrics.InFlight.Sub(float64(len(r.writes)))
 	for i := range r.writes {
@@ -115,12 +117,23 @@ func (k *Socket) do(r *writeRun) {
 	}
 }
 
+// attempt sets the error of each write of a run, after it has tried them on this node.
+func (s *Handler) attempt(r *writeRun) {
+	if err := s.write(r); err != nil {
+		for i := range r.writes {
+			r.writes[i].err = err
+		}
+	}
+}
+
 // write waits for the run's ticket and writes all its rows. A returned error applies to every
 // write.
 func (s *Handler) write(r *writeRun) error {
-	defer r.ticket.Done()
 	if err := r.ticket.Wait(r.ctx); err != nil {
 		return err
+	}
+	if missing, _ := s.missingGroups(r.namespace, r.table); missing != 0 {
+		return log.Elsewhere(missing)
 	}
 	ctx, slot, err := s.Slots.Hold(r.ctx, 1)
 	if err != nil {
@@ -184,21 +197,20 @@ func (s *Handler) draft(w *runWrite, caller identity.Caller, drafter *rowjson.Dr
 	return w.rows.Prepare()
 }
 
-// answer builds the response to a finished write.
-func (k *Socket) answer(ctx context.Context, w *runWrite, began time.Time) {
-	s := k.handler
-	var status int
-	if w.rows == nil {
-		w.answer = k.refusal(w.request.ID, w.err)
-		status = errorclass.Status(response.Problem(w.err))
-	} else {
-		s.Metrics.Rows.Add(float64(w.rows.Result.Rows))
-		var space [256]byte
-		var reply []byte
-		reply, status = s.appendRowsReply(ctx, space[:0], k.opened, w.rows, w.err)
-		w.answer = append(append(response.AppendAnswer(make([]byte, 0, 256), w.request.ID, status), reply...), '}')
+// answer builds the response to a finished write of a connection that a request has opened.
+func (s *Handler) answer(ctx context.Context, opened *http.Request, w *runWrite, catchUp *log.CatchUp) {
+	if w.err != nil {
+		w.err = s.checkAlreadyApplied(ctx, failedMessage(w.request, w.rows, catchUp), w.err)
 	}
-	s.Metrics.Observe(http.MethodPost, WriteRoute, status, s.Clock.Now().Sub(began))
+	if w.rows == nil {
+		w.answer, w.status = response.Refusal(opened, w.request.ID, w.err), errorclass.Status(response.Problem(w.err))
+		return
+	}
+	s.Metrics.Rows.Add(float64(w.rows.Result.Rows))
+	var space [256]byte
+	var reply []byte
+	reply, w.status = s.appendRowsReply(ctx, space[:0], opened, w.rows, w.err)
+	w.answer = append(append(response.AppendAnswer(make([]byte, 0, 256), w.request.ID, w.status), reply...), '}')
 }
 
 // underPolicy reports whether row policies apply to the caller's writes to a table. Such writes may

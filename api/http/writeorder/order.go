@@ -15,18 +15,21 @@ import (
 type Order struct {
 	pipeline log.Pipeline
 	retries  revision.Order
-	// last has a channel for each table, which is closed when the table's next write may start.
-	last   map[string]<-chan struct{}
-	writes *sync.WaitGroup // the writes since the barrier; nil if there are none
+	last     map[string]place // of the last write to each table
+	writes   *sync.WaitGroup  // the writes since the barrier; nil if there are none
 	// barrier is closed when the last write to unknown tables has finished. It is nil if there was
 	// no such write.
 	barrier <-chan struct{}
 }
 
+// place has the channels that are closed when the next write to a table may start, and when a write has finished.
+type place struct{ next, done <-chan struct{} }
+
 // Ticket is the place of a write in a Order.
 type Ticket struct {
 	before   []<-chan struct{} // the write starts when these are closed
 	writes   *sync.WaitGroup   // and these writes have finished; may be nil
+	earlier  <-chan struct{}   // see AwaitEarlier; may be nil
 	pipeline *log.Pipeline     // the pipeline to propose in; may be nil
 	retries  *revision.Order   // set with pipeline
 	next     func()            // lets the next write to the same table start
@@ -46,23 +49,23 @@ func (o *Order) ForTable(table string) Ticket {
 		o.prune()
 	}
 	if o.last == nil {
-		o.last = make(map[string]<-chan struct{})
+		o.last = make(map[string]place)
 	}
 	if o.writes == nil {
 		o.writes = new(sync.WaitGroup)
 	}
 	t := Ticket{pipeline: &o.pipeline, retries: &o.retries}
-	if before := o.last[table]; before != nil {
-		t.before = append(t.before, before)
+	if before, ok := o.last[table]; ok {
+		t.before, t.earlier = append(t.before, before.next), before.done
 	} else if o.barrier != nil {
 		t.before = append(t.before, o.barrier)
 	}
-	follow := make(chan struct{})
-	o.last[table] = follow
+	follow, done := make(chan struct{}), make(chan struct{})
+	o.last[table] = place{follow, done}
 	t.next = sync.OnceFunc(func() { close(follow) })
 	writes := o.writes
 	writes.Add(1)
-	t.Done = func() { t.next(); writes.Done() }
+	t.Done = func() { t.next(); close(done); writes.Done() }
 	return t
 }
 
@@ -79,12 +82,11 @@ func (o *Order) ForAllTables() Ticket {
 	return t
 }
 
-// prune removes the tables whose next write may start. Tables whose last write still waits for the
-// barrier remain.
+// prune removes the tables whose last write has finished.
 func (o *Order) prune() {
 	for table, last := range o.last {
 		select {
-		case <-last:
+		case <-last.done:
 			delete(o.last, table)
 		default:
 		}
@@ -104,6 +106,19 @@ func (t *Ticket) Wait(ctx context.Context) error {
 		t.writes.Wait() // these writes end when ctx is done
 	}
 	return nil
+}
+
+// AwaitEarlier returns when the previous write to the table has finished, and is not merely queued.
+func (t *Ticket) AwaitEarlier(ctx context.Context) error {
+	if t.earlier == nil {
+		return nil
+	}
+	select {
+	case <-t.earlier:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // orderTicketKey is the context key of a request's ticket. A WebSocket request reaches the rows

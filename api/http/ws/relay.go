@@ -149,16 +149,17 @@ type socketReply struct {
 }
 
 // collect passes r to h. An error means that the response is incomplete.
-func (w *socketReply) collect(h http.Handler, r *http.Request) error {
+func (w *socketReply) collect(h http.Handler, r *http.Request) (err error) {
 	defer func() {
 		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it too
 			panic(v)
 		} else if v != nil && w.failed == nil {
 			w.failed = errors.New("the reply was broken off")
 		}
+		err = w.failed
 	}()
 	h.ServeHTTP(w, r)
-	return w.failed
+	return nil
 }
 
 // Header implements http.ResponseWriter.
