@@ -8,6 +8,7 @@ import (
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
+	"kalamlog.dev/kalam/materializer/lock"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/define/option"
 	"kalamlog.dev/kalam/query/parse"
@@ -67,6 +68,8 @@ func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
 		return false, problem.New(problem.InvalidDefinition, "queue %s no longer receives jobs", t.QualifiedName()).
 			WithHint("system.materialized_views shows the details to its owner")
 	}
+	ctx, done := lock.Waiting(ctx) // an idle worker needs no slot
+	defer done()
 	for jobs := (log.Partition{Table: t.ID}); ctx.Err() == nil && !e.draining.Load(); {
 		end := e.Log.End(jobs)
 		if due, err := e.Materializer.Readiness().HasDueJob(t, max(clock.Micros(e.Clock), e.Log.Time())); due || err != nil {
@@ -77,6 +80,9 @@ func (e *Engine) awaitJob(ctx context.Context, t *catalog.Table) (bool, error) {
 		if cancel(); failed {
 			return true, nil // the next attempt reports the cause
 		}
+	}
+	if cause := context.Cause(ctx); problem.Is(cause, problem.RateLimited) {
+		return false, cause
 	}
 	return false, nil
 }
