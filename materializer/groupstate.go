@@ -44,6 +44,7 @@ type groupState struct {
 
 	// of the first group: the catalog; of others: copies of the definitions of their tables
 	catalog atomic.Pointer[catalog.Catalog]
+	blank   *catalog.Catalog // of the views that lack the group
 
 	spans atomic.Pointer[tablespan.Set] // is replaced with mu held, before the catalog
 
@@ -66,6 +67,7 @@ type groupState struct {
 
 func newGroupState(all *Materializer, id log.GroupID, open Opener, metrics *metrics) *groupState {
 	g := &groupState{all: all, id: id, open: open, metrics: metrics, dedup: &idempotency.Memory{}, ends: map[log.Partition]log.Offset{}}
+	g.blank = g.emptyCatalog()
 	g.catalog.Store(g.emptyCatalog())
 	g.spans.Store(new(tablespan.Set))
 	g.step = newStep(g)

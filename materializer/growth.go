@@ -64,5 +64,5 @@ func (m *Materializer) grow(c *catalog.Catalog) error {
 
 // absentView returns the view of a group that was added after a View was taken.
 func (m *groupState) absentView() *groupView {
-	return &groupView{state: m, snapshot: storage.Empty{}, catalog: m.emptyCatalog(), spans: new(tablespan.Set)}
+	return &groupView{state: m, snapshot: storage.Empty{}, catalog: m.blank, spans: new(tablespan.Set)}
 }

@@ -112,7 +112,7 @@ func (m *groupState) unservedView() *groupView {
 	if err == nil {
 		return nil
 	}
-	return &groupView{state: m, snapshot: storage.Failing{Err: err}, catalog: m.emptyCatalog(), spans: new(tablespan.Set), unserved: true}
+	return &groupView{state: m, snapshot: storage.Failing{Err: err}, catalog: m.blank, spans: new(tablespan.Set), unserved: true}
 }
 
 // Served returns the Raft groups whose rows v can read.

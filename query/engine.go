@@ -286,6 +286,8 @@ func New(o Options) (*Engine, error) {
 		Sequences: e.sequences, Budget: e.budget, Memory: o.RequestMemory, Disk: disk, SpillRows: o.SpillRows, Bus: notify.NewBus(o.Log, o.Materializer, o.Registerer),
 	})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
+	e.descriptions.ServeSizes()
+	o.Materializer.Readiness().Connect(o.Log.Placement())
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,

@@ -64,7 +64,10 @@ func (l Lifetime) Cutoffs(files *history.Table, now int64) manifest.Cutoffs {
 		}
 		exceeding++
 	}
-	starts, unread := manifest.Cutoffs{}, l.unread()
+	starts, unread := manifest.Cutoffs{}, []log.Offset(nil)
+	if exceeding > 0 { // it may ask other nodes
+		unread = l.unread()
+	}
 	for p, start := range files.LogStarts {
 		if p < len(unread) {
 			start = min(start, unread[p])

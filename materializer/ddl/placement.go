@@ -12,10 +12,16 @@ import (
 )
 
 // PlaceWithSchema makes CreateTable put def into the Raft group of its schema, or of its other tables.
-// The first table of a schema goes to the group near, unless that is 0. All tables of the default
-// schema go to the group of the catalog. Topics keep the group that was chosen for them.
-func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, near log.GroupID) {
+// The first table of a schema goes to the group near, unless that is 0, and otherwise if possible not to
+// one of the groups down. All tables of the default schema go to the group of the catalog. Topics keep the
+// group that was chosen for them, and otherwise take the groups in turn.
+func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, near log.GroupID, down log.GroupSet) {
 	if def.Topic != nil {
+		for g, i := nextInTurn(c), 0; def.Group == 0 && down != 0 && i < c.Groups(); g, i = groupAfter(c, g), i+1 {
+			if !down.Has(g) {
+				def.Group = g
+			}
+		}
 		return
 	}
 	if def.Group = c.GroupOfSchema(def.Namespace); def.Group != 0 {
@@ -35,7 +41,7 @@ func PlaceWithSchema(c *catalog.Catalog, def *catalog.Table, near log.GroupID) {
 		}
 	}
 	if def.Group == 0 && c.Groups() > 1 {
-		def.Group = groupWithFewestSchemas(c)
+		def.Group = groupWithFewestSchemas(c, down)
 	}
 }
 
@@ -48,7 +54,8 @@ func UseTemporaryID(t *catalog.Table) {
 }
 
 // nextID returns the ID for a new table, which determines its Raft group. A derived table is placed
-// with its first source that is not a topic, and a table with a foreign key with its parent.
+// with its first source that is not a topic, and a table with a foreign key with its parent. A view of a
+// placed topic avoids the first group.
 func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
 	id, group := c.LastID()+1, cmp.Or(t.Group, c.GroupOfSchema(t.Namespace))
 	for _, k := range t.Keys {
@@ -57,9 +64,13 @@ func nextID(c *catalog.Catalog, t *catalog.Table, now int64) log.TableID {
 		}
 	}
 	for _, s := range t.Sources() {
-		if source := c.TableByID(s.Table); source != nil && source.Topic == nil {
-			group = c.GroupOf(log.Partition{Table: s.Table})
+		source, in := c.TableByID(s.Table), c.GroupOf(log.Partition{Table: s.Table})
+		if source != nil && source.Topic == nil {
+			group = in
 			break
+		}
+		if group == 1 && c.Placed().Has(in) && t.IsMaterialized() { // every node would need a copy of the topic
+			group = in
 		}
 	}
 	if catalog.IsTemporaryID(t.ID) && identity.IsTemporary(t.Namespace) && int(group) <= c.InitialGroups() {
@@ -110,8 +121,8 @@ func lowestChoice(c *catalog.Catalog) log.GroupID {
 }
 
 // groupWithFewestSchemas returns the group in which the fewest schemas have tables, not counting the
-// default schema and topics. Of several, it returns the next in turn.
-func groupWithFewestSchemas(c *catalog.Catalog) log.GroupID {
+// default schema and topics. Of several, it returns the next in turn. The groups down come last.
+func groupWithFewestSchemas(c *catalog.Catalog, down log.GroupSet) log.GroupID {
 	type placed struct {
 		schema string
 		group  log.GroupID
@@ -126,7 +137,7 @@ func groupWithFewestSchemas(c *catalog.Catalog) log.GroupID {
 	}
 	best := nextInTurn(c)
 	for g, i := best, 0; i < c.Groups(); g, i = groupAfter(c, g), i+1 {
-		if counts[g] < counts[best] {
+		if same := down.Has(g) == down.Has(best); same && counts[g] < counts[best] || !same && down.Has(best) {
 			best = g
 		}
 	}

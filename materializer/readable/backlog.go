@@ -1,9 +1,12 @@
 package readable
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/groupcall"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 )
@@ -52,9 +55,49 @@ func (r *Tracker) backlogOf(c *catalog.Catalog, t *catalog.Table, g *catalog.Gen
 
 // Unread returns, for each partition of the stream t, the first offset that a view or queue has yet to
 // read. It returns nil if none reads past changes. Stopped readers do not count.
-func (r *Tracker) Unread(t *catalog.Table) (first []log.Offset) {
+func (r *Tracker) Unread(t *catalog.Table) []log.Offset {
+	var elsewhere log.GroupSet
+	p := r.placement.Load()
+	for _, reader := range r.state.Catalog().Readers(t.ID) {
+		if p != nil && r.state.Require(reader.ID) != nil {
+			elsewhere = elsewhere.With(r.state.Group(reader.ID))
+		}
+	}
+	first := r.unreadIn(t, ^elsewhere)
+	ctx, cancel := context.WithTimeout(context.Background(), unreadTimeout)
+	defer cancel()
+	for g := range elsewhere.All() {
+		if more, err := callUnread.Call(ctx, p, g, t.ID); err != nil || more != nil { // after an error, everything is unread
+			first = lowest(first, more, t.Partitions)
+		}
+	}
+	return first
+}
+
+const (
+	callUnread groupcall.Name[log.TableID, []log.Offset] = "unread changes"
+
+	unreadTimeout = time.Second
+)
+
+// Connect lets Unread ask the nodes of the readers that this one does not serve, and answers such calls.
+func (r *Tracker) Connect(p *log.Placement) {
+	callUnread.Handle(p, func(_ context.Context, g log.GroupID, id log.TableID) ([]log.Offset, error) {
+		if t := r.state.Catalog().TableByID(id); t != nil {
+			return r.unreadIn(t, log.GroupSet(0).With(g)), nil
+		}
+		return nil, nil
+	})
+	r.placement.Store(p)
+}
+
+// unreadIn is Unread for the readers in some groups.
+func (r *Tracker) unreadIn(t *catalog.Table, groups log.GroupSet) (first []log.Offset) {
 	c := r.state.Catalog()
 	for _, reader := range c.Readers(t.ID) {
+		if !groups.Has(r.state.Group(reader.ID)) {
+			continue
+		}
 		for _, g := range reader.Derived.Generations() {
 			s, err := r.ViewStatus(reader, g)
 			if g.Refresh > 0 || err == nil && (s.Stopped || s.Role == matview.Retired) {

@@ -4,6 +4,7 @@ package readable
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"kalamlog.dev/kalam/internal/system/clock"
 	"kalamlog.dev/kalam/log"
@@ -31,6 +32,8 @@ type State interface {
 type Tracker struct {
 	state State
 	clock clock.Clock
+
+	placement atomic.Pointer[log.Placement] // nil before Connect
 
 	mu      sync.Mutex
 	waiting map[log.TableID]chan struct{}

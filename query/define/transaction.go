@@ -24,7 +24,7 @@ func (s *statement) place(c *catalog.Catalog, def *catalog.Table) {
 		if x := s.Transaction(); x != nil { // it may fill the table, and then write a version in the default schema
 			near = c.GroupOf(x.Changes().Partition())
 		}
-		ddl.PlaceWithSchema(c, def, near)
+		ddl.PlaceWithSchema(c, def, near, s.Log.Placement().Down())
 	}
 }
 

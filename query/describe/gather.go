@@ -1,12 +1,15 @@
 package describe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -19,8 +22,7 @@ type groupRows func(c *catalog.Catalog, groups log.GroupSet) [][]datum.Value
 // gatherTimeout bounds the wait for the rows of a group on another node.
 const gatherTimeout = 10 * time.Second
 
-// gathered sets t.Rows to the rows of all Raft groups, for which it asks other nodes if necessary. A group that
-// no node serves has no rows, so that an operator can still inspect the others.
+// gathered sets t.Gather to return the rows of all Raft groups, for which it asks other nodes if necessary.
 func (s *System) gathered(t *duck.Computed, rows groupRows) *duck.Computed {
 	p, call := s.Log.Placement(), "rows of "+t.Namespace+"."+t.Name
 	p.Handle(call, func(ctx context.Context, g log.GroupID, _ []byte) (encoded []byte, _ error) {
@@ -33,28 +35,36 @@ func (s *System) gathered(t *duck.Computed, rows groupRows) *duck.Computed {
 		}
 		return encoded, p.Require(group)
 	})
-	t.Rows = func(c *catalog.Catalog) [][]datum.Value {
+	t.Gather = func(ctx context.Context, c *catalog.Catalog) ([][]datum.Value, error) {
 		served := s.Materializer.Catalog().Served()
-		ctx, cancel := context.WithTimeout(context.Background(), gatherTimeout)
+		ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 		defer cancel()
 		var parts [log.MaxGroups][][]datum.Value
-		var calls sync.WaitGroup
+		var calls errgroup.Group
 		for g := range (^served).All() {
-			calls.Go(func() {
+			calls.Go(func() error {
 				encoded, err := p.Call(ctx, g, call, nil)
 				if err == nil {
 					parts[g-1], err = decodeRows(encoded, len(t.Columns))
 				}
-				if err != nil {
-					s.Logger.Warn("a system table lacks the rows of a Raft group", "table", t.Name, "group", g, "error", err)
-				}
+				return errIncomplete(t, g, err)
 			})
 		}
 		parts[0] = rows(c, served)
-		calls.Wait()
-		return slices.Concat(parts[:]...)
+		err := cmp.Or(calls.Wait(), p.Require(served))
+		return slices.Concat(parts[:]...), err
 	}
 	return t
+}
+
+// errIncomplete describes a failure to read the rows of a group. That of system.cluster is ignored, because
+// an operator needs its properties during an outage, and the first group has them.
+func errIncomplete(t *duck.Computed, g log.GroupID, cause error) error {
+	if cause == nil || t.Name == "cluster" {
+		return nil
+	}
+	return problem.New(problem.Overloaded, "%s.%s has rows in Raft group %d, which is not available", t.Namespace, t.Name, g).
+		WithHint(`"kalam cluster status" and system.raft_replicas show its nodes`).Because(errors.New(cause.Error()))
 }
 
 func decodeRows(encoded []byte, columns int) ([][]datum.Value, error) {

@@ -9,6 +9,7 @@ import (
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/internal/sql/sqlquote"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/log/groupcall"
 	"kalamlog.dev/kalam/materializer"
 	"kalamlog.dev/kalam/materializer/authorize"
 	"kalamlog.dev/kalam/materializer/catalog"
@@ -74,8 +75,30 @@ func (p *partitionStats) values() []datum.Value {
 	}
 }
 
-// Size returns the bytes of a table's data files and of its log on this node.
+const callSize groupcall.Name[log.TableID, int64] = "size of a table"
+
+// ServeSizes answers the calls of Size on the nodes that lack a group.
+func (e *Engine) ServeSizes() {
+	callSize.Handle(e.Log.Placement(), func(_ context.Context, _ log.GroupID, id log.TableID) (int64, error) {
+		if t := e.Materializer.Catalog().TableByID(id); t != nil {
+			return e.localSize(t)
+		}
+		return 0, nil
+	})
+}
+
+// Size returns the bytes of a table's data files and of its log, on this node if it has them.
 func (e *Engine) Size(t *catalog.Table) (int64, error) {
+	bytes, err := e.localSize(t)
+	if _, elsewhere := log.GroupsElsewhere(err); !elsewhere {
+		return bytes, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), gatherTimeout)
+	defer cancel()
+	return callSize.Call(ctx, e.Log.Placement(), e.Log.GroupOf(log.Partition{Table: t.ID}), t.ID)
+}
+
+func (e *Engine) localSize(t *catalog.Table) (int64, error) {
 	view, err := e.Materializer.View()
 	if err != nil {
 		return 0, err

@@ -23,6 +23,8 @@ type Computed struct {
 	Columns         []datum.Field
 	Rows            func(c *catalog.Catalog) [][]datum.Value
 	Live            bool // Rows is called for every read, not only when the catalog has changed
+	// Gather replaces Rows in a table whose rows may be on other nodes.
+	Gather func(ctx context.Context, c *catalog.Catalog) ([][]datum.Value, error)
 	// Shows reports whether a row exists for a caller who does not watch over the server. If it is
 	// nil, only those who do may read the table.
 	Shows func(c *catalog.Catalog, caller identity.Caller, row []datum.Value) bool
@@ -32,7 +34,7 @@ type Computed struct {
 	// instead.
 	Stored bool
 	// Gathered says that the Stored table has a partition in each Raft group. If groups are placed, no node may
-	// have all of them, so everybody reads Rows.
+	// have all of them, so everybody uses Gather.
 	Gathered bool
 	// Private means that the rows may quote user data, so Shows also applies to monitoring roles.
 	Private bool
@@ -100,7 +102,18 @@ func (t *Computed) Source(whole bool) string {
 
 // fill puts all rows into the table that queries share.
 func (t *Computed) fill(ctx context.Context, conn *Conn, c *catalog.Catalog) error {
-	return t.put(ctx, conn, Catalog, Internal, t.Rows(c))
+	rows, err := t.rows(ctx, c)
+	if err != nil {
+		return err
+	}
+	return t.put(ctx, conn, Catalog, Internal, rows)
+}
+
+func (t *Computed) rows(ctx context.Context, c *catalog.Catalog) ([][]datum.Value, error) {
+	if t.Gather != nil {
+		return t.Gather(ctx, c)
+	}
+	return t.Rows(c), nil
 }
 
 // fillFor puts the rows that a caller sees into a table of the connection's transaction.
@@ -108,7 +121,11 @@ func (t *Computed) fillFor(ctx context.Context, conn *Conn, c *catalog.Catalog, 
 	if t.RowsFor != nil {
 		return t.put(ctx, conn, "temp", "main", t.RowsFor(c, caller))
 	}
-	rows := slices.DeleteFunc(t.Rows(c), func(row []datum.Value) bool { return !t.Shows(c, caller, row) })
+	rows, err := t.rows(ctx, c)
+	if err != nil {
+		return err
+	}
+	rows = slices.DeleteFunc(rows, func(row []datum.Value) bool { return !t.Shows(c, caller, row) })
 	for i := 0; t.Mask != nil && i < len(rows); i++ {
 		t.Mask(c, caller, rows[i])
 	}

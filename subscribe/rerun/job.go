@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
+	"kalamlog.dev/kalam/log"
 	"kalamlog.dev/kalam/query/read"
 )
 
@@ -57,7 +58,8 @@ func (q *query) retry(ctx context.Context, d demand, patient bool) (answer, erro
 			return a, q.reserveMemory(ctx, d.caller)
 		}
 		conflict := (problem.Is(err, problem.Serialization) || problem.Is(err, problem.Trimmed)) && (patient || n < attempts)
-		if !conflict && (!patient || !problem.Is(err, problem.Overloaded)) {
+		_, elsewhere := log.GroupsElsewhere(err) // the subscription must move
+		if !conflict && (!patient || elsewhere || !problem.Is(err, problem.Overloaded)) {
 			return a, err
 		}
 		if err := sleep(ctx, min(time.Duration(n*n)*time.Millisecond, time.Second)); err != nil {

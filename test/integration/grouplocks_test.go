@@ -72,7 +72,7 @@ func TestLocksOfSeveralGroups(t *testing.T) {
 
 	// The leader of the third group fails. A commit to the second group has relied on its locks.
 	const witnesses = `SELECT count(*) FROM system.cluster WHERE name LIKE 'locks/2/from/3/%' OR name LIKE 'locks/3/to/2/%'`
-	wantSQLState(t, a, `BEGIN; UPDATE g2.t SET n = 0; SELECT * FROM g3.t FOR UPDATE; COMMIT`, "")
+	wantSQLState(t, a, `BEGIN; UPDATE g2.t SET n = 0; LOCK TABLE g3.t; COMMIT`, "")
 	nodes[0].await(witnesses, "2")
 	failing := nodes[0].leaderOf(3)
 	s := nodes[failing%3]

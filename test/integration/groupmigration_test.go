@@ -19,6 +19,8 @@ func TestLeaderFinishesTheMigrationOfAStalledNode(t *testing.T) {
 	leader := nodes[0].leaderOf(2)
 	stalled, other := nodes[leader%3], nodes[leader-1]
 	c := stalled.connect("root")
+	// A node's first migration writes a witness of its locks to the group before the decision.
+	wantSQLState(t, c, `BEGIN; CREATE TABLE g2.earlier (id INT PRIMARY KEY); INSERT INTO g2.earlier VALUES (1); COMMIT`, "")
 	for _, sql := range []string{`BEGIN`, `CREATE TABLE g2.u (id INT PRIMARY KEY)`, `INSERT INTO g2.u VALUES (1), (2)`} {
 		_, err := c.Exec(t.Context(), sql)
 		must(t, err)
