@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -170,6 +171,8 @@ func (b *Block) control(ctx context.Context, c *call.Call, x parse.Transaction, 
 		return problem.New(problem.NoTransaction, "this %s statement needs a transaction", strings.ToUpper(x.Word)).WithHint("run BEGIN first")
 	case ends:
 		return b.finish(ctx, c, x, once, sum)
+	case b.tx == nil && x.Word == parse.RollbackToWord && errors.Is(b.failed, errFailed):
+		return errFailed.WithHint("the transaction has no savepoints left; run ROLLBACK")
 	case b.failed != nil && (b.tx == nil || x.Word != parse.RollbackToWord):
 		return b.failed
 	case x.Word == parse.BeginWord:

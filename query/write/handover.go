@@ -2,9 +2,12 @@ package write
 
 import (
 	"context"
+	"slices"
 
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/constraint"
+	"kalamlog.dev/kalam/materializer/mutation"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/session/notify"
 )
@@ -56,6 +59,17 @@ func (x *Interactive) ChangedGroups() log.GroupSet {
 		return log.AllGroups
 	}
 	return x.rowGroup()
+}
+
+// HasChangedRows reports whether x may have updated or deleted rows that other sessions can use.
+func (x *Interactive) HasChangedRows() bool {
+	shared := func(id log.TableID) bool { return id >= catalog.FirstUserTable && !catalog.IsTemporaryID(id) }
+	if x.isLarge() {
+		return slices.ContainsFunc(x.tx.changes.Tables(), shared)
+	}
+	return slices.ContainsFunc(x.tx.changes.Batch.Mutations, func(m mutation.Mutation) bool {
+		return shared(m.Partition.Table) && (m.Op == mutation.Patch || m.Op == mutation.Upsert || m.Op == mutation.Remove)
+	})
 }
 
 // CommitGroups returns the Raft groups in which Commit may store its idempotency key.

@@ -64,23 +64,38 @@ func TestTransactionFollowsItsGroups(t *testing.T) {
 		`BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_advisory_xact_lock(1); SELECT relname FROM pg_class WHERE relname = 'flags'`,
 		`BEGIN; CREATE TEMP TABLE staged (n INT) ON COMMIT DROP; INSERT INTO staged VALUES (1), (2)`,
 		`BEGIN; CREATE ROLE clerk; CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'`,
-		`BEGIN; UPDATE g2.t SET id = -1 WHERE id = 9; SELECT count(*) FROM g2.t a, g3.t b`,
+		`BEGIN; INSERT INTO g2.t VALUES (-1); SELECT count(*) FROM g2.t a, g3.t b`,
 	} {
-		s.want(fmt.Sprintf(`%s; INSERT INTO g2.t VALUES (%d); COMMIT; SELECT count(*) FROM g2.t`, first, 100+i), fmt.Sprintf("[[%d]]", 11+i))
+		s.want(fmt.Sprintf(`%s; INSERT INTO g2.t VALUES (%d); COMMIT; SELECT count(*) FROM g2.t WHERE id >= 0`, first, 100+i), fmt.Sprintf("[[%d]]", 11+i))
 	}
 	s.want(`SELECT one(), min(id), (SELECT count(*) FROM pg_roles WHERE rolname = 'clerk') FROM g2.t`, "[[1 -1 1]]")
 
 	// Savepoints, errors, settings and advisory locks stay as they were.
-	s.want(`BEGIN; SAVEPOINT a; DELETE FROM g2.t WHERE id >= 100; SELECT pg_advisory_xact_lock(2); SAVEPOINT b; INSERT INTO g2.t VALUES (0)`, "23505")
-	s.want(`ROLLBACK TO b; SET LOCAL app.x = 'kept'; SELECT count(*), current_setting('app.x') FROM g2.t a JOIN g3.t b USING (id)`, "[[9 kept]]")
+	s.want(`BEGIN; SAVEPOINT a; INSERT INTO g2.t SELECT -2; SELECT pg_advisory_xact_lock(2); SAVEPOINT b; INSERT INTO g2.t VALUES (0)`, "23505")
+	s.want(`ROLLBACK TO b; SET LOCAL app.x = 'kept'; SELECT count(*), current_setting('app.x') FROM g2.t a JOIN g3.t b USING (id)`, "[[10 kept]]")
 	other.want(`SELECT pg_try_advisory_lock(2)`, "[[false]]")
-	s.want(`SELECT count(*) FROM g2.t; ROLLBACK TO a; COMMIT; SELECT count(*) FROM g2.t`, "[[16]]")
+	s.want(`ROLLBACK TO a; COMMIT; SELECT count(*) FROM g2.t`, "[[17]]")
 
 	// The client has seen what another node would not show.
 	s.want(`BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT sum(n) FROM flags`, "[[1]]")
 	other.want(`INSERT INTO flags VALUES (2)`, "[]")
 	s.want(`SAVEPOINT a; SELECT count(*) FROM g3.t`, "40001")
-	s.want(`ROLLBACK TO a`, "25P02")
+	s.want(`ROLLBACK TO a`, "no savepoints left")
+	s.want(`ROLLBACK; BEGIN; CREATE TEMP TABLE dice AS SELECT random() AS n; DO $$BEGIN RAISE NOTICE '%', (SELECT n FROM dice);END$$; INSERT INTO g3.t VALUES (50)`, "40001")
+
+	// Others could take the locks of its rows meanwhile. The next attempt has other constants.
+	const updating = `ROLLBACK; BEGIN; UPDATE g2.t SET id = -%d WHERE id = 2; SELECT count(*) FROM g2.t a, g3.t b`
+	s.want(fmt.Sprintf(updating, 3), "40001")
+	s.want(fmt.Sprintf(updating, 4), "[[170]]")
+
+	// A repetition begins with the session's earlier value of a sequence.
+	s.want(`ROLLBACK; CREATE TABLE orders (id SERIAL PRIMARY KEY, earlier INT); INSERT INTO orders DEFAULT VALUES`, "[]")
+	s.want(`BEGIN; INSERT INTO flags VALUES (100 + currval('orders_id_seq')); INSERT INTO orders DEFAULT VALUES; SELECT count(*) FROM orders, g3.t`, "[[20]]")
+	s.want(`SELECT max(n) FROM flags`, "[[101]]")
+
+	exported := strings.Trim(other.run(`BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()`), "[]")
+	s.want(`ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '`+exported+`'; SELECT * FROM g3.t`, "connect both sessions to node 3")
+
 	const drawing = `ROLLBACK; BEGIN; SELECT nextval('numbers'); INSERT INTO g3.t VALUES (50)`
 	if got := s.run(drawing); got != "[]" && !strings.Contains(got, "40001") {
 		t.Errorf("a transaction with a sequence gives %s", got)
@@ -88,7 +103,7 @@ func TestTransactionFollowsItsGroups(t *testing.T) {
 	s.want(drawing, "[]")
 	const locking = `ROLLBACK; BEGIN; SELECT id FROM g2.t WHERE id = 1 FOR UPDATE; INSERT INTO g2.t VALUES (50); SELECT count(*) FROM g2.t a, g3.t b`
 	s.want(locking, "40001")
-	s.want(locking, "[[170]]")
+	s.want(locking, "[[180]]")
 
 	s.want(`ROLLBACK; BEGIN; DELETE FROM g4.t; SAVEPOINT a; SELECT count(*) FROM g4.t a, g3.t b`, "0A000 this transaction runs on node 2")
 	s.want(`ROLLBACK TO a; SELECT count(*) FROM g4.t a, g3.t b`, "--read-replica")

@@ -13,8 +13,8 @@ import (
 	"kalamlog.dev/kalam/materializer/lock"
 )
 
-// latest is the token for all writes acknowledged so far by any node.
-const latest = "latest"
+// Latest is the token for all writes acknowledged so far by any node.
+const Latest = "latest"
 
 // patience limits the wait for a WAL position. It equals that of log.Log.Reach.
 const patience = 10 * time.Second
@@ -37,7 +37,7 @@ func New(l *log.Log, m *materializer.Materializer) *Waiter {
 // as a position of the log. For a WAL position, the error is a *problem.Error PositionInvalid if the
 // caller has no such subscription, WrongState if that cannot advance, and Timeout if it is behind.
 func (w *Waiter) Reach(ctx context.Context, caller identity.Caller, token string) (log.Position, error) {
-	if token == latest {
+	if token == Latest {
 		return w.log.Latest(ctx)
 	}
 	if p, ok := parseWALPosition(token); ok {

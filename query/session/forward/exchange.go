@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"kalamlog.dev/kalam/internal/problem"
@@ -83,8 +84,11 @@ func (x *exchange) run(ctx context.Context, q *request) error {
 func (x *exchange) finish(ctx context.Context, last *frame) error {
 	x.router.note(x.position)
 	err := x.reply.Failure.err()
-	if needs := x.reply.Misplaced; needs != 0 {
-		err = problem.As(err).Because(misplacedError{needs})
+	if problem.Is(err, problem.Internal) { // its text may speak of "this node"
+		err = problem.As(err).WithPrefix(fmt.Sprintf("on node %d: ", x.node))
+	}
+	if cause := x.reply.Misplaced; cause.Needs != 0 {
+		err = problem.As(err).Because(cause)
 	}
 	if !x.reply.Stays {
 		if lag := x.router.reach(context.WithoutCancel(ctx), x.position); lag != nil && err == nil {

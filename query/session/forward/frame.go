@@ -144,10 +144,10 @@ type summary struct {
 // reply ends a request.
 type reply struct {
 	Failure   *failure
-	Refused   bool         // the host has done nothing
-	Elsewhere log.GroupSet // it lacks these groups, and has discarded what arrived with the request
-	Misplaced log.GroupSet // of the cause of Failure; the transaction has not failed yet
-	State     *state       // nil: unchanged
+	Refused   bool           // the host has done nothing
+	Elsewhere log.GroupSet   // it lacks these groups, and has discarded what arrived with the request
+	Misplaced misplacedError // the cause of Failure, or zero; the transaction has not failed yet
+	State     *state         // nil: unchanged
 
 	// The transaction stays at the host, or returns as Transaction, or has ended.
 	Stays, Failed bool

@@ -101,7 +101,7 @@ func (h *host) handle(ctx context.Context, q *request, out *outbox) *reply {
 		h.dismiss(lasting)
 		return &reply{Elsewhere: groups, Refused: !elsewhere}
 	}
-	a.Failure, a.Misplaced = failureOf(g.withDetail(err)), misplaced(err)
+	a.Failure, a.Misplaced = failureOf(g.withDetail(err)), misplacementOf(err)
 	now, groups := h.router.o.Log.Position(), q.Groups
 	if q.Op == opRun && now.Part(1) != before.Part(1) {
 		groups |= log.CatalogGroup
@@ -181,6 +181,9 @@ func (h *host) run(ctx context.Context, q *request, out *outbox, a *reply) (none
 	if err == nil {
 		err = r.o.Log.Reach(ctx, u.AtLeast)
 	}
+	if err == nil && u.Token == atleast.Latest && r.o.Log.Placement().Placed() != 0 { // the front has omitted the groups that it lacks
+		_, err = r.o.Log.Latest(ctx)
+	}
 	switch {
 	case err != nil:
 	case q.Aside:
@@ -247,7 +250,7 @@ func (o once) restore() write.Once {
 // report adds the status of the transaction after a request. One that can move returns to the front, which
 // may need another node for its next statement.
 func (g *guest) report(ctx context.Context, a *reply, err error) {
-	if err != nil && a.Misplaced == 0 { // otherwise the front decides
+	if err != nil && a.Misplaced.Needs == 0 { // otherwise the front decides
 		g.block.Fail(ctx)
 	}
 	tx, cursors := g.block.Transaction(), g.replica.local.Cursors.Names()

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"kalamlog.dev/kalam/internal/problem"
 	"kalamlog.dev/kalam/internal/sql/datum"
 	"kalamlog.dev/kalam/log"
+	"kalamlog.dev/kalam/materializer/drafting"
 	"kalamlog.dev/kalam/query/call"
 	"kalamlog.dev/kalam/query/parse"
 	"kalamlog.dev/kalam/query/postgres/pgdriver"
@@ -26,8 +28,10 @@ const maxJournalBytes = 1 << 20
 type journal struct {
 	start    *session.Handover
 	settings setting.State
+	drawn    drafting.Drawn
 	cursors  int    // the mark at the start
-	first    string // the statement that may bind the transaction to a node
+	first    uint64 // the shape of the statement that may bind the transaction to a node
+	imports  bool   // that is SET TRANSACTION SNAPSHOT
 
 	entries []entry
 	bytes   int
@@ -38,18 +42,19 @@ type journal struct {
 
 // entry is a statement, and what the client has seen of it.
 type entry struct {
-	call   call.Call // a template for Engine.NewCall, without Params
-	sql    string
-	params []byte
-	task   pgdriver.Task
-	seen   outcome
+	call    call.Call // a template for Engine.NewCall, without Params
+	sql     string
+	params  []byte
+	task    pgdriver.Task
+	notices bool // the client takes them
+	seen    outcome
 }
 
 // outcome summarizes the answer to a statement. It ignores the order of rows, which may differ between nodes.
 type outcome struct {
-	rows  uint64 // the sum of their hashes
-	count int64
-	code  problem.Code
+	rows     uint64 // the sum of their hashes
+	messages uint64 // likewise, of the notices and the error
+	count    int64
 }
 
 // digest computes an outcome.
@@ -66,11 +71,25 @@ func (d *digest) add(row []datum.Value) {
 // end returns the outcome of a statement that has returned err.
 func (d *digest) end(err error) outcome {
 	if p := problem.As(err); p != nil {
-		d.code = p.Code
+		d.say(string(p.Code), p.Message, p.Detail)
 	} else if err != nil {
-		d.code = problem.Internal
+		d.say(err.Error())
 	}
 	return d.outcome
+}
+
+func (d *digest) say(texts ...string) {
+	for _, text := range texts {
+		d.messages += xxhash.Sum64String(text)
+	}
+}
+
+// listen returns a Call.OnNotice that adds the notices to d, and passes them to next.
+func (d *digest) listen(next func(call.Notice)) func(call.Notice) {
+	return func(n call.Notice) {
+		d.say(n.Message, n.Detail, n.Hint)
+		next(n)
+	}
 }
 
 // openJournal returns the journal of the unit's transaction, which it begins anew if that can move. It
@@ -83,20 +102,38 @@ func (j *routing) openJournal() *journal {
 	}
 	if b.Remote() == nil && tx.IsMovable() {
 		b.Journal = nil
-		if local := j.Call.Local; parse.TransactionWord(j.Pieces[0]) == "" {
-			b.Journal = &journal{start: b.Handover(), settings: local.Settings, cursors: local.Cursors.Mark(), first: shapeOf(j.Pieces[0])}
+		if local, word := j.Call.Local, parse.TransactionWord(j.Pieces[0]); word == "" || word == parse.SetModesWord {
+			b.Journal = &journal{
+				start: b.Handover(), settings: local.Settings, drawn: cloneDrawn(local.Drawn), cursors: local.Cursors.Mark(),
+				first: shapeOf(j.Pieces[0]), imports: word != "",
+			}
 		}
 	}
 	n, _ := b.Journal.(*journal)
 	return n
 }
 
-// shapeOf returns the text of a statement, if possible without its constants.
-func shapeOf(p parse.Piece) string {
-	if n, ok := p.Normalize(); ok {
-		return strings.Clone(n.Key)
+func cloneDrawn(d drafting.Drawn) drafting.Drawn {
+	d.Values = maps.Clone(d.Values)
+	return d
+}
+
+// shapeOf returns a hash of the first names and keywords of a statement.
+func shapeOf(p parse.Piece) uint64 {
+	const length = 24
+	var h xxhash.Digest
+	h.Reset()
+	words := 0
+	for t := range parse.Tokens(p.Text()) {
+		if t.Is("values") || words == length { // constants can be words too, such as NULL
+			break
+		}
+		if t.Kind == parse.TokenWord || t.Kind == parse.TokenQuoted {
+			_, _ = h.WriteString(t.Text) // it never fails
+			words++
+		}
 	}
-	return strings.Clone(p.Text())
+	return h.Sum64()
 }
 
 // record adds the unit, which has had an outcome.
@@ -106,7 +143,7 @@ func (n *journal) record(j *routing, seen outcome) {
 	if n.broken || c.Describe || slices.Contains([]string{"prepare", "deallocate"}, p.FirstWord()) { // a rollback does not undo them
 		return
 	}
-	e := entry{sql: strings.Clone(p.Original()), params: scratch.AppendValues(nil, c.Params), task: j.Task, seen: seen}
+	e := entry{sql: strings.Clone(p.Original()), params: scratch.AppendValues(nil, c.Params), task: j.Task, notices: c.OnNotice != nil, seen: seen}
 	e.call = call.Call{
 		Caller: c.Caller, Local: c.Local, Now: c.Now, Namespace: c.Namespace, Postgres: c.Postgres, Timeout: c.Timeout, Quota: c.Quota,
 		UserMemory: c.UserMemory, ParamTypes: slices.Clone(c.ParamTypes), LiteralStyle: c.LiteralStyle,
@@ -139,24 +176,24 @@ func isMutex(p parse.Piece) bool {
 // maxAffinities bounds affinities, which is emptied when it is full.
 const maxAffinities = 4096
 
-// affinities remembers which groups a transaction has needed, by the hash of journal.first. It is safe for
+// affinities remembers which groups a transaction has needed, by journal.first. It is safe for
 // concurrent use.
 type affinities struct {
 	mu     sync.Mutex
 	groups map[uint64]log.GroupSet
 }
 
-func (a *affinities) of(first string) log.GroupSet {
+func (a *affinities) of(first uint64) log.GroupSet {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.groups[xxhash.Sum64String(first)]
+	return a.groups[first]
 }
 
-func (a *affinities) set(first string, groups log.GroupSet) {
+func (a *affinities) set(first uint64, groups log.GroupSet) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.groups == nil || len(a.groups) == maxAffinities {
 		a.groups = map[uint64]log.GroupSet{}
 	}
-	a.groups[xxhash.Sum64String(first)] = groups
+	a.groups[first] = groups
 }

@@ -14,31 +14,40 @@ import (
 )
 
 // misplacedError is the cause of the error of a transaction whose node lacks some of the groups that it needs.
-type misplacedError struct{ needs log.GroupSet }
-
-func (e misplacedError) Error() string { return "forward: the transaction needs " + e.needs.String() }
-
-// misplaced returns the groups of a misplacedError in err, or none.
-func misplaced(err error) log.GroupSet {
-	e, _ := errors.AsType[misplacedError](err)
-	return e.needs
+type misplacedError struct {
+	Needs log.GroupSet
+	Locks bool // it has locked rows, which a repetition would release for a moment
 }
 
+func (e misplacedError) Error() string { return "forward: the transaction needs " + e.Needs.String() }
+
+// misplacementOf returns the misplacedError in err, or the zero value.
+func misplacementOf(err error) misplacedError {
+	e, _ := errors.AsType[misplacedError](err)
+	return e
+}
+
+func isMisplaced(err error) bool { return misplacementOf(err).Needs != 0 }
+
 // errMisplaced reports that a transaction cannot continue on a node, and may succeed if it runs again.
-func errMisplaced(node log.NodeID, missing, needs log.GroupSet) *problem.Error {
+func errMisplaced(node log.NodeID, missing log.GroupSet, cause misplacedError) *problem.Error {
 	return problem.New(problem.Serialization, "this transaction runs on node %d, which does not have %s", node, missing).
-		WithHint("run the transaction again; it then begins on a node that has all of its groups").Because(misplacedError{needs | missing})
+		WithHint("run the transaction again; it then begins on a node that has all of its groups").Because(cause)
 }
 
 // runRecorded is run for a unit whose transaction has a journal.
 func (j *routing) runRecorded(ctx context.Context, n *journal) error {
 	advisory := j.Call.Local.Advisory.SessionUses()
 	j.sink.digest, j.wanted = new(digest), j.router.affinities.of(n.first)
+	if onNotice := j.Call.OnNotice; onNotice != nil {
+		j.Call.OnNotice = j.sink.digest.listen(onNotice)
+		defer func() { j.Call.OnNotice = onNotice }()
+	}
 	err := j.run(ctx)
 	if advisory != j.Call.Local.Advisory.SessionUses() {
 		n.discard()
 	}
-	if misplaced(err) != 0 {
+	if isMisplaced(err) {
 		err = j.relocate(ctx, n, err)
 	}
 	if b := j.Block; b.Transaction() == nil || b.Remote() == nil && b.Transaction().IsMovable() {
@@ -54,24 +63,25 @@ func (j *routing) runRecorded(ctx context.Context, n *journal) error {
 func (j *routing) relocate(ctx context.Context, n *journal, refusal error) error {
 	rewound := false
 	for err, left := refusal, maxAttempts; ; left-- {
-		n.needs, n.wanted = n.needs|misplaced(err), n.wanted|j.predict().groups
-		if _, apart := j.router.o.Placement.NodesWith(n.needs); apart != nil {
-			refusal = withRemedy(refusal, apart)
+		n.needs, n.wanted = n.needs|misplacementOf(err).Needs, n.wanted|j.predict().groups
+		if nodes, apart := j.router.o.Placement.NodesWith(n.needs); apart != nil || n.imports {
+			refusal = withRemedy(refusal, nodes, apart)
 			break
 		}
 		j.router.affinities.set(n.first, n.needs)
-		if left == 0 || !j.canRelocate(ctx, n) {
+		if left == 0 || misplacementOf(refusal).Locks || !j.canRelocate(ctx, n) {
 			break
 		}
 		rewound = true
 		if err = j.repeat(ctx, n); err == nil {
 			j.router.forwarded.WithLabelValues("repetition").Inc()
+			*j.sink.digest = digest{}
 			j.needs, j.wanted, j.tried, j.aside, j.sink.resumes = n.needs, n.wanted, nil, false, j.sink.begun
-			if err = j.run(ctx); misplaced(err) == 0 {
+			if err = j.run(ctx); !isMisplaced(err) {
 				return err
 			}
 		}
-		if misplaced(err) == 0 {
+		if !isMisplaced(err) {
 			break
 		}
 	}
@@ -85,12 +95,16 @@ func (j *routing) relocate(ctx context.Context, n *journal, refusal error) error
 	return refusal
 }
 
-// withRemedy returns the error of a transaction whose groups no node has together.
-func withRemedy(refusal, apart error) error {
-	if !problem.Is(apart, problem.Unsupported) {
-		return apart
+// withRemedy returns the error of a transaction that would fail again, given the results of NodesWith.
+func withRemedy(refusal error, nodes []log.NodeID, apart error) error {
+	p := problem.New(problem.Unsupported, "%s", problem.As(refusal).Message)
+	switch {
+	case apart == nil:
+		return p.WithHint("a snapshot is imported only on the node that has exported it; connect both sessions to node %d", nodes[0])
+	case problem.Is(apart, problem.Unsupported):
+		return p.WithHint("%s", problem.As(apart).Hint)
 	}
-	return problem.New(problem.Unsupported, "%s", problem.As(refusal).Message).WithHint("%s", problem.As(apart).Hint)
+	return apart
 }
 
 func (j *routing) canRelocate(ctx context.Context, n *journal) bool {
@@ -110,14 +124,15 @@ var errOtherOutcome = errors.New("forward: a repeated statement has another outc
 // repeat returns the transaction to the start of its journal, and runs the statements again.
 func (j *routing) repeat(ctx context.Context, n *journal) error {
 	j.detach()
-	j.Call.Local.Settings, j.Call.Local.DropAtCommit = n.settings, nil
+	local := j.Call.Local
+	local.Settings, local.Drawn, local.DropAtCommit = n.settings, cloneDrawn(n.drawn), nil
 	if err := j.Block.TakeOver(ctx, j.Call, n.start); err != nil {
 		return err
 	}
 	for i := range n.entries {
 		e, seen := &n.entries[i], new(digest)
 		switch err := j.repeatEntry(ctx, n, e, seen); {
-		case misplaced(err) != 0:
+		case isMisplaced(err):
 			return err
 		case seen.end(err) != e.seen:
 			return errOtherOutcome
@@ -133,6 +148,9 @@ func (j *routing) repeatEntry(ctx context.Context, n *journal, e *entry, seen *d
 	if template.Params, err = scratch.DecodeValues(nil, e.params); err != nil {
 		return err
 	}
+	if e.notices {
+		template.OnNotice = seen.listen(func(call.Notice) {})
+	}
 	piece, err := splitOne(e.sql, template.Postgres)
 	if err != nil {
 		return err
@@ -143,7 +161,7 @@ func (j *routing) repeatEntry(ctx context.Context, n *journal, e *entry, seen *d
 	step.Call.Usage = new(call.Usage)
 	step.Block, step.Pieces, step.Task, step.Out, step.Here = j.Block, append(step.Pieces, piece), e.task, &step.sink, j.router.o.Engine.Host
 	if err = step.run(ctx); err != nil && step.needs != n.needs { // no node may have its groups together with the others
-		return misplacedError{step.needs}
+		return misplacedError{Needs: step.needs}
 	}
 	return err
 }

@@ -272,7 +272,7 @@ func (j *routing) runPinned(ctx context.Context, tx *write.Interactive) error {
 	if !elsewhere {
 		return err
 	}
-	refusal := errMisplaced(j.router.o.Log.Node(), groups, committed)
+	refusal := errMisplaced(j.router.o.Log.Node(), groups, misplacedError{Needs: committed | groups, Locks: tx.HasChangedRows()})
 	o := j.predict()
 	if j.mayWrite() && !j.Call.Describe || repeatable || o.dynamic || (o.groups|groups)&changed != 0 || !j.canRepeat(ctx) {
 		return refusal
@@ -341,6 +341,7 @@ func (s *guardedSink) Row(values []datum.Value) error {
 func (s *guardedSink) End(sum result.Summary) error {
 	if s.sent = true; s.digest != nil {
 		s.digest.count = sum.RowCount
+		s.digest.say(sum.Notices...)
 	}
 	return s.Sink.End(sum)
 }
