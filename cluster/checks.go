@@ -193,6 +193,8 @@ type checkRequest struct {
 	DataFiles bool `json:"data_files,omitempty"` // check them too
 	// Placed has the groups that the node must serve. It checks all that it serves.
 	Placed log.GroupSet `json:"placed,omitempty"`
+	// Except has the groups whose segments do not matter.
+	Except log.GroupSet `json:"except,omitempty"`
 }
 
 // serveCheck returns why this node's replica is not known to be complete and intact, or "".
@@ -207,7 +209,12 @@ func (k checker) serveCheck(ctx context.Context, q checkRequest) (string, error)
 	}
 	err := k.cluster.o.Log.CheckRaftLog(ctx)
 	if err == nil {
-		err = CheckStored(ctx, k.cluster.o.State, k.cluster.o.Log.Check, k.cluster.o.Logger)
+		err = CheckStored(ctx, k.cluster.o.State, func(ctx context.Context, p log.Partition) error {
+			if q.Except.Has(k.cluster.o.Log.GroupOf(p)) {
+				return nil
+			}
+			return k.cluster.o.Log.Check(ctx, p)
+		}, k.cluster.o.Logger)
 	}
 	if q.DataFiles && ctx.Err() == nil {
 		err = errors.Join(err, k.cluster.files.checkAll(ctx))
@@ -232,7 +239,11 @@ func (k checker) checkReplicas(ctx context.Context, members log.Members, leavers
 		if !m.Voter || groups == 0 || !states[m.Replica.Node()].Ready {
 			continue
 		}
-		fault, err := k.faultOf(ctx, m, checkRequest{Placed: groups &^ log.CatalogGroup})
+		q := checkRequest{Placed: groups &^ log.CatalogGroup, Except: ^groups}
+		if groups.Has(1) {
+			q.Except &^= everywhere
+		}
+		fault, err := k.faultOf(ctx, m, q)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -246,12 +257,12 @@ func (k checker) checkReplicas(ctx context.Context, members log.Members, leavers
 		}
 		faults = append(faults, fmt.Sprintf("node %d: %s", m.Replica.Node(), fault))
 	}
-	node, of := leaversOf(leavers, unproven)[0], ""
+	nodes, of := "node "+strings.ReplaceAll(strings.Trim(fmt.Sprint(leaversOf(leavers, unproven)), "[]"), " ", " or "), ""
 	if !unproven.Has(1) {
 		of = " of " + unproven.String()
 	}
-	return problem.New(problem.BadRequest, "node %d may have the only intact replica%s (%s)", node, of, cmp.Or(strings.Join(faults, "; "), "no other voter is ready")).
-		WithHint("keep node %d running, and replace or remove the damaged nodes first; if it is lost, --accept-data-loss gives up what is damaged", node)
+	return problem.New(problem.BadRequest, "%s may have the only intact replica%s (%s)", nodes, of, cmp.Or(strings.Join(faults, "; "), "no other voter is ready")).
+		WithHint("keep %s running, and replace the damaged nodes first; if it is lost, --accept-data-loss gives up what is damaged", nodes)
 }
 
 // CheckData has nodes check their Raft logs, state, segments and data files, all at the same time.

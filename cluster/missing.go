@@ -124,6 +124,15 @@ func (f *Files) complete(ctx context.Context, progress func(left []file)) error 
 	}
 }
 
+// fetchMissing is complete for the files that exist now. Under a steady load, a slow node always lacks a newer one.
+func (f *Files) fetchMissing(ctx context.Context) error {
+	missing, err := f.missing()
+	if err == nil && len(missing) > 0 {
+		_, err = f.fetchAll(ctx, missing, func([]file) {})
+	}
+	return err
+}
+
 // await repeats complete until it succeeds or ctx ends.
 func (f *Files) await(ctx context.Context) error {
 	o := &f.cluster.o

@@ -25,7 +25,7 @@ func (g Groups) manager() *placement.Manager {
 		Self: c.o.Identity.Replica, Replicas: c.o.Replicas, Log: c.o.Log, State: c.o.State, Writer: c.o.Writer, Logger: c.o.Logger,
 		Nodes: g.nodes, Needs: c.o.Needs,
 		Require:    func(ctx context.Context) error { return c.Require(ctx, feature.Conversions, "placing a Raft group") },
-		FetchFiles: func(ctx context.Context) error { return c.files.complete(ctx, func([]file) {}) },
+		FetchFiles: c.files.fetchMissing,
 	}
 	if id := c.id.Load(); id != nil {
 		o.Cluster = *id
@@ -88,9 +88,9 @@ func (g Groups) Rebalance(ctx context.Context, q wire.ClusterChange) error {
 	return g.shrink(ctx, q, (*placement.Manager).Rebalance)
 }
 
-// shrink is command for a change that can remove voters. It first has the remaining ones check their data.
-func (g Groups) shrink(ctx context.Context, q wire.ClusterChange, change func(*placement.Manager, context.Context, wire.ClusterChange, placement.Leavers) error) error {
-	for checked := (placement.Leavers{}); ; {
+// shrink is command for a change that can remove replicas. It first has the remaining voters check their data.
+func (g Groups) shrink(ctx context.Context, q wire.ClusterChange, change func(*placement.Manager, context.Context, wire.ClusterChange, placement.Check) error) error {
+	for checked := (placement.Check{}); ; {
 		var unchecked *placement.UncheckedError
 		err := g.command(ctx, func(ctx context.Context, m *placement.Manager) error {
 			if err := change(m, ctx, q, checked); !errors.As(err, &unchecked) {
@@ -101,8 +101,8 @@ func (g Groups) shrink(ctx context.Context, q wire.ClusterChange, change func(*p
 		if unchecked == nil {
 			return err
 		}
-		checked = unchecked.Leavers
-		if err := g.cluster.checker().checkLeavers(ctx, checked); err != nil {
+		checked = unchecked.Check
+		if err := g.cluster.checker().checkLeavers(ctx, checked.Leavers); err != nil {
 			return err
 		}
 	}

@@ -25,7 +25,7 @@ func (k checker) groupsOf(members log.Members, node log.NodeID, voting bool) (gr
 	return groups
 }
 
-// checkLeavers refuses to remove some voters of groups if they may have the only intact copy of anything.
+// checkLeavers refuses to remove some replicas if they may have the only intact copy of anything.
 func (k checker) checkLeavers(ctx context.Context, leavers placement.Leavers) error {
 	members, err := k.cluster.o.Log.Members(ctx)
 	if err != nil {

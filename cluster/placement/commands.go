@@ -88,7 +88,7 @@ func (l *layout) found(c *catalog.Catalog, g log.GroupID, nodes []log.NodeID) er
 // Move plans a replica of q.Group on the node q.To, which replaces the one on q.From. Without q.From it only
 // adds one, and without q.To it only removes one. It does nothing if that is done or planned already.
 // The error can be an *UncheckedError.
-func (m *Manager) Move(ctx context.Context, q wire.ClusterChange, checked Leavers) error {
+func (m *Manager) Move(ctx context.Context, q wire.ClusterChange, checked Check) error {
 	g, from, to := log.GroupID(q.Group), log.NodeID(q.From), log.NodeID(q.To)
 	if from == to {
 		return problem.New(problem.BadRequest, "a move needs --from, --to, or two different nodes for both")
@@ -148,7 +148,7 @@ func (l *layout) move(g log.GroupID, from, to log.NodeID, readOnly bool) error {
 // Rebalance plans the moves that spread the voters evenly over the nodes and their zones, except for the
 // nodes q.Without. With q.Replicas or cluster.replicas, it gives every group but the first that many voters.
 // It leaves alone the groups that are being moved. The error can be an *UncheckedError.
-func (m *Manager) Rebalance(ctx context.Context, q wire.ClusterChange, checked Leavers) error {
+func (m *Manager) Rebalance(ctx context.Context, q wire.ClusterChange, checked Check) error {
 	replicas := cmp.Or(q.Replicas, m.o.Replicas)
 	if replicas < 0 {
 		return problem.New(problem.BadRequest, "a Raft group cannot have %d replicas", replicas)
@@ -217,7 +217,8 @@ func (m *Manager) CheckRemovable(node log.NodeID) error {
 		return nil
 	}
 	return problem.New(problem.BadRequest, "node %d still has a replica of %s", node, groups).
-		WithHint(`run "kalam cluster rebalance --without %d" first`, node)
+		WithHint(`run "kalam cluster rebalance --without %d" first; if the node is lost with data that no other has, `+
+			`run "kalam cluster move-group GROUP --from %[1]d --accept-data-loss" for each group`, node)
 }
 
 // Describe returns the replicas of a group, or nil if it is on all nodes.

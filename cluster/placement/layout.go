@@ -106,13 +106,15 @@ func (l *layout) remove(g log.GroupID, node log.NodeID) error {
 			up++
 		}
 	}
+	if r.State == log.Active {
+		l.shrunk = l.shrunk.With(g)
+	}
 	switch {
 	case !r.Votes():
 		leave(a, r.ID)
 		return nil
 	case up > len(down):
 		err := l.checkMajority(g)
-		l.leavers[node] = l.leavers[node].With(g)
 		leave(a, r.ID)
 		return err
 	case len(down) == 0:

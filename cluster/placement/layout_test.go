@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,7 +14,7 @@ import (
 
 // newLayout returns nodes with the given zones, and a placed group from 2 on for each list of nodes.
 func newLayout(zones []string, groups ...[]log.NodeID) *layout {
-	l := &layout{groups: len(groups) + 1, nodes: map[log.NodeID]Node{}, placed: map[log.GroupID]*log.Assignment{}, leavers: Leavers{}}
+	l := &layout{groups: len(groups) + 1, nodes: map[log.NodeID]Node{}, placed: map[log.GroupID]*log.Assignment{}}
 	for i, zone := range zones {
 		l.nodes[log.NodeID(i+1)] = Node{Replica: log.ReplicaID(i + 1), Target: datadir.TargetOf(log.NodeID(i + 1)), Zone: zone}
 	}
@@ -146,8 +147,22 @@ func TestRebalanceKeepsTheNumberOfVoters(t *testing.T) {
 	if err := l.rebalance(3, []log.NodeID{1, 2, 3}); err == nil || !strings.Contains(err.Error(), "2 voters instead of 3") {
 		t.Errorf("the group is on %s: %v", l, err)
 	}
-	if err := l.rebalance(2, []log.NodeID{1, 2, 3}); err != nil || len(l.leavers) != 1 || !l.leavers[3].Has(2) {
-		t.Errorf("a request for two voters has the leavers %v: %v", l.leavers, err)
+	if err := l.rebalance(2, []log.NodeID{1, 2, 3}); err != nil || !maps.Equal(l.check().Leavers, Leavers{3: second}) {
+		t.Errorf("a request for two voters needs %v: %v", l.check(), err)
+	}
+}
+
+var second = log.GroupSet(0).With(2)
+
+func TestCheckReliesOnNoReplicaThatLeaves(t *testing.T) {
+	l := newLayout(make([]string, 4), []log.NodeID{1, 2, 3, 4})
+	l.placed[2].On(4).ReadOnly = true
+	if err := l.remove(2, 4); err != nil || !maps.Equal(l.check().Leavers, Leavers{4: second}) {
+		t.Errorf("the removal of a read replica needs %v: %v", l.check(), err)
+	}
+	l.shrunk = 0 // another command follows
+	if err := l.remove(2, 3); err != nil || !maps.Equal(l.check().Leavers, Leavers{3: second, 4: second}) {
+		t.Errorf("the second removal needs %v: %v", l.check(), err)
 	}
 }
 

@@ -66,7 +66,7 @@ type Options struct {
 	Nodes func() (map[log.NodeID]Node, error)
 	// Require returns an error unless all nodes support placed groups.
 	Require func(ctx context.Context) error
-	// FetchFiles returns when this node has the data files of the groups that it serves.
+	// FetchFiles returns when this node has the present data files of the groups that it serves.
 	FetchFiles func(ctx context.Context) error
 	// Needs returns, for some groups, the others whose rows their views and policies read.
 	Needs func() map[log.GroupID]log.GroupSet
@@ -87,7 +87,7 @@ type layout struct {
 
 	members func() (log.Members, error) // asks the groups, and is called only to place one
 	also    []mutation.Mutation         // is written with the changes
-	leavers Leavers                     // the voters that remove has taken away
+	shrunk  log.GroupSet                // the groups from which remove has taken an active replica
 }
 
 // current returns the layout that this node has applied, and the versions of its rows.
@@ -96,7 +96,7 @@ func (m *Manager) current(ctx context.Context, v *materializer.View) (*layout, m
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &layout{cluster: m.o.Cluster, groups: v.Catalog().Groups(), nodes: nodes, leavers: Leavers{}}
+	l := &layout{cluster: m.o.Cluster, groups: v.Catalog().Groups(), nodes: nodes}
 	l.members = func() (log.Members, error) { return m.o.Log.Members(ctx) }
 	var versions map[log.GroupID]log.Offset
 	l.placed, versions, err = readAssignments(v, l.cluster)

@@ -64,7 +64,7 @@ on all nodes stays there. The nodes complete the moves even if this command ends
 
 func addMoveFlags(cmd *cobra.Command, q *wire.ClusterChange) {
 	addServerFlags(cmd)
-	cmd.Flags().BoolVar(&q.AcceptDataLoss, acceptLossFlag, false, "skip the check of the other copies before a voter leaves without a replacement")
+	cmd.Flags().BoolVar(&q.AcceptDataLoss, acceptLossFlag, false, "skip the check of the other copies before a replica leaves without a replacement")
 	cmd.Flags().Bool("json", false, "print the server's last reply as JSON")
 	cmd.Flags().Bool("no-wait", false, `return when the moves are planned; "kalam cluster status" shows their progress`)
 }
@@ -83,7 +83,7 @@ const (
 	movePatience = 120
 )
 
-const slowShrink = "waiting for the cluster; if a group loses a voter, its other nodes first read and check their data"
+const slowShrink = "waiting for the cluster; if a group loses a replica, its other nodes first read and check their data"
 
 // moveGroups sends a change and waits for its moves. With again, it repeats both until there are none,
 // because a rebalance leaves out the groups that were being moved.
