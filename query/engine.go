@@ -228,6 +228,7 @@ type Engine struct {
 	budget        *txbudget.Budget
 	activity      *activity.Tracker
 	stopLocks     func()
+	stopAsking    func() // other nodes about their views
 	stopLarge     func()
 	stopSchedules func()
 	stopViews     func()
@@ -287,7 +288,7 @@ func New(o Options) (*Engine, error) {
 	})
 	e.descriptions = &describe.Engine{Log: o.Log, Sequences: e.sequences, Materializer: o.Materializer, Reads: e.reads}
 	e.descriptions.ServeSizes()
-	o.Materializer.Readiness().Connect(o.Log.Placement())
+	e.stopAsking = o.Materializer.Readiness().Connect(o.Log.Placement())
 	e.definitions = define.New(define.Options{
 		Log: o.Log, Materializer: o.Materializer, Writer: o.Writer, Reads: e.reads, Writes: e.writes, IDs: o.IDs, Clock: o.Clock, Logger: o.Logger,
 		Partitions: o.DefaultPartitions, History: o.DefaultHistory, Retention: o.DefaultRetention,
@@ -387,6 +388,7 @@ func (e *Engine) Close() error {
 		e.router.Close()
 		e.sequences.Close()
 		e.stopLocks()
+		e.stopAsking()
 		e.stopLarge()
 		e.stopViews()
 		e.definitions.Close()

@@ -1,12 +1,9 @@
 package readable
 
 import (
-	"context"
 	"slices"
-	"time"
 
 	"kalamlog.dev/kalam/log"
-	"kalamlog.dev/kalam/log/groupcall"
 	"kalamlog.dev/kalam/materializer/catalog"
 	"kalamlog.dev/kalam/materializer/matview"
 )
@@ -20,10 +17,19 @@ func (r *Tracker) Backlog(id log.TableID) (largest int64) {
 				continue
 			}
 			ids = append(ids, t.ID)
-			for _, g := range t.Derived.Generations() {
-				largest = max(largest, r.backlogOf(c, t, g))
+			if others := r.others.Load(); others != nil && r.state.Require(t.ID) != nil {
+				largest = max(largest, others.backlog(r.state.Group(t.ID), t.ID))
+			} else {
+				largest = max(largest, r.localBacklog(c, t))
 			}
 		}
+	}
+	return largest
+}
+
+func (r *Tracker) localBacklog(c *catalog.Catalog, t *catalog.Table) (largest int64) {
+	for _, g := range t.Derived.Generations() {
+		largest = max(largest, r.backlogOf(c, t, g))
 	}
 	return largest
 }
@@ -57,38 +63,19 @@ func (r *Tracker) backlogOf(c *catalog.Catalog, t *catalog.Table, g *catalog.Gen
 // read. It returns nil if none reads past changes. Stopped readers do not count.
 func (r *Tracker) Unread(t *catalog.Table) []log.Offset {
 	var elsewhere log.GroupSet
-	p := r.placement.Load()
+	others := r.others.Load()
 	for _, reader := range r.state.Catalog().Readers(t.ID) {
-		if p != nil && r.state.Require(reader.ID) != nil {
+		if others != nil && r.state.Require(reader.ID) != nil {
 			elsewhere = elsewhere.With(r.state.Group(reader.ID))
 		}
 	}
 	first := r.unreadIn(t, ^elsewhere)
-	ctx, cancel := context.WithTimeout(context.Background(), unreadTimeout)
-	defer cancel()
 	for g := range elsewhere.All() {
-		if more, err := callUnread.Call(ctx, p, g, t.ID); err != nil || more != nil { // after an error, everything is unread
+		if more, err := others.unread(g, t.ID); err != nil || more != nil { // after an error, everything is unread
 			first = lowest(first, more, t.Partitions)
 		}
 	}
 	return first
-}
-
-const (
-	callUnread groupcall.Name[log.TableID, []log.Offset] = "unread changes"
-
-	unreadTimeout = time.Second
-)
-
-// Connect lets Unread ask the nodes of the readers that this one does not serve, and answers such calls.
-func (r *Tracker) Connect(p *log.Placement) {
-	callUnread.Handle(p, func(_ context.Context, g log.GroupID, id log.TableID) ([]log.Offset, error) {
-		if t := r.state.Catalog().TableByID(id); t != nil {
-			return r.unreadIn(t, log.GroupSet(0).With(g)), nil
-		}
-		return nil, nil
-	})
-	r.placement.Store(p)
 }
 
 // unreadIn is Unread for the readers in some groups.

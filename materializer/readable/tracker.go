@@ -33,7 +33,7 @@ type Tracker struct {
 	state State
 	clock clock.Clock
 
-	placement atomic.Pointer[log.Placement] // nil before Connect
+	others atomic.Pointer[otherNodes] // nil before Connect
 
 	mu      sync.Mutex
 	waiting map[log.TableID]chan struct{}

@@ -90,8 +90,12 @@ func (e *Engine) ServeSizes() {
 // Size returns the bytes of a table's data files and of its log, on this node if it has them.
 func (e *Engine) Size(t *catalog.Table) (int64, error) {
 	bytes, err := e.localSize(t)
-	if _, elsewhere := log.GroupsElsewhere(err); !elsewhere {
+	groups, elsewhere := log.GroupsElsewhere(err)
+	if !elsewhere {
 		return bytes, err
+	}
+	if e.Log.Placement().Down()&groups != 0 {
+		return 0, log.Unavailable(groups, nil)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), gatherTimeout)
 	defer cancel()
