@@ -25,7 +25,7 @@ func (g Groups) manager() *placement.Manager {
 		Self: c.o.Identity.Replica, Replicas: c.o.Replicas, Log: c.o.Log, State: c.o.State, Writer: c.o.Writer, Logger: c.o.Logger,
 		Nodes: g.nodes, Needs: c.o.Needs,
 		Require:    func(ctx context.Context) error { return c.Require(ctx, feature.Conversions, "placing a Raft group") },
-		FetchFiles: c.files.fetchMissing,
+		FetchFiles: c.files.fetchMissing, CheckFiles: c.checker().checkGroupFiles,
 	}
 	if id := c.id.Load(); id != nil {
 		o.Cluster = *id

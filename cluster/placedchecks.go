@@ -68,24 +68,32 @@ func (k checker) serveCheckFiles(ctx context.Context, g log.GroupID, request []b
 	if err := json.Unmarshal(request, &leaving); err != nil {
 		return nil, err
 	}
+	return nil, k.checkGroupFiles(ctx, g, leaving)
+}
+
+// checkGroupFiles is checkFiles for some nodes that leave a group together.
+func (k checker) checkGroupFiles(ctx context.Context, g log.GroupID, leaving []log.NodeID) error {
 	l, group := k.cluster.o.Log, log.GroupSet(0).With(g)
 	members, err := l.Members(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	within, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	if _, err := l.BarrierOf(within, group); err != nil {
-		return nil, errNoMajority(err)
+		return errNoMajority(err)
 	}
-	holders, states := members.In(g), k.cluster.answering(ctx, members)
-	for i, m := range holders {
-		holders[i].Voter = m.Voter && !slices.Contains(leaving, m.Replica.Node())
+	leaves := func(m log.Member) bool { return slices.Contains(leaving, m.Replica.Node()) }
+	holders, states := slices.DeleteFunc(members.In(g), leaves), k.cluster.answering(ctx, members)
+	for _, m := range members.List {
+		if m.Voter = false; leaves(m) { // it may no longer count as a member of the group
+			holders = append(holders, m)
+		}
 	}
 	for _, node := range leaving {
 		if err := k.checkFiles(ctx, group, holders, node, states); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return nil, l.Placement().Require(group) // otherwise it may have seen no files
+	return l.Placement().Require(group) // otherwise it may have seen no files
 }

@@ -68,6 +68,9 @@ type Options struct {
 	Require func(ctx context.Context) error
 	// FetchFiles returns when this node has the present data files of the groups that it serves.
 	FetchFiles func(ctx context.Context) error
+	// CheckFiles fails if only some nodes that are leaving a group have one of its data files intact. The others
+	// then fetch it.
+	CheckFiles func(ctx context.Context, g log.GroupID, leaving []log.NodeID) error
 	// Needs returns, for some groups, the others whose rows their views and policies read.
 	Needs func() map[log.GroupID]log.GroupSet
 }

@@ -129,6 +129,9 @@ func (m *Manager) finishCopy(ctx context.Context, g log.GroupID) error {
 type converger struct {
 	*Manager
 	idle int // looks since the last comparison
+
+	secured   []log.NodeID // by the last successful call of secureFiles
+	securedAt uint64       // the version of the assignment then
 }
 
 func (c *converger) step(ctx context.Context, g log.GroupID) error {
@@ -142,16 +145,20 @@ func (c *converger) step(ctx context.Context, g log.GroupID) error {
 	if err != nil {
 		return err
 	}
-	var unfetched error
-	if slices.ContainsFunc(a.Replicas, func(r log.Assigned) bool {
-		return r.State == log.Leaving && nodes[r.Node()].Replica == r.Owner && !nodes[r.Node()].Down
-	}) {
-		unfetched = c.o.FetchFiles(ctx) // the leaving node may have the only copy of a new file
+	// The writes in flight of a replica that is still served would have unknown outcomes.
+	var stopped, silent []log.NodeID
+	for _, r := range a.Replicas {
+		switch report, responds := p.ReportOf(r.Node(), g); {
+		case r.State != log.Leaving:
+		case !responds || nodes[r.Node()].Replica != r.Owner:
+			silent = append(silent, r.Node())
+		case report.Replica == r.ID && !report.Served:
+			stopped = append(stopped, r.Node())
+		}
 	}
+	unfetched := c.secureFiles(ctx, g, a.Version, stopped)
 	gone, err := p.Converge(ctx, g, func(r log.Assigned) bool {
-		report, responds := p.ReportOf(r.Node(), g)
-		// Its writes in flight would have unknown outcomes.
-		return !responds || nodes[r.Node()].Replica != r.Owner || report.Replica == r.ID && !report.Served && unfetched == nil
+		return slices.Contains(silent, r.Node()) || unfetched == nil && slices.Contains(stopped, r.Node())
 	})
 	if len(gone) > 0 {
 		return c.changeInTime(ctx, func(l *layout) {
@@ -159,4 +166,19 @@ func (c *converger) step(ctx context.Context, g log.GroupID) error {
 		})
 	}
 	return errors.Join(err, unfetched)
+}
+
+// secureFiles succeeds when some nodes that are leaving a group have no data file that the other voters need.
+func (c *converger) secureFiles(ctx context.Context, g log.GroupID, version uint64, leaving []log.NodeID) error {
+	if len(leaving) == 0 || version == c.securedAt && slices.Equal(leaving, c.secured) {
+		return nil
+	}
+	if err := c.o.FetchFiles(ctx); err != nil { // a leaving node may have the only copy of a new file
+		return err
+	}
+	err := c.o.CheckFiles(ctx, g, leaving)
+	if err == nil {
+		c.secured, c.securedAt = leaving, version
+	}
+	return err
 }

@@ -1,9 +1,12 @@
 package system
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,7 +86,7 @@ func TestShrinkingGroupKeepsTheLastIntactCopy(t *testing.T) {
 		return c.rows(1, "SELECT count(*) * 3 FROM system.data_files") == fmt.Sprintf("[[%d]]", len(files))
 	})
 	name := strings.TrimPrefix(files[0], c.data(1))
-	damageFile(t, c.data(1)+name)
+	intact := damageFile(t, c.data(1)+name)
 	damageFile(t, c.data(2)+name)
 	c.wantRefusal(1, "node 3 may have the only copy of 1 data file (g2.t)", "rebalance", "--replicas", "2", "--without", "3")
 	c.eventually("the others have fetched the file", func() bool {
@@ -91,5 +94,27 @@ func TestShrinkingGroupKeepsTheLastIntactCopy(t *testing.T) {
 		return err == nil
 	})
 	c.awaitReplicas(1, 2, "1 2")
+	c.eventually("both have the intact file", func() bool {
+		first, _ := os.ReadFile(c.data(1) + name)
+		second, _ := os.ReadFile(c.data(2) + name)
+		return bytes.Equal(first, intact) && bytes.Equal(second, intact)
+	})
 	c.wantQuery(1, "SELECT sum(id)::INT FROM g2.t", "[[45]]")
+
+	// No command precedes the removal of a replica that a view has needed.
+	c.mustCommand(1, "add-group", "3", "--nodes", "3")
+	c.placeTable(1, 3)
+	c.mustCommand(1, "move-group", "3", "--to", "2", "--read-replica")
+	c.sql(2, "CREATE MATERIALIZED VIEW g3.v AS SELECT count(*) AS n FROM g3.t a JOIN g2.t b USING (id)")
+	c.awaitReplicas(1, 2, "1 2 3r")
+	damageFile(t, c.data(1)+name)
+	damageFile(t, c.data(2)+name)
+	c.sql(2, "DROP MATERIALIZED VIEW g3.v")
+	c.awaitReplicas(1, 2, "1 2")
+	if !slices.ContainsFunc([]int{1, 2}, func(node int) bool {
+		now, _ := os.ReadFile(c.data(node) + name)
+		return bytes.Equal(now, intact)
+	}) {
+		t.Error("the last intact copy has left with the read replica")
+	}
 }
