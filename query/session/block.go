@@ -25,8 +25,8 @@ import (
 
 // Block is the state of an interactive transaction from BEGIN to its end, as SQL defines it.
 type Block struct {
-	// Journal belongs to package forward, which repeats a transaction on another node.
-	Journal any
+	// Routing belongs to package forward, which can repeat a transaction on another node.
+	Routing any
 
 	manager *Manager
 	local   *call.Local

@@ -93,6 +93,15 @@ func TestTransactionFollowsItsGroups(t *testing.T) {
 	s.want(`BEGIN; INSERT INTO flags VALUES (100 + currval('orders_id_seq')); INSERT INTO orders DEFAULT VALUES; SELECT count(*) FROM orders, g3.t`, "[[20]]")
 	s.want(`SELECT max(n) FROM flags`, "[[101]]")
 
+	// Retries end, whether the transactions share their first statement or no node suits them.
+	const begin = `ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT random(); `
+	for _, want := range []string{"40001", "[[10]]"} {
+		s.want(begin+`SELECT count(*) FROM g3.t`, want)
+		other.want(begin+`SELECT count(*) FROM g4.t`, want)
+	}
+	s.want(begin+`SELECT count(*) FROM g3.t; SELECT count(*) FROM g4.t`, "--read-replica")
+	other.want(`ROLLBACK`, "[]")
+
 	exported := strings.Trim(other.run(`BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()`), "[]")
 	s.want(`ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '`+exported+`'; SELECT * FROM g3.t`, "connect both sessions to node 3")
 

@@ -38,6 +38,27 @@ type journal struct {
 	broken  bool         // a statement cannot be repeated
 	needs   log.GroupSet // that the transaction is known to need
 	wanted  log.GroupSet // that its statements are predicted to need
+
+	expected log.GroupSet // that an earlier transaction with the same first statement has needed
+}
+
+// memory is what the front keeps in session.Block.Routing.
+type memory struct {
+	journal *journal // of the open transaction, or nil
+
+	// The last transaction that was on the wrong node began with failed, and needed these groups. Other
+	// sessions may have told affinities something else before it runs again.
+	failed uint64
+	needed log.GroupSet
+}
+
+func memoryOf(b *session.Block) *memory {
+	m, ok := b.Routing.(*memory)
+	if !ok {
+		m = new(memory)
+		b.Routing = m
+	}
+	return m
 }
 
 // entry is a statement, and what the client has seen of it.
@@ -100,17 +121,20 @@ func (j *routing) openJournal() *journal {
 	if tx == nil || j.Call.Local.Front != nil || r.o.Log.Placement().Placed()|r.missing() == 0 {
 		return nil
 	}
+	m := memoryOf(b)
 	if b.Remote() == nil && tx.IsMovable() {
-		b.Journal = nil
+		m.journal = nil
 		if local, word := j.Call.Local, parse.TransactionWord(j.Pieces[0]); word == "" || word == parse.SetModesWord {
-			b.Journal = &journal{
+			m.journal = &journal{
 				start: b.Handover(), settings: local.Settings, drawn: cloneDrawn(local.Drawn), cursors: local.Cursors.Mark(),
 				first: shapeOf(j.Pieces[0]), imports: word != "",
 			}
+			if m.journal.expected = m.needed; m.journal.first != m.failed {
+				m.journal.expected = r.affinities.of(m.journal.first)
+			}
 		}
 	}
-	n, _ := b.Journal.(*journal)
-	return n
+	return m.journal
 }
 
 func cloneDrawn(d drafting.Drawn) drafting.Drawn {

@@ -38,7 +38,7 @@ func errMisplaced(node log.NodeID, missing log.GroupSet, cause misplacedError) *
 // runRecorded is run for a unit whose transaction has a journal.
 func (j *routing) runRecorded(ctx context.Context, n *journal) error {
 	advisory := j.Call.Local.Advisory.SessionUses()
-	j.sink.digest, j.wanted = new(digest), j.router.affinities.of(n.first)
+	j.sink.digest, j.wanted = new(digest), n.expected
 	if onNotice := j.Call.OnNotice; onNotice != nil {
 		j.Call.OnNotice = j.sink.digest.listen(onNotice)
 		defer func() { j.Call.OnNotice = onNotice }()
@@ -51,7 +51,7 @@ func (j *routing) runRecorded(ctx context.Context, n *journal) error {
 		err = j.relocate(ctx, n, err)
 	}
 	if b := j.Block; b.Transaction() == nil || b.Remote() == nil && b.Transaction().IsMovable() {
-		b.Journal = nil
+		memoryOf(b).journal = nil
 	} else {
 		n.record(j, j.sink.digest.end(err))
 	}
@@ -63,11 +63,14 @@ func (j *routing) runRecorded(ctx context.Context, n *journal) error {
 func (j *routing) relocate(ctx context.Context, n *journal, refusal error) error {
 	rewound := false
 	for err, left := refusal, maxAttempts; ; left-- {
-		n.needs, n.wanted = n.needs|misplacementOf(err).Needs, n.wanted|j.predict().groups
+		n.wanted |= j.predict().groups
+		n.needs |= misplacementOf(err).Needs | n.expected&n.wanted // the latter has let the earlier statements succeed
 		if nodes, apart := j.router.o.Placement.NodesWith(n.needs); apart != nil || n.imports {
 			refusal = withRemedy(refusal, nodes, apart)
 			break
 		}
+		m := memoryOf(j.Block)
+		m.failed, m.needed = n.first, n.needs
 		j.router.affinities.set(n.first, n.needs)
 		if left == 0 || misplacementOf(refusal).Locks || !j.canRelocate(ctx, n) {
 			break
