@@ -22,12 +22,11 @@ const catchUpTimeout = 2 * time.Second
 // CatchUp handles err, which says that a name was not found or that a right is missing. On a node
 // that is behind, the name may already have been defined, or the right granted, through another
 // node. CatchUp waits until all definitions that were acknowledged so far are applied here, and
-// reports whether there is a newer catalog, in which the name may exist.
-func (m *Materializer) CatchUp(ctx context.Context, l barrier, err error) bool {
+// reports whether the catalog is newer than before, its version when the failed attempt began.
+func (m *Materializer) CatchUp(ctx context.Context, l barrier, before uint64, err error) bool {
 	if !MayBeBehind(err) {
 		return false
 	}
-	before := m.Catalog().Version()
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := l.BarrierOf(ctx, log.CatalogGroup); err != nil {

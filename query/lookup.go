@@ -26,8 +26,9 @@ func (e *Engine) Table(ctx context.Context, a identity.Access, namespace, table 
 	if !ok {
 		return nil, problem.New(problem.Forbidden, "the request has no caller")
 	}
-	t, err := authorize.For(e.Materializer.Catalog(), caller).TableFor(a, namespace, table)
-	if err != nil && e.Materializer.CatchUp(ctx, e.Log, err) {
+	c := e.Materializer.Catalog()
+	t, err := authorize.For(c, caller).TableFor(a, namespace, table)
+	if err != nil && e.Materializer.CatchUp(ctx, e.Log, c.Version(), err) {
 		return authorize.For(e.Materializer.Catalog(), caller).TableFor(a, namespace, table)
 	}
 	return t, err
@@ -85,7 +86,7 @@ func (e *Engine) tableFor(ctx context.Context, caller identity.Caller, a identit
 		} else {
 			may, err = authorize.For(c, caller).RequireSome(a, t)
 		}
-		if err == nil || caughtUp || !e.Materializer.CatchUp(ctx, e.Log, err) {
+		if err == nil || caughtUp || !e.Materializer.CatchUp(ctx, e.Log, c.Version(), err) {
 			return c, t, may, err
 		}
 	}

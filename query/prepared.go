@@ -57,18 +57,20 @@ func (e *Engine) runStatement(ctx context.Context, c *call.Call, piece parse.Pie
 		c.Local.Notices, out = nil, noticeSink{out, c.Local}
 	}
 	err = c.Restarts.Run(ctx, func() (restart.Reason, error) {
+		before := e.Materializer.Catalog().Version()
 		err := e.inDialect(ctx, c, piece, p, terms, out)
-		return e.reasonToRestart(ctx, err), err
+		return e.reasonToRestart(ctx, before, err), err
 	})
 	return e.elsewhere(c.Caller, piece.Text(), err)
 }
 
-// reasonToRestart classifies the error of a statement, which may be nil.
-func (e *Engine) reasonToRestart(ctx context.Context, err error) restart.Reason {
+// reasonToRestart classifies the error of a statement, which may be nil. before is the version of the catalog
+// at its start.
+func (e *Engine) reasonToRestart(ctx context.Context, before uint64, err error) restart.Reason {
 	if p := problem.As(err); err == nil || p != nil && p.Context != "" { // a routine has run, and may have had effects
 		return restart.None
 	}
-	if e.Materializer.CatchUp(ctx, e.Log, err) {
+	if e.Materializer.CatchUp(ctx, e.Log, before, err) {
 		return restart.Lag
 	}
 	return restart.IfCatalogChanged(err)

@@ -124,9 +124,10 @@ func (r *Registry) Callers() *callers.Watcher { return r.visibility.Callers }
 // authorized. A query that cannot be evaluated live is rejected with a *problem.Error. The
 // subscription holds resources until it is closed or ctx is done.
 func (r *Registry) Subscribe(ctx context.Context, q Request) (*Subscription, error) {
+	before := r.options.Materializer.Catalog().Version()
 	s, err := r.subscribe(ctx, q)
 	for attempt := 1; err != nil && attempt < stored.MaxAttempts; attempt++ {
-		if !errors.Is(err, stored.ErrConflict) && !errors.Is(err, compiled.ErrAltered) && (attempt > 1 || !r.options.Materializer.CatchUp(ctx, r.log.Log, err)) {
+		if !errors.Is(err, stored.ErrConflict) && !errors.Is(err, compiled.ErrAltered) && (attempt > 1 || !r.options.Materializer.CatchUp(ctx, r.log.Log, before, err)) {
 			break
 		}
 		s, err = r.subscribe(ctx, q)
