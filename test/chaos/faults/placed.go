@@ -16,8 +16,12 @@ import (
 // placedReplicas is the number of voters of a placed group.
 const placedReplicas = 3
 
-// movesTime is how long a healed cluster may take to end its moves. It is not a guarantee of speed.
-const movesTime = 3 * time.Minute
+// The load continues for loadedMovesTime while groups are moving. It leaves a slow machine little time for
+// them, so they have movesTime afterward. That is not a guarantee of speed.
+const (
+	loadedMovesTime = 20 * time.Second
+	movesTime       = 3 * time.Minute
+)
 
 // places reports whether the groups of the run are placed by now.
 func (r *run) places() bool { return r.Placed && r.isUpgraded() }
@@ -34,7 +38,7 @@ func (x *round) place(ctx context.Context) error {
 	return x.run.cluster.Rebalance(ctx, "--replicas", strconv.Itoa(replicas))
 }
 
-// startMoves keeps moving groups during the fault. finish waits until the moves have ended.
+// startMoves keeps moving groups during the fault. finish begins no further move, and waits a while.
 func (x *round) startMoves(ctx context.Context) (finish func()) {
 	if !x.run.places() || x.fault.everywhere {
 		return func() {}
@@ -54,15 +58,27 @@ func (x *round) startMoves(ctx context.Context) (finish func()) {
 	return func() {
 		stop()
 		x.result.note("%d moves of groups", <-begun)
-		var last []wire.RaftGroup
-		ended := within(ctx, movesTime, func() bool {
-			status, err := x.scene.others(nil)[0].Status(ctx)
-			last = status.Groups
-			return err == nil && !slices.ContainsFunc(last, isMoving)
-		})
-		if !ended && ctx.Err() == nil {
-			x.result.violate("moves end", "%v after the fault, the groups are %+v", movesTime, last)
-		}
+		x.awaitMoves(ctx, loadedMovesTime)
+	}
+}
+
+// awaitMoves waits for a time until no group is moving. It returns the last status.
+func (x *round) awaitMoves(ctx context.Context, limit time.Duration) (last []wire.RaftGroup, ended bool) {
+	ended = within(ctx, limit, func() bool {
+		status, err := x.scene.others(nil)[0].Status(ctx)
+		last = status.Groups
+		return err == nil && !slices.ContainsFunc(last, isMoving)
+	})
+	return last, ended
+}
+
+// checkMovesEnd follows the end of the load.
+func (x *round) checkMovesEnd(ctx context.Context) {
+	if !x.run.places() {
+		return
+	}
+	if last, ended := x.awaitMoves(ctx, movesTime); !ended && ctx.Err() == nil {
+		x.result.violate("moves end", "%v after the load, the groups are %+v", movesTime, last)
 	}
 }
 

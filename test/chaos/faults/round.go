@@ -80,6 +80,7 @@ func (x *round) play(ctx context.Context) (err error) {
 		x.result.note("the machine's own disk has kept a node waiting for %v", slowest.Round(100*time.Millisecond))
 	}
 	x.load.Quiesce()
+	x.checkMovesEnd(ctx)
 	end, err := x.finalState(ctx)
 	if err != nil {
 		replaced, failed := x.run.suspects.replace(ctx, x.run.cluster, &x.result)
