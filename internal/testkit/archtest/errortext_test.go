@@ -113,13 +113,13 @@ func inspections(d ast.Decl) (found []token.Pos) {
 	return found
 }
 
-// isZero includes nil, because the Error method of an iterator returns an error.
+// isZero includes nil, because the Error method of an iterator returns an error, and 0 for the Hint of a Raft message.
 func isZero(e ast.Expr) bool {
 	if name, ok := e.(*ast.Ident); ok {
 		return name.Name == "nil"
 	}
 	literal, ok := e.(*ast.BasicLit)
-	return ok && literal.Value == `""`
+	return ok && (literal.Value == `""` || literal.Value == "0")
 }
 
 // errorTexts holds the variables to which the text of an error was assigned.
