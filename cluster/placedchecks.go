@@ -86,7 +86,8 @@ func (k checker) checkGroupFiles(ctx context.Context, g log.GroupID, leaving []l
 	leaves := func(m log.Member) bool { return slices.Contains(leaving, m.Replica.Node()) }
 	holders, states := slices.DeleteFunc(members.In(g), leaves), k.cluster.answering(ctx, members)
 	for _, m := range members.List {
-		if m.Voter = false; leaves(m) { // it may no longer count as a member of the group
+		m.Voter = false
+		if leaves(m) { // it may no longer count as a member of the group
 			holders = append(holders, m)
 		}
 	}

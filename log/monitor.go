@@ -173,7 +173,8 @@ func (m *monitor) resumeHeartbeats(ctx context.Context) {
 		}
 		asking, cancel := context.WithTimeout(ctx, 3*m.log.options.RTT)
 		s, err := g.readMembers(asking)
-		if cancel(); err != nil || len(s.Nodes) > 1 || len(s.NonVotings) == 0 {
+		cancel()
+		if err != nil || len(s.Nodes) > 1 || len(s.NonVotings) == 0 {
 			continue
 		}
 		for _, kind := range []raftpb.MessageType{raftpb.NoOP, raftpb.TimeoutNow} { // step down, and campaign at once

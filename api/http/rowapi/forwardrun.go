@@ -57,7 +57,8 @@ func (k *Socket) forward(r *writeRun) {
 		}
 		answers, err := k.send(r, writes, groups)
 		for i, w := range writes {
-			if w.rows = nil; err != nil {
+			w.rows = nil
+			if err != nil {
 				w.err = err
 			} else {
 				w.answer, w.status = answers[i].Text, answers[i].Status

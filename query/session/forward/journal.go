@@ -129,7 +129,8 @@ func (j *routing) openJournal() *journal {
 				start: b.Handover(), settings: local.Settings, drawn: cloneDrawn(local.Drawn), cursors: local.Cursors.Mark(),
 				first: shapeOf(j.Pieces[0]), imports: word != "",
 			}
-			if m.journal.expected = m.needed; m.journal.first != m.failed {
+			m.journal.expected = m.needed
+			if m.journal.first != m.failed {
 				m.journal.expected = r.affinities.of(m.journal.first)
 			}
 		}

@@ -165,7 +165,8 @@ func (p *pool) close() {
 	p.mu.Lock()
 	p.closed = true
 	for _, n := range p.nodes {
-		if idle, n.idle = append(idle, n.idle...), nil; n.trim != nil {
+		idle, n.idle = append(idle, n.idle...), nil
+		if n.trim != nil {
 			n.trim.Stop()
 		}
 	}

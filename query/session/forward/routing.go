@@ -153,7 +153,8 @@ func (j *routing) awaitNode(ctx context.Context) (log.NodeID, error) {
 		if !clock.Sleep(ctx, searchPause) {
 			return 0, call.AsProblem(ctx, ctx.Err())
 		}
-		if j.tried = nil; j.aside {
+		j.tried = nil
+		if j.aside {
 			j.tried = append(j.tried, j.router.o.Log.Node())
 		}
 	}
@@ -331,7 +332,8 @@ func (s *guardedSink) Begin(columns []result.Column) error {
 
 // Row implements result.Sink.
 func (s *guardedSink) Row(values []datum.Value) error {
-	if s.sent = true; s.digest != nil {
+	s.sent = true
+	if s.digest != nil {
 		s.digest.add(values)
 	}
 	return s.Sink.Row(values)
@@ -339,7 +341,8 @@ func (s *guardedSink) Row(values []datum.Value) error {
 
 // End implements result.Sink.
 func (s *guardedSink) End(sum result.Summary) error {
-	if s.sent = true; s.digest != nil {
+	s.sent = true
+	if s.digest != nil {
 		s.digest.count = sum.RowCount
 		s.digest.say(sum.Notices...)
 	}
